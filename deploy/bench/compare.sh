@@ -8,30 +8,32 @@ source "$here/../../client/interop/redis/differential/servers.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: deploy/bench/compare.sh [--seconds N] [--limit SECONDS] [--dir DIR]
+Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--limit SECONDS] [--dir DIR]
 
-Measures appends of 100 bytes with 1, 16 and 256 clients on one server after the other, all on this machine: Redis with
-`appendfsync always`, Millstream with one and three nodes, and etcd and NATS JetStream with three nodes. Each client has
-one connection and waits for each answer. Prints Markdown tables.
+Measures appends of 100 bytes with 1, 16 and 256 clients, all on this machine: Redis with `appendfsync always`,
+Millstream with one and three nodes, and etcd and NATS JetStream with three nodes. Each client has one connection and
+waits for each answer. The servers take turns, because the speed of a machine varies. Prints the medians as Markdown.
 
 Installs the other servers from the distribution if they are missing. What cannot be installed is left out, except
 Redis. Builds Millstream first, unless MILLSTREAM_NO_BUILD=1.
 
-  --seconds N       duration of each measurement [4]
+  --seconds N       duration of each measurement [2]
+  --rounds N        how often each one is made [5]
   --limit SECONDS   time limit of all measurements together, without installation and build [600]
   --dir DIR         where the servers keep their data, in a new directory that is removed at the end [TMPDIR or /tmp].
                     It should be on a disk, since the time to sync matters
 TEXT
 }
 
-seconds=4
+seconds=2
+rounds=5
 limit=600
 parent=${TMPDIR:-/tmp}
 while (($# > 0)); do
   case $1 in
-    --seconds | --limit)
-      [[ ${2:-} =~ ^[1-9][0-9]{0,4}$ ]] || servers_fail "$1 needs a number of seconds" || exit 2
-      if [[ $1 == --seconds ]]; then seconds=$2; else limit=$2; fi
+    --seconds | --rounds | --limit)
+      [[ ${2:-} =~ ^[1-9][0-9]{0,4}$ ]] || servers_fail "$1 needs a positive number" || exit 2
+      printf -v "${1#--}" %s "$2"
       shift
       ;;
     --dir)
@@ -66,8 +68,11 @@ trap 'exit 130' INT
 trap 'exit 143' TERM
 
 counts=(1 16 256)
-# Results by server and number of clients.
-declare -A rate p50 cpu
+# By server: its processes, the address of its leader, and the protocol of its appends.
+declare -A pids address protocol
+servers=()
+# By server, workload and number of clients: the result of each round, and at the end their median.
+declare -A rate p50 cpu kernel client
 
 # ---- build
 
@@ -76,7 +81,7 @@ build() {
     servers_say "building (release)"
     # With the packages of deploy/local/cluster.sh, so that cargo uses the same features and rebuilds nothing.
     (cd "$SERVERS_ROOT" && cargo build --release -p millstream-node -p millstream-cli -p millstream-client \
-      -p millstream-bench-load --bins --example order_pipeline </dev/null >&2)
+      -p millstream-bench-load --bins </dev/null >&2)
   }
   local target=${CARGO_TARGET_DIR:-target}
   [[ $target == /* ]] || target=$SERVERS_ROOT/$target
@@ -87,64 +92,81 @@ build() {
 
 # ---- measurement
 
-# The CPU time of all running servers, in clock ticks.
+# Clock ticks: of server $1 in user space and in the kernel, and of the clients that have ended.
 cpu_ticks() {
-  local pid stat fields ticks=0
-  for pid in "${SERVERS_PIDS[@]}"; do
+  local pid stat fields user=0 system=0
+  for pid in ${pids[$1]}; do
     stat=$(<"/proc/$pid/stat")
     read -ra fields <<<"${stat##*) }"
-    ticks=$((ticks + fields[11] + fields[12]))
+    user=$((user + fields[11])) system=$((system + fields[12]))
   done
-  printf '%d' "$ticks"
+  stat=$(<"/proc/$$/stat")
+  read -ra fields <<<"${stat##*) }"
+  printf '%d %d %d' "$user" "$system" $((fields[13] + fields[14]))
 }
 
-in_time() { ((SECONDS < limit)) || servers_fail "the time limit of $limit s has passed"; }
-
-# Sets the results of server $1, with protocol $2 at address $3, for $4 clients.
-measure_one() {
-  local before after line
-  in_time
-  before=$(cpu_ticks)
-  line=$(timeout --kill-after=5 $((seconds + 60)) "$load" "$2" "$3" "$4" "$seconds" </dev/null)
-  after=$(cpu_ticks)
-  rate[$1,$4]=${line% *}
-  p50[$1,$4]=${line#* }
-  cpu[$1,$4]=$(awk "BEGIN { print ($after - $before) * 1e6 / $(getconf CLK_TCK) / (${line% *} * $seconds) }")
-  servers_say "$1 ($4): ${line% *}/s"
+# Prints the rate and the median latency in µs of server $1 under workload $2 with $3 clients.
+run_load() {
+  local limited=(timeout --kill-after=5 $((seconds + 60))) output
+  case $2 in
+    append) "${limited[@]}" "$load" "${protocol[$1]}" "${address[$1]}" "$3" "$seconds" ;;
+    grpc-*)
+      output=$("${limited[@]}" "$millstream" --output json --endpoints "$endpoints" bench "${2#grpc-}" --clients "$3" \
+        --seconds "$seconds") || return
+      [[ $output =~ \"(appends|entries)_per_second\":([0-9]+) ]] || servers_fail "no rate in: $output" || return
+      printf '%d 0' "${BASH_REMATCH[2]}"
+      ;;
+    *) "${limited[@]}" "$load" "$2" "${address[$1]}" "$3" "$seconds" ;;
+  esac
 }
 
+# Adds a result of server $1 under workload $2 with $3 clients.
 measure() {
-  local count
-  for count in "${counts[@]}"; do measure_one "$1" "$2" "$3" "$count"; done
+  local key=$1,$2,$3 before after line costs
+  ((SECONDS < limit)) || servers_fail "the time limit of $limit s has passed"
+  before=$(cpu_ticks "$1")
+  line=$(run_load "$@" </dev/null)
+  after=$(cpu_ticks "$1")
+  read -ra costs < <(awk -v ticks="$(getconf CLK_TCK)" -v calls="$((${line% *} * seconds))" \
+    '{ us = 1e6 / ticks / calls; print ($4 + $5 - $1 - $2) * us, ($5 - $2) * us, ($6 - $3) * us }' <<<"$before $after")
+  rate[$key]+=" ${line% *}" p50[$key]+=" ${line#* }"
+  cpu[$key]+=" ${costs[0]}" kernel[$key]+=" ${costs[1]}" client[$key]+=" ${costs[2]}"
+  servers_say "$1, $2 ($3): ${line% *}/s"
 }
 
-# Runs a workload of `millstream bench` and sets the rate of server $1 with 256 clients to the value of the JSON key $2.
-measure_grpc() {
-  local name=$1 key=$2 output
-  shift 2
-  in_time
-  output=$(timeout --kill-after=5 $((seconds + 60)) "$millstream" --output json --endpoints "$endpoints" bench "$@" \
-    --seconds "$seconds" </dev/null)
-  [[ $output =~ \"$key\":([0-9]+) ]] || servers_fail "no $key in: $output"
-  rate[$name,256]=${BASH_REMATCH[1]}
-  servers_say "$name: ${BASH_REMATCH[1]}/s"
+# Measures with $1 clients, round by round, each of the other arguments: SERVER:WORKLOAD.
+take_turns() {
+  local round turn
+  for ((round = 0; round < rounds; round++)); do
+    for turn in "${@:2}"; do measure "${turn%:*}" "${turn#*:}" "$1"; done
+  done
+}
+
+# Replaces each list in the array named $1 by its median.
+keep_medians() {
+  local -n results=$1
+  local key
+  for key in "${!results[@]}"; do
+    results["$key"]=$(xargs -n 1 <<<"${results[$key]}" | sort -g | sed -n "$(((rounds + 1) / 2))p")
+  done
 }
 
 # ---- servers
 
-compare_redis() {
-  servers_start_redis redis --appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0
-  measure redis xadd "$SERVERS_HOST:$SERVERS_PORT"
-  measure_one redis-pipeline pipeline "$SERVERS_HOST:$SERVERS_PORT" 16
-  measure_one redis-group group "$SERVERS_HOST:$SERVERS_PORT" 16
-  servers_stop
+# Adds the last $2 processes as server $1, with protocol $3 at address $4.
+add_server() {
+  servers+=("$1")
+  pids[$1]=${SERVERS_PIDS[*]: -$2} protocol[$1]=$3 address[$1]=$4
 }
 
-compare_one_node() {
+start_redis() {
+  servers_start_redis redis --appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0
+  add_server redis 1 xadd "$SERVERS_HOST:$SERVERS_PORT"
+}
+
+start_one_node() {
   servers_start_nodes one 1
-  measure one xadd "$SERVERS_HOST:${SERVERS_RESP_PORTS[0]}"
-  measure_one one-pipeline pipeline "$SERVERS_HOST:${SERVERS_RESP_PORTS[0]}" 16
-  servers_stop
+  add_server one 1 xadd "$SERVERS_HOST:${SERVERS_RESP_PORTS[0]}"
 }
 
 # Sets `leader` to the RESP address of the leader.
@@ -160,20 +182,15 @@ find_leader() {
   servers_fail "no node leads"
 }
 
-compare_three_nodes() {
+start_three_nodes() {
   servers_start_nodes three 3
   endpoints=$(printf ",$SERVERS_HOST:%d" "${SERVERS_CLIENT_PORTS[@]}")
   endpoints=${endpoints#,}
   find_leader
-  measure three xadd "$leader"
-  measure_one three-pipeline pipeline "$leader" 16
-  measure_one three-group group "$leader" 16
-  measure_grpc grpc appends_per_second append --clients 256
-  measure_grpc batch entries_per_second batch --clients 16 --count 100
-  servers_stop
+  add_server three 3 xadd "$leader"
 }
 
-compare_etcd() {
+start_etcd() {
   local node port clients=() peers=() members=() status
   for node in 1 2 3; do
     servers_pick_port && clients[node]=$SERVERS_HOST:$SERVERS_PORT
@@ -188,16 +205,15 @@ compare_etcd() {
       </dev/null >"$SERVERS_DIR/etcd-$node.log" 2>&1 &
     SERVERS_PIDS+=("$!")
   done
-  for node in 1 2 3; do servers_await "${clients[node]##*:}" "${SERVERS_PIDS[node - 1]}" "$SERVERS_DIR/etcd-$node.log"; done
+  for node in 1 2 3; do servers_await "${clients[node]##*:}" "${SERVERS_PIDS[node - 4]}" "$SERVERS_DIR/etcd-$node.log"; done
   # Fields: address, id, version, size, whether it leads.
   status=$(timeout 30 etcdctl --endpoints "$(IFS=, && printf '%s' "${clients[*]}")" endpoint status)
   leader=$(awk -F ', ' '$5 == "true" { print $1 }' <<<"$status")
   [[ -n $leader ]] || servers_fail "no etcd leads: $status"
-  measure etcd etcd "$leader"
-  servers_stop
+  add_server etcd 3 etcd "$leader"
 }
 
-compare_nats() {
+start_nats() {
   local node clients=() peers=() routes=()
   for node in 1 2 3; do
     servers_pick_port && clients[node]=$SERVERS_HOST:$SERVERS_PORT
@@ -214,10 +230,9 @@ TEXT
     nats-server --config "$SERVERS_DIR/nats-$node.conf" </dev/null >"$SERVERS_DIR/nats-$node.log" 2>&1 &
     SERVERS_PIDS+=("$!")
   done
-  for node in 1 2 3; do servers_await "${clients[node]##*:}" "${SERVERS_PIDS[node - 1]}" "$SERVERS_DIR/nats-$node.log"; done
+  for node in 1 2 3; do servers_await "${clients[node]##*:}" "${SERVERS_PIDS[node - 4]}" "$SERVERS_DIR/nats-$node.log"; done
   leader=$(timeout 120 "$load" nats-create "${clients[1]}" </dev/null)
-  measure nats nats "${clients[${leader#n}]}"
-  servers_stop
+  add_server nats 3 nats "${clients[${leader#n}]}"
 }
 
 # ---- tables
@@ -228,15 +243,16 @@ ratio() {
 }
 
 print_rates() {
-  local server name count
+  local server name count key
   printf '| server |'
   for count in "${counts[@]}"; do printf ' appends/s (%d) | p50 ms | CPU µs |' "$count"; done
   printf '\n|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|\n'
   while IFS=: read -r server name; do
-    [[ -n ${rate[$server,1]:-} ]] || continue
+    [[ -n ${rate[$server,append,1]:-} ]] || continue
     printf '| %s |' "$name"
     for count in "${counts[@]}"; do
-      awk "BEGIN { printf \" %d | %.2f | %.0f |\", ${rate[$server,$count]}, ${p50[$server,$count]} / 1000, ${cpu[$server,$count]} }"
+      key=$server,append,$count
+      awk "BEGIN { printf \" %d | %.2f | %.0f |\", ${rate[$key]}, ${p50[$key]} / 1000, ${cpu[$key]} }"
     done
     printf '\n'
   done <<'TEXT'
@@ -251,7 +267,7 @@ TEXT
 # The ratio of the rates of $1 and $2 for each number of clients.
 ratios() {
   local count list=()
-  for count in "${counts[@]}"; do list+=("$(ratio "${rate[$1,$count]:-}" "${rate[$2,$count]:-}")"); done
+  for count in "${counts[@]}"; do list+=("$(ratio "${rate[$1,append,$count]:-}" "${rate[$2,append,$count]:-}")"); done
   printf '%s / %s / %s' "${list[@]}"
 }
 
@@ -260,18 +276,31 @@ print_ratios() {
 | | ratio |
 |---|--:|
 | 3 nodes to Redis, with 1 / 16 / 256 clients | $(ratios three redis) |
-| server CPU per append, 3 nodes to Redis, 256 clients | $(ratio "${cpu[three,256]:-}" "${cpu[redis,256]:-}") |
-| 1 node to Redis, 256 clients | $(ratio "${rate[one,256]:-}" "${rate[redis,256]:-}") |
-| gRPC with one connection to RESP, 3 nodes, 256 clients | $(ratio "${rate[grpc,256]:-}" "${rate[three,256]:-}") |
-| 3 nodes to etcd, 256 clients | $(ratio "${rate[three,256]:-}" "${rate[etcd,256]:-}") |
+| server CPU per append, 3 nodes to Redis, 256 clients | $(ratio "${cpu[three,append,256]:-}" "${cpu[redis,append,256]:-}") |
+| 1 node to Redis, 256 clients | $(ratio "${rate[one,append,256]:-}" "${rate[redis,append,256]:-}") |
+| gRPC with one connection to RESP, 3 nodes, 256 clients | $(ratio "${rate[three,grpc-append,256]:-}" "${rate[three,append,256]:-}") |
+| 3 nodes to etcd, 256 clients | $(ratio "${rate[three,append,256]:-}" "${rate[etcd,append,256]:-}") |
 | 3 nodes to NATS, with 1 / 16 / 256 clients | $(ratios three nats) |
-| pipelines of 16 XADD, 16 clients: 1 node / 3 nodes to Redis | $(ratio "${rate[one-pipeline,16]:-}" \
-    "${rate[redis-pipeline,16]:-}") / $(ratio "${rate[three-pipeline,16]:-}" "${rate[redis-pipeline,16]:-}") |
-| server CPU per append in these pipelines, 3 nodes to Redis | $(ratio "${cpu[three-pipeline,16]:-}" \
-    "${cpu[redis-pipeline,16]:-}") |
-| XREADGROUP and XACK of 10 entries, 3 nodes to Redis, 16 clients | $(ratio "${rate[three-group,16]:-}" "${rate[redis-group,16]:-}") |
+| pipelines of 16 XADD, 16 clients: 1 node / 3 nodes to Redis | $(ratio "${rate[one,pipeline,16]:-}" \
+    "${rate[redis,pipeline,16]:-}") / $(ratio "${rate[three,pipeline,16]:-}" "${rate[redis,pipeline,16]:-}") |
+| server CPU per append in these pipelines, 3 nodes to Redis | $(ratio "${cpu[three,pipeline,16]:-}" \
+    "${cpu[redis,pipeline,16]:-}") |
+| XREADGROUP and XACK of 10 entries, 3 nodes to Redis, 16 clients | $(ratio "${rate[three,group,16]:-}" "${rate[redis,group,16]:-}") |
 
-Batches of 100 entries over gRPC, 3 nodes, 16 clients: ${rate[batch,256]:-–} entries/s.
+Batches of 100 entries over gRPC, 3 nodes, 16 clients: ${rate[three,grpc-batch,16]:-–} entries/s.
+TEXT
+}
+
+print_costs() {
+  local key name
+  printf '| | servers | of that in the kernel | client |\n|---|--:|--:|--:|\n'
+  while IFS=: read -r key name; do
+    awk "BEGIN { printf \"| $name | %.1f | %.1f | %.1f |\\n\", ${cpu[$key]}, ${kernel[$key]}, ${client[$key]} }"
+  done <<'TEXT'
+redis,append,256:Redis
+one,append,256:Millstream, 1 node
+three,append,256:Millstream, 3 nodes
+three,grpc-append,256:Millstream, 3 nodes, gRPC
 TEXT
 }
 
@@ -290,15 +319,23 @@ if servers_install nats-server nats-server; then nats=true; fi
 build
 
 SECONDS=0
-compare_redis
-compare_one_node
-compare_three_nodes
-if $etcd; then compare_etcd; else servers_say "etcd cannot be installed and is left out"; fi
-if $nats; then compare_nats; else servers_say "NATS cannot be installed and is left out"; fi
+start_redis
+start_one_node
+start_three_nodes
+if $etcd; then start_etcd; else servers_say "etcd cannot be installed and is left out"; fi
+if $nats; then start_nats; else servers_say "NATS cannot be installed and is left out"; fi
+take_turns 1 "${servers[@]/%/:append}"
+take_turns 16 "${servers[@]/%/:append}"
+take_turns 256 "${servers[@]/%/:append}" three:grpc-append
+take_turns 16 {redis,three}:group
+take_turns 16 {redis,one,three}:pipeline three:grpc-batch
+for name in rate p50 cpu kernel client; do keep_medians "$name"; done
 
 printf '\nAppends with (1), (16) and (256) clients, median latency, and CPU time of all servers per append:\n\n'
 print_rates
 printf '\n'
 print_ratios
-printf '\n%s s each, %d cores for servers and clients, load %s; %s.\n' "$seconds" "$(nproc)" \
+printf '\nCPU time per append with 256 clients, in µs:\n\n'
+print_costs
+printf '\nMedians of %d rounds of %d s, %d cores for servers and clients, load %s; %s.\n' "$rounds" "$seconds" "$(nproc)" \
   "$(cut -d ' ' -f 2 /proc/loadavg)" "$(versions | paste -sd, | sed 's/,/, /g')"
