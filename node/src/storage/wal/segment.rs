@@ -15,7 +15,10 @@ pub(super) const SEGMENT_HEADER: u64 = 64;
 const MAGIC: u64 = 0x0100_4c41_574c_494d;
 /// Zeros are written and synced in steps of this many bytes, so that a new segment does not delay the syncs of the
 /// current one for long.
-const ZEROS: usize = 1 << 20;
+const ZEROS: u64 = 1 << 20;
+/// Bytes of one write of zeros. Linux caches a file in pieces (folios) as large as the writes that created it, and each later
+/// write and sync of a batch examines all blocks of its piece.
+const ZEROS_PER_WRITE: u64 = 32 << 10;
 
 pub(super) struct Segment {
     /// Part of the file name and of the seed of the checksums.
@@ -154,13 +157,15 @@ fn adopt(
 
 /// Writes zeros from `start` to `end`, with a sync after each step.
 pub(super) fn write_zeros(file: &dyn File, start: u64, end: u64) -> io::Result<()> {
-    let zeros = vec![0; ZEROS.min(end.saturating_sub(start) as usize)];
+    let zeros = vec![0; ZEROS_PER_WRITE as usize];
     let mut at = start;
     while at < end {
-        let step = zeros.len().min((end - at) as usize);
-        file.write_all_at(&zeros[..step], at)?;
-        file.sync()?;
-        at += step as u64;
+        let next = (at + 1).next_multiple_of(ZEROS_PER_WRITE).min(end);
+        file.write_all_at(&zeros[..(next - at) as usize], at)?;
+        if next == end || next.is_multiple_of(ZEROS) {
+            file.sync()?;
+        }
+        at = next;
     }
     Ok(())
 }
