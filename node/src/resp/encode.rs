@@ -73,7 +73,8 @@ pub(super) fn map(fields: Vec<(&'static str, Reply)>) -> Reply {
 }
 
 pub(super) fn id(id: EntryId) -> Reply {
-    Reply::text(id.to_string())
+    let (mut ms, mut seq) = (itoa::Buffer::new(), itoa::Buffer::new());
+    Reply::text([ms.format(id.ms), "-", seq.format(id.seq)].concat())
 }
 
 pub(super) fn text(text: &str) -> Reply {

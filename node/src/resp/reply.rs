@@ -5,7 +5,7 @@
 //!
 //! Source: <https://redis.io/docs/latest/develop/reference/protocol-spec/>.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 
 /// The protocol version of a connection: 2 until `HELLO 3`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -105,9 +105,9 @@ impl Reply {
                 put_bulk(out, b'=', &content);
             }
             Self::Verbatim(text) => put_bulk(out, b'$', text.as_bytes()),
-            Self::Null | Self::NullArray if three => out.put_slice(b"_\r\n"),
-            Self::Null => out.put_slice(b"$-1\r\n"),
-            Self::NullArray => out.put_slice(b"*-1\r\n"),
+            Self::Null | Self::NullArray if three => out.extend_from_slice(b"_\r\n"),
+            Self::Null => out.extend_from_slice(b"$-1\r\n"),
+            Self::NullArray => out.extend_from_slice(b"*-1\r\n"),
             Self::Array(items) => put_all(out, b'*', items, version),
             Self::Written(Written { items, bytes, .. }) => {
                 put_number(out, b'*', *items as i64);
@@ -141,9 +141,9 @@ fn one_line(text: &str) -> Vec<u8> {
 
 fn put_line(out: &mut BytesMut, kind: u8, line: &[u8]) {
     out.reserve(line.len() + 3);
-    out.put_u8(kind);
-    out.put_slice(line);
-    out.put_slice(b"\r\n");
+    out.extend_from_slice(&[kind]);
+    out.extend_from_slice(line);
+    out.extend_from_slice(b"\r\n");
 }
 
 fn put_number(out: &mut BytesMut, kind: u8, number: i64) {
@@ -153,8 +153,8 @@ fn put_number(out: &mut BytesMut, kind: u8, number: i64) {
 fn put_bulk(out: &mut BytesMut, kind: u8, bytes: &[u8]) {
     put_number(out, kind, bytes.len() as i64);
     out.reserve(bytes.len() + 2);
-    out.put_slice(bytes);
-    out.put_slice(b"\r\n");
+    out.extend_from_slice(bytes);
+    out.extend_from_slice(b"\r\n");
 }
 
 fn put_all(out: &mut BytesMut, kind: u8, items: &[Reply], version: Version) {

@@ -207,12 +207,15 @@ fn line(buffer: &[u8], end: usize) -> &[u8] {
 
 /// An integer in the format of Redis: an optional `-`, no leading zeros, no spaces.
 pub(super) fn number(digits: &[u8]) -> Option<i64> {
-    let is_plain = match digits {
-        [b'0'] => true,
-        [b'-', b'1'..=b'9', rest @ ..] | [b'1'..=b'9', rest @ ..] => rest.iter().all(u8::is_ascii_digit),
-        _ => false,
+    let (sign, digits) = match digits {
+        [b'0'] => return Some(0),
+        [b'-', b'1'..=b'9', ..] => (-1, digits.get(1..)?),
+        [b'1'..=b'9', ..] => (1, digits),
+        _ => return None,
     };
-    std::str::from_utf8(digits).ok().filter(|_| is_plain)?.parse().ok()
+    digits.iter().try_fold(0, |number: i64, digit| {
+        number.checked_mul(10)?.checked_add(sign * i64::from(char::from(*digit).to_digit(10)?))
+    })
 }
 
 /// An inline command: words, possibly in quotes.

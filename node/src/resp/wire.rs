@@ -6,21 +6,24 @@
 use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
+use std::mem::MaybeUninit;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::reply::{Reply, Version};
 use super::request::{Bounds, Parser, ProtocolError};
 use crate::world::BoxedIo;
 
-/// The input buffer of an idle connection, in bytes.
+/// The largest buffer of an idle connection, in bytes.
 const READ_MIN: usize = 4 << 10;
-/// The size of reads on a busy connection, in bytes.
+/// The size of reads, in bytes.
+const READ_STACK: usize = 16 << 10;
+/// The same while a large request arrives.
 const READ_MAX: usize = 64 << 10;
 /// Replies are sent once they have so many bytes, or when there is no other request.
 const WRITE: usize = 64 << 10;
@@ -86,13 +89,8 @@ impl Wire {
     /// Waits until input has arrived or some of the replies have been sent; false: the input has ended. Without `reads`, it
     /// only sends. Cancelling it loses no input.
     pub(super) async fn exchange(&mut self, reads: bool) -> io::Result<bool> {
-        if reads {
-            if self.input.is_empty() && READ_MIN < self.input.capacity() {
-                self.input = BytesMut::new();
-            }
-            // The buffer grows with the input that has arrived, not with announced lengths.
-            let more = if self.input.len() < READ_MIN { READ_MIN } else { READ_MAX };
-            self.input.reserve(more);
+        if reads && self.input.is_empty() && READ_MIN < self.input.capacity() {
+            self.input = BytesMut::new();
         }
         let exchange = |wire: &mut Self, cx: &mut Context<'_>| {
             let before = wire.unsent;
@@ -105,12 +103,27 @@ impl Wire {
             if !reads {
                 return Poll::Pending;
             }
-            let arrived = ready!(pin!(wire.io.read_buf(&mut wire.input)).poll(cx))?;
+            let arrived = ready!(wire.poll_read(cx))?;
             // A client that sends is alive, and may read later.
             wire.due = None;
             Poll::Ready(Ok(0 < arrived))
         };
         self.in_time(exchange).await
+    }
+
+    /// Adds to the input, and returns the number of bytes. The buffer grows with the input that has arrived, not with announced
+    /// lengths.
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        if READ_MIN <= self.input.len() {
+            self.input.reserve(READ_MAX);
+            return pin!(self.io.read_buf(&mut self.input)).poll(cx);
+        }
+        // By way of the stack, so that a connection with small requests needs only a small buffer.
+        let mut stack = [MaybeUninit::uninit(); READ_STACK];
+        let mut read = ReadBuf::uninit(&mut stack);
+        ready!(Pin::new(&mut self.io).poll_read(cx, &mut read))?;
+        self.input.extend_from_slice(read.filled());
+        Poll::Ready(Ok(read.filled().len()))
     }
 
     /// Whether more input may be read before the requests in the buffer have been executed.

@@ -23,9 +23,17 @@ const VERSION: u8 = 1;
 
 /// The body of a block: 1 to [`BLOCK_ENTRIES`] entries with ascending ids. It includes entries that were deleted after
 /// it was written; only the state knows which.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Eq, Default)]
 pub struct Block {
     entries: Vec<Entry>,
+    /// The encoding of all entries, if their fields are slices of it.
+    encoded: Option<Bytes>,
+}
+
+impl PartialEq for Block {
+    fn eq(&self, other: &Self) -> bool {
+        self.entries == other.entries
+    }
 }
 
 impl Block {
@@ -38,6 +46,13 @@ impl Block {
     pub(crate) fn push(&mut self, entry: Entry) {
         debug_assert!(self.entries.last().is_none_or(|last| last.id < entry.id));
         self.entries.push(entry);
+        self.encoded = None;
+    }
+
+    /// The same entries with their fields in one allocation, which a checkpoint writes as it is. `None` for a single entry, which
+    /// may be large and would gain nothing.
+    pub(crate) fn packed(&self) -> Option<Block> {
+        (1 < self.entries.len()).then(|| Block::decode(self.row_from(0)).ok()).flatten()
     }
 
     /// The position of `id` in [`Block::entries`], or where it would be.
@@ -49,8 +64,12 @@ impl Block {
         self.encode_from(0)
     }
 
-    /// Encodes a part of the body: the entries from `position` on.
-    pub(crate) fn encode_from(&self, position: usize) -> Vec<u8> {
+    /// The row with a part of the body: the entries from `position` on.
+    pub(crate) fn row_from(&self, position: usize) -> Bytes {
+        self.encoded.clone().filter(|_| position == 0).unwrap_or_else(|| self.encode_from(position).into())
+    }
+
+    fn encode_from(&self, position: usize) -> Vec<u8> {
         let entries = self.entries.get(position..).unwrap_or_default();
         let bytes: usize = entries.iter().map(|entry| entry.fields.packed_len() + 16).sum();
         let mut out = Vec::with_capacity(bytes + 4);
@@ -78,7 +97,7 @@ impl Block {
         if !rest.is_empty() {
             return Err(BlockFormatError(format!("{} unexpected bytes at the end", rest.len())));
         }
-        Ok(Block { entries })
+        Ok(Block { entries, encoded: Some(bytes) })
     }
 
     /// Adds the next part of the body; `position` is that of its first entry.
@@ -92,6 +111,7 @@ impl Block {
             return Err(BlockFormatError(format!("the part at position {position} does not continue the block")));
         }
         self.entries.extend(part.entries);
+        self.encoded = None;
         Ok(())
     }
 
@@ -99,7 +119,7 @@ impl Block {
     pub fn cut(self: &Arc<Self>, entries: u32) -> Option<Arc<Block>> {
         match self.entries.get(..entries as usize)? {
             all if all.len() == self.entries.len() => Some(self.clone()),
-            first => Some(Arc::new(Block { entries: first.to_vec() })),
+            first => Some(Arc::new(Block { entries: first.to_vec(), encoded: None })),
         }
     }
 }

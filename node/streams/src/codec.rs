@@ -79,7 +79,7 @@ pub fn encode_proposal(
 ) -> Bytes {
     let mut bytes = Vec::with_capacity(command.byte_len().saturating_add(PROPOSAL_BYTES).min(CAPACITY_MAX));
     bytes.push(VERSION);
-    let mut e = Encoder::new(bytes);
+    let mut e = Encoder::new(Writer(bytes));
     let mut encode = || {
         e.array(4 + u64::from(users_at != 0))?.u64(at_ms)?.encode(request)?.encode(command)?.u64(bytes_max)?;
         if users_at != 0 { e.u64(users_at)?.ok() } else { Ok(()) }
@@ -87,7 +87,7 @@ pub fn encode_proposal(
     let encoded = encode().is_ok();
     // Writing to a Vec cannot fail, and no `Encode` in this crate returns errors.
     debug_assert!(encoded);
-    e.into_writer().into()
+    e.into_writer().0.into()
 }
 
 /// Returns the proposal and a hash of its command only: the attempts of one request can differ in time and limit, but
@@ -128,7 +128,8 @@ impl Reply {
 /// Encodes an outcome as sessions record it.
 pub fn encode_outcome(outcome: &Outcome) -> Bytes {
     let results = if let Ok(Reply::Batched(batched)) = outcome { batched.results.len() } else { 0 };
-    encode_into(Vec::with_capacity(OUTCOME_BYTES * (2 + results)), outcome).into()
+    // The copy is one allocation of the exact size.
+    Bytes::copy_from_slice(&encode_into(Vec::with_capacity(OUTCOME_BYTES * (2 + results)), outcome))
 }
 
 /// Decodes [`encode_outcome`].
@@ -154,13 +155,26 @@ pub(crate) fn encode<T: Encode<()>>(value: &T) -> Vec<u8> {
     encode_into(Vec::with_capacity(64), value)
 }
 
-fn encode_into<T: Encode<()>>(bytes: Vec<u8>, value: &T) -> Vec<u8> {
-    let mut e = Encoder::new(bytes);
-    e.writer_mut().push(VERSION);
+fn encode_into<T: Encode<()>>(mut bytes: Vec<u8>, value: &T) -> Vec<u8> {
+    bytes.push(VERSION);
+    let mut e = Encoder::new(Writer(bytes));
     let encoded = e.encode(value).is_ok();
     // Writing to a Vec cannot fail, and no `Encode` in this crate returns errors.
     debug_assert!(encoded);
-    e.into_writer()
+    e.into_writer().0
+}
+
+/// minicbor's own writer for a `Vec` is not inlined, so it calls `memcpy` for every single byte.
+struct Writer(Vec<u8>);
+
+impl minicbor::encode::Write for Writer {
+    type Error = std::convert::Infallible;
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> Result<(), Self::Error> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
 }
 
 /// Decodes [`encode`]. Remaining bytes are an error.

@@ -110,8 +110,9 @@ impl Entries {
             }
             (sealed, open) => {
                 // The previously open block is sealed, and its index row must say so.
-                if let Some(slot) = sealed.filter(|_| open.is_some()) {
+                if let Some(mut slot) = sealed.filter(|_| open.is_some()) {
                     self.dirty_blocks.insert(*slot.key());
+                    slot.get_mut().pack();
                 }
                 if let Some(journal) = &mut self.journal {
                     journal.save(id, None);

@@ -170,7 +170,9 @@ impl FieldsBuilder {
         if self.bytes > ENTRY_BYTES_MAX {
             return Err(FieldsError::TooLarge);
         }
-        let mut packed = Vec::with_capacity(self.pairs.len() + 3);
+        // Exact, because `Bytes` needs a second allocation for a `Vec` with spare capacity.
+        let count_bytes = self.count.ilog2() as usize / 7 + 1;
+        let mut packed = Vec::with_capacity(count_bytes + self.pairs.len());
         varint::put(&mut packed, self.count as u64);
         packed.extend_from_slice(&self.pairs);
         Ok(Fields(packed.into()))

@@ -131,7 +131,7 @@ impl Piece {
             rows.put(RowKey::block_index(stream, first), codec::encode(&row));
         }
         for FrozenBody { key, written_from, held_from, entries } in &self.bodies {
-            rows.put(RowKey::body(key, *written_from), entries.encode_from((written_from - held_from) as usize));
+            rows.put(RowKey::body(key, *written_from), entries.row_from((written_from - held_from) as usize));
         }
         for (stream, name, head) in self.groups {
             rows.put(RowKey::group(stream, &name), codec::encode(&head));
@@ -179,7 +179,7 @@ fn list_group(stream: u64, name: &GroupName, group: &Group, rows: &mut Rows) {
 pub(crate) struct Rows(Vec<(RowKey, Option<Bytes>)>);
 
 impl Rows {
-    fn put(&mut self, key: RowKey, value: Vec<u8>) {
+    fn put(&mut self, key: RowKey, value: impl Into<Bytes>) {
         self.0.push((key, Some(value.into())));
     }
 

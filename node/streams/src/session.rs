@@ -5,7 +5,7 @@
 //! it receives responses, which keeps sessions small. An unknown session is refused and never created implicitly:
 //! otherwise a retry after the session's expiry would be applied a second time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use minicbor::{Decode, Encode};
@@ -38,11 +38,14 @@ struct Session {
     head: SessionHead,
     /// The session's time in [`Sessions::by_age`].
     noted_ms: u64,
-    replies: BTreeMap<u64, Record>,
+    /// Ascending by sequence. Requests arrive almost in order, so records are added near the end and removed at the front.
+    replies: VecDeque<SessionRecord>,
     /// Whether the session is in [`Sessions::dirty`].
     queued: bool,
     /// Pages that changed since the last freeze, including deleted ones.
     dirty_pages: BTreeSet<u64>,
+    /// The page that was last added to them, which saves most lookups.
+    last_dirty: Option<u64>,
 }
 
 #[derive(Debug, Clone, Encode, Decode)]
@@ -103,14 +106,7 @@ impl Sessions {
             self.close(oldest.1);
         }
         let head = SessionHead { active_ms: now_ms, floor: 1, owner };
-        let opened = Session {
-            noted_ms: head.active_ms,
-            head,
-            replies: BTreeMap::new(),
-            queued: true,
-            dirty_pages: BTreeSet::new(),
-        };
-        self.sessions.insert(session, opened);
+        self.sessions.insert(session, Session { queued: true, ..Session::new(head) });
         self.by_age.insert((now_ms, session));
         self.dirty.insert(session);
         self.dirty_bytes += SESSION_DIRTY_BYTES;
@@ -135,7 +131,7 @@ impl Sessions {
         let Some(mut closed) = self.sessions.remove(&session) else { return false };
         self.by_age.remove(&(closed.noted_ms, session));
         self.dirty.insert(session);
-        closed.dirty_pages.extend(closed.replies.keys().map(|sequence| page_of(*sequence)));
+        closed.dirty_pages.extend(closed.replies.iter().map(|(sequence, _)| page_of(*sequence)));
         for page in closed.dirty_pages {
             self.deleted.insert((session, page));
         }
@@ -148,7 +144,7 @@ impl Sessions {
 
     /// Whether the outcome of a request is recorded, so that applying it again only returns that.
     pub(crate) fn is_recorded(&self, request: &RequestId) -> bool {
-        self.sessions.get(&request.session).is_some_and(|session| session.replies.contains_key(&request.sequence))
+        self.sessions.get(&request.session).is_some_and(|session| session.get(request.sequence).is_some())
     }
 
     pub(crate) fn admit(&mut self, request: RequestId, fingerprint: u64, now_ms: u64) -> Admission {
@@ -173,7 +169,7 @@ impl Sessions {
         if sequence < floor || sequence - floor >= SESSION_WINDOW {
             return Admission::Refused(Refusal::SequenceOutOfWindow { sequence, floor });
         }
-        match session.replies.get(&sequence) {
+        match session.get(sequence) {
             None => Admission::New,
             _ if crate::mutant!(DedupOff) => Admission::New,
             Some(record) if record.fingerprint == fingerprint => Admission::Repeated(record.outcome.clone()),
@@ -184,8 +180,8 @@ impl Sessions {
     /// Records the outcome of an admitted request, unless the session was closed in the meantime.
     pub(crate) fn record(&mut self, request: RequestId, fingerprint: u64, outcome: Bytes) {
         if let Some(session) = self.sessions.get_mut(&request.session) {
-            session.dirty_pages.insert(page_of(request.sequence));
-            session.replies.insert(request.sequence, Record { fingerprint, outcome });
+            session.mark_dirty(request.sequence);
+            session.insert(request.sequence, Record { fingerprint, outcome });
         }
     }
 }
@@ -195,23 +191,50 @@ fn page_of(sequence: u64) -> u64 {
 }
 
 impl Session {
+    fn new(head: SessionHead) -> Self {
+        let (replies, dirty_pages) = Default::default();
+        Self { noted_ms: head.active_ms, head, replies, queued: false, dirty_pages, last_dirty: None }
+    }
+
+    /// The position of a sequence in the records, or where it would be.
+    fn position(&self, sequence: u64) -> Result<usize, usize> {
+        match self.replies.back() {
+            Some((last, _)) if sequence <= *last => self.replies.binary_search_by_key(&sequence, |record| record.0),
+            _ => Err(self.replies.len()),
+        }
+    }
+
+    fn get(&self, sequence: u64) -> Option<&Record> {
+        self.replies.get(self.position(sequence).ok()?).map(|(_, record)| record)
+    }
+
+    fn insert(&mut self, sequence: u64, record: Record) {
+        match self.position(sequence) {
+            Ok(at) => self.replies[at].1 = record,
+            Err(at) => self.replies.insert(at, (sequence, record)),
+        }
+    }
+
+    fn mark_dirty(&mut self, sequence: u64) {
+        let page = page_of(sequence);
+        if self.last_dirty.replace(page) != Some(page) {
+            self.dirty_pages.insert(page);
+        }
+    }
+
     fn raise_floor(&mut self, completed_below: u64) {
         if completed_below <= self.head.floor {
             return;
         }
         self.head.floor = completed_below;
-        while let Some(first) = self.replies.first_entry()
-            && *first.key() < completed_below
-        {
-            self.dirty_pages.insert(page_of(*first.key()));
-            first.remove();
+        while let Some((sequence, _)) = self.replies.pop_front_if(|(sequence, _)| *sequence < completed_below) {
+            self.mark_dirty(sequence);
         }
     }
 
     fn page(&self, page: u64) -> Vec<SessionRecord> {
-        let from = page * SESSION_PAGE_REPLIES;
-        let records = self.replies.range(from..=from + (SESSION_PAGE_REPLIES - 1));
-        records.map(|(sequence, record)| (*sequence, record.clone())).collect()
+        let (Ok(from) | Err(from)) = self.position(page * SESSION_PAGE_REPLIES);
+        self.replies.range(from..).take_while(|(sequence, _)| page_of(*sequence) == page).cloned().collect()
     }
 }
 
@@ -243,7 +266,8 @@ impl Sessions {
                 frozen.sessions.push((id, None));
                 continue;
             };
-            session.queued = false;
+            (session.queued, session.last_dirty) = (false, None);
+            session.replies.shrink_to_fit();
             frozen.sessions.push((id, Some(session.head.clone())));
             for page in std::mem::take(&mut session.dirty_pages) {
                 if !crate::mutant!(DedupNotInCheckpoint) {
@@ -256,7 +280,7 @@ impl Sessions {
     pub(crate) fn all_rows(&self, frozen: &mut Piece) {
         for (id, session) in &self.sessions {
             frozen.sessions.push((*id, Some(session.head.clone())));
-            let pages: BTreeSet<u64> = session.replies.keys().map(|sequence| page_of(*sequence)).collect();
+            let pages: BTreeSet<u64> = session.replies.iter().map(|(sequence, _)| page_of(*sequence)).collect();
             frozen.replies.extend(pages.into_iter().map(|page| (*id, page, session.page(page))));
         }
     }
@@ -265,14 +289,7 @@ impl Sessions {
     pub(crate) fn restore(&mut self, id: u64, row: &[u8]) -> Result<(), DecodeError> {
         let head: SessionHead = codec::decode(row)?;
         self.by_age.insert((head.active_ms, id));
-        let session = Session {
-            noted_ms: head.active_ms,
-            head,
-            replies: BTreeMap::new(),
-            queued: false,
-            dirty_pages: BTreeSet::new(),
-        };
-        self.sessions.insert(id, session);
+        self.sessions.insert(id, Session::new(head));
         Ok(())
     }
 
@@ -287,7 +304,7 @@ impl Sessions {
             if page_of(sequence) != page {
                 return Err(malformed("a recorded outcome is in the wrong page"));
             }
-            session.replies.insert(sequence, Record { fingerprint, outcome: outcome.into() });
+            session.insert(sequence, Record { fingerprint, outcome: outcome.into() });
         }
         Ok(())
     }

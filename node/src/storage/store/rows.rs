@@ -28,8 +28,10 @@ const NUMBER_KEY: &[u8] = &[0];
 /// Longer than any key: this many bytes ff come after all keys.
 const KEY_BYTES_MAX: usize = 16 << 10;
 
-/// Pieces to write (`Some`) and to delete (`None`), by raw key.
-pub(super) type RawBatch = Vec<(Vec<u8>, Option<Bytes>)>;
+/// Pieces to write (`Some`) and to delete (`None`), by raw key. They are made while the engine takes them, so that a
+/// checkpoint is not in memory twice.
+pub(super) type RawBatch = Box<dyn Iterator<Item = RawPiece>>;
+pub(super) type RawPiece = (Vec<u8>, Option<Bytes>);
 
 /// What to delete in addition when a batch changes a piece: a range of raw keys, end exclusive. The arguments are the raw
 /// key, the value that is replaced or deleted, and the new one.
@@ -143,18 +145,18 @@ impl<E: RawStore> StateStore for RowStore<E> {
     }
 
     fn commit(&self, batch: Batch) -> Result<(), StoreError> {
-        let mut raw = RawBatch::with_capacity(batch.len() + 1);
-        for (key, value) in last_values(batch) {
-            match value {
-                // With all further pieces (`obsolete_pieces`).
-                None => raw.push((piece_key(&key, 0), None)),
-                Some(value) => put_pieces(&key, &value, &mut raw)?,
-            }
+        if batch.iter().flat_map(|(_, value)| value).any(|value| u32::try_from(value.len()).is_err()) {
+            return Err(std::io::Error::other("a row of more than 4 GiB").into());
         }
+        let raw = last_values(batch).into_iter().flat_map(|(key, value)| match value {
+            // With all further pieces (`obsolete_pieces`).
+            None => vec![(piece_key(&key, 0), None)],
+            Some(value) => pieces_of(&key, &value),
+        });
         let number = self.batches.load(Ordering::Acquire) + 1;
         let crc = crc32c::crc32c(&number.to_le_bytes());
         let numbered = [&crc.to_le_bytes()[..], &number.to_le_bytes()].concat();
-        raw.push((NUMBER_KEY.to_vec(), Some(numbered.into())));
+        let raw = Box::new(raw.chain([(NUMBER_KEY.to_vec(), Some(numbered.into()))]));
         {
             let _changing = self.pieces.write().unwrap_or_else(PoisonError::into_inner);
             self.engine.apply(raw, obsolete_pieces)?;
@@ -338,22 +340,22 @@ fn obsolete_pieces(raw_key: &[u8], before: &[u8], after: Option<&[u8]>) -> Optio
     (from < pieces(before)).then(|| ([row, &from.to_be_bytes()].concat(), [row, &[0xff; 4]].concat()))
 }
 
-/// Adds the pieces of a row.
-fn put_pieces(key: &[u8], value: &Bytes, raw: &mut RawBatch) -> Result<(), StoreError> {
-    let length = u32::try_from(value.len()).map_err(|_| std::io::Error::other("a row of more than 4 GiB"))?;
+/// The pieces of a row of less than 4 GiB.
+fn pieces_of(key: &[u8], value: &Bytes) -> Vec<RawPiece> {
+    let length = value.len() as u32;
     let pieces = value.len().div_ceil(PIECE_BYTES).max(1) as u32;
     let mut first = Vec::with_capacity(HEADER + value.len().min(PIECE_BYTES));
     first.extend_from_slice(&checksum(key, pieces, value).to_le_bytes());
     first.extend_from_slice(&pieces.to_le_bytes());
     first.extend_from_slice(&length.to_le_bytes());
     first.extend_from_slice(&value[..value.len().min(PIECE_BYTES)]);
-    raw.push((piece_key(key, 0), Some(first.into())));
+    let mut raw = vec![(piece_key(key, 0), Some(first.into()))];
     for piece in 1..pieces {
         let start = piece as usize * PIECE_BYTES;
         let end = value.len().min(start + PIECE_BYTES);
         raw.push((piece_key(key, piece), Some(value.slice(start..end))));
     }
-    Ok(())
+    raw
 }
 
 fn piece_key(key: &[u8], piece: u32) -> Vec<u8> {

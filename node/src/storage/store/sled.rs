@@ -234,7 +234,8 @@ mod tests {
         let before = store.log_syncs.load(Ordering::Relaxed);
         assert_eq!(before, 1, "what was read is synced before it is used");
         for round in 1..=3 {
-            store.apply(vec![(vec![round], Some(Bytes::from_static(b"v")))], |_, _, _| None).expect("applies");
+            let batch = Box::new([(vec![round], Some(Bytes::from_static(b"v")))].into_iter());
+            store.apply(batch, |_, _, _| None).expect("applies");
             store.sync().expect("syncs");
             assert_eq!(store.log_syncs.load(Ordering::Relaxed), before + u64::from(round));
         }

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 
 use super::error::StoreError;
-use super::rows::{RawBatch, RawStore};
+use super::rows::{RawPiece, RawStore};
 use super::sled::SledStore;
 use super::sled_sync::SIMULATED_SYNC;
 
@@ -100,7 +100,7 @@ fn open(directory: &Path) -> Result<SledStore, StoreError> {
 }
 
 /// Adds blocks, deletes varying numbers of old ones, and overwrites pages many times.
-fn batch(number: u64) -> RawBatch {
+fn batch(number: u64) -> Vec<RawPiece> {
     let mut seed = number;
     let mut random = |bound: u64| {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -152,7 +152,7 @@ fn lost_images(syncs_length: bool) -> (usize, usize) {
             };
         }
         states.push(state);
-        store.apply(changes, |_, _, _| None).expect("applies");
+        store.apply(Box::new(changes.into_iter()), |_, _, _| None).expect("applies");
         if number % BATCHES_PER_COMMIT == 0 {
             store.sync().expect("syncs");
             power.synced_length.store(power.length(), Ordering::SeqCst);

@@ -142,6 +142,14 @@ impl IndexedBlock {
         Arc::make_mut(self.held.get_or_insert_default()).push(entry);
     }
 
+    /// Moves the entries in memory to one allocation. Done when the block is sealed, while they are still in the CPU's cache: the
+    /// next entries then reuse their memory.
+    pub(super) fn pack(&mut self) {
+        if let Some(packed) = self.held.as_ref().and_then(|held| held.packed()) {
+            self.held = Some(Arc::new(packed));
+        }
+    }
+
     /// Removes the first `entries` entries from memory. Returns what contained them.
     pub(super) fn drop_first(&mut self, entries: u32) -> Option<Arc<Block>> {
         let count = entries.checked_sub(self.stored()).filter(|count| *count > 0)? as usize;
