@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use millstream_proto::v1 as pb;
 use tonic::Status;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 use crate::Rpc;
 
@@ -87,6 +87,10 @@ impl Encoder for AnyCodec {
     fn encode(&mut self, item: Self::Item, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
         item.encode(buffer)
     }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        small_buffers()
+    }
 }
 
 impl Decoder for AnyCodec {
@@ -96,4 +100,13 @@ impl Decoder for AnyCodec {
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
         Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
     }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        small_buffers()
+    }
+}
+
+/// tonic allocates two buffers for each call, by default of 8 KiB. These fit a small message, and grow as needed.
+fn small_buffers() -> BufferSettings {
+    BufferSettings::new(256, 32 << 10)
 }

@@ -103,9 +103,15 @@ enum Verb {
     Manual(Manual),
 }
 
+/// Imports and benchmarks allocate for every entry.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let cli = Cli::parse();
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    // The calls of a connection share its locks, so more threads would mostly wait for each other.
+    let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
+    let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
             say(format_args!("millstream: cannot start: {error}"));

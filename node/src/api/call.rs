@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use futures::FutureExt;
 use millstream_proto::v1 as pb;
-use millstream_streams::{Command, Query, Refusal, Reply, State};
+use millstream_streams::{Command, Query, Refusal, Reply, RequestId, State};
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Request, Response, Status};
 
@@ -14,7 +15,7 @@ use super::response::{self, Payloads};
 use super::values;
 use crate::access::Caller;
 use crate::config::Limits;
-use crate::replica::Freshness;
+use crate::replica::{Committed, Freshness};
 use crate::service::{Answered, Service};
 
 /// How long a call waits until this node knows its session.
@@ -123,25 +124,37 @@ impl Api {
         let Envelope { request: identity, options, .. } = request.take_envelope();
         let (identity, freshness) = (values::request_id(identity)?, values::freshness(options)?);
         let command = request.command(&self.service.limits)?;
-        self.permit(&caller, &command)?;
-        self.permit_session(&caller, identity.map(|identity| identity.session)).await?;
+        // Both are boxed, so that their code is not compiled again for each type of request.
         if let Command::Query(query) = &command {
-            let bytes_max = match query {
-                // Two entries, whatever their size.
-                Query::Stream(_) => usize::MAX,
-                // Half of the response for entries, half for groups, consumers and pending entries.
-                Query::Details { .. } => self.service.limits.response_bytes_max / 2,
-                _ => self.service.limits.response_bytes_max,
-            };
-            let answered = self.service.query(query, freshness, bytes_max).await.map_err(ApiError::from)?;
-            self.still_permits(&caller, &command)?;
+            let answered = self.query(&caller, &command, query, freshness).boxed().await?;
             return self.answered::<C>(&command, answered);
         }
-        let committed = self.service.execute(identity, &caller, &command).await.map_err(ApiError::from)?;
+        let committed = self.execute(identity, &caller, &command).boxed().await?;
         let receipt = pb::Receipt { log_index: committed.log_index, term: committed.term, group_id: 0 };
         let reply = committed.outcome.map_err(ApiError::from)?;
         let response = C::response(&command, reply, &mut Payloads::new(committed.entries))?;
         Ok(self.executed(response, Some(receipt), C::complete))
+    }
+
+    async fn execute(&self, identity: Option<RequestId>, caller: &Caller, command: &Command) -> Result<Committed> {
+        self.permit(caller, command)?;
+        self.permit_session(caller, identity.map(|identity| identity.session)).await?;
+        Ok(self.service.execute(identity, caller, command).await?)
+    }
+
+    /// Answers the `query` that `command` consists of.
+    async fn query(&self, caller: &Caller, command: &Command, query: &Query, freshness: Freshness) -> Result<Answered> {
+        self.permit(caller, command)?;
+        let bytes_max = match query {
+            // Two entries, whatever their size.
+            Query::Stream(_) => usize::MAX,
+            // Half of the response for entries, half for groups, consumers and pending entries.
+            Query::Details { .. } => self.service.limits.response_bytes_max / 2,
+            _ => self.service.limits.response_bytes_max,
+        };
+        let answered = self.service.query(query, freshness, bytes_max).await?;
+        self.still_permits(caller, command)?;
+        Ok(answered)
     }
 
     /// Refuses what the user has no permission for.

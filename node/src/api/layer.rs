@@ -10,6 +10,7 @@
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -34,13 +35,14 @@ const AHEAD: Duration = Duration::from_millis(2);
 #[derive(Clone)]
 pub(super) struct CallLayer<S> {
     inner: S,
-    service: Service,
+    /// The router clones this layer for each call.
+    service: Arc<Service>,
     request_bytes_max: usize,
 }
 
 impl<S> CallLayer<S> {
     pub(super) fn new(inner: S, service: Service, request_bytes_max: usize) -> Self {
-        Self { inner, service, request_bytes_max }
+        Self { inner, service: Arc::new(service), request_bytes_max }
     }
 
     /// Why a forwarded call is not accepted.
