@@ -4,6 +4,8 @@
 // The generated code contains the comments of the .proto files; `buf lint` checks that they exist.
 #![allow(missing_docs, unreachable_pub, clippy::all)]
 
+#[cfg(feature = "services")]
+mod codec;
 pub mod reasons;
 
 /// The public API.

@@ -30,6 +30,7 @@ fn generate(out: &Path) {
         .bytes(".")
         // In order, so that equal messages are equal bytes.
         .btree_map(".")
+        .codec_path("crate::codec::SmallBuffers")
         .build_transport(false)
         .client_mod_attribute(".", SERVICES)
         .server_mod_attribute(".", SERVICES)

@@ -52,6 +52,7 @@ pub const EXPECTED: &[&str] = &[
     "resp_clusterdown",
     "resp_outcome_unknown",
     "asked_again",
+    "commands_batched",
     "promise_nothing_changed",
     "entry_taken_over",
     "write_lost",

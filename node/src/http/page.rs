@@ -109,7 +109,8 @@ async fn data(service: &Service) -> Vec<Family> {
             continue;
         }
         let query = Query::Groups { stream: stream.clone(), after: None, count: left as u32 };
-        let Ok(Answered { answer: Answer::Groups { groups, .. }, .. }) = service.look_up(&query, usize::MAX) else {
+        let Ok(Answered { answer: Answer::Groups { groups, .. }, .. }) = service.look_up_cached(&query, usize::MAX)
+        else {
             continue;
         };
         for group in groups {
@@ -125,7 +126,7 @@ async fn data(service: &Service) -> Vec<Family> {
                 min_idle_ms: 0,
             });
             if 0 < group.pending
-                && let Ok(Answered { answer: Answer::Pending(page), .. }) = service.look_up(&first, usize::MAX)
+                && let Ok(Answered { answer: Answer::Pending(page), .. }) = service.look_up_cached(&first, usize::MAX)
             {
                 let first = page.entries.first();
                 let idle_ms = first.and_then(|entry| entry.idle_ms);

@@ -47,7 +47,7 @@ pub struct Execute<'c> {
 pub type Executed = Result<Option<Committed>, Unavailable>;
 
 /// A command that is committed and applied.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Committed {
     /// Index of its log entry. 0 if the command was refused before it was proposed, or is a query.
     pub log_index: u64,

@@ -26,6 +26,11 @@ pub trait PeerContext: Send + Sync + 'static {
     /// is the expected sender: the called node, for an answer; the node that opened the stream, for its later messages;
     /// `None` for a new request.
     fn check(&self, envelope: Option<&pb::Envelope>, from: Option<NodeId>) -> Result<(), IdentityError>;
+
+    /// Whether this node knows that its log is committed up to this index. Affects only when requests are sent.
+    fn is_committed(&self, _index: u64) -> bool {
+        false
+    }
 }
 
 /// An envelope is refused. The text is one sentence that says what to do.

@@ -28,6 +28,7 @@ mod join;
 mod link;
 mod options;
 mod outages;
+mod pacing;
 mod peers;
 mod receive_snapshot;
 mod replication;

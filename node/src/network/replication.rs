@@ -4,10 +4,6 @@
 //! that the next batch is sent while answers are outstanding. But the requests must end when the answers are dropped:
 //! openraft's next session reads the log through the same state and would wait for this one. So both sides share
 //! [`Shared`], and dropping its [`Guard`] ends the requests.
-//!
-//! After each commit, openraft makes a request without entries to announce it. While entries follow each other closely, such a
-//! request waits for the next entries, which announce the commit as well: one client that waits for each answer would otherwise
-//! cause twice as many messages.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -26,6 +22,7 @@ use tonic::Streaming;
 use super::convert::{append_to_pb, stream_result_from_pb, unreachable};
 use super::error::PeerError;
 use super::link::{Lane, Link};
+use super::pacing::{Commits, Pause};
 use super::peers::{Peers, Target, later};
 use crate::types::{LogEntry, LogPayload, NodeId, TypeConfig};
 use crate::world::{OnAnswer, OnRequest, RpcKind};
@@ -35,9 +32,6 @@ use crate::world::{OnAnswer, OnRequest, RpcKind};
 const SMALL_MAX: usize = 2;
 /// A request with more bytes than this is not small: 64 KiB. Many such requests fill a fast network.
 const SMALL_BYTES_MAX: usize = 64 << 10;
-
-/// How long the announcement of a commit waits for the next entries.
-const COMMIT_DELAY: Duration = Duration::from_millis(1);
 
 type Append = AppendEntriesRequest<TypeConfig>;
 type Answer = StreamAppendResult<TypeConfig>;
@@ -145,14 +139,17 @@ where
             }
         }
         self.peers.check_answer(&self.target, Lane::Append, &self.link, answer.envelope.as_ref())?;
-        let waker = self.shared.lock().answered();
+        let result = stream_result_from_pb(answer.result)?;
+        let may_lag = answer.envelope.is_some_and(|envelope| envelope.no_readers)
+            && matches!(result, Ok(Some(matched)) if self.peers.context.is_committed(matched.index));
+        let waker = self.shared.lock().answered(may_lag);
         match waker {
             Ok(waker) => waker.into_iter().for_each(Waker::wake),
             Err(()) => {
                 return Err(PeerError::Other(format!("node {} sent an answer without a request", self.target.id)));
             }
         }
-        Ok(Some(stream_result_from_pb(answer.result)?))
+        Ok(Some(result))
     }
 
     /// The peer has ended the stream. If answers are outstanding, it is probably stopping, and this must be an error:
@@ -181,6 +178,7 @@ struct Shared<S> {
     /// The [`Guard`] was dropped: nothing more is sent.
     is_over: bool,
     commits: Commits,
+    pause: Pause,
     /// The requests without an answer.
     outstanding: VecDeque<Sent>,
     /// The time of the last answer, or of the end of the requests.
@@ -194,6 +192,7 @@ struct Shared<S> {
 struct Sent {
     /// For a large request a later time, when it should have arrived.
     at: Instant,
+    has_entries: bool,
     /// It has entries, but few bytes.
     is_small: bool,
 }
@@ -216,11 +215,12 @@ impl<S> Shared<S> {
         self.outstanding.len() + usize::from(self.commits.held.is_some())
     }
 
-    /// Records an answer. Fails if no request was outstanding. Returns the task to wake.
-    fn answered(&mut self) -> Result<Option<Waker>, ()> {
+    /// Records an answer. Fails if no request was outstanding. Returns the task to wake. For `may_lag`, see [`Pause`].
+    fn answered(&mut self, may_lag: bool) -> Result<Option<Waker>, ()> {
         self.progress = Instant::now();
-        self.outstanding.pop_front().ok_or(())?;
-        Ok(if std::mem::take(&mut self.is_full) { self.waker.take() } else { None })
+        let sent = self.outstanding.pop_front().ok_or(())?;
+        let ends_pause = sent.has_entries && self.pause.answered(may_lag);
+        Ok(if std::mem::take(&mut self.is_full) || ends_pause { self.waker.take() } else { None })
     }
 }
 
@@ -230,6 +230,7 @@ impl<S: Stream<Item = Append> + Unpin> Shared<S> {
         if let Some(first) = self.first.take() {
             return Poll::Ready(Some(first));
         }
+        ready!(self.pause.poll_end(cx));
         while let Some(input) = &mut self.input {
             match input.poll_next_unpin(cx) {
                 Poll::Ready(Some(request)) => {
@@ -246,50 +247,6 @@ impl<S: Stream<Item = Append> + Unpin> Shared<S> {
             }
         }
         Poll::Ready(None)
-    }
-}
-
-/// The announcements of commits.
-#[derive(Default)]
-struct Commits {
-    /// One that waits for the next entries.
-    held: Option<Append>,
-    /// Ends that wait.
-    due: Option<Pin<Box<Sleep>>>,
-    /// When openraft last made such a request.
-    last: Option<Instant>,
-    /// Entries have followed the last one within [`COMMIT_DELAY`], so they probably will again.
-    is_busy: bool,
-}
-
-impl Commits {
-    /// Holds back a request that only announces a commit, if entries will probably follow. A later request replaces it.
-    fn pass(&mut self, request: Append) -> Option<Append> {
-        let now = Instant::now();
-        if !request.entries.is_empty() {
-            self.held = None;
-            self.is_busy = self.last.take().is_some_and(|last| now - last < COMMIT_DELAY);
-            return Some(request);
-        }
-        self.last = Some(now);
-        if !self.is_busy {
-            return Some(request);
-        }
-        self.held = Some(request);
-        let at = now + COMMIT_DELAY;
-        match &mut self.due {
-            Some(due) => due.as_mut().reset(at),
-            None => self.due = Some(Box::pin(tokio::time::sleep_until(at))),
-        }
-        None
-    }
-
-    /// Ready with the request that was held back when it has waited long enough.
-    fn poll_due(&mut self, cx: &mut Context<'_>) -> Poll<Append> {
-        if let (Some(due), true) = (&mut self.due, self.held.is_some()) {
-            ready!(due.as_mut().poll(cx));
-        }
-        self.held.take().map_or(Poll::Pending, Poll::Ready)
     }
 }
 
@@ -310,8 +267,17 @@ impl<S> Guard<S> {
         let outstanding = VecDeque::new();
         let (first, input, commits) = (Some(first), Some(input), Commits::default());
         let progress = Instant::now();
-        let shared =
-            Shared { first, input, is_over: false, commits, outstanding, progress, waker: None, is_full: false };
+        let shared = Shared {
+            first,
+            input,
+            is_over: false,
+            commits,
+            pause: Pause::default(),
+            outstanding,
+            progress,
+            waker: None,
+            is_full: false,
+        };
         Self(Arc::new(Mutex::new(shared)))
     }
 
@@ -375,8 +341,16 @@ impl<S: Stream<Item = Append> + Send + Unpin + 'static> Stream for Requests<S> {
         let Some(request) = request else { return Poll::Ready(None) };
         let bytes = payload_bytes(&request);
         peers.check_size(*to, bytes);
-        let is_small = !request.entries.is_empty() && bytes <= SMALL_BYTES_MAX;
-        shared.outstanding.push_back(Sent { at: Instant::now() + peers.options.time_for(bytes), is_small });
+        let has_entries = !request.entries.is_empty();
+        let is_small = has_entries && bytes <= SMALL_BYTES_MAX;
+        if has_entries && shared.pause.sent(request.entries.len(), is_small) {
+            peers.world.probe.mark("replication_paused");
+        }
+        shared.outstanding.push_back(Sent {
+            at: Instant::now() + peers.options.time_for(bytes),
+            has_entries,
+            is_small,
+        });
         let envelope = Some(peers.context.envelope(*to));
         let request = pb::StreamAppendRequest { envelope, append: Some(append_to_pb(request)) };
         let sleep = match peers.world.rpc.request(RpcKind::Append, *to) {
@@ -405,6 +379,7 @@ mod tests {
     use tokio_stream::wrappers::UnboundedReceiverStream;
 
     use super::*;
+    use crate::network::pacing::COMMIT_DELAY;
     use crate::types::{CommittedLeaderId, LogId, Vote};
 
     /// The request with the entry at `index`, or that announces its commit.

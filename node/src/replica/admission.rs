@@ -28,6 +28,8 @@ use crate::config::Limits;
 
 /// The size of commands is counted in units of this many bytes, rounded up.
 const UNIT: usize = 4 << 10;
+/// Commands of at most this many bytes are small.
+pub(crate) const SMALL_BYTES_MAX: usize = UNIT;
 /// The first class has the commands of one unit, the last all from 2 MiB on.
 const CLASSES: usize = 10;
 /// The smallest window, in units: 4 MiB. The window starts with this size, and is smaller only if the configuration

@@ -1,5 +1,6 @@
 //! The handle of a replica, with which the services above propose commands and read the state.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,13 +9,15 @@ use millstream_streams::limits::COMMAND_BYTES_MAX;
 use millstream_streams::{Applied, BlockKey, Blocks, Command, Refusal, RequestId, State, encode_proposal};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::RaftError;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
+use super::checkpoint::blocks::Cached;
 use super::disk::pressure;
 use super::feature_levels::{WITH_ALL_FIELDS, WITH_USERS};
 use super::integrity::scrub;
 use super::leadership::{View, is_alone, leadership_of, not_written};
 use super::outcome::{Committed, Freshness, Leadership, Unavailable};
+use super::proposer::Proposer;
 use super::read::{self, ReadIndex};
 use super::state_machine::Raft;
 use super::subsystems::Subsystems;
@@ -46,7 +49,10 @@ pub(super) struct Inner {
     pub(super) raft: Raft,
     pub(super) peers: Arc<Peers>,
     pub(super) stamper: Stamper,
+    pub(super) proposer: Proposer,
     pub(super) read_index: ReadIndex,
+    /// One permit for each query that reads from the store.
+    pub(super) disk_reads: Arc<Semaphore>,
     pub(super) view: watch::Receiver<View>,
     /// Held while this node changes the membership or transfers leadership.
     pub(super) membership: tokio::sync::Mutex<()>,
@@ -109,8 +115,7 @@ impl Replica {
             let limit = COMMAND_BYTES_MAX as u64;
             return Ok(Committed::refused(Refusal::LimitExceeded { field: "command".to_owned(), limit }));
         }
-        let written = tokio::time::timeout(inner.shared.config.limits.call_time_max, inner.raft.client_write(proposal));
-        let response = match written.await {
+        let response = match inner.proposer.propose(proposal).await {
             Ok(Ok(response)) => response,
             // The node stops cleanly.
             Ok(Err(RaftError::Fatal(_))) if !self.is_ready() => {
@@ -128,7 +133,7 @@ impl Replica {
         if let Some(arrived) = arrived {
             probe.answered(index, command.name(), arrived);
         }
-        match response.data {
+        match response.response {
             Some(Applied { outcome, entries, .. }) => Ok(Committed { log_index: index, term, outcome, entries }),
             None => Err(Unavailable::CommitUnknown("the log entry held another payload".into())),
         }
@@ -170,6 +175,7 @@ impl Replica {
         if !self.is_ready() {
             return Err(Unavailable::NotReady);
         }
+        self.inner.shared.note_read();
         let index = match freshness {
             Freshness::Local { min_applied_index } => min_applied_index,
             Freshness::Linearizable if millstream_streams::mutant!(StaleReads) => 0,
@@ -199,9 +205,22 @@ impl Replica {
         self.inner.shared.users_changed_at()
     }
 
-    /// Reads stored blocks.
-    pub fn blocks(&self) -> Arc<dyn Blocks + Send + Sync> {
-        self.inner.shared.blocks.clone()
+    /// The stored blocks that are in memory.
+    pub(crate) fn cached_blocks(&self) -> impl Blocks {
+        Cached(&self.inner.shared.blocks)
+    }
+
+    /// Runs `read` with all stored blocks, on a thread that may wait for the disk. Fails if it panics.
+    pub(crate) async fn with_blocks<R: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Replica, &dyn Blocks) -> R + Send + 'static,
+    ) -> io::Result<R> {
+        let (replica, permit) = (self.clone(), self.inner.disk_reads.clone().acquire_owned().await);
+        let job = move || {
+            let _permit = permit;
+            Ok(read(&replica, &*replica.inner.shared.blocks))
+        };
+        self.inner.shared.world.blocking(job).await
     }
 
     /// Reports a block that the state names and the store repeatedly did not have. Stops this node if the store is

@@ -27,7 +27,12 @@ impl PeerContext for Identity {
             no_room: self.0.room.is_short(),
             lost_quorum: self.0.contact.has_lost_quorum(),
             feature_level: FEATURE_LEVEL,
+            no_readers: !self.0.has_readers(),
         }
+    }
+
+    fn is_committed(&self, index: u64) -> bool {
+        self.0.log.committed().is_some_and(|committed| index <= committed.index)
     }
 
     fn check(&self, envelope: Option<&pb::Envelope>, from: Option<NodeId>) -> Result<(), IdentityError> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::SnapshotPolicy;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use super::bootstrap;
 use super::calls::Calls;
@@ -18,6 +18,7 @@ use super::integrity::recover::{self, Recovered};
 use super::integrity::{compare, scrub};
 use super::join;
 use super::leadership::watch_leadership;
+use super::proposer::Proposer;
 use super::read::ReadIndex;
 use super::shared::{Parts, Shared};
 use super::snapshot::send;
@@ -34,6 +35,9 @@ use crate::world::{Look, World};
 
 /// How long an orderly stop may take: 60 s.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(60);
+
+/// Queries that may read from the store at once. Each takes a thread, and memory for its answer.
+const DISK_READS_MAX: usize = 8;
 
 /// What a replica is started with.
 pub struct ReplicaParts {
@@ -91,8 +95,10 @@ impl Replica {
         let view = watch_leadership(&shared, &raft, is_ready);
         bootstrap::form_cluster(&shared, &raft).await?;
         let read_index = ReadIndex::start(shared.clone(), raft.clone(), peers.clone());
+        let proposer = Proposer::start(raft.clone(), shared.config.limits.call_time_max);
+        let disk_reads = Arc::new(Semaphore::new(DISK_READS_MAX));
         let membership = tokio::sync::Mutex::default();
-        let inner = Inner { shared, raft, peers, stamper, read_index, view, membership, ready };
+        let inner = Inner { shared, raft, peers, stamper, proposer, read_index, disk_reads, view, membership, ready };
         let replica = Self { inner: Arc::new(inner) };
         replica.start_tasks();
         Ok(replica)

@@ -1,8 +1,8 @@
 //! One Raft group's replica on this node.
 //!
-//! A write: [`Replica::propose`] stamps the leader's time, encodes the proposal once and passes it to openraft, which
-//! appends it to the log of this node ([`crate::storage`]) and to those of the followers ([`crate::network`]). When a
-//! majority has it on stable storage, [`state_machine`] applies it and the caller gets the outcome. A read:
+//! A write: [`Replica::propose`] stamps the leader's time, encodes the proposal once and passes it through [`proposer`] to
+//! openraft, which appends it to the log of this node ([`crate::storage`]) and to those of the followers ([`crate::network`]).
+//! When a majority has it on stable storage, [`state_machine`] applies it and the caller gets the outcome. A read:
 //! [`Replica::read_barrier`], then [`Replica::with_state`].
 //!
 //! The modules above this one do not use openraft. A fault stops the node: at once by `World::abort`, or cleanly by
@@ -27,6 +27,7 @@ mod leadership;
 mod lifecycle;
 mod membership;
 mod outcome;
+mod proposer;
 mod read;
 mod remote;
 mod removed;
@@ -39,10 +40,11 @@ mod status;
 mod subsystems;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
-mod testing;
+pub(crate) mod testing;
 mod time;
 mod transfer;
 
+pub(crate) use admission::SMALL_BYTES_MAX;
 pub use handle::Replica;
 pub use integrity::digests::Comparison;
 pub(crate) use integrity::inspect;

@@ -17,6 +17,9 @@ use crate::types::{LogId, NodeId, SnapshotMeta, StoredMembership};
 use crate::watch::Watch;
 use crate::world::{Look, World, is_disk_full};
 
+/// A node counts as having readers for so long after a read, in milliseconds.
+const READERS_MS: u64 = 1_000;
+
 pub(crate) struct Shared {
     pub(crate) world: World,
     pub(crate) config: Config,
@@ -29,6 +32,8 @@ pub(crate) struct Shared {
     /// Coverage of the newest synced checkpoint.
     checkpoint: watch::Sender<Option<SnapshotMeta>>,
     pub(crate) watch: Arc<Watch>,
+    /// Until when this node counts as having readers, in milliseconds of the monotonic clock.
+    readers_until_ms: AtomicU64,
     /// Index of the last applied entry.
     pub(crate) applied: watch::Sender<u64>,
     identities: RwLock<Identities>,
@@ -99,6 +104,7 @@ impl Shared {
             blocks: Arc::new(blocks),
             checkpoint: watch::Sender::new(checkpoint),
             watch,
+            readers_until_ms: AtomicU64::new(0),
             applied,
             identities: RwLock::new(Identities { cluster_id, nodes: BTreeMap::new() }),
             users_changed_at: AtomicU64::new(users.changed_at),
@@ -138,6 +144,20 @@ impl Shared {
     /// Sees every later checkpoint.
     pub(crate) fn checkpoints_written(&self) -> watch::Receiver<Option<SnapshotMeta>> {
         self.checkpoint.subscribe()
+    }
+
+    /// Notes that a client reads from the state of this node.
+    pub(crate) fn note_read(&self) {
+        self.readers_until_ms.store(self.monotonic_ms() + READERS_MS, Ordering::Relaxed);
+    }
+
+    /// Whether a client has read from this node recently, or waits for entries here.
+    pub(crate) fn has_readers(&self) -> bool {
+        self.monotonic_ms() < self.readers_until_ms.load(Ordering::Relaxed) || 0 < self.watch.places_taken()
+    }
+
+    fn monotonic_ms(&self) -> u64 {
+        self.world.clock.monotonic().as_millis() as u64
     }
 
     pub(crate) fn identities(&self) -> RwLockReadGuard<'_, Identities> {

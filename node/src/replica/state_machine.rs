@@ -71,7 +71,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
         let mut chunks = entries.ready_chunks(APPLY_CHUNK);
+        let mut is_first = true;
         while let Some(chunk) = chunks.next().await {
+            if !std::mem::take(&mut is_first) {
+                // Heartbeats and answers must not wait for a long backlog.
+                tokio::task::yield_now().await;
+            }
             let mut answers = Vec::with_capacity(chunk.len());
             let mut changes: Vec<Change> = Vec::new();
             let mut identities_changed = false;

@@ -121,6 +121,8 @@ impl Run {
         let arguments = request.len();
         if self.operations.is_empty() {
             self.first = request;
+            // Most runs have one operation.
+            self.operations.reserve_exact(1);
         }
         (self.commands, self.growth) = (self.commands + operation.commands.len(), operation.growth());
         (self.bytes, self.arguments) = (self.bytes + bytes, self.arguments + arguments);
@@ -439,8 +441,7 @@ impl Connection {
             return Ok(());
         }
         let began = Instant::now();
-        // Boxed for the same reason as the future of a request.
-        let written = Box::pin(self.write(operations)).await;
+        let written = self.write(operations).await;
         self.note_if_slow(&first, began);
         self.current_bytes = 0;
         let mut ready = ready.into_iter().peekable();
@@ -508,7 +509,7 @@ impl Connection {
     /// Executes a command on the leader. A refusal is an outcome.
     pub(super) async fn execute(&mut self, command: &Command) -> service::Result<Executed> {
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
-        match self.server.service.execute(None, caller, command).await {
+        match self.server.service.execute_batched(caller, command).await {
             Ok(committed) => {
                 self.last_write = self.last_write.max(committed.log_index);
                 Ok((committed.outcome, committed.entries))

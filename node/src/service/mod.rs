@@ -6,10 +6,13 @@
 //! - [`Service::query`], [`Service::scan`] and [`Service::read`] answer from the state of this node, after a read barrier.
 //! - [`leader`] executes commands that followers send, and [`read_group`] is its part for group reads: a read that finds
 //!   nothing is not written to the log.
+//! - [`batching`] lets concurrent commands of Redis clients share a log entry.
 //! - [`users`] authenticates callers and changes the users.
 //! - [`measure`] counts the calls.
 //! - [`consumer_times`] keeps the times of group reads that found nothing.
 
+mod batch_queue;
+mod batching;
 mod consumer_times;
 mod leader;
 mod measure;
@@ -18,6 +21,9 @@ mod read;
 mod read_group;
 mod routing;
 mod sessions;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+mod tests;
 mod users;
 
 use std::sync::Arc;
@@ -30,8 +36,9 @@ use tokio::time::Instant;
 use crate::access::{Access, Denied};
 use crate::config::{Limits, RaftTimes};
 use crate::metrics::Metrics;
-use crate::replica::{Freshness, LeaderHint, Leadership, Replica, Unavailable};
+use crate::replica::{Committed, Freshness, LeaderHint, Leadership, Replica, Unavailable};
 use crate::watch::Full;
+use batch_queue::BatchQueue;
 pub(crate) use leader::LeaderCalls;
 pub(crate) use measure::{name_of, operations};
 pub(crate) use query::Answered;
@@ -41,7 +48,7 @@ use sessions::Sessions;
 const BARRIER_PAUSE: Duration = Duration::from_millis(50);
 
 /// Why a command or query failed.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) enum Error {
     /// The state machine refused it.
     Refused(Refusal),
@@ -109,6 +116,7 @@ pub(crate) struct Service {
     timeouts: Timeouts,
     /// For commands without a request id. `None`: such a command is sent only once, so its outcome may remain unknown.
     sessions: Option<Sessions>,
+    batch_queue: Arc<BatchQueue<Result<Committed>>>,
     /// One permit for each command that waits for another node.
     remote_calls: Arc<Semaphore>,
 }
@@ -122,7 +130,8 @@ impl Service {
         let remote_calls = Arc::new(Semaphore::new(remote_calls_max(&limits).min(Semaphore::MAX_PERMITS)));
         let outcome = Duration::from_millis(3 * raft.election_ms_max);
         let timeouts = Timeouts { leader: Duration::ZERO, answer: limits.call_time_max, outcome };
-        Self { replica, limits, access: Arc::new(access), metrics: None, timeouts, sessions: None, remote_calls }
+        let (access, batch_queue) = (Arc::new(access), Arc::new(BatchQueue::new()));
+        Self { replica, limits, access, metrics: None, timeouts, sessions: None, batch_queue, remote_calls }
     }
 
     /// Counts calls from now on.

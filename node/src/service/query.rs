@@ -3,11 +3,11 @@
 use std::ops::ControlFlow;
 
 use millstream_streams::limits::COUNT_MAX;
-use millstream_streams::{Answer, BlockError, Entry, Query, RangeQuery};
+use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, RangeQuery};
 
 use super::measure::name_of;
 use super::{Error, Result, Service};
-use crate::replica::Freshness;
+use crate::replica::{Freshness, Replica};
 
 /// Entries that a scan reads at a time.
 const PAGE_ENTRIES: u32 = 1_000;
@@ -35,26 +35,26 @@ impl Service {
 
     /// The same after a barrier.
     pub(crate) async fn answer(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
-        let mut answered = self.look_up(query, bytes_max)?;
+        let mut answered = self.look_up(query, bytes_max).await?;
         self.update_idle_times(query, &mut answered.answer).await;
         Ok(answered)
     }
 
-    pub(crate) fn look_up(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
-        let (blocks, bytes_max) = (self.replica.blocks(), bytes_max as u64);
-        let now_ms = self.replica.now_ms();
-        let mut missing = None;
-        for _ in 0..PLANS_MAX {
-            // The lock is released before blocks are read: a read from disk must not delay the log.
-            let plan = self.replica.with_state(|state| state.plan_query(query, now_ms, bytes_max))?;
-            match plan.run(&*blocks, bytes_max) {
-                Ok((answer, entries)) => return Ok(Answered { answer, entries }),
-                Err(BlockError::Missing { key }) => missing = Some(key),
-                Err(error) => return Err(error.into()),
-            }
+    /// Answers from the state as it is. Another thread reads the blocks that are not in memory, because writes and heartbeats
+    /// need this one.
+    pub(super) async fn look_up(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
+        match self.look_up_cached(query, bytes_max) {
+            Err(Error::Storage(BlockError::Missing { .. })) => {}
+            answered => return answered,
         }
-        missing.into_iter().for_each(|key| self.replica.lost_block(key));
-        Err(Error::Internal("the state names a block that the store does not have"))
+        let query = query.clone();
+        let answered = self.replica.with_blocks(move |replica, blocks| run_stored(replica, blocks, &query, bytes_max));
+        Box::pin(answered).await.unwrap_or(Err(Error::Internal("a query panicked")))
+    }
+
+    /// The same, but fails if the query needs entries that are not in memory.
+    pub(crate) fn look_up_cached(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
+        run(&self.replica, &self.replica.cached_blocks(), query, bytes_max)
     }
 
     /// Passes all entries of a range to `take`, at most `count` if that is given, without the limits of a single query, until
@@ -68,7 +68,7 @@ impl Service {
         let mut left = count.unwrap_or(u64::MAX);
         loop {
             query.count = u32::try_from(left).unwrap_or(u32::MAX).min(PAGE_ENTRIES.min(COUNT_MAX));
-            let page = self.look_up(&Query::Range(query.clone()), self.limits.response_bytes_max)?;
+            let page = self.look_up(&Query::Range(query.clone()), self.limits.response_bytes_max).await?;
             let Answered { answer: Answer::Entries { more, .. }, entries } = page else {
                 return Err(Error::Internal("the answer does not fit the query"));
             };
@@ -88,4 +88,25 @@ impl Service {
             tokio::task::yield_now().await;
         }
     }
+}
+
+fn run(replica: &Replica, blocks: &dyn Blocks, query: &Query, bytes_max: usize) -> Result<Answered> {
+    let (now_ms, bytes_max) = (replica.now_ms(), bytes_max as u64);
+    // The lock is released before blocks are read: a read from disk must not delay the log.
+    let plan = replica.with_state(|state| state.plan_query(query, now_ms, bytes_max))?;
+    let (answer, entries) = plan.run(blocks, bytes_max)?;
+    Ok(Answered { answer, entries })
+}
+
+/// Runs a query until none of its blocks was rewritten meanwhile.
+fn run_stored(replica: &Replica, blocks: &dyn Blocks, query: &Query, bytes_max: usize) -> Result<Answered> {
+    let mut missing = None;
+    for _ in 0..PLANS_MAX {
+        match run(replica, blocks, query, bytes_max) {
+            Err(Error::Storage(BlockError::Missing { key })) => missing = Some(key),
+            answered => return answered,
+        }
+    }
+    missing.into_iter().for_each(|key| replica.lost_block(key));
+    Err(Error::Internal("the state names a block that the store does not have"))
 }

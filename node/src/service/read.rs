@@ -52,7 +52,7 @@ impl Service {
         let query = Query::Read(read);
         loop {
             let no_longer_ready = self.no_longer_ready();
-            let answered = self.look_up(&query, bytes_max)?;
+            let answered = self.look_up(&query, bytes_max).await?;
             let (Some(reader), Some(deadline)) = (reader.as_ref().filter(|_| answered.entries.is_empty()), deadline)
             else {
                 return Ok(answered);

@@ -64,7 +64,8 @@ impl Service {
         measured.end(self.execute_permitted(request, caller, command).await)
     }
 
-    async fn execute_permitted(
+    /// The same, without counting the call.
+    pub(super) async fn execute_permitted(
         &self,
         request: Option<RequestId>,
         caller: &Caller,

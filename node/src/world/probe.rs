@@ -69,13 +69,14 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 31] = [
+pub const MARKS: [(&str, &str); 33] = [
     ("asked_again", "a command with an unknown outcome was sent again, and answered"),
     ("back_pressure", "apply waited for a checkpoint"),
     ("bodies_held", "a checkpoint left obsolete blocks to garbage collection, as a snapshot was being copied"),
     ("checkpoint_refused", "a checkpoint was due, but the disk was full or the state was corrupt"),
     ("checkpoint_written", "a checkpoint was written"),
     ("cluster_formed", "this node formed the cluster"),
+    ("commands_batched", "commands of several Redis clients shared a log entry"),
     ("commit_unknown", "a proposal was answered COMMIT_UNKNOWN"),
     ("dead_swept", "garbage collection removed rows of deleted data"),
     ("disk_full_refused", "a command was refused with DISK_FULL"),
@@ -95,6 +96,7 @@ pub const MARKS: [(&str, &str); 31] = [
     ("overloaded", "a proposal was refused with OVERLOADED"),
     ("permission_renewed", "a permission was checked again, as the users had changed"),
     ("readdressed", "a member's peer address was changed"),
+    ("replication_paused", "the leader collected entries for a follower that commits did not wait for"),
     ("retention_due", "the leader proposed to enforce retention"),
     ("segment_recycled", "an old segment's file became a new one"),
     ("snapshot_installed", "a snapshot was installed"),

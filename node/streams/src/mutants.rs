@@ -182,6 +182,8 @@ table! {
     RespReadsAlone: "questions are answered as by the model", ["resp_follower_isolated_then_power_loss"];
     /// After a change of the users, a command is repeated without another look at the permissions.
     PermissionNotRenewed: "commands were permitted", ["permissions_change_under_load"];
+    /// Clients whose commands share a log entry get each other's outcomes.
+    BatchedAnswersExchanged: "every call has its own answer", ["resp_leader_killed_under_producers"];
     /// Two concurrent commands use the same sequence.
     RespSharesTurns: "every call has its own answer; liveness", ["resp_leader_killed_under_producers"];
     /// A repeated group read whose delivery is recorded returns nothing.

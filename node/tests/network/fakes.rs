@@ -65,6 +65,7 @@ impl Me {
             from_incarnation: self.incarnation,
             no_room: false,
             lost_quorum: false,
+            no_readers: false,
             feature_level: 0,
         }
     }

@@ -11,6 +11,7 @@ mod elections;
 mod first;
 mod links;
 mod membership;
+mod pacing;
 mod planted;
 mod resp;
 mod snapshots;
@@ -41,6 +42,7 @@ pub const SCENARIOS: &[Scenario] = &[
     links::BRIDGE_BETWEEN_HALVES,
     links::REPLAYED_CALLS,
     links::LOST_ANSWERS_BETWEEN_NODES,
+    pacing::FAILURES_WHILE_A_FOLLOWER_LAGS,
     clients::ANSWERS_TO_CLIENTS_LOST,
     clients::GROUP_READS_WITHOUT_ANSWER,
     clients::CLAIM_RACING_AN_ACK,

@@ -208,7 +208,7 @@ fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(
     let calls = &evidence.calls[..];
     // The order of the changes, which needs no replay, gives the range of states that a query may have seen.
     let places = replay::commands(log);
-    let requests = Requests::of(&places);
+    let requests = Requests::of(&places, calls);
     let acknowledged = order::acknowledged(calls, requests.as_ref().ok());
     let not_beyond = requests.as_ref().map(|requests| order::not_beyond(calls, requests)).unwrap_or_default();
     let mut queries = Queries::new(calls, &acknowledged, &not_beyond, log.last().unwrap_or_default());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::responses::{Requests, identified};
+use super::responses::{Request, Requests, identified};
 use crate::history::{Action, Call, Fresh};
 
 /// For each call, the highest log index in any response before it.
@@ -11,8 +11,8 @@ pub(super) type Acknowledged = BTreeMap<u64, u64>;
 /// Computes [`Acknowledged`]. For a response without an index, such as one over RESP, it uses the only matching
 /// request, if there is one.
 pub(super) fn acknowledged(calls: &[Call], requests: Option<&Requests>) -> Acknowledged {
-    let effect = |(call, first): (&Call, u64)| {
-        let effect = *requests?.requests.get(&first)?.effects.first()?;
+    let effect = |(call, request): (&Call, &Request)| {
+        let effect = *request.effects.first()?;
         call.outcome().filter(|outcome| !outcome.had_no_effect())?;
         Some((call.made, effect))
     };
@@ -47,7 +47,7 @@ pub(super) fn not_beyond(calls: &[Call], requests: &Requests) -> BTreeMap<u64, u
             asked.push((call.made, first));
         }
     }
-    asked.extend(identified(calls, requests).into_iter().map(|(made, (_, first))| (made, first)));
+    asked.extend(identified(calls, requests).into_iter().map(|(made, (_, request))| (made, request.first)));
     asked.sort_unstable();
     // The lowest index of all commands sent from a given time on.
     let mut least = u64::MAX;
@@ -75,7 +75,7 @@ pub(super) fn check(calls: &[Call], requests: &Requests, acknowledged: &Acknowle
     let identified = identified(calls, requests);
     for call in calls {
         let before = acknowledged.get(&call.made).copied().unwrap_or_default();
-        let first = first_of(call, requests).or(identified.get(&call.made).map(|(_, first)| *first));
+        let first = first_of(call, requests).or(identified.get(&call.made).map(|(_, request)| request.first));
         if let Some(first) = first
             && first <= before
         {

@@ -1,10 +1,11 @@
 //! Compares the responses that clients received with the log. Each response to a change contains the log index of its
 //! command.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use millstream_streams::{AckedAndDeleted, Appended, EntriesDeleted, Entry as CoreEntry, EntryId, Outcome as Came};
-use millstream_streams::{Refusal, Removal, Reply};
+use millstream_streams::{Batch, BatchMode, Command, Refusal, Removal, Reply};
 use millstream_streams_model::Done;
 
 use super::canonical::{self, content, seen_id};
@@ -12,20 +13,23 @@ use super::replay::{Commands, Replayed};
 use crate::history::{Action, Call, Entry, Id, Outcome, Placed, Removed};
 
 /// A request in the log: all entries with the same session and sequence number, or a single entry without a session.
+/// If a node has batched the commands of several clients, each of them is a request.
 #[derive(Debug)]
 pub(super) struct Request {
     /// See [`canonical`].
     pub(super) description: String,
     /// Index of the first entry with the request.
     pub(super) first: u64,
+    /// Its position in a batch that a node has made.
+    position: Option<usize>,
     /// Indexes of the entries in which the request took effect.
     pub(super) effects: Vec<u64>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Requests {
-    /// By the index of the first entry.
-    pub(super) requests: BTreeMap<u64, Request>,
+    /// By the index of the first entry, and the position in it.
+    requests: BTreeMap<(u64, Option<usize>), Request>,
     /// The first entry of an entry's request.
     pub(super) of: BTreeMap<u64, u64>,
 }
@@ -41,9 +45,23 @@ fn is_effect(replayed: &Replayed) -> bool {
     }
 }
 
+/// The operation at a position of a batch, with its outcome. Without a position, the whole command.
+fn part(replayed: &Replayed, position: Option<usize>) -> Option<Cow<'_, Replayed>> {
+    let (Some(position), Command::Batch(batch)) = (position, &replayed.command) else {
+        return Some(Cow::Borrowed(replayed));
+    };
+    let outcome = match &replayed.outcome {
+        Ok(Reply::Batched(batched)) => batched.results.get(position)?.clone(),
+        other => other.clone(),
+    };
+    let command = batch.operations.get(position)?.clone();
+    Some(Cow::Owned(Replayed { command, outcome, payloads: Vec::new(), ..*replayed }))
+}
+
 impl Requests {
     /// Groups the commands of clients into requests. Fails if a request took effect twice, or if its repeats differ.
-    pub(super) fn of(commands: &Commands) -> Result<Self, String> {
+    pub(super) fn of(commands: &Commands, calls: &[Call]) -> Result<Self, String> {
+        let sent: BTreeSet<_> = calls.iter().filter_map(|call| canonical::of_action(&call.action)).collect();
         let mut all = Self::default();
         let mut first = BTreeMap::new();
         for (index, replayed) in commands {
@@ -55,26 +73,34 @@ impl Requests {
                 continue;
             };
             let key = replayed.request.map(|request| (request.session, request.sequence));
-            let at = match key {
-                Some(key) => *first.entry(key).or_insert(*index),
-                None => *index,
+            let (at, first_description) = match key {
+                Some(key) => first.entry(key).or_insert_with(|| (*index, description.clone())).clone(),
+                None => (*index, description.clone()),
             };
-            let request = all.requests.entry(at).or_insert_with(|| Request {
-                description: description.clone(),
-                first: at,
-                effects: Vec::new(),
-            });
-            if request.description != description {
+            if first_description != description {
                 return Err(format!(
-                    "entries {at} and {index} have the same request id, but contain {} and {description}",
-                    request.description
+                    "entries {at} and {index} have the same request id, but contain {first_description} and {description}"
                 ));
             }
-            if is_effect(replayed) {
-                request.effects.push(*index);
-            }
-            if 1 < request.effects.len() {
-                return Err(format!("one request took effect at {:?}: {description}", request.effects));
+            let positions = match &replayed.command {
+                Command::Batch(Batch { operations, guards, mode: BatchMode::ContinueOnError })
+                    if guards.is_empty() && !sent.contains(&description) =>
+                {
+                    (0..operations.len()).map(Some).collect()
+                }
+                _ => vec![None],
+            };
+            for position in positions {
+                let part = part(replayed, position).ok_or_else(|| format!("entry {index} lacks an outcome"))?;
+                let description = canonical::of_command(&part.command).unwrap_or_else(|| description.clone());
+                let new = Request { description, first: at, position, effects: Vec::new() };
+                let request = all.requests.entry((at, position)).or_insert(new);
+                if is_effect(&part) {
+                    request.effects.push(*index);
+                }
+                if 1 < request.effects.len() {
+                    return Err(format!("one request took effect at {:?}: {}", request.effects, request.description));
+                }
             }
             all.of.insert(*index, at);
         }
@@ -119,10 +145,9 @@ pub(super) fn fit(calls: &[Call], commands: &Commands) -> Result<(), String> {
 
 /// Checks responses without a log index, such as those over RESP, if only one request in the log matches the call.
 pub(super) fn match_without_index(calls: &[Call], commands: &Commands, requests: &Requests) -> Result<(), String> {
-    for (call, first) in identified(calls, requests).into_values() {
+    for (call, Request { first, position, effects, .. }) in identified(calls, requests).into_values() {
         let Some(response) = call.response.as_ref().filter(|response| response.index.is_none()) else { continue };
-        let effects = requests.requests.get(&first).map(|request| &request.effects[..]).unwrap_or_default();
-        let Some(replayed) = effects.first().and_then(|effect| commands.get(effect)) else {
+        let Some(replayed) = effects.first().and_then(|effect| part(commands.get(effect)?, *position)) else {
             if let Outcome::Appended(placed) = &response.outcome
                 && placed.iter().any(|placed| placed.id().is_some())
             {
@@ -144,7 +169,7 @@ pub(super) fn match_without_index(calls: &[Call], commands: &Commands, requests:
                     .chain(deleted.iter().copied())
                     .all(|received| came.contains(&received))
             }
-            outcome => agrees(&call.action, outcome, replayed),
+            outcome => agrees(&call.action, outcome, &replayed),
         };
         if !fits {
             return Err(format!(
@@ -272,8 +297,8 @@ pub(super) fn belong(calls: &[Call], requests: &Requests) -> Result<(), String> 
 /// Checks that no entry, identified by its content, was appended twice.
 pub(super) fn once(commands: &Commands) -> Result<(), String> {
     let mut placed: BTreeMap<u64, u64> = BTreeMap::new();
-    let mut place = |index: u64, command: &millstream_streams::Command, outcome: &Result<Reply, Refusal>| {
-        let (millstream_streams::Command::Append(append), Ok(Reply::Appended(appended))) = (command, outcome) else {
+    let mut place = |index: u64, command: &Command, outcome: &Result<Reply, Refusal>| {
+        let (Command::Append(append), Ok(Reply::Appended(appended))) = (command, outcome) else {
             return Ok(());
         };
         if appended.duplicate {
@@ -287,7 +312,7 @@ pub(super) fn once(commands: &Commands) -> Result<(), String> {
     };
     for (index, replayed) in commands.iter().filter(|(_, replayed)| replayed.done == Done::Now) {
         match (&replayed.command, &replayed.outcome) {
-            (millstream_streams::Command::Batch(batch), Ok(Reply::Batched(batched))) => {
+            (Command::Batch(batch), Ok(Reply::Batched(batched))) => {
                 for (operation, result) in batch.operations.iter().zip(&batched.results) {
                     place(*index, operation, result)?;
                 }
@@ -298,24 +323,22 @@ pub(super) fn once(commands: &Commands) -> Result<(), String> {
     Ok(())
 }
 
-/// The first log entry of each call for which exactly one request in the log matches.
-pub(super) fn identified<'a>(calls: &'a [Call], requests: &Requests) -> BTreeMap<u64, (&'a Call, u64)> {
+/// The request of each call for which exactly one request in the log matches.
+pub(super) fn identified<'a>(calls: &'a [Call], requests: &'a Requests) -> BTreeMap<u64, (&'a Call, &'a Request)> {
     let mut by_description: BTreeMap<String, Vec<&Call>> = BTreeMap::new();
     for call in calls {
         if let Some(description) = canonical::of_action(&call.action) {
             by_description.entry(description).or_default().push(call);
         }
     }
-    let mut in_log: BTreeMap<&str, BTreeSet<u64>> = BTreeMap::new();
+    let mut in_log: BTreeMap<&str, &Request> = BTreeMap::new();
     for request in requests.requests.values() {
-        in_log.entry(&request.description).or_default().insert(request.first);
+        in_log.entry(&request.description).or_insert(request);
     }
     let mut found = BTreeMap::new();
     for (description, calls) in by_description {
-        if let ([call], Some(places)) = (&calls[..], in_log.get(&description[..]))
-            && let Some(first) = places.first()
-        {
-            found.insert(call.made, (*call, *first));
+        if let ([call], Some(request)) = (&calls[..], in_log.get(&description[..])) {
+            found.insert(call.made, (*call, *request));
         }
     }
     found

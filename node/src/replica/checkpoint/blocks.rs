@@ -185,10 +185,18 @@ impl Blocks for Uncached<'_> {
     }
 }
 
+/// The blocks that can be read without waiting for the disk. The others are missing.
+pub(crate) struct Cached<'a>(pub(crate) &'a StoredBlocks);
+
+impl Blocks for Cached<'_> {
+    fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
+        self.0.cache().blocks.get(&key).and_then(|(block, _)| block.cut(entries)).ok_or(BlockError::Missing { key })
+    }
+}
+
 impl Blocks for StoredBlocks {
     fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
-        let cached = self.cache().blocks.get(&key).and_then(|(block, _)| block.cut(entries));
-        if let Some(block) = cached {
+        if let Ok(block) = Cached(self).get(key, entries) {
             return Ok(block);
         }
         let block = Arc::new(self.read(key, entries)?);

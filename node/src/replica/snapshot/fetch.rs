@@ -143,6 +143,7 @@ impl PeerContext for Stateless {
             from_incarnation: self.identity.incarnation,
             no_room: false,
             lost_quorum: false,
+            no_readers: false,
             feature_level: FEATURE_LEVEL,
         }
     }

@@ -72,6 +72,11 @@ impl LogStore {
         self.log.bounds().last.map_or(0, |log_id| log_id.index)
     }
 
+    /// The last entry that openraft has reported as committed.
+    pub fn committed(&self) -> Option<LogId> {
+        self.log.committed()
+    }
+
     pub fn purged(&self) -> Option<LogId> {
         self.log.bounds().purged
     }

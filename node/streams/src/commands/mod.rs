@@ -322,9 +322,14 @@ impl Command {
     pub fn byte_len(&self) -> usize {
         match self {
             Command::Append(append) => append.fields.byte_len(),
-            Command::Batch(batch) => batch.operations.iter().map(|operation| 32 + operation.byte_len()).sum(),
+            Command::Batch(batch) => batch.operations.iter().map(Command::byte_len_in_batch).sum(),
             _ => usize::try_from(self.ids()).unwrap_or(usize::MAX).saturating_mul(size_of::<EntryId>()),
         }
+    }
+
+    /// What the command adds to the [`byte_len`](Self::byte_len) of a batch.
+    pub fn byte_len_in_batch(&self) -> usize {
+        32 + self.byte_len()
     }
 
     /// Splits a command with more than [`IDS_MAX`] ids into several, in the order of the ids.

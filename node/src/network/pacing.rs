@@ -1,0 +1,150 @@
+//! When the leader sends the next request to a follower. Each request costs both nodes CPU time, and one with entries costs the
+//! follower a sync, so a busy leader avoids those that no client waits for. Nothing here decides what is committed.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use openraft::raft::AppendEntriesRequest;
+use tokio::time::{Instant, Sleep};
+
+use crate::types::TypeConfig;
+
+/// How long the announcement of a commit waits for the next entries.
+pub(super) const COMMIT_DELAY: Duration = Duration::from_millis(1);
+/// How long entries wait for a follower that may lag. A commit waits as long, once, if the other follower fails.
+const PAUSE: Duration = Duration::from_millis(4);
+
+type Append = AppendEntriesRequest<TypeConfig>;
+
+/// The pause between requests to a follower that commits do not wait for.
+///
+/// A commit needs only a majority. While the others commit entries before this follower answers, and no client reads from it, it
+/// gets the entries of [`PAUSE`] in one request. If one of the others slows down or fails, the next answer of this follower
+/// arrives before the commit, which ends the pauses.
+#[derive(Default)]
+pub(super) struct Pause {
+    /// The last entries that the follower confirmed were committed without it, and it has no readers.
+    may_lag: bool,
+    /// When entries were last sent.
+    last_sent: Option<Instant>,
+    end: Option<Pin<Box<Sleep>>>,
+}
+
+impl Pause {
+    /// Notes a request with so many entries, at least one. A follower that needs large requests has no time for pauses.
+    /// Returns whether a pause begins.
+    pub(super) fn sent(&mut self, entries: usize, is_small: bool) -> bool {
+        let now = Instant::now();
+        // A pause saves nothing unless two entries arrive during it.
+        let is_busy = self.last_sent.replace(now).is_some_and(|last| now - last < PAUSE / 2 * entries as u32);
+        self.end = (self.may_lag && is_small && is_busy).then(|| Box::pin(tokio::time::sleep_until(now + PAUSE)));
+        self.end.is_some()
+    }
+
+    /// Notes the answer to entries. Returns whether it has ended a pause.
+    pub(super) fn answered(&mut self, may_lag: bool) -> bool {
+        self.may_lag = may_lag;
+        !may_lag && self.end.take().is_some()
+    }
+
+    /// Ready when the next request may be sent.
+    pub(super) fn poll_end(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if let Some(end) = &mut self.end {
+            ready!(end.as_mut().poll(cx));
+            self.end = None;
+        }
+        Poll::Ready(())
+    }
+}
+
+/// The announcements of commits.
+///
+/// After each commit, openraft makes a request without entries to announce it. While entries follow each other closely, such a
+/// request waits for the next entries, which announce the commit as well: one client that waits for each answer would otherwise
+/// cause twice as many messages.
+#[derive(Default)]
+pub(super) struct Commits {
+    /// One that waits for the next entries.
+    pub(super) held: Option<Append>,
+    /// Ends that wait.
+    due: Option<Pin<Box<Sleep>>>,
+    /// When openraft last made such a request.
+    last: Option<Instant>,
+    /// Entries have followed the last one within [`COMMIT_DELAY`], so they probably will again.
+    is_busy: bool,
+}
+
+impl Commits {
+    /// Holds back a request that only announces a commit, if entries will probably follow. A later request replaces it.
+    pub(super) fn pass(&mut self, request: Append) -> Option<Append> {
+        let now = Instant::now();
+        if !request.entries.is_empty() {
+            self.held = None;
+            self.is_busy = self.last.take().is_some_and(|last| now - last < COMMIT_DELAY);
+            return Some(request);
+        }
+        self.last = Some(now);
+        if !self.is_busy {
+            return Some(request);
+        }
+        self.held = Some(request);
+        let at = now + COMMIT_DELAY;
+        match &mut self.due {
+            Some(due) => due.as_mut().reset(at),
+            None => self.due = Some(Box::pin(tokio::time::sleep_until(at))),
+        }
+        None
+    }
+
+    /// Ready with the request that was held back when it has waited long enough.
+    pub(super) fn poll_due(&mut self, cx: &mut Context<'_>) -> Poll<Append> {
+        if let (Some(due), true) = (&mut self.due, self.held.is_some()) {
+            ready!(due.as_mut().poll(cx));
+        }
+        self.held.take().map_or(Poll::Pending, Poll::Ready)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    async fn length(pause: &mut Pause) -> Duration {
+        let began = Instant::now();
+        std::future::poll_fn(|cx| pause.poll_end(cx)).await;
+        began.elapsed()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_frequent_small_requests_to_a_follower_that_may_lag_are_followed_by_a_pause() {
+        for (may_lag, after, entries, is_small, expected) in [
+            (true, MS, 1, true, PAUSE),
+            (true, PAUSE, 3, true, PAUSE),
+            (true, PAUSE, 1, true, Duration::ZERO),
+            (true, MS, 1, false, Duration::ZERO),
+            (false, MS, 1, true, Duration::ZERO),
+        ] {
+            let mut pause = Pause::default();
+            assert!(!pause.sent(1, true), "nothing is known about the follower");
+            pause.answered(may_lag);
+            tokio::time::advance(after).await;
+            pause.sent(entries, is_small);
+            assert_eq!(length(&mut pause).await, expected, "{may_lag} {after:?} {entries} {is_small}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_answer_that_a_commit_waited_for_ends_the_pause() {
+        let mut pause = Pause::default();
+        pause.sent(1, true);
+        pause.answered(true);
+        assert!(pause.sent(1, true));
+        assert!(!pause.answered(true));
+        assert!(pause.answered(false));
+        assert_eq!(length(&mut pause).await, Duration::ZERO);
+        assert!(!pause.sent(1, true));
+    }
+}
