@@ -76,6 +76,9 @@ pub(crate) struct Arguments {
     /// Format of the log on stderr
     #[arg(long, env = "MILLSTREAM_LOG_FORMAT", value_enum, default_value = "text")]
     pub(crate) log_format: LogFormat,
+    /// Threads for connections and Raft [default: one less than there are cores, at least 1]
+    #[arg(long, env = "MILLSTREAM_THREADS", value_parser = clap::value_parser!(u16).range(1..=1_024))]
+    threads: Option<u16>,
     /// Address to listen at for clients
     #[arg(long, env = "MILLSTREAM_LISTEN", default_value = "127.0.0.1:7420", value_parser = address)]
     listen: String,
@@ -349,6 +352,14 @@ fn range(text: &str) -> Result<(u64, u64), String> {
 }
 
 impl Arguments {
+    /// By default one core is left to the log, to checkpoints and to the kernel.
+    pub(crate) fn threads(&self) -> usize {
+        // The first release left the number to tokio, which reads this variable.
+        let of_tokio = || std::env::var("TOKIO_WORKER_THREADS").ok()?.parse().ok();
+        let by_cores = || std::thread::available_parallelism().map_or(1, |cores| cores.get() - 1);
+        self.threads.or_else(of_tokio).map_or_else(by_cores, usize::from).max(1)
+    }
+
     /// Reads the command line, the environment and the configuration file. If the command line is not valid, this prints
     /// a message and ends the process.
     pub(crate) fn read() -> Result<Self, String> {

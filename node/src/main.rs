@@ -11,6 +11,7 @@ use clap::CommandFactory;
 use millstream_node::offline;
 use millstream_node::server::Server;
 use millstream_node::world::World;
+use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::arguments::{Arguments, ConfigVerb, Verb};
@@ -46,7 +47,10 @@ fn main() -> ExitCode {
             Ok(()) => ExitCode::SUCCESS,
             Err(problem) => fail(&problem),
         },
-        None => serve(arguments),
+        None => match runtime(arguments.threads()) {
+            Ok(runtime) => runtime.block_on(serve(arguments)),
+            Err(error) => fail(&format!("cannot start: {error}")),
+        },
     }
 }
 
@@ -64,7 +68,12 @@ fn check(file: &Path) -> Result<(), String> {
     Ok(())
 }
 
-#[tokio::main]
+/// The runtime for connections and Raft. The log and the store have other threads.
+fn runtime(threads: usize) -> std::io::Result<Runtime> {
+    let mut builder = if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
+    builder.worker_threads(threads).enable_all().build()
+}
+
 async fn serve(arguments: Arguments) -> ExitCode {
     let world = World { logging: logging::start(arguments.log_format), ..World::real() };
 
