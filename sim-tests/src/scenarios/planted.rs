@@ -74,7 +74,11 @@ fn no_leader(cluster: &mut Cluster, who: &'static str) -> Result<(), Failure> {
 fn votes_wait_for_slow_disks(cluster: &mut Cluster) -> Result<(), Failure> {
     boot(cluster)?;
     let mut elected = 0;
-    for _ in 0..4 {
+    for round in 0..12 {
+        // The slow node may win an election itself.
+        if 4 <= round && 0 < elected {
+            break;
+        }
         let leader = a_leader(cluster)?;
         let slow = any_other(cluster, &leader);
         let stall = 200 + cluster.rng.below(400);
