@@ -57,6 +57,9 @@ pub(crate) struct Cli {
     /// Compare what operations cost with few and with this many entries, streams and pending entries
     #[arg(long, value_name = "ONLY", conflicts_with = "catch_up")]
     scaling: Option<Option<Dimension>>,
+    /// With --scaling: commands between two checkpoints [default: entries / 80, from 25,000 to 250,000]
+    #[arg(long, requires = "scaling")]
+    checkpoint_entries: Option<u64>,
     /// Path of the server [default: millstream-node beside this program]
     #[arg(long, value_name = "PROGRAM")]
     node: Option<PathBuf>,

@@ -145,12 +145,14 @@ async fn compare(nodes: &mut [Node; 2], operation: Operation) -> Outcome<[f64; 2
     // CPU time and number of operations at the end of the last checkpoint.
     let mut last = [None, None];
     let mut operations = 0;
+    let mut checkpoints = [nodes[0].checkpoint().await?, nodes[1].checkpoint().await?];
     while costs.iter().any(|costs| costs.len() < PERIODS) {
         operations += TURN;
-        for ((node, costs), last) in nodes.iter_mut().zip(&mut costs).zip(&mut last) {
-            let checkpoint = node.checkpoint().await?;
+        for (((node, costs), last), known) in nodes.iter_mut().zip(&mut costs).zip(&mut last).zip(&mut checkpoints) {
             node.turn(operation).await?;
-            if node.checkpoint().await? != checkpoint {
+            // It may also have ended during the turn of the other node.
+            let checkpoint = node.checkpoint().await?;
+            if std::mem::replace(known, checkpoint) != checkpoint {
                 let cpu = node.process.cpu()?;
                 if let Some((cpu_before, before)) = last.replace((cpu, operations)) {
                     costs.push((cpu - cpu_before).as_secs_f64() * 1e6 / (operations - before) as f64);
@@ -178,7 +180,7 @@ impl Node {
     /// Starts a node and fills it. `number` distinguishes the address and files of the two.
     async fn start(cli: &Cli, program: &Path, directory: &Path, number: u64, size: Size) -> Outcome<Self> {
         // Small runs need checkpoints sooner.
-        let checkpoint_entries = (cli.entries / 80).clamp(25_000, 250_000);
+        let checkpoint_entries = cli.checkpoint_entries.unwrap_or((cli.entries / 80).clamp(25_000, 250_000));
         let arguments = [
             format!("--checkpoint-entries={checkpoint_entries}"),
             "--scrub-bytes-per-second=0".to_owned(),
