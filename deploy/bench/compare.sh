@@ -11,15 +11,16 @@ usage() {
 Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--limit SECONDS] [--dir DIR]
 
 Measures appends of 100 bytes with 1, 16 and 256 clients, all on this machine: Redis with `appendfsync always`,
-Millstream with one and three nodes, and etcd and NATS JetStream with three nodes. Each client has one connection and
-waits for each answer. The servers take turns, because the speed of a machine varies. Prints the medians as Markdown.
+alone and with two replicas, Millstream with one and three nodes, and etcd and NATS JetStream with three nodes. Each
+client has one connection and waits for each answer. The servers take turns, because the speed of a machine varies.
+Prints the medians as Markdown.
 
 Installs the other servers from the distribution if they are missing. What cannot be installed is left out, except
 Redis. Builds Millstream first, unless MILLSTREAM_NO_BUILD=1.
 
   --seconds N       duration of each measurement [2]
   --rounds N        how often each one is made [5]
-  --limit SECONDS   time limit of all measurements together, without installation and build [600]
+  --limit SECONDS   time limit of all measurements together, without installation and build [900]
   --dir DIR         where the servers keep their data, in a new directory that is removed at the end [TMPDIR or /tmp].
                     It should be on a disk, since the time to sync matters
 TEXT
@@ -27,7 +28,7 @@ TEXT
 
 seconds=2
 rounds=5
-limit=600
+limit=900
 parent=${TMPDIR:-/tmp}
 while (($# > 0)); do
   case $1 in
@@ -159,9 +160,23 @@ add_server() {
   pids[$1]=${SERVERS_PIDS[*]: -$2} protocol[$1]=$3 address[$1]=$4
 }
 
+durable=(--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0)
+
 start_redis() {
-  servers_start_redis redis --appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0
+  servers_start_redis redis "${durable[@]}"
   add_server redis 1 xadd "$SERVERS_HOST:$SERVERS_PORT"
+}
+
+# These share the cores and the disk as three nodes do.
+start_redis_replicas() {
+  local primary replica
+  servers_start_redis primary "${durable[@]}" --repl-diskless-sync-delay 0
+  primary=$SERVERS_PORT
+  for replica in 1 2; do servers_start_redis "replica-$replica" "${durable[@]}" --replicaof "$SERVERS_HOST" "$primary"; done
+  [[ $(printf 'SET ready 1\nWAIT 2 30000\n' | redis-cli -h "$SERVERS_HOST" -p "$primary" | tail -n 1) == 2 ]] ||
+    servers_fail "the replicas of Redis do not follow"
+  add_server replicas 3 xadd "$SERVERS_HOST:$primary"
+  add_server wait 3 xadd-wait "$SERVERS_HOST:$primary"
 }
 
 start_one_node() {
@@ -257,6 +272,8 @@ print_rates() {
     printf '\n'
   done <<'TEXT'
 redis:Redis, `appendfsync always`
+replicas:the same with 2 asynchronous replicas
+wait:the same with `WAIT 1` after each XADD
 one:Millstream, 1 node
 three:Millstream, 3 nodes
 etcd:etcd, 3 nodes
@@ -276,6 +293,8 @@ print_ratios() {
 | | ratio |
 |---|--:|
 | 3 nodes to Redis, with 1 / 16 / 256 clients | $(ratios three redis) |
+| 3 nodes to Redis with asynchronous replicas | $(ratios three replicas) |
+| 3 nodes to Redis with replicas and WAIT | $(ratios three wait) |
 | server CPU per append, 3 nodes to Redis, 256 clients | $(ratio "${cpu[three,append,256]:-}" "${cpu[redis,append,256]:-}") |
 | 1 node to Redis, 256 clients | $(ratio "${rate[one,append,256]:-}" "${rate[redis,append,256]:-}") |
 | gRPC with one connection to RESP, 3 nodes, 256 clients | $(ratio "${rate[three,grpc-append,256]:-}" "${rate[three,append,256]:-}") |
@@ -286,8 +305,18 @@ print_ratios() {
 | server CPU per append in these pipelines, 3 nodes to Redis | $(ratio "${cpu[three,pipeline,16]:-}" \
     "${cpu[redis,pipeline,16]:-}") |
 | XREADGROUP and XACK of 10 entries, 3 nodes to Redis, 16 clients | $(ratio "${rate[three,group,16]:-}" "${rate[redis,group,16]:-}") |
+TEXT
+}
 
-Batches of 100 entries over gRPC, 3 nodes, 16 clients: ${rate[three,grpc-batch,16]:-–} entries/s.
+print_batches() {
+  local key name
+  printf '| | entries/s | servers, µs | client, µs |\n|---|--:|--:|--:|\n'
+  while IFS=: read -r key name; do
+    awk "BEGIN { printf \"| $name | %d | %.1f | %.1f |\\n\", ${rate[$key]}, ${cpu[$key]}, ${client[$key]} }"
+  done <<'TEXT'
+redis,batch,16:Redis, as a pipeline
+replicas,batch,16:the same with 2 asynchronous replicas
+three,grpc-batch,16:Millstream, 3 nodes, gRPC
 TEXT
 }
 
@@ -320,6 +349,7 @@ build
 
 SECONDS=0
 start_redis
+start_redis_replicas
 start_one_node
 start_three_nodes
 if $etcd; then start_etcd; else servers_say "etcd cannot be installed and is left out"; fi
@@ -328,13 +358,16 @@ take_turns 1 "${servers[@]/%/:append}"
 take_turns 16 "${servers[@]/%/:append}"
 take_turns 256 "${servers[@]/%/:append}" three:grpc-append
 take_turns 16 {redis,three}:group
-take_turns 16 {redis,one,three}:pipeline three:grpc-batch
+take_turns 16 {redis,one,three}:pipeline
+take_turns 16 {redis,replicas}:batch three:grpc-batch
 for name in rate p50 cpu kernel client; do keep_medians "$name"; done
 
 printf '\nAppends with (1), (16) and (256) clients, median latency, and CPU time of all servers per append:\n\n'
 print_rates
 printf '\n'
 print_ratios
+printf '\nBatches of 100 entries from 16 clients, and CPU time per entry:\n\n'
+print_batches
 printf '\nCPU time per append with 256 clients, in µs:\n\n'
 print_costs
 printf '\nMedians of %d rounds of %d s, %d cores for servers and clients, load %s; %s.\n' "$rounds" "$seconds" "$(nproc)" \

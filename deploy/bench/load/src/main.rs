@@ -57,11 +57,13 @@ fn run(args: &[String]) -> Result<String> {
     local.block_on(&runtime, async {
         match peer.as_str() {
             "xadd" => measure::<resp::Append>(address, clients, duration).await,
-            "pipeline" => measure::<resp::Pipeline>(address, clients, duration).await,
+            "xadd-wait" => measure::<resp::AppendAndWait>(address, clients, duration).await,
+            "batch" => measure::<resp::Pipeline<100>>(address, clients, duration).await,
+            "pipeline" => measure::<resp::Pipeline<16>>(address, clients, duration).await,
             "group" => measure::<resp::Group>(address, clients, duration).await,
             "etcd" => measure::<etcd::Put>(address, clients, duration).await,
             "nats" => measure::<nats::Publish>(address, clients, duration).await,
-            _ => Err("the peers are xadd, pipeline, group, etcd, nats and nats-create".into()),
+            _ => Err("the peers are xadd, xadd-wait, batch, pipeline, group, etcd, nats and nats-create".into()),
         }
     })
 }

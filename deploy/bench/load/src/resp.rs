@@ -79,11 +79,27 @@ impl Peer for Append {
     }
 }
 
-/// XADD of 16 entries, sent together.
-pub(crate) struct Pipeline(Append);
+/// XADD, sent together with a WAIT for one replica.
+pub(crate) struct AppendAndWait(Append);
 
-impl Peer for Pipeline {
-    const COMMANDS: u64 = 16;
+impl Peer for AppendAndWait {
+    async fn connect(address: &str, client: usize) -> Result<Self> {
+        let mut append = Append::connect(address, client).await?;
+        append.request.extend(request(&[b"WAIT", b"1", b"0"]));
+        Ok(Self(append))
+    }
+
+    async fn call(&mut self) -> Result<()> {
+        self.0.call().await?;
+        self.0.connection.reply().await.map(drop)
+    }
+}
+
+/// XADD of `N` entries, sent together.
+pub(crate) struct Pipeline<const N: u64>(Append);
+
+impl<const N: u64> Peer for Pipeline<N> {
+    const COMMANDS: u64 = N;
 
     async fn connect(address: &str, client: usize) -> Result<Self> {
         let mut append = Append::connect(address, client).await?;
