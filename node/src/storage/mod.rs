@@ -9,6 +9,7 @@
 //! of sled, which opens files of the machine directly.
 
 mod data_dir;
+mod incremental_sync;
 mod snapshot_file;
 pub mod store;
 pub mod wal;

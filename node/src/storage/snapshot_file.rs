@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 
+use super::incremental_sync::IncrementalSync;
 use crate::world::{File, OpenMode, World};
 
 const MAGIC: &[u8; 8] = b"MILSNAP\x01";
@@ -29,7 +30,7 @@ const TRAILER_BYTES: u64 = 16;
 pub struct SnapshotWriter {
     world: World,
     path: PathBuf,
-    file: Arc<dyn File>,
+    file: IncrementalSync,
     /// Header and rows of the block being filled.
     block: Vec<u8>,
     /// Where the block will be written.
@@ -44,7 +45,7 @@ impl SnapshotWriter {
         if world.fs.exists(path)? {
             world.fs.remove_file(path)?;
         }
-        let file = world.fs.open(path, OpenMode::CreateNew)?;
+        let file = IncrementalSync::new(world.fs.open(path, OpenMode::CreateNew)?);
         file.write_all_at(MAGIC, 0)?;
         let (world, path, offset) = (world.clone(), path.to_owned(), MAGIC.len() as u64);
         Ok(Self { world, path, file, block: vec![0; BLOCK_HEADER], offset, crc: 0, rows: 0 })

@@ -5,6 +5,7 @@
 //! durable, so the caller must stop the node.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -38,6 +39,11 @@ pub trait File: Send + Sync {
     /// Bytes that the file takes on disk. Less than its length if it is sparse.
     fn disk_bytes(&self) -> io::Result<u64> {
         self.len()
+    }
+    /// Does the work of the next [`sync`](Self::sync) for a range of bytes, if the system can. Only that sync makes them durable.
+    /// An error is that of a sync, which the next one may not report again.
+    fn flush_range(&self, _range: Range<u64>) -> io::Result<()> {
+        Ok(())
     }
     /// Makes content and length durable (fdatasync).
     fn sync(&self) -> io::Result<()>;
@@ -118,6 +124,25 @@ impl File for RealFile {
     fn disk_bytes(&self) -> io::Result<u64> {
         // The unit is 512 bytes whatever the file system's blocks are.
         Ok(std::os::unix::fs::MetadataExt::blocks(&self.0.metadata()?) * 512)
+    }
+    // `msync` is the only call that syncs a range. `sync_file_range` leaves it in the cache of the disk, for the next sync of any file.
+    #[cfg(target_os = "linux")]
+    fn flush_range(&self, range: Range<u64>) -> io::Result<()> {
+        let (Ok(offset), Ok(len)) = (range.start.try_into(), range.end.saturating_sub(range.start).try_into()) else {
+            return Ok(());
+        };
+        let descriptor = std::os::fd::AsRawFd::as_raw_fd(&self.0);
+        // SAFETY: the kernel chooses an unused address, and the mapping is removed without any access to its memory.
+        unsafe {
+            let address = libc::mmap(std::ptr::null_mut(), len, libc::PROT_READ, libc::MAP_SHARED, descriptor, offset);
+            if address == libc::MAP_FAILED {
+                return Ok(());
+            }
+            let synced =
+                if libc::msync(address, len, libc::MS_SYNC) == 0 { Ok(()) } else { Err(io::Error::last_os_error()) };
+            libc::munmap(address, len);
+            synced
+        }
     }
     fn sync(&self) -> io::Result<()> {
         self.0.sync_data()

@@ -17,6 +17,7 @@ use super::guard::guarded;
 use super::pages::CheckedFile;
 use super::rows::{Obsolete, RawBatch, RawStore};
 use super::state_store::Rows;
+use crate::storage::incremental_sync::IncrementalSync;
 use crate::world::{File, OpenMode, World};
 
 /// redb's cache: 64 MiB. At most half of it holds pages of a commit that are not written to the file yet.
@@ -43,7 +44,7 @@ impl RedbStore {
         // The data may be in the page cache only, if the last process died before its sync.
         file.sync()?;
         let damage = Arc::new(OnceLock::new());
-        let checked = CheckedFile::new(Arc::clone(&file), Arc::clone(&damage))?;
+        let checked = CheckedFile::new(Arc::new(IncrementalSync::new(Arc::clone(&file))), Arc::clone(&damage))?;
         let mut store = Self { db: None, file, damage };
         let db = store.call(|| {
             let db = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(checked)?;
