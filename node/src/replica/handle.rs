@@ -328,6 +328,17 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_node_has_readers_for_a_while_after_a_read() {
+        let node = Lone::start().await;
+        node.append("orders", 1).await;
+        node.until(|_| !node.shared().has_readers()).await;
+        node.replica.read_barrier(Freshness::Local { min_applied_index: 0 }).await.unwrap();
+        assert!(node.shared().has_readers());
+        node.until(|_| !node.shared().has_readers()).await;
+        node.stop().await;
+    }
+
+    #[tokio::test]
     async fn a_command_of_one_byte_too_many_is_refused_before_the_log() {
         let node = Lone::start().await;
         let bytes_max = node.shared().config.limits.response_bytes_max as u64;
