@@ -26,7 +26,7 @@ use tokio::task::{JoinHandle, JoinSet};
 pub(crate) use traces::send_traces;
 
 use crate::service::Service;
-use crate::world::{BoxedIo, Incoming};
+use crate::world::{BoxedIo, Incoming, spawn};
 
 /// Further connections are closed.
 const CONNECTIONS_MAX: usize = 100;
@@ -35,7 +35,7 @@ const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Serves until `stop` is set.
 pub(crate) fn serve(service: Service, mut incoming: Incoming, mut stop: watch::Receiver<bool>) -> JoinHandle<()> {
-    tokio::spawn(async move {
+    spawn(async move {
         let mut connections = JoinSet::new();
         loop {
             tokio::select! {

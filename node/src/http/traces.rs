@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 
 use crate::metrics::{TracedEntry, Traces};
 use crate::service::Service;
-use crate::world::World;
+use crate::world::{World, spawn};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,7 +33,7 @@ pub(crate) fn send_traces(
     collector: String,
     mut stop: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
-    tokio::spawn(async move {
+    spawn(async move {
         let mut last_call = Duration::ZERO;
         loop {
             tokio::select! {
@@ -64,7 +64,7 @@ async fn post(world: &World, collector: &str, body: String) -> io::Result<()> {
         .body(Full::new(Bytes::from(body)))
         .map_err(io::Error::other)?;
     // Ends with the sender. The sender returns its errors.
-    drop(tokio::spawn(connection));
+    drop(spawn(connection));
     match sender.send_request(request).await.map_err(io::Error::other)?.status() {
         StatusCode::OK => Ok(()),
         status => Err(io::Error::other(format!("it answers {status}"))),

@@ -20,7 +20,7 @@ use super::send_snapshot::{chunks, header};
 use super::snapshot::{SnapshotBytes, SnapshotSink};
 use crate::types::wire::snapshot_meta_from_pb;
 use crate::types::{NodeId, SnapshotMeta};
-use crate::world::World;
+use crate::world::{World, spawn};
 
 /// Makes a snapshot and sends its parts, starting with the first byte that the caller does not have. If the caller
 /// disconnects, the snapshot is still completed, for the next attempt.
@@ -35,7 +35,7 @@ pub(super) async fn serve(
     let idle_timeout = options.snapshot_idle_timeout;
     let send = async |part| matches!(tokio::time::timeout(idle_timeout, parts.send(part)).await, Ok(Ok(())));
     let (source, wanted) = (calls.clone(), request.snapshot_id);
-    let mut making = tokio::spawn(async move { source.newest_snapshot(wanted).await });
+    let mut making = spawn(async move { source.newest_snapshot(wanted).await });
     let made = loop {
         tokio::select! {
             biased;

@@ -5,9 +5,10 @@ use std::error::Error;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures::FutureExt;
 use millstream_proto::internal::v1 as pb;
 use millstream_proto::internal::v1::raft_service_client::RaftServiceClient;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
@@ -22,7 +23,7 @@ use super::outages::Outages;
 use super::throttle::Throttle;
 use crate::types::wire::log_id_from_pb;
 use crate::types::{LogId, NodeId};
-use crate::world::{OnAnswer, OnRequest, RpcKind, World};
+use crate::world::{OnAnswer, OnRequest, RpcKind, World, spawn};
 
 /// The node to call.
 #[derive(Debug, Clone)]
@@ -175,6 +176,8 @@ impl Peers {
         let for_clients = matches!(kind, RpcKind::Execute | RpcKind::Stored);
         let lane = if for_clients { Lane::Commands } else { Lane::Control };
         let link = self.link(target, lane)?;
+        // Boxed, so that the code of the call is not compiled for each of the faults.
+        let call = |client, request| call(client, request).boxed();
         let answering = async {
             let answer = match self.world.rpc.request(kind, target.id) {
                 OnRequest::Pass => call(link.client(), request).await,
@@ -333,14 +336,17 @@ impl Peers {
 }
 
 /// Starts a call after a delay, in a separate task.
-pub(super) fn later<F>(delay: Duration, call: F) -> tokio::task::JoinHandle<F::Output>
+pub(super) fn later<F>(delay: Duration, call: F) -> oneshot::Receiver<F::Output>
 where
     F: Future<Output: Send> + Send + 'static,
 {
-    tokio::spawn(async move {
+    let (answer, answered) = oneshot::channel();
+    spawn(async move {
         tokio::time::sleep(delay).await;
-        call.await
-    })
+        // The caller may not wait for it.
+        let _ = answer.send(call.await);
+    });
+    answered
 }
 
 /// Whether [`service`](super::service) returns this code. All other codes come from the layers below: connecting, TLS,

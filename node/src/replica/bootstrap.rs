@@ -16,6 +16,7 @@ use super::start_error::StartError;
 use super::state_machine::Raft;
 use crate::access;
 use crate::network::PeerError;
+use crate::world::spawn;
 
 /// Time between two attempts to register.
 const REGISTER_INTERVAL: Duration = Duration::from_millis(250);
@@ -59,7 +60,7 @@ pub(crate) fn abort_with_raft(replica: &Replica) {
     let raft = &replica.inner.raft;
     // These change rarely, unlike the other metrics, and their channel is closed when the core ends.
     let (mut server, metrics) = (raft.server_metrics(), raft.metrics());
-    tokio::spawn(async move {
+    spawn(async move {
         while server.changed().await.is_ok() {}
         // If there is a reason to stop, the node stops cleanly and reports it.
         if *ready.borrow() && failure.borrow().is_none() {
@@ -75,7 +76,7 @@ pub(crate) fn abort_with_raft(replica: &Replica) {
 /// id.
 pub(crate) fn register(replica: &Replica) {
     let replica = replica.clone();
-    tokio::spawn(async move {
+    spawn(async move {
         let mut asked = 0;
         while replica.is_ready() && !is_registered(&replica) && !replica.inner.shared.removal.is_known() {
             match replica.leadership() {
@@ -157,7 +158,7 @@ async fn register_with(replica: &Replica, node_id: u64) {
 pub(crate) fn create_administrator(replica: &Replica) {
     let Some(administrator) = replica.inner.shared.config.security.administrator.clone() else { return };
     let replica = replica.clone();
-    tokio::spawn(async move {
+    spawn(async move {
         let passwords = vec![access::hash(administrator.password.as_bytes())];
         let administrator = User { enabled: true, passwords, ..access::unrestricted(&administrator.name) };
         let mut set = vec![administrator];
@@ -186,7 +187,7 @@ pub(crate) fn create_administrator(replica: &Replica) {
 pub(crate) fn maintain_membership(replica: &Replica) {
     let replica = replica.clone();
     let mut ready = replica.inner.ready.subscribe();
-    tokio::spawn(async move {
+    spawn(async move {
         let mut pause = 0_u32;
         loop {
             tokio::select! {
@@ -209,7 +210,7 @@ pub(crate) fn maintain_membership(replica: &Replica) {
 pub(crate) fn stop_serving_on_failure(replica: &Replica) {
     let replica = replica.clone();
     let (mut failure, mut ready) = (replica.inner.shared.failure.reason(), replica.inner.ready.subscribe());
-    tokio::spawn(async move {
+    spawn(async move {
         tokio::select! {
             failed = failure.wait_for(Option::is_some) => drop(failed),
             stopping = ready.wait_for(|ready| !ready) => drop(stopping),

@@ -19,7 +19,7 @@ use crate::config::Config;
 use crate::network::{JoinOutcome, JoinRequest, ask_to_join};
 use crate::storage::{DataDir, DataDirError, Identity};
 use crate::types::NodeId;
-use crate::world::World;
+use crate::world::{World, spawn};
 
 /// Random ids have six digits: readable, and hardly ever equal.
 const RANDOM_IDS: std::ops::Range<u64> = 100_000..1_000_000;
@@ -87,7 +87,7 @@ pub(crate) fn join_cluster(replica: &Replica) {
     if config.joins() {
         ask_members(replica.clone());
     } else if config.chose_id {
-        tokio::spawn(check_id(replica.clone()));
+        spawn(check_id(replica.clone()));
     }
 }
 
@@ -106,7 +106,7 @@ async fn check_id(replica: Replica) {
 
 /// Asks the members to add this node until it has a vote.
 fn ask_members(replica: Replica) {
-    tokio::spawn(async move {
+    spawn(async move {
         let shared = &replica.inner.shared;
         let config = &shared.config;
         let (node_id, incarnation) = (shared.node_id(), shared.data_dir.identity().incarnation);

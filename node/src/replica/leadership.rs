@@ -15,6 +15,7 @@ use super::state_machine::Raft;
 use super::subsystems::Subsystems;
 use crate::config::Config;
 use crate::types::{NodeId, PeerNode, TypeConfig};
+use crate::world::spawn;
 
 /// Leadership as waiting calls see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +51,7 @@ pub(crate) fn watch_leadership(
 ) -> watch::Receiver<View> {
     let (shared, raft) = (Arc::downgrade(shared), raft.clone());
     let (sender, view) = watch::channel(View { leadership: Leadership::NoLeader, since: Duration::ZERO, ready: true });
-    tokio::spawn(async move {
+    spawn(async move {
         let (mut metrics, mut server) = (raft.metrics(), raft.server_metrics());
         let (mut led, mut has_changed) = (false, false);
         loop {

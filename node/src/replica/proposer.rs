@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::state_machine::Raft;
 use crate::types::{Proposal, TypeConfig};
+use crate::world::spawn;
 
 /// The longest wait for the batch before. With slower disks or networks, several batches are in progress.
 const DELAY_MAX: Duration = Duration::from_millis(1);
@@ -40,7 +41,7 @@ impl Proposer {
     /// Starts the task that passes on the proposals. It ends when this is dropped. `timeout` limits the wait for a commit.
     pub(super) fn start(raft: Raft, timeout: Duration) -> Self {
         let (sender, queue) = mpsc::unbounded_channel();
-        tokio::spawn(async move { run(|batch| raft.client_write_many(batch), queue, timeout).await });
+        spawn(async move { run(|batch| raft.client_write_many(batch), queue, timeout).await });
         Self(sender)
     }
 
@@ -75,7 +76,7 @@ where
         tokio::select! {
             biased;
             _ = &mut answering => {}
-            () = next.fill(&mut queue) => drop(tokio::spawn(answering)),
+            () = next.fill(&mut queue) => drop(spawn(answering)),
         }
         is_busy |= !next.proposals.is_empty();
     }

@@ -18,6 +18,7 @@ use super::state_machine::Raft;
 use super::subsystems::Subsystems;
 use crate::network::{PeerError, Peers};
 use crate::types::LogId;
+use crate::world::spawn;
 
 /// Reads that may wait for an index at the same time. Further ones fail as overloaded.
 const WAITING_MAX: usize = 16_384;
@@ -31,7 +32,7 @@ impl ReadIndex {
     /// Starts the task that determines indexes. It ends when this is dropped.
     pub(crate) fn start(shared: Arc<Subsystems>, raft: Raft, peers: Arc<Peers>) -> Self {
         let (ask, mut asked) = mpsc::channel::<Waiting>(WAITING_MAX);
-        tokio::spawn(async move {
+        spawn(async move {
             let mut waiting = Vec::new();
             while asked.recv_many(&mut waiting, WAITING_MAX).await > 0 {
                 let index = current(&shared, &raft, &peers).await;

@@ -12,6 +12,7 @@ use openraft::async_runtime::WatchReceiver;
 use super::handle::Replica;
 use super::leadership::{initial_members, peer_address};
 use super::outcome::Leadership;
+use crate::world::spawn;
 
 /// Time between two checks, in longest election timeouts.
 const INTERVAL_ELECTIONS: u64 = 3;
@@ -20,7 +21,7 @@ const INTERVAL_ELECTIONS: u64 = 3;
 pub(crate) fn detect_removal(replica: &Replica) {
     let replica = replica.clone();
     let mut ready = replica.inner.ready.subscribe();
-    tokio::spawn(async move {
+    spawn(async move {
         let shared = &replica.inner.shared;
         let interval = Duration::from_millis(INTERVAL_ELECTIONS * shared.config.raft.election_ms_max);
         let mut asked = 0;

@@ -14,6 +14,7 @@ use millstream_streams::{EnforceRetention, Reply, StreamName};
 
 use super::handle::Replica;
 use super::outcome::{Committed, Leadership, Unavailable};
+use crate::world::spawn;
 
 /// Time between two rounds.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -26,7 +27,7 @@ const DOUBLINGS_MAX: u32 = 5;
 pub(crate) fn enforce_retention(replica: &Replica) {
     let replica = replica.clone();
     let mut ready = replica.inner.ready.subscribe();
-    tokio::spawn(async move {
+    spawn(async move {
         let mut postponed = Postponed::default();
         loop {
             tokio::select! {

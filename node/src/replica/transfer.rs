@@ -15,13 +15,14 @@ use super::contact;
 use super::handle::Replica;
 use crate::network::Transfer;
 use crate::types::Vote;
+use crate::world::spawn;
 
 /// Watches the transfers that this node begins while the replica runs.
 pub(crate) fn watch_transfers(replica: &Replica) {
     let replica = replica.clone();
     let mut ready = replica.inner.ready.subscribe();
     let mut transfers = replica.inner.peers.transfers();
-    tokio::spawn(async move {
+    spawn(async move {
         loop {
             tokio::select! {
                 biased;

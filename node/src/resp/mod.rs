@@ -50,7 +50,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use crate::config::RespOptions;
 use crate::service::Service;
-use crate::world::{Incoming, World};
+use crate::world::{Incoming, World, spawn};
 use server::Server;
 
 /// Serves clients until `stop` is set. `keepalive` is that of the `incoming` connections.
@@ -63,7 +63,7 @@ pub(crate) fn serve(
     stop: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
     let server = Server::new(service, world, options, keepalive);
-    tokio::spawn(async move {
+    spawn(async move {
         let mut stopping = stop.clone();
         let mut connections = JoinSet::new();
         loop {

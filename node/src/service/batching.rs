@@ -12,6 +12,7 @@ use super::batch_queue::Queued;
 use super::{Error, Result, Service};
 use crate::access::Caller;
 use crate::replica::{Committed, SMALL_BYTES_MAX, Unavailable};
+use crate::world::spawn;
 
 impl Service {
     /// [`execute`](Self::execute) without a request id, perhaps in one log entry with the commands of other callers.
@@ -27,7 +28,7 @@ impl Service {
         let (result, outcome) = oneshot::channel();
         if self.batch_queue.push(Queued { caller: caller.clone(), command: command.clone(), bytes, result }) {
             // In a task, because the other commands must continue if this caller is cancelled.
-            tokio::spawn(self.clone().execute_queued());
+            spawn(self.clone().execute_queued());
         }
         measured.end(outcome.await.unwrap_or(Err(Unavailable::Stopped.into())))
     }

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::config::{ClientCertificates, TlsFiles};
-use crate::world::{BoxedIo, Fs};
+use crate::world::{BoxedIo, Fs, spawn};
 
 /// How often the files are compared with the certificates in use.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
@@ -72,7 +72,7 @@ impl Tls {
     /// Reads the files again until `stop` is set. Files that are not valid are reported once and ignored.
     pub(crate) fn follow_files(self: &Arc<Self>, fs: Arc<dyn Fs>, mut stop: watch::Receiver<bool>) {
         let tls = self.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let mut last_problem = String::new();
             while tokio::time::timeout(RELOAD_INTERVAL, stop.wait_for(|stop| *stop)).await.is_err() {
                 // Some small files.

@@ -29,7 +29,7 @@ pub use net::{BoxedIo, Connect, Connection, Incoming, Listen, Net, TcpNet};
 pub use probe::{Look, MARKS, NoProbe, Probe};
 pub use random::{OsRandom, Random};
 pub use rpc::{NoTap, OnAnswer, OnRequest, RpcKind, RpcTap};
-pub use spawn::{FlushTask, Job, Spawn, ThreadSpawn};
+pub use spawn::{FlushTask, Job, Spawn, ThreadSpawn, spawn};
 
 /// The environment of a node. Cheap to clone.
 #[derive(Clone)]

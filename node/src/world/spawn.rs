@@ -1,7 +1,15 @@
-//! Runs the flusher of the log and blocking jobs.
+//! Runs tasks, the flusher of the log and blocking jobs.
 
 use std::future::Future;
 use std::pin::Pin;
+
+use futures::FutureExt;
+use tokio::task::JoinHandle;
+
+/// [`tokio::spawn`] for a boxed future, so that the code of a task is not compiled again for each type of future.
+pub fn spawn<T: Send + 'static>(future: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+    tokio::spawn(future.boxed())
+}
 
 /// The flusher of the log. It runs either in a thread or as a task.
 pub trait FlushTask: Send + 'static {

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use super::rows;
 use super::write::Checkpoints;
 use crate::storage::{Batch, StateStore, StoreError};
+use crate::world::spawn;
 
 /// Rows deleted in one batch: this takes some milliseconds, for which a checkpoint may have to wait.
 const BATCH_ROWS: usize = 1_000;
@@ -27,7 +28,7 @@ const HELD_PAUSE: Duration = Duration::from_secs(1);
 /// Collects garbage while the replica runs.
 pub(crate) fn collect_garbage(checkpoints: &Arc<Checkpoints>, mut ready: watch::Receiver<bool>) {
     let checkpoints = checkpoints.clone();
-    tokio::spawn(async move {
+    spawn(async move {
         let shared = &checkpoints.shared;
         let mut checkpoint = shared.checkpoints_written();
         loop {

@@ -24,6 +24,7 @@ use crate::replica::shared::Shared;
 use crate::replica::state_machine::Raft;
 use crate::replica::subsystems::Subsystems;
 use crate::types::NodeId;
+use crate::world::spawn;
 
 /// The log is not kept for a follower that has made no progress for this long: 10 s.
 const STILL_MAX: Duration = Duration::from_secs(10);
@@ -38,7 +39,7 @@ const SHORT_SHARE: u64 = 16;
 pub(crate) fn schedule_checkpoints(replica: &Replica) {
     let (shared, raft) = (replica.inner.shared.clone(), replica.inner.raft.clone());
     let mut ready = replica.inner.ready.subscribe();
-    tokio::spawn(async move {
+    spawn(async move {
         let mut followers = Followers::default();
         let mut last_written = Instant::now();
         loop {

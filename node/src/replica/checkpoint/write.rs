@@ -21,6 +21,7 @@ use crate::replica::disk::space::{self, FreeSpace};
 use crate::replica::shared::Shared;
 use crate::storage::{Batch, StoreError};
 use crate::types::SnapshotMeta;
+use crate::world::spawn;
 
 /// Obsolete bodies that are listed in one row of garbage.
 const BODIES_PER_ROW: usize = 4_096;
@@ -55,7 +56,7 @@ impl Checkpoints {
         let checkpoints = self.clone();
         // In a task of its own, since the caller may be cancelled: what is taken from the state is nowhere else until
         // it is stored.
-        match tokio::spawn(async move { checkpoints.write_whole().await }).await {
+        match spawn(async move { checkpoints.write_whole().await }).await {
             Ok(written) => written,
             Err(error) if error.is_panic() => Err(io::Error::other("a checkpoint panicked")),
             // The runtime of this node shuts down.

@@ -18,7 +18,7 @@ use crate::replica::checkpoint::rows;
 use crate::replica::shared::Shared;
 use crate::replica::subsystems::Subsystems;
 use crate::storage::{Batch, NextGeneration, StateStore, StoreError};
-use crate::world::is_disk_full;
+use crate::world::{is_disk_full, spawn};
 
 /// Time between two checks.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -34,7 +34,7 @@ const END: &[u8] = &[0xff];
 /// Compacts the store while the replica runs, whenever the node is short of disk space and this frees much.
 pub(crate) fn compact_when_short(shared: &Arc<Subsystems>, mut ready: watch::Receiver<bool>) {
     let shared = shared.clone();
-    tokio::spawn(async move {
+    spawn(async move {
         let (mut pause, mut compacted_bytes) = (INTERVAL, 0);
         loop {
             tokio::select! {

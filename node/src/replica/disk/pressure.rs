@@ -20,6 +20,7 @@ use crate::replica::outcome::{Leadership, Unavailable};
 use crate::replica::state_machine::Raft;
 use crate::replica::subsystems::Subsystems;
 use crate::types::NodeId;
+use crate::world::spawn;
 
 /// Time between two checks of the disks.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -61,7 +62,7 @@ pub(crate) fn check_growth(shared: &Subsystems, raft: &Raft, growth: Growth) -> 
 /// Checks the disks while the replica runs, and hands over leadership while this node is full.
 pub(crate) fn watch_space(shared: &Arc<Subsystems>, raft: &Raft, mut ready: watch::Receiver<bool>) {
     let (shared, raft) = (shared.clone(), raft.clone());
-    tokio::spawn(async move {
+    spawn(async move {
         let mut last_hand_over = Instant::now();
         loop {
             let interval = if shared.room.is_near_a_mark() { INTERVAL_NEAR } else { INTERVAL };

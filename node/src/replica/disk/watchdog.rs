@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::replica::handle::Replica;
 use crate::replica::outcome::Leadership;
 use crate::replica::transfer;
+use crate::world::spawn;
 
 /// Time between two checks.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -19,7 +20,7 @@ const STOP_AFTER: Duration = Duration::from_secs(60);
 pub(crate) fn watch_disk(replica: &Replica) {
     let replica = replica.clone();
     let mut ready = replica.inner.ready.subscribe();
-    tokio::spawn(async move {
+    spawn(async move {
         let (mut durable, mut stalled) = (0, Duration::ZERO);
         loop {
             tokio::select! {

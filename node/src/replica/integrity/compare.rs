@@ -26,6 +26,7 @@ use crate::network::{Sample, StateDigest};
 use crate::replica::handle::Replica;
 use crate::replica::outcome::Leadership;
 use crate::types::NodeId;
+use crate::world::spawn;
 
 /// The result of comparing the answers of some replicas, this one included.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -100,7 +101,7 @@ pub(crate) fn compare_replicas(replica: &Replica) {
     }
     let replica = replica.clone();
     let mut ready = replica.inner.ready.subscribe();
-    tokio::spawn(async move {
+    spawn(async move {
         loop {
             tokio::select! {
                 biased;

@@ -8,6 +8,7 @@ use millstream_streams::SAMPLE_VERSION;
 use super::failure::NodeFailure;
 use crate::network::{Sample, StateDigest};
 use crate::replica::shared::{Machine, Shared};
+use crate::world::spawn;
 
 /// A digest is recorded at each log index that is a multiple of this.
 pub(crate) const STEP: u64 = 1_024;
@@ -45,7 +46,7 @@ impl Digests {
         let index = machine.applied_index();
         self.record(index, machine.state.digest());
         let (plan, shared, digests) = (machine.state.sample(index), shared.clone(), self.clone());
-        tokio::spawn(async move {
+        spawn(async move {
             let blocks = shared.blocks.clone();
             let hash = shared.world.blocking(move || plan.finish(&*blocks).map_err(std::io::Error::other)).await;
             // An error may mean that the state has moved on. Damage has been reported where it was read.

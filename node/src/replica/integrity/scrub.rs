@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use crate::replica::checkpoint::{blocks, rows};
 use crate::replica::shared::Shared;
 use crate::storage::{ScrubCursor, Scrubbed, StateStore, StoreError};
+use crate::world::spawn;
 
 /// Bytes read in one step. Between steps other work gets its turn.
 const STEP_BYTES: u64 = 256 << 10;
@@ -61,7 +62,7 @@ pub(crate) fn start_scrub(shared: &Arc<Shared>, progress: &Arc<Scrub>, mut ready
         return;
     }
     let (shared, progress) = (shared.clone(), progress.clone());
-    tokio::spawn(async move {
+    spawn(async move {
         let stopping = async { drop(ready.wait_for(|ready| !ready).await) };
         let rounds = async {
             loop {

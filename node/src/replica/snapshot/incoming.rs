@@ -18,6 +18,7 @@ use crate::replica::handle::Replica;
 use crate::replica::state_machine::Raft;
 use crate::replica::subsystems::Subsystems;
 use crate::types::Vote;
+use crate::world::spawn;
 
 /// Decides whether the bytes of an offered snapshot are needed.
 pub(crate) fn receive(shared: &Subsystems, offer: &SnapshotOffer) -> Result<Reception, String> {
@@ -69,7 +70,7 @@ pub(crate) fn install(
         *current = Some(Current { id: offer.id, phase: Phase::Installing(done.clone()) });
     }
     let raft = replica.inner.raft.clone();
-    tokio::spawn(async move {
+    spawn(async move {
         let id = offer.id;
         let result = build_and_install(&shared, &raft, offer, *sink).await;
         if let Err(problem) = &result {

@@ -19,7 +19,7 @@ use crate::replica::integrity::digests::Digests;
 use crate::replica::shared::{Machine, Shared};
 use crate::storage::{Batch, NextGeneration, SnapshotFile, StateStore, StoreError};
 use crate::types::{CommittedLeaderId, NodeId, PeerNode, SnapshotMeta};
-use crate::world::{World, is_disk_full};
+use crate::world::{World, is_disk_full, spawn};
 
 /// Bytes of rows written in one commit: 4 MiB. Each commit syncs.
 const INSTALL_BATCH_BYTES: usize = 4 << 20;
@@ -102,7 +102,7 @@ pub(crate) async fn install(
     tracing::info!(index, swapped_us = started.elapsed().as_micros(), "installed a snapshot");
     // It takes long to free a state of millions of entries, and to close and remove a store of gigabytes.
     let world = shared.world.clone();
-    tokio::spawn(async move { world.spawn.blocking(Box::new(move || drop((before, replaced)))).await });
+    spawn(async move { world.spawn.blocking(Box::new(move || drop((before, replaced)))).await });
     Ok(())
 }
 
