@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use hyper::server::conn::http2::Builder;
+use hyper_util::rt::TokioExecutor;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tonic::transport::server::Router;
 
 use crate::access::Access;
 use crate::config::{self, ClientCertificates, Config, Security};
@@ -16,7 +17,7 @@ use crate::network::{NetworkOptions, raft_service, server_builder};
 use crate::replica::{self, Replica, ReplicaParts};
 use crate::service::{LeaderCalls, Service, operations};
 use crate::storage::{DataDir, DataDirError, Wal, WalError, WalOptions};
-use crate::transport::{Role, SecureNet, Tls, TlsError};
+use crate::transport::{Role, SecureNet, Tls, TlsError, grpc};
 use crate::watch::Watch;
 use crate::world::{Incoming, Net, World};
 
@@ -161,7 +162,6 @@ impl Server {
         let service = Service::new(replica.clone(), limits, &raft_times, access).with_metrics(metrics);
         let commands = Arc::new(LeaderCalls(service.clone()));
         let raft = raft_service(world.clone(), replica.calls(), commands, replica.peer_context(), options.clone());
-        let peer_router = server_builder(&options).add_service(raft);
         let sender = config.traces.map(|options| {
             crate::http::send_traces(service.clone(), world.clone(), options.collector, stopping.clone())
         });
@@ -170,11 +170,10 @@ impl Server {
             crate::resp::serve(service, world, resp_options, keepalive, incoming, stopping.clone())
         });
         let http_listener = http.map(|incoming| crate::http::serve(service.clone(), incoming, stopping.clone()));
-        let client_service = crate::api::services(service).map_err(StartError::Services)?;
-        let client_router = client_builder().add_routes(client_service);
+        let api = crate::api::handler(service).map_err(StartError::Services)?;
         let mut listeners = vec![
-            serve("peers", peer_router, peers, stopping.clone()),
-            serve("clients", client_router, clients, stopping),
+            grpc::serve(server_builder(&options), grpc::handler(raft), peers, stopping.clone()),
+            grpc::serve(client_builder(), api, clients, stopping),
         ];
         listeners.extend(resp_listener.into_iter().chain(http_listener).chain(sender));
         Ok(Self { replica, wal, stop, listeners })
@@ -253,23 +252,13 @@ async fn listen(net: &Arc<dyn Net>, address: &str, keepalive: Option<Duration>) 
     listening.map_err(|error| StartError::Listen { address: address.to_owned(), error })
 }
 
-fn client_builder() -> tonic::transport::Server {
-    tonic::transport::Server::builder()
-        .http2_keepalive_interval(Some(KEEPALIVE))
-        .http2_keepalive_timeout(Some(KEEPALIVE))
+fn client_builder() -> Builder<TokioExecutor> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder
+        .keep_alive_interval(KEEPALIVE)
+        .keep_alive_timeout(KEEPALIVE)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
-        .max_concurrent_streams(Some(STREAMS_MAX))
-}
-
-fn serve(who: &'static str, router: Router, incoming: Incoming, mut stop: watch::Receiver<bool>) -> JoinHandle<()> {
-    tokio::spawn(async move {
-        let signal = async move {
-            // An error means that the whole node was dropped.
-            let _ = stop.wait_for(|stop| *stop).await;
-        };
-        if let Err(error) = router.serve_with_incoming_shutdown(incoming, signal).await {
-            tracing::error!(%error, "the listener for {who} has stopped");
-        }
-    })
+        .max_concurrent_streams(STREAMS_MAX);
+    builder
 }

@@ -999,6 +999,31 @@ async fn a_message_that_cannot_be_read_is_refused_with_a_reason() {
 }
 
 #[tokio::test]
+async fn exactly_the_public_rpcs_are_served() {
+    let node = Node::start(|_| ()).await;
+    let is_served = async |path: &str| {
+        let mut grpc = tonic::client::Grpc::new(node.clients.channel.clone());
+        grpc.ready().await.expect("connected");
+        let codec = tonic_prost::ProstCodec::<(), ()>::default();
+        let answer = grpc.server_streaming(Request::new(()), path.parse().expect("a path"), codec).await;
+        !answer.is_err_and(|status| status.code() == tonic::Code::Unimplemented)
+    };
+    let descriptors: prost_types::FileDescriptorSet =
+        prost::Message::decode(millstream_proto::DESCRIPTORS).expect("valid");
+    for file in &descriptors.file {
+        for service in &file.service {
+            for method in &service.method {
+                let path = format!("/{}.{}/{}", file.package(), service.name(), method.name());
+                assert_eq!(is_served(&path).await, file.package() != "millstream.internal.v1", "{path}");
+            }
+        }
+    }
+    for rest in ["", "/", "/append", "/Append/", "/Ack"] {
+        assert!(!is_served(&format!("/millstream.v1.StreamService{rest}")).await, "{rest}");
+    }
+}
+
+#[tokio::test]
 async fn health_and_reflection_are_served() {
     use tonic_health::pb::HealthCheckRequest;
     use tonic_health::pb::health_client::HealthClient;

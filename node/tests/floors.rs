@@ -23,8 +23,7 @@ const WRAPPERS: [(&str, &[&str]); 4] = [
     ("openraft", &["types", "storage", "network", "replica"]),
     ("sled", &["storage"]),
     ("redb", &["storage"]),
-    // `world` uses one trait of tonic's, which a connection must implement.
-    ("tonic", &["world", "network", "api", "server"]),
+    ("tonic", &["transport", "network", "api"]),
 ];
 
 /// What the core must not depend on.

@@ -11,6 +11,11 @@ const BUFFER_BYTES: usize = 256;
 /// Messages of a stream that are ready are sent together up to this many bytes, as by default.
 const CHUNK_BYTES: usize = 32 << 10;
 
+/// Buffers for a codec that fit a small message.
+pub fn small_buffers() -> BufferSettings {
+    BufferSettings::new(BUFFER_BYTES, CHUNK_BYTES)
+}
+
 /// Encodes `T` and decodes `U` with prost, in buffers that fit a small message.
 pub(crate) struct SmallBuffers<T, U>(PhantomData<(T, U)>);
 
@@ -27,10 +32,10 @@ impl<T: Message + 'static, U: Message + Default + 'static> Codec for SmallBuffer
     type Decoder = ProstDecoder<U>;
 
     fn encoder(&mut self) -> Self::Encoder {
-        ProstEncoder::new(BufferSettings::new(BUFFER_BYTES, CHUNK_BYTES))
+        ProstEncoder::new(small_buffers())
     }
 
     fn decoder(&mut self) -> Self::Decoder {
-        ProstDecoder::new(BufferSettings::new(BUFFER_BYTES, CHUNK_BYTES))
+        ProstDecoder::new(small_buffers())
     }
 }

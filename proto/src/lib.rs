@@ -7,6 +7,11 @@
 #[cfg(feature = "services")]
 mod codec;
 pub mod reasons;
+mod yielding;
+
+#[cfg(feature = "services")]
+pub use codec::small_buffers;
+pub use yielding::Yielding;
 
 /// The public API.
 pub mod v1 {

@@ -1,7 +1,7 @@
 //! The source of all random numbers and clock readings of a simulation.
 //!
 //! The server takes some of them from its `World`. Libraries bypass that: hash maps and retry jitter take random bytes
-//! from the C library, and hyper writes the wall clock into a `date` header. The binary interposes these functions
+//! from the C library, and timers read its clocks. The binary interposes these functions
 //! (`shim.rs`) and returns values from the thread-local state in this file.
 
 use std::cell::Cell;

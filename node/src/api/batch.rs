@@ -1,24 +1,23 @@
 //! `millstream.v1.BatchService`: several commands and queries as one entry of the log (MULTI, EXEC, WATCH).
 
+use bytes::Bytes;
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::batch_operation::Operation;
 use millstream_proto::v1::batch_result::Result as Kind;
-use millstream_proto::v1::batch_service_server::BatchService;
 use millstream_streams::limits::{BATCH_GUARDS_MAX, BATCH_OPERATIONS_MAX};
 use millstream_streams::{Batch, BatchMode, Command, Guard, Refusal, Reply};
-use tonic::Request;
+use prost::Message;
 
-use super::call::{Answer, Api, Call, Envelope, service};
-use super::credentials;
+use super::call::{Answer, Api, Call, Encoded, Envelope, Rpcs};
+use super::codec::decode;
 use super::errors::{ApiError, Result};
-use super::response::Payloads;
+use super::response::{self, Payloads};
 use super::values::{self, must_be_true, stream_in, unknown_value, unset};
+use crate::access::Caller;
 use crate::config::Limits;
 use crate::service::Error;
 
-service! { BatchService {
-    batch(BatchRequest) -> BatchResponse = execute_batch;
-}}
+pub(super) const RPCS: Rpcs = &[("Batch", |api, caller, request| Box::pin(api.execute_batch(caller, request)))];
 
 /// Converts the reply to an operation.
 type Respond = fn(&Command, Reply, &mut Payloads) -> Result<Kind>;
@@ -112,15 +111,14 @@ fn guard((n, guard): (usize, &pb::Guard)) -> Result<Guard> {
 }
 
 impl Api {
-    async fn execute_batch(&self, request: Request<pb::BatchRequest>) -> Answer<pb::BatchResponse> {
-        let caller = credentials::of(&request)?;
-        let mut request = request.into_inner();
+    async fn execute_batch(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+        let mut request: pb::BatchRequest = decode(request)?;
         let identity = values::request_id(request.request.take())?;
         let (batch, operations) = self::batch(request, &self.service.limits)?;
         let command = Command::Batch(batch);
-        self.permit(&caller, &command)?;
-        self.permit_session(&caller, identity.map(|identity| identity.session)).await?;
-        let committed = match self.service.execute(identity, &caller, &command).await {
+        self.permit(caller, &command)?;
+        self.permit_session(caller, identity.map(|identity| identity.session)).await?;
+        let committed = match self.service.execute(identity, caller, &command).await {
             Ok(committed) => committed,
             Err(Error::Refused(Refusal::OperationRefused { operation, refusal })) => {
                 let n = operation as usize;
@@ -129,7 +127,7 @@ impl Api {
             }
             Err(error) => return Err(ApiError::from(error).into()),
         };
-        let receipt = pb::Receipt { log_index: committed.log_index, term: committed.term, group_id: 0 };
+        let receipt = Some(response::receipt(&committed));
         let Ok(Reply::Batched(batched)) = committed.outcome else { return Err(ApiError::mismatched().into()) };
         if operations.len() != batched.results.len() {
             return Err(ApiError::mismatched().into());
@@ -144,9 +142,9 @@ impl Api {
             };
             results.push(pb::BatchResult { result: Some(result) });
         }
-        let response = pb::BatchResponse { results, ..Default::default() };
-        Ok(self.executed(response, Some(receipt), |response, header, receipt| {
-            (response.header, response.receipt) = (Some(header), receipt);
-        }))
+        self.executed(
+            receipt,
+            |header| Ok(pb::BatchResponse { header: Some(header), receipt, results }.encode_to_vec()),
+        )
     }
 }

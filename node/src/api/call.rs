@@ -3,19 +3,21 @@
 
 use std::time::Duration;
 
-use futures::FutureExt;
+use bytes::Bytes;
+use futures::future::BoxFuture;
 use millstream_proto::v1 as pb;
-use millstream_streams::{Command, Query, Refusal, Reply, RequestId, State};
+use millstream_streams::{Command, Query, Refusal, Reply, State};
+use prost::Message;
 use tonic::metadata::AsciiMetadataValue;
-use tonic::{Request, Response, Status};
+use tonic::{Response, Status};
 
-use super::credentials;
+use super::codec::decode;
 use super::errors::{ApiError, Result};
 use super::response::{self, Payloads};
 use super::values;
 use crate::access::Caller;
 use crate::config::Limits;
-use crate::replica::{Committed, Freshness};
+use crate::replica::Freshness;
 use crate::service::{Answered, Service};
 
 /// How long a call waits until this node knows its session.
@@ -25,6 +27,15 @@ const LEADER: &str = "millstream-leader";
 
 /// The result of a handler.
 pub(super) type Answer<T> = std::result::Result<Response<T>, Status>;
+
+/// An encoded response.
+pub(super) type Encoded = Vec<u8>;
+
+/// Handles an encoded request.
+pub(super) type Rpc = for<'a> fn(&'a Api, &'a Caller, Bytes) -> BoxFuture<'a, Answer<Encoded>>;
+
+/// The RPCs of a service, with their names.
+pub(super) type Rpcs = &'static [(&'static str, Rpc)];
 
 /// The handlers of all services.
 pub(crate) struct Api {
@@ -40,8 +51,8 @@ pub(super) struct Envelope {
 }
 
 /// A request for one command or query.
-pub(super) trait Call: Sized {
-    type Response;
+pub(super) trait Call: Message + Default {
+    type Response: Message;
     /// The name of its field in `BatchOperation` and `BatchResult`.
     const NAME: &'static str;
 
@@ -99,47 +110,55 @@ macro_rules! query_call {
     };
 }
 
-/// Implements a service of `millstream.v1`: each row names an rpc, its messages, and the method of [`Api`] that handles it.
-macro_rules! service {
-    ($service:path { $($rpc:ident($request:ident) -> $response:ident = $handler:ident;)* }) => {
-        #[tonic::async_trait]
-        impl $service for $crate::api::call::Api {
-            $(async fn $rpc(
-                &self,
-                request: tonic::Request<millstream_proto::v1::$request>,
-            ) -> $crate::api::call::Answer<millstream_proto::v1::$response> {
-                self.$handler(request).await
-            })*
-        }
-    };
+pub(super) use {query_call, write_call};
+
+/// The handler of an RPC that is one command or query. Only the conversions are compiled for each of them.
+pub(super) fn call<'a, C: Call>(api: &'a Api, caller: &'a Caller, request: Bytes) -> BoxFuture<'a, Answer<Encoded>> {
+    let converted =
+        decode(request).map(|mut request: C| (request.take_envelope(), request.command(&api.service.limits)));
+    api.call(caller, converted, respond::<C>)
 }
 
-pub(super) use {query_call, service, write_call};
+/// An instance of [`respond`].
+type Respond = fn(&Command, Reply, Payloads, pb::ResponseHeader, Option<pb::Receipt>) -> Result<Encoded>;
+
+/// Converts and encodes the reply to `command`.
+pub(super) fn respond<C: Call>(
+    command: &Command,
+    reply: Reply,
+    mut payloads: Payloads,
+    header: pb::ResponseHeader,
+    receipt: Option<pb::Receipt>,
+) -> Result<Encoded> {
+    let mut response = C::response(command, reply, &mut payloads)?;
+    C::complete(&mut response, header, receipt);
+    Ok(response.encode_to_vec())
+}
 
 impl Api {
     /// Executes a command on the leader, or answers a query from the state of this node.
-    pub(super) async fn call<C: Call>(&self, request: Request<C>) -> Answer<C::Response> {
-        let caller = credentials::of(&request)?;
-        let mut request = request.into_inner();
-        let Envelope { request: identity, options, .. } = request.take_envelope();
-        let (identity, freshness) = (values::request_id(identity)?, values::freshness(options)?);
-        let command = request.command(&self.service.limits)?;
-        // Both are boxed, so that their code is not compiled again for each type of request.
-        if let Command::Query(query) = &command {
-            let answered = self.query(&caller, &command, query, freshness).boxed().await?;
-            return self.answered::<C>(&command, answered);
-        }
-        let committed = self.execute(identity, &caller, &command).boxed().await?;
-        let receipt = pb::Receipt { log_index: committed.log_index, term: committed.term, group_id: 0 };
-        let reply = committed.outcome.map_err(ApiError::from)?;
-        let response = C::response(&command, reply, &mut Payloads::new(committed.entries))?;
-        Ok(self.executed(response, Some(receipt), C::complete))
-    }
-
-    async fn execute(&self, identity: Option<RequestId>, caller: &Caller, command: &Command) -> Result<Committed> {
-        self.permit(caller, command)?;
-        self.permit_session(caller, identity.map(|identity| identity.session)).await?;
-        Ok(self.service.execute(identity, caller, command).await?)
+    fn call<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: Result<(Envelope, Result<Command>)>,
+        respond: Respond,
+    ) -> BoxFuture<'a, Answer<Encoded>> {
+        Box::pin(async move {
+            let (Envelope { request: identity, options, .. }, command) = request?;
+            let (identity, freshness) = (values::request_id(identity)?, values::freshness(options)?);
+            let command = command?;
+            if let Command::Query(query) = &command {
+                // Boxed, because the future of a command would otherwise be as large.
+                let answered = Box::pin(self.query(caller, &command, query, freshness)).await?;
+                return self.answered(&command, answered, respond);
+            }
+            self.permit(caller, &command)?;
+            self.permit_session(caller, identity.map(|identity| identity.session)).await?;
+            let committed = self.service.execute(identity, caller, &command).await.map_err(ApiError::from)?;
+            let receipt = Some(response::receipt(&committed));
+            let (reply, payloads) = (committed.outcome.map_err(ApiError::from)?, Payloads::new(committed.entries));
+            self.executed(receipt, |header| respond(&command, reply, payloads, header, receipt))
+        })
     }
 
     /// Answers the `query` that `command` consists of.
@@ -190,22 +209,19 @@ impl Api {
     }
 
     /// The response to a query.
-    pub(super) fn answered<C: Call>(&self, command: &Command, answered: Answered) -> Answer<C::Response> {
+    pub(super) fn answered(&self, command: &Command, answered: Answered, respond: Respond) -> Answer<Encoded> {
         let Answered { answer, entries } = answered;
-        let mut payloads = Payloads::new(entries.into_iter().map(Some).collect());
-        let mut response = C::response(command, answer.into(), &mut payloads)?;
-        C::complete(&mut response, self.header(), None);
-        Ok(Response::new(response))
+        let payloads = Payloads::new(entries.into_iter().map(Some).collect());
+        Ok(Response::new(respond(command, answer.into(), payloads, self.header(), None)?))
     }
 
     /// The response to a command. If another node has executed it as the leader, the header describes that node, and the
     /// metadata name its address, so that the client can go there directly.
-    pub(super) fn executed<T>(
+    pub(super) fn executed(
         &self,
-        mut response: T,
         receipt: Option<pb::Receipt>,
-        complete: fn(&mut T, pb::ResponseHeader, Option<pb::Receipt>),
-    ) -> Response<T> {
+        encode: impl FnOnce(pb::ResponseHeader) -> Result<Encoded>,
+    ) -> Answer<Encoded> {
         let mut header = self.header();
         let leader = self.service.remote_leader();
         if let Some(leader) = &leader {
@@ -213,13 +229,12 @@ impl Api {
             let log_index = receipt.as_ref().map_or(0, |receipt| receipt.log_index);
             (header.node_id, header.applied_index) = (leader.node_id, header.applied_index.max(log_index));
         }
-        complete(&mut response, header, receipt);
-        let mut response = Response::new(response);
+        let mut response = Response::new(encode(header)?);
         let address = leader.map(|leader| leader.client_address).filter(|address| !address.is_empty());
         if let Some(address) = address.and_then(|address| AsciiMetadataValue::try_from(address).ok()) {
             response.metadata_mut().insert(LEADER, address);
         }
-        response
+        Ok(response)
     }
 
     /// Describes this node and how new its state is.

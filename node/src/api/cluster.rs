@@ -15,6 +15,7 @@ use super::call::{Answer, Api};
 use super::errors::ApiError;
 use super::values;
 use crate::replica::{self, MemberStatus, Replica, Role};
+use crate::world::spawn;
 
 /// Longest wait for new voters.
 const WAIT_MAX: Duration = Duration::from_secs(30);
@@ -77,7 +78,7 @@ impl ClusterService for Api {
     async fn backup(&self, _: Request<pb::BackupRequest>) -> Answer<Self::BackupStream> {
         let (parts, sent) = mpsc::channel(BACKUP_AHEAD);
         let replica = self.service.replica.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             if let Err(failure) = send_backup(&replica, &parts).await {
                 // The client may be gone.
                 let _ = parts.send(Err(failure.into())).await;

@@ -24,9 +24,9 @@ struct Known {
 }
 
 /// The caller, if it may call this RPC.
-pub(super) fn caller<B>(service: &Service, request: &Request<B>) -> Result<Caller, Denied> {
+pub(super) fn caller<B>(service: &Service, request: &Request<B>, connection: &Connection) -> Result<Caller, Denied> {
     let caller = match request.headers().get(AUTHORIZATION) {
-        Some(header) => authenticated(service, header, request.extensions().get())?,
+        Some(header) => authenticated(service, header, connection)?,
         None => service.anonymous()?,
     };
     let path = request.uri().path();
@@ -40,23 +40,21 @@ pub(super) fn caller<B>(service: &Service, request: &Request<B>) -> Result<Calle
 }
 
 /// Checks credentials. A connection remembers the last ones that were right, until the users change.
-fn authenticated(service: &Service, header: &HeaderValue, connection: Option<&Connection>) -> Result<Caller, Denied> {
-    let memory = connection.map(|connection| connection.memory.lock().unwrap_or_else(PoisonError::into_inner));
-    let known = memory.as_ref().and_then(|memory| memory.as_ref()?.downcast_ref::<Known>());
+fn authenticated(service: &Service, header: &HeaderValue, connection: &Connection) -> Result<Caller, Denied> {
+    let mut memory = connection.memory.lock().unwrap_or_else(PoisonError::into_inner);
+    let known = memory.as_ref().and_then(|memory| memory.downcast_ref::<Known>());
     if let Some(Known { header: known, caller }) = known
         && known == header
         && caller.users_at == service.replica.users_changed_at()
     {
         return Ok(caller.clone());
     }
-    let address = connection.and_then(|connection| connection.peer).map(|peer| peer.ip());
+    let address = connection.peer.map(|peer| peer.ip());
     let (user, password) = parse(header).ok_or(Denied::Malformed)?;
     let caller = service.authenticate(address, &user, &password).inspect_err(|denied| {
         service.access.log.add(denied, &user, "grpc", false, String::new());
     })?;
-    if let Some(mut memory) = memory {
-        *memory = Some(Box::new(Known { header: header.clone(), caller: caller.clone() }));
-    }
+    *memory = Some(Box::new(Known { header: header.clone(), caller: caller.clone() }));
     Ok(caller)
 }
 
@@ -72,7 +70,7 @@ fn parse(header: &HeaderValue) -> Option<(String, Vec<u8>)> {
     Some((user, decoded.get(colon + 1..)?.to_vec()))
 }
 
-/// The caller that the layer has found.
+/// The caller that the router has found.
 pub(super) fn of<T>(request: &tonic::Request<T>) -> Result<Caller, Status> {
     let caller = request.extensions().get::<Caller>().cloned();
     caller.ok_or_else(|| ApiError::from(Denied::NotAuthenticated).into())

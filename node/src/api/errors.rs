@@ -351,7 +351,12 @@ fn shortened(text: &str) -> String {
 /// Adds a reason to the error with which tonic answers a request that it cannot decode. No handler sees such a request.
 pub(crate) fn explain_unreadable(response: &mut http::Response<tonic::body::Body>, message_bytes_max: usize) {
     let headers = response.headers();
-    let Some(code) = headers.get("grpc-status").map(|code| Code::from_bytes(code.as_bytes())) else { return };
+    let Some(code) = headers
+        .get(const { http::HeaderName::from_static("grpc-status") })
+        .map(|code| Code::from_bytes(code.as_bytes()))
+    else {
+        return;
+    };
     if headers.contains_key("grpc-status-details-bin") {
         return;
     }

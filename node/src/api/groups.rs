@@ -1,18 +1,18 @@
 //! `millstream.v1.ConsumerGroupService`.
 
+use bytes::Bytes;
 use millstream_proto::v1 as pb;
-use millstream_proto::v1::consumer_group_service_server::ConsumerGroupService;
 use millstream_streams::limits::GROUP_READ_STREAMS_MAX;
 use millstream_streams::{
     Ack, AckAndDelete, Answer as QueryAnswer, AutoClaim, Claim, Command, ConsumerName, ConsumerPending, CreateConsumer,
     CreateGroup, DeleteConsumer, DeleteGroup, Delivery, DeliveryTime, EntryId, GroupName, GroupRead, GroupReadFrom,
     Nack, NackMode, PendingEntry, PendingQuery, Query, ReadGroup, Redelivery, Reply, SetGroupPosition,
 };
+use prost::Message;
 use tokio::time::Instant;
-use tonic::Request;
 
-use super::call::{Answer, Api, Call, Envelope, query_call, service, write_call};
-use super::credentials;
+use super::call::{Answer, Api, Call, Encoded, Envelope, Rpcs, call, query_call, respond, write_call};
+use super::codec::decode;
 use super::errors::{ApiError, Result};
 use super::response::{self, Payloads, bare_entry, removals};
 use super::values::{
@@ -20,25 +20,26 @@ use super::values::{
     id, ids, must_be_true, name_in_token, range_end, range_start, references, stream, stream_in, token_after,
     unknown_value, unset,
 };
+use crate::access::Caller;
 use crate::config::Limits;
 
-service! { ConsumerGroupService {
-    create_group(CreateGroupRequest) -> CreateGroupResponse = call;
-    set_group_position(SetGroupPositionRequest) -> SetGroupPositionResponse = call;
-    delete_group(DeleteGroupRequest) -> DeleteGroupResponse = call;
-    create_consumer(CreateConsumerRequest) -> CreateConsumerResponse = call;
-    delete_consumer(DeleteConsumerRequest) -> DeleteConsumerResponse = call;
-    read_group(ReadGroupRequest) -> ReadGroupResponse = deliver;
-    ack(AckRequest) -> AckResponse = call;
-    ack_and_delete(AckAndDeleteRequest) -> AckAndDeleteResponse = call;
-    nack(NackRequest) -> NackResponse = call;
-    claim(ClaimRequest) -> ClaimResponse = call;
-    auto_claim(AutoClaimRequest) -> AutoClaimResponse = call;
-    get_pending(GetPendingRequest) -> GetPendingResponse = call;
-    list_pending(ListPendingRequest) -> ListPendingResponse = call;
-    list_groups(ListGroupsRequest) -> ListGroupsResponse = call;
-    list_consumers(ListConsumersRequest) -> ListConsumersResponse = call;
-}}
+pub(super) const RPCS: Rpcs = &[
+    ("CreateGroup", call::<pb::CreateGroupRequest>),
+    ("SetGroupPosition", call::<pb::SetGroupPositionRequest>),
+    ("DeleteGroup", call::<pb::DeleteGroupRequest>),
+    ("CreateConsumer", call::<pb::CreateConsumerRequest>),
+    ("DeleteConsumer", call::<pb::DeleteConsumerRequest>),
+    ("ReadGroup", |api, caller, request| Box::pin(api.deliver(caller, request))),
+    ("Ack", call::<pb::AckRequest>),
+    ("AckAndDelete", call::<pb::AckAndDeleteRequest>),
+    ("Nack", call::<pb::NackRequest>),
+    ("Claim", call::<pb::ClaimRequest>),
+    ("AutoClaim", call::<pb::AutoClaimRequest>),
+    ("GetPending", call::<pb::GetPendingRequest>),
+    ("ListPending", call::<pb::ListPendingRequest>),
+    ("ListGroups", call::<pb::ListGroupsRequest>),
+    ("ListConsumers", call::<pb::ListConsumersRequest>),
+];
 
 impl Call for pb::CreateGroupRequest {
     write_call!("create_group", pb::CreateGroupResponse);
@@ -430,29 +431,28 @@ impl Call for pb::ListConsumersRequest {
 
 impl Api {
     /// ReadGroup, which may wait for the first entry. The response has a receipt only if entries were delivered.
-    async fn deliver(&self, request: Request<pb::ReadGroupRequest>) -> Answer<pb::ReadGroupResponse> {
-        let caller = credentials::of(&request)?;
-        let (arrived, mut request) = (Instant::now(), request.into_inner());
+    async fn deliver(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+        let (arrived, mut request) = (Instant::now(), decode::<pb::ReadGroupRequest>(request)?);
         let Envelope { request: identity, wait, .. } = request.take_envelope();
         let deadline = arrived + values::wait(wait)?;
         let identity = values::request_id(identity)?;
         let command = request.command(&self.service.limits)?;
-        self.permit(&caller, &command)?;
-        self.permit_session(&caller, identity.map(|identity| identity.session)).await?;
+        self.permit(caller, &command)?;
+        self.permit_session(caller, identity.map(|identity| identity.session)).await?;
         let Command::ReadGroup(read) = &command else { return Err(ApiError::mismatched().into()) };
         let cancel = std::future::pending();
-        let delivered = self.service.read_group(identity, &caller, read.clone(), deadline, cancel, &|| {}).await;
-        let complete = <pb::ReadGroupRequest as Call>::complete;
+        let delivered = self.service.read_group(identity, caller, read.clone(), deadline, cancel, &|| {}).await;
         let Some(committed) = delivered.map_err(ApiError::from)? else {
             let empty = |read: &GroupRead| pb::StreamDelivery { stream: read.stream.to_string(), entries: Vec::new() };
             let streams = read.streams.iter().map(empty).collect();
-            return Ok(self.executed(pb::ReadGroupResponse { streams, ..Default::default() }, None, complete));
+            return self.executed(None, |header| {
+                Ok(pb::ReadGroupResponse { header: Some(header), streams, ..Default::default() }.encode_to_vec())
+            });
         };
-        let receipt = pb::Receipt { log_index: committed.log_index, term: committed.term, group_id: 0 };
+        let receipt = Some(response::receipt(&committed));
         let reply = committed.outcome.map_err(ApiError::from)?;
         let is_empty = matches!(&reply, Reply::Delivered(delivered) if delivered.is_empty());
-        let mut payloads = Payloads::new(committed.entries);
-        let response = <pb::ReadGroupRequest as Call>::response(&command, reply, &mut payloads)?;
-        Ok(self.executed(response, Some(receipt).filter(|_| !is_empty), complete))
+        let (receipt, payloads) = (receipt.filter(|_| !is_empty), Payloads::new(committed.entries));
+        self.executed(receipt, |header| respond::<pb::ReadGroupRequest>(&command, reply, payloads, header, receipt))
     }
 }

@@ -15,6 +15,7 @@ use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::server::{HealthReporter, health_reporter};
 
 use crate::replica::Replica;
+use crate::world::spawn;
 
 /// The name of the health service itself.
 pub(super) const SERVICE_NAME: &str = tonic_health::pb::health_server::SERVICE_NAME;
@@ -30,7 +31,7 @@ pub(super) fn service() -> (HealthServer<impl Health>, HealthReporter) {
 
 /// Reports what the replica says, until it stops.
 pub(super) fn follow(replica: Replica, reporter: HealthReporter) {
-    tokio::spawn(async move {
+    spawn(async move {
         loop {
             // Before the look, so that a change after it is not missed.
             let changed = replica.leadership_changed();

@@ -3,21 +3,22 @@
 //! - [`streams`], [`groups`], [`batch`], [`sessions`], [`cluster`]: a file for each service, with the conversions of its
 //!   messages.
 //! - [`call`]: the one handler for all calls that are one command or query of the state machine.
-//! - [`values`], [`response`]: parts of requests and responses.
+//! - [`values`], [`response`]: parts of requests and responses. [`codec`]: their bytes.
 //! - [`errors`]: errors with their reasons.
-//! - [`layer`]: what applies to every call, such as deadlines. [`credentials`]: who calls.
+//! - [`router`]: the handler of each path, and what applies to every call, such as deadlines. [`credentials`]: who calls.
 //! - [`users`]: the service for users.
 //! - [`health`]: the health service, `grpc.health.v1`.
 
 mod batch;
 mod call;
 mod cluster;
+mod codec;
 mod credentials;
 mod errors;
 mod groups;
 mod health;
-mod layer;
 mod response;
+mod router;
 mod sessions;
 mod streams;
 #[cfg(test)]
@@ -29,15 +30,14 @@ use std::sync::Arc;
 
 use millstream_proto::admin::v1::cluster_service_server::{self, ClusterServiceServer};
 use millstream_proto::admin::v1::user_service_server::{self, UserServiceServer};
-use millstream_proto::v1::batch_service_server::{self, BatchServiceServer};
-use millstream_proto::v1::consumer_group_service_server::{self, ConsumerGroupServiceServer};
-use millstream_proto::v1::session_service_server::{self, SessionServiceServer};
-use millstream_proto::v1::stream_service_server::{self, StreamServiceServer};
-use tonic::service::Routes;
+use millstream_proto::v1::{
+    batch_service_server, consumer_group_service_server, session_service_server, stream_service_server,
+};
 
 use crate::service::Service;
+use crate::transport::grpc::Handler;
 use call::Api;
-use layer::CallLayer;
+use router::Router;
 
 /// Bytes of a request beside its entry: 10,000 ids or 16,384 field headers fit easily.
 const REQUEST_OVERHEAD_BYTES: usize = 2 << 20;
@@ -45,16 +45,12 @@ const REQUEST_OVERHEAD_BYTES: usize = 2 << 20;
 const REQUEST_BYTES_MIN: usize = 4 << 20;
 
 /// The services for clients, with health and reflection.
-pub(crate) fn services(service: Service) -> Result<Routes, String> {
+pub(crate) fn handler(service: Service) -> Result<Handler, String> {
     let request_bytes_max = REQUEST_BYTES_MIN.max(service.limits.entry_bytes_max + REQUEST_OVERHEAD_BYTES);
     let (health, reporter) = health::service();
     health::follow(service.replica.clone(), reporter);
-    let api = Arc::new(Api { service: service.clone() });
+    let api = Arc::new(Api { service });
 
-    let streams = StreamServiceServer::from_arc(api.clone()).max_decoding_message_size(request_bytes_max);
-    let groups = ConsumerGroupServiceServer::from_arc(api.clone()).max_decoding_message_size(request_bytes_max);
-    let batches = BatchServiceServer::from_arc(api.clone()).max_decoding_message_size(request_bytes_max);
-    let sessions = SessionServiceServer::from_arc(api.clone()).max_decoding_message_size(request_bytes_max);
     // Two versions of one protocol: many tools speak only the older.
     let reflection = || {
         tonic_reflection::server::Builder::configure()
@@ -75,14 +71,15 @@ pub(crate) fn services(service: Service) -> Result<Routes, String> {
     };
     let reflection_v1 = reflection().build_v1().map_err(|error| error.to_string())?;
     let reflection_v1alpha = reflection().build_v1alpha().map_err(|error| error.to_string())?;
-    Ok(Routes::new(CallLayer::new(streams, service.clone(), request_bytes_max))
-        .add_service(CallLayer::new(groups, service.clone(), request_bytes_max))
-        .add_service(CallLayer::new(batches, service.clone(), request_bytes_max))
-        .add_service(CallLayer::new(sessions, service.clone(), request_bytes_max))
-        .add_service(CallLayer::new(ClusterServiceServer::from_arc(api.clone()), service.clone(), request_bytes_max))
-        .add_service(CallLayer::new(UserServiceServer::from_arc(api), service, request_bytes_max))
-        .add_service(health)
-        .add_service(reflection_v1)
-        .add_service(reflection_v1alpha)
-        .prepare())
+    let router = Router::new(api.clone(), request_bytes_max)
+        .rpcs(stream_service_server::SERVICE_NAME, streams::RPCS)
+        .rpcs(consumer_group_service_server::SERVICE_NAME, groups::RPCS)
+        .rpcs(batch_service_server::SERVICE_NAME, batch::RPCS)
+        .rpcs(session_service_server::SERVICE_NAME, sessions::RPCS)
+        .server(ClusterServiceServer::from_arc(api.clone()))
+        .server(UserServiceServer::from_arc(api))
+        .public_server(health)
+        .public_server(reflection_v1)
+        .public_server(reflection_v1alpha);
+    Ok(Arc::new(move |request, connection| router.call(request, connection)))
 }

@@ -5,7 +5,7 @@ use millstream_proto::v1 as pb;
 use millstream_streams::{Entry, EntryId, Removal};
 
 use super::errors::{ApiError, Result};
-use crate::replica::Position;
+use crate::replica::{Committed, Position};
 
 pub(super) fn id(id: EntryId) -> pb::EntryId {
     pb::EntryId { ms: id.ms, seq: id.seq }
@@ -30,6 +30,10 @@ pub(super) fn header(position: &Position) -> pb::ResponseHeader {
         applied_index: position.applied_index,
         group_id: 0,
     }
+}
+
+pub(super) fn receipt(committed: &Committed) -> pb::Receipt {
+    pb::Receipt { log_index: committed.log_index, term: committed.term, group_id: 0 }
 }
 
 pub(super) fn removals(removals: &[Removal]) -> Vec<i32> {

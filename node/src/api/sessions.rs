@@ -1,39 +1,39 @@
 //! `millstream.v1.SessionService`.
 
+use bytes::Bytes;
 use millstream_proto::v1 as pb;
-use millstream_proto::v1::session_service_server::SessionService;
 use millstream_streams::limits::SESSION_IDLE_MS_MAX;
 use millstream_streams::{CloseSession, OpenSession, Reply};
-use tonic::Request;
+use prost::Message;
 
-use super::call::{Answer, Api, service};
-use super::credentials;
+use super::call::{Answer, Api, Encoded, Rpcs};
+use super::codec::decode;
 use super::errors::ApiError;
+use crate::access::Caller;
 
-service! { SessionService {
-    open_session(OpenSessionRequest) -> OpenSessionResponse = open;
-    close_session(CloseSessionRequest) -> CloseSessionResponse = close;
-}}
+pub(super) const RPCS: Rpcs = &[
+    ("OpenSession", |api, caller, request| Box::pin(api.open(caller, request))),
+    ("CloseSession", |api, caller, request| Box::pin(api.close(caller, request))),
+];
 
 impl Api {
-    async fn open(&self, request: Request<pb::OpenSessionRequest>) -> Answer<pb::OpenSessionResponse> {
-        let caller = credentials::of(&request)?;
+    async fn open(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+        let pb::OpenSessionRequest {} = decode(request)?;
         let command = OpenSession { owner: Some(caller.name().to_owned()) }.into();
-        let committed = self.service.execute(None, &caller, &command).await.map_err(ApiError::from)?;
+        let committed = self.service.execute(None, caller, &command).await.map_err(ApiError::from)?;
         let Ok(Reply::SessionOpened(opened)) = committed.outcome else { return Err(ApiError::mismatched().into()) };
         let session_id = opened.session;
-        let response = pb::OpenSessionResponse { header: None, session_id, idle_ms_max: SESSION_IDLE_MS_MAX };
-        Ok(self.executed(response, None, |response, header, _| response.header = Some(header)))
+        let response = |header| pb::OpenSessionResponse { header, session_id, idle_ms_max: SESSION_IDLE_MS_MAX };
+        self.executed(None, |header| Ok(response(Some(header)).encode_to_vec()))
     }
 
-    async fn close(&self, request: Request<pb::CloseSessionRequest>) -> Answer<pb::CloseSessionResponse> {
-        let caller = credentials::of(&request)?;
-        let session = request.into_inner().session_id;
-        self.permit_session(&caller, Some(session)).await?;
+    async fn close(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+        let pb::CloseSessionRequest { session_id: session } = decode(request)?;
+        self.permit_session(caller, Some(session)).await?;
         let committed =
-            self.service.execute(None, &caller, &CloseSession { session }.into()).await.map_err(ApiError::from)?;
+            self.service.execute(None, caller, &CloseSession { session }.into()).await.map_err(ApiError::from)?;
         let Ok(Reply::SessionClosed(closed)) = committed.outcome else { return Err(ApiError::mismatched().into()) };
-        let response = pb::CloseSessionResponse { header: None, closed: closed.existed };
-        Ok(self.executed(response, None, |response, header, _| response.header = Some(header)))
+        let response = |header| pb::CloseSessionResponse { header, closed: closed.existed };
+        self.executed(None, |header| Ok(response(Some(header)).encode_to_vec()))
     }
 }

@@ -1,45 +1,46 @@
 //! `millstream.v1.StreamService`.
 
+use bytes::Bytes;
 use millstream_proto::v1 as pb;
-use millstream_proto::v1::stream_service_server::StreamService;
 use millstream_streams::limits::{NAME_BYTES_MAX, READ_STREAMS_MAX};
 use millstream_streams::{
     Answer as QueryAnswer, Append, Command, ConfigureStream, ConsumerDetails, DeleteAll, DeleteEntries, DeleteStream,
     Found, GroupDetails, PendingDetails, Query, RangeQuery, ReadFrom, ReadStreams, RecordIdempotency, References,
     Removal, Reply, Retention, SetLastId, StreamConfig, StreamInfo, StreamName, StreamRead, StreamSummary, Trim,
 };
+use prost::Message;
 use tokio::time::Instant;
-use tonic::{Request, Response};
+use tonic::Response;
 
-use super::call::{Answer, Api, Call, Envelope, query_call, service, write_call};
-use super::credentials;
+use super::call::{Answer, Api, Call, Encoded, Envelope, Rpcs, call, query_call, respond, write_call};
+use super::codec::decode;
 use super::errors::{ApiError, Result};
 use super::response::{self, Payloads, removals};
 use super::values::{
     self, INSPECT_DEFAULT, PAGE_DEFAULT, check_streams, count, counts, fields, id, idempotency, ids, key, must_be_true,
     new_id, page_token, producer, range_end, range_start, references, required, stream, stream_in, trim_policy, unset,
 };
-use crate::access;
+use crate::access::{self, Caller};
 use crate::config::Limits;
 
 /// What a stream counts for in a list, in bytes, beside its name.
 const ROW_BYTES: usize = 64;
 
-service! { StreamService {
-    append(AppendRequest) -> AppendResponse = call;
-    range(RangeRequest) -> RangeResponse = call;
-    read(ReadRequest) -> ReadResponse = read_streams;
-    delete_entries(DeleteEntriesRequest) -> DeleteEntriesResponse = call;
-    trim(TrimRequest) -> TrimResponse = call;
-    get_stream(GetStreamRequest) -> GetStreamResponse = call;
-    inspect_stream(InspectStreamRequest) -> InspectStreamResponse = call;
-    set_last_id(SetLastIdRequest) -> SetLastIdResponse = call;
-    configure_stream(ConfigureStreamRequest) -> ConfigureStreamResponse = call;
-    record_idempotency(RecordIdempotencyRequest) -> RecordIdempotencyResponse = call;
-    list_streams(ListStreamsRequest) -> ListStreamsResponse = list_all_streams;
-    delete_stream(DeleteStreamRequest) -> DeleteStreamResponse = call;
-    delete_all(DeleteAllRequest) -> DeleteAllResponse = call;
-}}
+pub(super) const RPCS: Rpcs = &[
+    ("Append", call::<pb::AppendRequest>),
+    ("Range", call::<pb::RangeRequest>),
+    ("Read", |api, caller, request| Box::pin(api.read_streams(caller, request))),
+    ("DeleteEntries", call::<pb::DeleteEntriesRequest>),
+    ("Trim", call::<pb::TrimRequest>),
+    ("GetStream", call::<pb::GetStreamRequest>),
+    ("InspectStream", call::<pb::InspectStreamRequest>),
+    ("SetLastId", call::<pb::SetLastIdRequest>),
+    ("ConfigureStream", call::<pb::ConfigureStreamRequest>),
+    ("RecordIdempotency", call::<pb::RecordIdempotencyRequest>),
+    ("ListStreams", |api, caller, request| Box::pin(api.list_all_streams(caller, request))),
+    ("DeleteStream", call::<pb::DeleteStreamRequest>),
+    ("DeleteAll", call::<pb::DeleteAllRequest>),
+];
 
 impl Call for pb::AppendRequest {
     write_call!("append", pb::AppendResponse);
@@ -383,24 +384,22 @@ impl Call for pb::DeleteAllRequest {
 
 impl Api {
     /// Read, which may wait for the first entry.
-    async fn read_streams(&self, request: Request<pb::ReadRequest>) -> Answer<pb::ReadResponse> {
-        let caller = credentials::of(&request)?;
-        let (arrived, mut request) = (Instant::now(), request.into_inner());
+    async fn read_streams(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+        let (arrived, mut request) = (Instant::now(), decode::<pb::ReadRequest>(request)?);
         let Envelope { options, wait, .. } = request.take_envelope();
         let (wait, freshness) = (values::wait(wait)?, values::freshness(options)?);
         let limits = &self.service.limits;
         let command = request.command(limits)?;
-        self.permit(&caller, &command)?;
+        self.permit(caller, &command)?;
         let Command::Query(Query::Read(read)) = &command else { return Err(ApiError::mismatched().into()) };
         let deadline = Some(arrived + wait).filter(|_| !wait.is_zero());
         let answered = self.service.read(freshness, read.clone(), limits.response_bytes_max, deadline, || {}).await;
-        self.still_permits(&caller, &command)?;
-        self.answered::<pb::ReadRequest>(&command, answered.map_err(ApiError::from)?)
+        self.still_permits(caller, &command)?;
+        self.answered(&command, answered.map_err(ApiError::from)?, respond::<pb::ReadRequest>)
     }
 
-    async fn list_all_streams(&self, request: Request<pb::ListStreamsRequest>) -> Answer<pb::ListStreamsResponse> {
-        let caller = credentials::of(&request)?;
-        let pb::ListStreamsRequest { prefix, page_size, page_token: token, options } = request.into_inner();
+    async fn list_all_streams(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+        let pb::ListStreamsRequest { prefix, page_size, page_token: token, options } = decode(request)?;
         let freshness = values::freshness(options)?;
         if NAME_BYTES_MAX < prefix.len() {
             return Err(ApiError::too_large("prefix", NAME_BYTES_MAX as u64, "bytes").into());
@@ -435,6 +434,6 @@ impl Api {
             groups: summary.groups,
         });
         let (header, streams) = (Some(self.header()), streams.collect());
-        Ok(Response::new(pb::ListStreamsResponse { header, streams, next_page_token }))
+        Ok(Response::new(pb::ListStreamsResponse { header, streams, next_page_token }.encode_to_vec()))
     }
 }

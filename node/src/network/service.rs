@@ -9,6 +9,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use hyper::server::conn::http2::Builder;
+use hyper_util::rt::TokioExecutor;
 use millstream_proto::internal::v1 as pb;
 use millstream_proto::internal::v1::execute_waiting_response::Step;
 use millstream_proto::internal::v1::raft_service_server::{RaftService, RaftServiceServer};
@@ -35,7 +37,7 @@ use super::snapshot::SnapshotOffer;
 use super::throttle::Throttle;
 use crate::types::wire::{WireError, log_id_to_pb, snapshot_meta_from_pb};
 use crate::types::{NodeId, TypeConfig};
-use crate::world::World;
+use crate::world::{World, spawn};
 
 /// Messages of a snapshot transfer that are prepared before the connection takes them.
 const SNAPSHOT_ANSWERS: usize = 2;
@@ -57,13 +59,16 @@ pub fn raft_service(
 }
 
 /// A server for the peer port, with the same windows and pings as the clients.
-pub fn server_builder(options: &NetworkOptions) -> tonic::transport::Server {
-    tonic::transport::Server::builder()
-        .http2_keepalive_interval(Some(options.keep_alive_interval))
-        .http2_keepalive_timeout(Some(options.keep_alive_timeout))
+pub fn server_builder(options: &NetworkOptions) -> Builder<TokioExecutor> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder
+        .keep_alive_interval(options.keep_alive_interval)
+        .keep_alive_timeout(options.keep_alive_timeout)
+        .max_concurrent_streams(None)
         .initial_stream_window_size(options.stream_window_bytes)
         .initial_connection_window_size(options.connection_window_bytes)
-        .max_frame_size(FRAME_BYTES)
+        .max_frame_size(FRAME_BYTES);
+    builder
 }
 
 /// Serves [`RaftCalls`] over gRPC.
@@ -214,7 +219,7 @@ impl RaftService for RaftApi {
 
         let (answers, progress) = mpsc::channel(SNAPSHOT_ANSWERS);
         let task = api.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             if let Err(status) = receiver.run(&task.world, &task.calls, offer, &answers).await {
                 // The sender may have disconnected.
                 let _ = answers.send(Err(status)).await;
@@ -237,7 +242,7 @@ impl RaftService for RaftApi {
         let from = api.admit(request.envelope.as_ref(), None)?;
         let (parts, sent) = mpsc::channel(SNAPSHOT_ANSWERS);
         let task = api.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let envelope = task.context.envelope(from);
             fetch_snapshot::serve(&task.world, &task.calls, envelope, request, &task.options, parts).await;
         });

@@ -1,9 +1,10 @@
 //! Encrypted and authenticated connections, below gRPC and RESP.
 //!
 //! [`SecureNet`] is a network whose connections are encrypted by [`tls`], and whose ends prove by [`secret`] that they know the
-//! secret of the cluster. The modules above see plain connections.
+//! secret of the cluster. The modules above see plain connections. [`grpc`] turns connections into calls.
 
 mod accept;
+pub mod grpc;
 mod secret;
 mod tls;
 

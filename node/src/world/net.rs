@@ -5,13 +5,12 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_stream::Stream;
-use tonic::transport::server::Connected;
 
 trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for T {}
@@ -52,20 +51,12 @@ impl BoxedIo {
 }
 
 /// A connection, as the gRPC calls on it see it.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub struct Connection {
     /// The address of the other end, if it is known.
     pub peer: Option<SocketAddr>,
     /// What a server remembers about the connection.
-    pub memory: Arc<Mutex<Option<Box<dyn Any + Send>>>>,
-}
-
-impl Connected for BoxedIo {
-    type ConnectInfo = Connection;
-
-    fn connect_info(&self) -> Connection {
-        Connection { peer: self.peer, ..Connection::default() }
-    }
+    pub memory: Mutex<Option<Box<dyn Any + Send>>>,
 }
 
 impl AsyncRead for BoxedIo {

@@ -16,6 +16,7 @@ use millstream_node::network::{
     ReadIndexRefused, Reception, RegisterOutcome, SnapshotBytes, SnapshotOffer, SnapshotSink, SnapshotSource,
     StateDigest, Stored, Unavailable, raft_service, server_builder,
 };
+use millstream_node::transport::grpc;
 use millstream_node::types::{
     CommittedLeaderId, LogEntry, LogId, LogPayload, NodeId, Proposal, SnapshotMeta, StoredMembership, TypeConfig, Vote,
 };
@@ -367,14 +368,15 @@ impl Node {
         let world = World::real();
         let service =
             raft_service(world.clone(), Arc::new(Served(fake.clone())), Arc::new(Idle), Arc::new(me), options.clone());
-        let server = server_builder(options).add_service(service);
+        let builder = server_builder(options);
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let listen = world.net.listen(&address);
         let (ready, listening) = tokio::sync::oneshot::channel();
         runtime.spawn(async move {
             let incoming = listen.await.unwrap();
             ready.send(()).unwrap();
-            server.serve_with_incoming(incoming).await.unwrap();
+            let (_running, stop) = tokio::sync::watch::channel(false);
+            grpc::serve(builder, grpc::handler(service), incoming, stop).await.unwrap();
         });
         listening.await.expect("the address is free");
         Self { address, fake, runtime: Some(runtime) }

@@ -1,0 +1,206 @@
+//! Finds the handler of a call, and adds what applies to all calls except those for health and reflection.
+//!
+//! - It authenticates the caller, and refuses it if its user has no permission for the RPC. The handlers check the streams.
+//! - A call whose deadline passes on this node ends with DEADLINE_EXCEEDED and a reason. The client's library would end
+//!   it without one, so it ends here a moment earlier.
+//! - Nodes of version 0.1 forward the calls of their clients to this port, once. If this node does not lead, it names the
+//!   leader instead of routing the call again.
+//! - A request that tonic cannot decode gets a reason.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::ready;
+use http::{HeaderMap, HeaderName, Request, Response};
+use tokio::time::{Instant, timeout_at};
+use tonic::Status;
+use tonic::body::Body;
+use tonic::server::{Grpc, NamedService};
+
+use super::call::{Api, Rpc, Rpcs};
+use super::codec::BytesCodec;
+use super::credentials;
+use super::errors::{ApiError, explain_unreadable};
+use crate::access::Caller;
+use crate::replica::{Leadership, Unavailable};
+use crate::transport::grpc::{self, Handler, ResponseFuture};
+use crate::world::Connection;
+
+/// On a call that another node has forwarded: the id of that node.
+const FORWARDED: HeaderName = HeaderName::from_static("millstream-forwarded");
+const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
+/// How much earlier than its deadline a call ends: more than the resolution of the timers.
+const AHEAD: Duration = Duration::from_millis(2);
+
+pub(super) struct Router {
+    api: Arc<Api>,
+    /// With the full name of the service.
+    routes: Vec<(&'static str, Route)>,
+    request_bytes_max: usize,
+}
+
+enum Route {
+    Rpcs(Rpcs),
+    /// It finds the caller in the extensions of a request.
+    Server(Handler),
+    /// Anybody may call it.
+    PublicServer(Handler),
+}
+
+/// A server that tonic has generated.
+pub(super) trait Server:
+    tower::Service<Request<Body>, Future = ResponseFuture> + NamedService + Clone + Send + Sync + 'static
+{
+}
+impl<S: tower::Service<Request<Body>, Future = ResponseFuture> + NamedService + Clone + Send + Sync + 'static> Server
+    for S
+{
+}
+
+impl Router {
+    pub(super) fn new(api: Arc<Api>, request_bytes_max: usize) -> Self {
+        Self { api, routes: Vec::new(), request_bytes_max }
+    }
+
+    pub(super) fn rpcs(mut self, service: &'static str, rpcs: Rpcs) -> Self {
+        self.routes.push((service, Route::Rpcs(rpcs)));
+        self
+    }
+
+    pub(super) fn server<S: Server>(mut self, server: S) -> Self {
+        self.routes.push((S::NAME, Route::Server(grpc::handler(server))));
+        self
+    }
+
+    pub(super) fn public_server<S: Server>(mut self, server: S) -> Self {
+        self.routes.push((S::NAME, Route::PublicServer(grpc::handler(server))));
+        self
+    }
+
+    pub(super) fn call(&self, request: Request<Body>, connection: &Connection) -> ResponseFuture {
+        self.try_call(request, connection).unwrap_or_else(|status| Box::pin(ready(Ok(status.into_http()))))
+    }
+
+    fn try_call(&self, mut request: Request<Body>, connection: &Connection) -> Result<ResponseFuture, Status> {
+        let unknown = || Status::unimplemented("this node has no such method");
+        let names = request.uri().path().strip_prefix('/').and_then(|path| path.split_once('/'));
+        let (service, method) = names.ok_or_else(unknown)?;
+        let (_, route) = self.routes.iter().find(|(name, _)| *name == service).ok_or_else(unknown)?;
+        let end = deadline(request.headers());
+        let response = match route {
+            Route::PublicServer(server) => return Ok(server(request, connection)),
+            Route::Server(server) => {
+                let caller = self.admit(&request, connection)?;
+                request.extensions_mut().insert(caller);
+                server(request, connection)
+            }
+            Route::Rpcs(rpcs) => {
+                let caller = self.admit(&request, connection)?;
+                let (_, rpc) = rpcs.iter().find(|(name, _)| *name == method).ok_or_else(unknown)?;
+                self.unary(*rpc, caller, request)
+            }
+        };
+        Ok(Box::pin(respond(response, end, self.request_bytes_max)))
+    }
+
+    fn unary(&self, rpc: Rpc, caller: Caller, request: Request<Body>) -> ResponseFuture {
+        let api = self.api.clone();
+        let mut grpc = Grpc::new(BytesCodec).max_decoding_message_size(self.request_bytes_max);
+        Box::pin(async move {
+            let handler = tower::service_fn(|request: tonic::Request<Bytes>| rpc(&api, &caller, request.into_inner()));
+            Ok(grpc.unary(handler, request).await)
+        })
+    }
+
+    /// The caller, if the call may begin.
+    fn admit(&self, request: &Request<Body>, connection: &Connection) -> Result<Caller, ApiError> {
+        if let Some(unavailable) = self.refuse_forwarded(request.headers()) {
+            return Err(unavailable.into());
+        }
+        Ok(credentials::caller(&self.api.service, request, connection)?)
+    }
+
+    /// Why a forwarded call is not accepted.
+    fn refuse_forwarded(&self, headers: &HeaderMap) -> Option<Unavailable> {
+        if !headers.contains_key(FORWARDED) {
+            return None;
+        }
+        let replica = &self.api.service.replica;
+        match replica.leadership() {
+            Leadership::Leader { .. } => None,
+            _ if !replica.is_ready() => Some(Unavailable::NotReady),
+            Leadership::Follower { leader } => Some(Unavailable::NotLeader(leader)),
+            Leadership::NoLeader => Some(Unavailable::NoLeader),
+        }
+    }
+}
+
+/// The response of a handler, or an error at `end`.
+async fn respond(
+    response: ResponseFuture,
+    end: Option<Instant>,
+    request_bytes_max: usize,
+) -> Result<Response<Body>, Infallible> {
+    let late = |_| Ok(Status::from(ApiError::deadline_exceeded()).into_http());
+    let Ok(mut response) = match end {
+        Some(end) => timeout_at(end, response).await.unwrap_or_else(late),
+        None => response.await,
+    };
+    explain_unreadable(&mut response, request_bytes_max);
+    Ok(response)
+}
+
+/// When a call with these headers ends that has just arrived.
+fn deadline(headers: &HeaderMap) -> Option<Instant> {
+    // A time too far ahead for the clock is no deadline.
+    timeout(headers).and_then(|time| Instant::now().checked_add(time.saturating_sub(AHEAD)))
+}
+
+/// The value of gRPC's `grpc-timeout`: up to eight digits and a unit. `None`: no timeout.
+fn timeout(headers: &HeaderMap) -> Option<Duration> {
+    let text = headers.get(TIMEOUT)?.to_str().ok()?;
+    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    if 8 < digits.len() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
+        return None;
+    }
+    let number: u64 = digits.parse().ok()?;
+    Some(match unit {
+        "H" => Duration::from_secs(3_600 * number),
+        "M" => Duration::from_secs(60 * number),
+        "S" => Duration::from_secs(number),
+        "m" => Duration::from_millis(number),
+        "u" => Duration::from_micros(number),
+        "n" => Duration::from_nanos(number),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timeouts_are_read_as_grpc_writes_them() {
+        for (text, expected) in [
+            ("1H", Some(Duration::from_secs(3_600))),
+            ("2M", Some(Duration::from_secs(120))),
+            ("30S", Some(Duration::from_secs(30))),
+            ("250m", Some(Duration::from_millis(250))),
+            ("99999999u", Some(Duration::from_micros(99_999_999))),
+            ("0n", Some(Duration::ZERO)),
+            ("100000000n", None),
+            ("-1S", None),
+            ("5", None),
+            ("S", None),
+            ("", None),
+            ("5 S", None),
+        ] {
+            let headers = HeaderMap::from_iter([("grpc-timeout".parse().unwrap(), text.parse().unwrap())]);
+            assert_eq!(timeout(&headers), expected, "{text:?}");
+        }
+        assert_eq!(timeout(&HeaderMap::new()), None);
+    }
+}
