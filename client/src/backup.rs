@@ -5,12 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use millstream_proto::admin::v1 as admin;
 use millstream_proto::admin::v1::backup_response::Part;
+use prost::Message;
 use tokio::time::Instant;
-use tonic::Streaming;
-use tonic_prost::ProstCodec;
 
 use crate::backoff::Backoff;
-use crate::transport::TransportError;
+use crate::call::query_error;
+use crate::grpc::{self, Messages};
 use crate::{Client, Error};
 
 /// A node that prepares a backup sends a message every second.
@@ -29,7 +29,7 @@ pub struct Backup {
     /// Total length in bytes.
     pub length: u64,
     received: u64,
-    parts: Streaming<admin::BackupResponse>,
+    parts: Messages,
 }
 
 impl Client {
@@ -56,18 +56,12 @@ impl Client {
 
     async fn begin_backup(&self, address: &crate::endpoints::Address) -> Result<Backup, Error> {
         let connection = tokio::time::timeout(self.deadline, self.shared.pool.get(address)).await;
-        let connection = connection.map_err(|_| Error::Deadline)?.map_err(|error| {
-            let (TransportError::NotSent(message) | TransportError::Lost(message)) = error;
-            Error::Unavailable { reason: None, message }
-        })?;
-        let origin = connection.origin();
-        let mut grpc = tonic::client::Grpc::with_origin(connection, origin);
-        let codec = ProstCodec::<admin::BackupRequest, admin::BackupResponse>::default();
-        let mut request = tonic::Request::new(admin::BackupRequest {});
-        self.authorize(&mut request);
-        let sending = grpc.server_streaming(request, http::uri::PathAndQuery::from_static(PATH), codec);
-        let response = tokio::time::timeout(SILENCE_MAX, sending).await.map_err(|_| Error::Deadline)?;
-        let mut parts = response.map_err(crate::call::status_error)?.into_inner();
+        let connection =
+            connection.map_err(|_| Error::Deadline)?.map_err(|message| Error::Unavailable { reason: None, message })?;
+        let (authorization, body) = (self.shared.endpoints.authorization(), grpc::body(&admin::BackupRequest {}));
+        let sent = grpc::send(&connection, PATH, authorization, None, body).map_err(query_error)?;
+        let response = tokio::time::timeout(SILENCE_MAX, sent.response()).await.map_err(|_| Error::Deadline)?;
+        let (_, mut parts) = response.map_err(query_error)?;
         loop {
             match part(&mut parts).await? {
                 Part::Preparing(_) => {}
@@ -95,9 +89,10 @@ impl Backup {
     }
 }
 
-async fn part(parts: &mut Streaming<admin::BackupResponse>) -> Result<Part, Error> {
-    let message = tokio::time::timeout(SILENCE_MAX, parts.message()).await.map_err(|_| Error::Deadline)?;
-    let message = message.map_err(crate::call::status_error)?;
+async fn part(parts: &mut Messages) -> Result<Part, Error> {
+    let message = tokio::time::timeout(SILENCE_MAX, parts.next()).await.map_err(|_| Error::Deadline)?;
+    let message = message.map_err(query_error)?.map(admin::BackupResponse::decode).transpose();
+    let message = message.map_err(|error| invalid(&error.to_string()))?;
     message.and_then(|message| message.part).ok_or_else(|| invalid("the backup ended before its end"))
 }
 

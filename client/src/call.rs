@@ -1,7 +1,6 @@
 //! The retry loop: attempts of a call, and the classification of their errors.
 
 use std::collections::BTreeMap;
-use std::error::Error as _;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,22 +8,20 @@ use futures_util::future::BoxFuture;
 use millstream_proto::reasons::{self, Traits};
 use millstream_proto::v1::{self as pb, ErrorReason};
 use tokio::time::Instant;
-use tonic::{Code, Status};
+use tonic::Code;
 use tonic_types::StatusExt;
 
 use crate::backoff::Backoff;
 use crate::endpoints::Address;
-use crate::message::{AnyCodec, Request};
+use crate::grpc::{self, CallError};
+use crate::message::Request;
 use crate::session::{Lane, Ticket};
-use crate::transport::TransportError;
 use crate::{Client, Error, Rpc as _};
 
 /// Response metadata in which a follower that forwarded a call names the leader.
-const LEADER_METADATA: &str = "millstream-leader";
+const LEADER_METADATA: http::HeaderName = http::HeaderName::from_static("millstream-leader");
 /// Redirections followed without a delay. More of them mean an election, in which nodes may name each other.
 const REDIRECTIONS_MAX: u32 = 2;
-/// Limits the memory for a response. Servers send much less.
-const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// Why an attempt failed.
 enum AttemptError {
@@ -141,8 +138,7 @@ impl Client {
                 tokio::time::sleep_until(resume).await;
             }
             if let Some(until) = wait_until {
-                // Deducts the time already waited. The previous attempt has ended, so this copies the request only
-                // while that attempt is still being dropped.
+                // Deducts the time already waited.
                 let left = until.saturating_duration_since(Instant::now());
                 if let Some(wait) = request.wait() {
                     *wait = prost_types::Duration::try_from(left).ok();
@@ -172,13 +168,6 @@ impl Client {
         })
     }
 
-    /// Adds the credentials of the user.
-    pub(crate) fn authorize<T>(&self, request: &mut tonic::Request<T>) {
-        if let Some(authorization) = self.shared.endpoints.authorization() {
-            request.metadata_mut().insert("authorization", authorization.clone());
-        }
-    }
-
     async fn attempt(
         &self,
         address: &Address,
@@ -188,33 +177,26 @@ impl Client {
         let connecting = tokio::time::timeout_at(deadline, self.shared.pool.get(address)).await;
         let connection = match connecting {
             Ok(Ok(connection)) => connection,
-            Ok(Err(TransportError::NotSent(message) | TransportError::Lost(message))) => {
+            Ok(Err(message)) => {
                 self.shared.endpoints.avoid(address);
                 return Err(AttemptError::NotSent(message));
             }
             Err(_) => return Err(AttemptError::TimedOut { sent: false }),
         };
-        let number = connection.number();
-        let origin = connection.origin();
-        let mut grpc =
-            tonic::client::Grpc::with_origin(connection, origin).max_decoding_message_size(RESPONSE_BYTES_MAX);
-        let mut message = tonic::Request::new(request.shared());
-        self.authorize(&mut message);
-        message.set_timeout(node_timeout(deadline.saturating_duration_since(Instant::now())));
-        let path = http::uri::PathAndQuery::from_static(request.path());
-        let sending = grpc.unary(message, path, AnyCodec);
-        match tokio::time::timeout_at(deadline, sending).await {
-            Ok(Ok(response)) => {
-                let leader = response.metadata().get(LEADER_METADATA).and_then(|leader| leader.to_str().ok());
-                if let Some(leader) = leader {
+        let timeout = node_timeout(deadline.saturating_duration_since(Instant::now()));
+        let authorization = self.shared.endpoints.authorization();
+        let sent = grpc::send(&connection, request.path(), authorization, Some(timeout), request.body());
+        match tokio::time::timeout_at(deadline, async { sent?.unary().await }).await {
+            Ok(Ok((metadata, response))) => {
+                if let Some(leader) = metadata.get(LEADER_METADATA).and_then(|leader| leader.to_str().ok()) {
                     self.shared.endpoints.suggest(leader);
                 }
-                Ok(response.into_inner())
+                Ok(response)
             }
-            Ok(Err(status)) => {
-                let failure = classify(status);
+            Ok(Err(error)) => {
+                let failure = classify(error);
                 if matches!(failure, AttemptError::NotSent(_) | AttemptError::Lost(_)) {
-                    self.shared.pool.discard(address, number);
+                    self.shared.pool.discard(address, connection.number);
                 }
                 Err(failure)
             }
@@ -231,7 +213,8 @@ impl Client {
             // The first caller opens the session and the others wait for it. If it fails, the next one tries.
             let opening = session.id.get_or_try_init(async || {
                 let request = pb::OpenSessionRequest {};
-                let response = self.exchange(&mut *request.boxed(), deadline).await?;
+                // Boxed, because the future of every call would otherwise be larger.
+                let response = Box::pin(self.exchange(&mut *request.boxed(), deadline)).await?;
                 Ok::<u64, Error>(pb::OpenSessionRequest::response(response)?.session_id)
             });
             let id = *tokio::time::timeout_at(deadline, opening).await.unwrap_or(Err(Error::Deadline))?;
@@ -260,8 +243,8 @@ impl Client {
 }
 
 /// The error of a call that changes nothing and is not retried.
-pub(crate) fn status_error(status: Status) -> Error {
-    match classify(status) {
+pub(crate) fn query_error(error: CallError) -> Error {
+    match classify(error) {
         AttemptError::NotSent(message) | AttemptError::Lost(message) => Error::Unavailable { reason: None, message },
         AttemptError::Refused { traits, message, .. } if traits.retryable => {
             Error::Unavailable { reason: Some(traits.reason), message }
@@ -314,15 +297,12 @@ pub(crate) fn wait(request: &mut dyn Request) -> Option<Duration> {
     (*request.wait()?).and_then(|wait| Duration::try_from(wait).ok())
 }
 
-fn classify(status: Status) -> AttemptError {
-    if let Some(source) = status.source() {
-        // The connection on this side failed.
-        return match source.downcast_ref::<TransportError>() {
-            Some(TransportError::NotSent(message)) => AttemptError::NotSent(message.clone()),
-            Some(TransportError::Lost(message)) => AttemptError::Lost(message.clone()),
-            None => AttemptError::Lost(status.to_string()),
-        };
-    }
+fn classify(error: CallError) -> AttemptError {
+    let status = match error {
+        CallError::NotSent(message) => return AttemptError::NotSent(message),
+        CallError::Lost(message) => return AttemptError::Lost(message),
+        CallError::Status(status) => status,
+    };
     if let Some(info) = status.get_details_error_info()
         && info.domain == reasons::DOMAIN
         && let Some(traits) = reasons::by_name(&info.reason)

@@ -17,9 +17,9 @@
 //! The library has no global state, starts no threads and uses the clock of tokio. Connections and random numbers come
 //! from [`ClientOptions`], so that a simulation can replace them.
 //!
-//! Modules, from the lowest layer: `backoff`, `transport` (one HTTP/2 connection for each address), `endpoints` (which node
-//! to call), `session` and `call` (the retry loop). The others contain the typed requests and results; [`Client::call`]
-//! takes the messages of [`proto`] directly.
+//! Modules, from the lowest layer: `backoff`, `keep_alive`, `transport` (one HTTP/2 connection for each address), `grpc` (one
+//! attempt), `endpoints` (which node to call), `session` and `call` (the retry loop). The others contain the typed requests and
+//! results; [`Client::call`] takes the messages of [`proto`] directly.
 
 #![warn(missing_docs)]
 
@@ -47,6 +47,8 @@ mod endpoints;
 mod entry_id;
 mod error;
 mod groups;
+mod grpc;
+mod keep_alive;
 mod login;
 mod message;
 mod pages;

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use http::HeaderValue;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use tonic::metadata::{Ascii, MetadataValue};
 
 use crate::ClientOptions;
 
@@ -13,7 +13,7 @@ use crate::ClientOptions;
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 /// The value of the metadata `authorization`. Its `Debug` output does not contain the password.
-pub(crate) type Authorization = MetadataValue<Ascii>;
+pub(crate) type Authorization = HeaderValue;
 
 impl ClientOptions {
     /// The same options for a user. The password is sent with each call, so use it on trusted networks or with TLS.

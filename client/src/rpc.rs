@@ -1,7 +1,5 @@
 //! The table of all RPCs: path, messages, and whether a retry is safe.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use millstream_proto::admin::v1 as admin;
 use millstream_proto::v1 as pb;
@@ -64,7 +62,7 @@ macro_rules! rpcs {
             const PATH: &'static str = concat!("/", $service, "/", $method);
             const MUTATES: bool = rpcs!(@mutates $($kind)+);
             fn boxed(self) -> Box<dyn Request> {
-                Box::new(Arc::new(self))
+                Box::new(self)
             }
             fn response(encoded: Bytes) -> Result<Self::Response, Error> {
                 Self::Response::decode(encoded).map_err(|error| undecodable(Self::MUTATES, &error))

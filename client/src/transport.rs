@@ -1,97 +1,61 @@
 //! One HTTP/2 connection for each address. It is opened when needed and replaced after a failure.
 //!
-//! This uses hyper instead of `tonic::transport::Channel`, which does not report whether a failed request had been
-//! sent. Only requests that were not sent can be retried without a request identity. It also avoids the channel's queue
-//! and the task switch for each call. Load balancing and reconnection in the background are not supported.
+//! This uses h2 instead of `tonic::transport::Channel`, which does not report whether a failed request had been sent. Only
+//! requests that were not sent can be retried without a request identity. It also avoids the queues and tasks that the channel
+//! and hyper need for each call. Load balancing and reconnection in the background are not supported.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::future::Future;
-use std::pin::Pin;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, FutureExt, Shared};
-use http::header::{HeaderValue, USER_AGENT};
-use hyper::client::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use bytes::Bytes;
+use futures_util::future::{BoxFuture, Either, FutureExt, Shared, select};
+use h2::client::SendRequest;
+use http::Uri;
+use http::uri::{Authority, InvalidUriParts, Parts, PathAndQuery, Scheme};
+use millstream_proto::Yielding;
 
 use crate::Connector;
 use crate::endpoints::Address;
+use crate::keep_alive::KeepAlive;
 
-/// Interval of HTTP/2 pings. With the timeout below, the loss of a node is detected within four seconds, which is about
-/// the duration of an election.
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
-/// Loaded nodes answer late.
-const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// With HTTP/2's default of 64 KiB, a page of entries would need additional round trips.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
-const AGENT: &str = concat!("millstream-client/", env!("CARGO_PKG_VERSION"));
+/// Of the headers or trailers of a response.
+const HEADER_BYTES_MAX: u32 = 16 << 10;
+/// Concurrent calls until the server has named its limit. HTTP/2 recommends that no limit is lower.
+const FIRST_STREAMS_MAX: usize = 100;
 
-/// An error below gRPC.
-#[derive(Debug, Clone)]
-pub(crate) enum TransportError {
-    /// The request was not sent.
-    NotSent(String),
-    /// The connection failed, and the request may have been sent.
-    Lost(String),
-}
-
-impl std::error::Error for TransportError {}
-
-impl fmt::Display for TransportError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (TransportError::NotSent(message) | TransportError::Lost(message)) = self;
-        f.write_str(message)
-    }
-}
-
-/// Clones share the connection.
-#[derive(Clone)]
+/// It closes when it is dropped and its calls have ended.
 pub(crate) struct Connection {
-    send: http2::SendRequest<tonic::body::Body>,
-    origin: http::Uri,
-    number: u64,
+    pub(crate) send: SendRequest<Bytes>,
+    pub(crate) keep_alive: Arc<KeepAlive>,
+    /// Identifies this connection in its pool.
+    pub(crate) number: u64,
+    scheme: Scheme,
+    authority: Authority,
 }
 
 impl Connection {
-    /// The scheme and authority for requests.
-    pub(crate) fn origin(&self) -> http::Uri {
-        self.origin.clone()
+    pub(crate) fn uri(&self, path: &'static str) -> Result<Uri, InvalidUriParts> {
+        let mut parts = Parts::default();
+        (parts.scheme, parts.authority) = (Some(self.scheme.clone()), Some(self.authority.clone()));
+        parts.path_and_query = Some(PathAndQuery::from_static(path));
+        Uri::from_parts(parts)
     }
 
-    /// Identifies this connection in its pool.
-    pub(crate) fn number(&self) -> u64 {
-        self.number
-    }
-}
-
-impl tower_service::Service<http::Request<tonic::body::Body>> for Connection {
-    type Response = http::Response<hyper::body::Incoming>;
-    type Error = TransportError;
-    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, TransportError>> + Send>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), TransportError>> {
-        // `call` reports a closed connection, together with the unsent request.
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, mut request: http::Request<tonic::body::Body>) -> Self::Future {
-        request.headers_mut().insert(USER_AGENT, HeaderValue::from_static(AGENT));
-        let sending = self.send.try_send_request(request);
-        Box::pin(async move {
-            sending.await.map_err(|mut failed| {
-                let not_sent = failed.take_message().is_some();
-                let message = with_causes(failed.error());
-                if not_sent { TransportError::NotSent(message) } else { TransportError::Lost(message) }
-            })
-        })
+    /// Whether it accepts no more calls.
+    fn is_closed(&self) -> bool {
+        matches!(self.send.clone().poll_ready(&mut Context::from_waker(Waker::noop())), Poll::Ready(Err(_)))
     }
 }
 
-type Connecting = Shared<BoxFuture<'static, Result<Connection, TransportError>>>;
+/// A connection, or why there is none.
+type Connected = Result<Arc<Connection>, String>;
+type Connecting = Shared<BoxFuture<'static, Connected>>;
 
 pub(crate) struct Pool {
     connector: Arc<dyn Connector>,
@@ -113,11 +77,11 @@ impl Pool {
     }
 
     /// Returns the connection to `address`. Concurrent callers share an attempt to connect and its failure.
-    pub(crate) async fn get(&self, address: &Address) -> Result<Connection, TransportError> {
+    pub(crate) async fn get(&self, address: &Address) -> Connected {
         loop {
             let (number, connecting) = self.slot(address);
             let connected = connecting.await;
-            let closed = connected.as_ref().is_ok_and(|connection| connection.send.is_closed());
+            let closed = connected.as_ref().is_ok_and(|connection| connection.is_closed());
             if closed || connected.is_err() {
                 self.discard(address, number);
             }
@@ -152,40 +116,52 @@ impl Pool {
     }
 }
 
-async fn connect(
-    connector: Arc<dyn Connector>,
-    address: Address,
-    number: u64,
-    timeout: Duration,
-) -> Result<Connection, TransportError> {
-    let failed = |problem: String| TransportError::NotSent(format!("cannot connect to {address}: {problem}"));
+async fn connect(connector: Arc<dyn Connector>, address: Address, number: u64, timeout: Duration) -> Connected {
+    let authority = address.parse().map_err(|error| format!("{address} is not an address: {error}"))?;
     let connecting = async {
-        let io = connector.connect(&address).await.map_err(|error| failed(error.to_string()))?;
-        http2::Builder::new(TokioExecutor::new())
-            .timer(TokioTimer::new())
-            .keep_alive_interval(KEEP_ALIVE_INTERVAL)
-            .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        let io = connector.connect(&address).await.map_err(|error| error.to_string())?;
+        h2::client::Builder::new()
+            .initial_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            .handshake(TokioIo::new(io))
+            .initial_max_send_streams(FIRST_STREAMS_MAX)
+            .max_header_list_size(HEADER_BYTES_MAX)
+            .enable_push(false)
+            .handshake(io)
             .await
-            .map_err(|error| failed(with_causes(&error)))
+            .map_err(|error| error.to_string())
     };
     let made = tokio::time::timeout(timeout, connecting).await;
-    let (send, connection) = made.unwrap_or_else(|_| Err(failed(format!("no answer within {timeout:?}"))))?;
+    let made = made.unwrap_or_else(|_| Err(format!("no answer within {timeout:?}")));
+    let (send, mut connection) = made.map_err(|problem| format!("cannot connect to {address}: {problem}"))?;
+    let pings = connection.ping_pong().ok_or("a new connection cannot send pings")?;
+    let keep_alive = KeepAlive::new();
+    let pinging = keep_alive.clone();
     tokio::spawn(async move {
-        if let Err(error) = connection.await {
+        if let Either::Left((Err(error), _)) = select(Yielding::new(connection), pin!(pinging.run(pings))).await {
             tracing::debug!(%error, "connection ended");
         }
     });
-    let scheme = if connector.is_encrypted() { "https" } else { "http" };
-    let origin = http::Uri::builder().scheme(scheme).authority(&*address).path_and_query("/").build();
-    let origin = origin.map_err(|error| TransportError::NotSent(format!("{address} is not an address: {error}")))?;
-    Ok(Connection { send, origin, number })
+    let scheme = if connector.is_encrypted() { Scheme::HTTPS } else { Scheme::HTTP };
+    Ok(Arc::new(Connection { send, keep_alive, number, scheme, authority }))
 }
 
-/// The messages of hyper do not include their causes.
-fn with_causes(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(Some(error), |error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+mod tests {
+    use tokio::sync::mpsc;
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_connection_runs_after_the_calls_that_are_ready() {
+        let (sender, mut requests) = mpsc::unbounded_channel();
+        let connection = async move {
+            for _ in 0..10 {
+                let sender = sender.clone();
+                tokio::spawn(async move { sender.send(()) });
+            }
+            requests.recv_many(&mut Vec::new(), usize::MAX).await
+        };
+        assert_eq!(tokio::spawn(Yielding::new(Box::pin(connection))).await.unwrap(), 10);
+    }
 }
