@@ -5,6 +5,7 @@
 
 pub(crate) mod fakes;
 
+use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -12,10 +13,13 @@ use std::time::Duration;
 use crate::network::fakes::{FETCHED, Fake, Me, Node, Plain, Source, Wire, endless, entry, log_id, meta, patterned};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
+use http_body::Frame;
+use http_body_util::StreamBody;
 use millstream_node::network::{
     Execute, NetworkFactory, NetworkOptions, PeerError, PeerNetwork, Peers, RegisterOutcome, SnapshotSink,
-    SnapshotSource,
+    SnapshotSource, server_builder,
 };
+use millstream_node::transport::grpc;
 use millstream_node::types::{LogId, NodeId, PeerNode, TypeConfig, Vote};
 use millstream_node::world::World;
 use millstream_proto::internal::v1 as pb;
@@ -29,6 +33,7 @@ use openraft::storage::Snapshot;
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use tokio::time::{Instant, timeout};
 use tonic::Code;
+use tonic::body::Body;
 use tonic::transport::{Channel, Endpoint};
 
 /// Timeout for events that have no deadline of their own.
@@ -699,6 +704,30 @@ async fn a_peer_that_moved_is_found() {
     }
     let nonsense = client(&peers, 2, "not an address").await.vote(ballot(), rpc(400)).await;
     assert!(is_unreachable(&nonsense), "{nonsense:?}");
+}
+
+#[tokio::test]
+async fn an_error_with_invalid_details_is_returned() {
+    for in_trailers in [false, true] {
+        let handler: grpc::Handler = Arc::new(move |_, _| {
+            let status = [("grpc-status", "13"), ("grpc-message", "broken"), ("grpc-status-details-bin", "!")];
+            let status = status.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
+            let mut response = http::Response::new(Body::empty());
+            if in_trailers {
+                let frames = stream::iter([Ok::<_, Infallible>(Frame::trailers(status))]);
+                *response.body_mut() = Body::new(StreamBody::new(frames));
+            } else {
+                *response.headers_mut() = status;
+            }
+            Box::pin(async { Ok(response) })
+        });
+        let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+        let incoming = World::real().net.listen(&address).await.unwrap();
+        let (_running, stop) = tokio::sync::watch::channel(false);
+        grpc::serve(server_builder(&options()), handler, incoming, stop);
+        let error = peers(Me::new(1)).read_index(2, &address).await.unwrap_err();
+        assert!(error.to_string().contains("broken"), "{error}");
+    }
 }
 
 #[tokio::test]

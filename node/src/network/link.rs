@@ -1,12 +1,18 @@
 //! A gRPC channel to a peer.
 
 use std::sync::{Mutex, PoisonError};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures::TryFutureExt;
+use futures::future::MapOk;
+use http::{HeaderName, Request, Response};
+use http_body_util::BodyExt;
 use hyper_util::rt::TokioIo;
 use millstream_proto::internal::v1::raft_service_client::RaftServiceClient;
 use tokio::time::Instant;
-use tonic::transport::{Channel, Endpoint, Uri};
+use tonic::body::Body;
+use tonic::transport::{self, Endpoint, Uri};
 
 use super::error::PeerError;
 use super::options::NetworkOptions;
@@ -24,6 +30,37 @@ pub(super) enum Lane {
     Snapshot,
     /// Commands of clients that a follower passes on to the leader.
     Commands,
+}
+
+/// Removes the details of a status from responses. Nodes send none, and tonic panics if they are not Base64.
+#[derive(Clone)]
+pub(super) struct Channel(transport::Channel);
+
+impl tower::Service<Request<Body>> for Channel {
+    type Response = Response<Body>;
+    type Error = transport::Error;
+    type Future = MapOk<transport::channel::ResponseFuture, fn(Response<Body>) -> Response<Body>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        self.0.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        self.0.call(request).map_ok(without_details)
+    }
+}
+
+fn without_details(mut response: Response<Body>) -> Response<Body> {
+    const DETAILS: HeaderName = HeaderName::from_static("grpc-status-details-bin");
+    response.headers_mut().remove(DETAILS);
+    response.map(|body| {
+        Body::new(body.map_frame(|mut frame| {
+            if let Some(trailers) = frame.trailers_mut() {
+                trailers.remove(DETAILS);
+            }
+            frame
+        }))
+    })
 }
 
 /// A channel, and the time of its last answer.
@@ -52,7 +89,7 @@ impl Link {
             let connect = net.connect(&target);
             async move { connect.await.map(TokioIo::new) }
         }));
-        let client = RaftServiceClient::new(channel)
+        let client = RaftServiceClient::new(Channel(channel))
             .max_decoding_message_size(options.message_bytes_max)
             .max_encoding_message_size(options.message_bytes_max);
         Ok(Self { address: address.to_owned(), client, heard: Mutex::new(Instant::now()) })

@@ -9,7 +9,6 @@ use futures::FutureExt;
 use millstream_proto::internal::v1 as pb;
 use millstream_proto::internal::v1::raft_service_client::RaftServiceClient;
 use tokio::sync::{oneshot, watch};
-use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use super::calls::RegisterOutcome;
@@ -17,7 +16,7 @@ use super::convert::Enveloped;
 use super::digest::StateDigest;
 use super::error::PeerError;
 use super::identity::{PeerContext, refusal};
-use super::link::{Lane, Link};
+use super::link::{Channel, Lane, Link};
 use super::options::NetworkOptions;
 use super::outages::Outages;
 use super::throttle::Throttle;
