@@ -564,6 +564,16 @@ mod tests {
     }
 
     #[test]
+    fn a_node_has_1_to_1024_threads() {
+        let threads = |value| {
+            let command = config_file::without_environment(Arguments::command());
+            let matches = command.try_get_matches_from(["", "--threads", value]).ok()?;
+            Some(Arguments::from_arg_matches(&matches).unwrap().threads())
+        };
+        assert_eq!(["0", "1", "1024", "1025"].map(threads), [None, Some(1), Some(1_024), None]);
+    }
+
+    #[test]
     fn an_error_names_the_key() {
         for (content, expected) in [
             ("node-id = 0", "node-id: expected a number from 1, or auto"),
