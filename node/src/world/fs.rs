@@ -149,6 +149,16 @@ impl File for RealFile {
     }
 }
 
+struct LockGuard(std::fs::File);
+
+impl Drop for LockGuard {
+    // Closing the file is not enough: a child that another thread starts has a copy of the descriptor until its `exec`.
+    fn drop(&mut self) {
+        // After an error, the lock ends when the last copy is closed.
+        let _ = self.0.unlock();
+    }
+}
+
 impl Fs for RealFs {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         let mut options = std::fs::OpenOptions::new();
@@ -203,9 +213,25 @@ impl Fs for RealFs {
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
         let file = std::fs::OpenOptions::new().create(true).truncate(false).write(true).open(path)?;
         match file.try_lock() {
-            Ok(()) => Ok(Box::new(file)),
+            Ok(()) => Ok(Box::new(LockGuard(file))),
             Err(std::fs::TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
             Err(std::fs::TryLockError::Error(error)) => Err(error),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lock_ends_with_its_guard_although_the_descriptor_was_copied() {
+        let (file, path) = tempfile::NamedTempFile::new().expect("is created").into_parts();
+        file.lock().expect("is locked");
+        let _copy = file.try_clone().expect("is copied");
+        let guard = LockGuard(file);
+        assert_eq!(RealFs.lock(&path).err().map(|error| error.kind()), Some(io::ErrorKind::WouldBlock));
+        drop(guard);
+        assert!(RealFs.lock(&path).is_ok());
     }
 }
