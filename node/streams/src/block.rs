@@ -9,6 +9,7 @@
 //! is written again as a new version; a stream never uses a version number twice. While a block is open, each checkpoint can
 //! write its new entries as a separate part: the parts together are the body.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,76 +17,186 @@ use bytes::Bytes;
 use crate::codec::varint;
 use crate::entry::{Entry, Fields};
 use crate::entry_id::EntryId;
-use crate::limits::BLOCK_ENTRIES;
+use crate::limits::{BLOCK_BYTES, BLOCK_ENTRIES, COMMAND_BYTES_MAX};
 use crate::rows::RowKey;
 
 const VERSION: u8 = 1;
 
+/// Bytes of the version and the count. The count has one byte, so an append can change it in place.
+const HEADER_BYTES: usize = 2;
+const _: () = assert!(BLOCK_ENTRIES < 0x80);
+
+/// Bytes of an entry before its fields, at most: the two parts of its id, and the length.
+const ENTRY_HEADER_BYTES_MAX: usize = 10 + 10 + 4;
+const _: () = assert!(BLOCK_ENTRIES * COMMAND_BYTES_MAX < u32::MAX as usize, "an offset in a body is a u32");
+
 /// The body of a block: 1 to [`BLOCK_ENTRIES`] entries with ascending ids. It includes entries that were deleted after
 /// it was written; only the state knows which.
-#[derive(Debug, Clone, Eq, Default)]
+///
+/// It is kept in its stored form, so an entry needs no allocation of its own, and a checkpoint need not encode it.
+#[derive(Debug, Clone, Default)]
 pub struct Block {
-    entries: Vec<Entry>,
-    /// The encoding of all entries, if their fields are slices of it.
-    encoded: Option<Bytes>,
+    encoded: Buffer,
+    slots: Vec<Slot>,
 }
 
-impl PartialEq for Block {
-    fn eq(&self, other: &Self) -> bool {
-        self.entries == other.entries
+#[derive(Debug, Clone)]
+enum Buffer {
+    /// Readers copy their entries.
+    Growing(Vec<u8>),
+    /// Readers share the memory.
+    Sealed(Bytes),
+}
+
+impl Default for Buffer {
+    fn default() -> Self {
+        Buffer::Growing(Vec::new())
+    }
+}
+
+/// An entry, and where its packed fields are in the encoded body.
+#[derive(Debug, Clone, Copy)]
+struct Slot {
+    id: EntryId,
+    start: u32,
+    end: u32,
+}
+
+/// An entry of a [`Block`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct EntryRef<'a> {
+    encoded: &'a Buffer,
+    slot: &'a Slot,
+}
+
+impl<'a> EntryRef<'a> {
+    pub(crate) fn id(self) -> EntryId {
+        self.slot.id
+    }
+
+    /// See [`Fields::packed_len`].
+    pub(crate) fn packed_len(self) -> usize {
+        self.range().len()
+    }
+
+    pub(crate) fn to_entry(self) -> Entry {
+        let packed = match self.encoded {
+            Buffer::Growing(_) => Bytes::copy_from_slice(self.packed()),
+            Buffer::Sealed(bytes) => bytes.slice(self.range()),
+        };
+        Entry { id: self.id(), fields: Fields::from_well_formed(packed) }
+    }
+
+    fn packed(self) -> &'a [u8] {
+        match self.encoded {
+            Buffer::Growing(bytes) => &bytes[self.range()],
+            Buffer::Sealed(bytes) => &bytes[self.range()],
+        }
+    }
+
+    fn range(self) -> Range<usize> {
+        self.slot.start as usize..self.slot.end as usize
     }
 }
 
 impl Block {
+    pub(crate) const fn new() -> Block {
+        Block { encoded: Buffer::Growing(Vec::new()), slots: Vec::new() }
+    }
+
+    /// A copy of entries with ascending ids.
+    pub(crate) fn from_entries<'a>(entries: impl Iterator<Item = EntryRef<'a>>) -> Block {
+        let mut block = Block::default();
+        entries.for_each(|entry| block.push_packed(entry.id(), entry.packed()));
+        block
+    }
+
+    /// The number of entries.
+    #[expect(clippy::len_without_is_empty, reason = "a body has at least one entry")]
+    pub fn len(&self) -> usize {
+        self.slots.len()
+    }
+
+    /// Bytes that the block has allocated.
+    pub fn heap_bytes(&self) -> usize {
+        let encoded = match &self.encoded {
+            Buffer::Growing(bytes) => bytes.capacity(),
+            Buffer::Sealed(bytes) => bytes.len(),
+        };
+        encoded + self.slots.capacity() * size_of::<Slot>()
+    }
+
+    /// The sum of [`Fields::packed_len`] of all entries.
+    pub fn packed_len(&self) -> usize {
+        self.iter().map(EntryRef::packed_len).sum()
+    }
+
     /// Ascending by id.
-    pub fn entries(&self) -> &[Entry] {
-        &self.entries
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = EntryRef<'_>> + ExactSizeIterator {
+        self.slots.iter().map(|slot| EntryRef { encoded: &self.encoded, slot })
     }
 
-    /// The id must be greater than all ids in the block.
-    pub(crate) fn push(&mut self, entry: Entry) {
-        debug_assert!(self.entries.last().is_none_or(|last| last.id < entry.id));
-        self.entries.push(entry);
-        self.encoded = None;
+    pub(crate) fn get(&self, position: usize) -> Option<EntryRef<'_>> {
+        self.slots.get(position).map(|slot| EntryRef { encoded: &self.encoded, slot })
     }
 
-    /// The same entries with their fields in one allocation, which a checkpoint writes as it is. `None` for a single entry, which
-    /// may be large and would gain nothing.
-    pub(crate) fn packed(&self) -> Option<Block> {
-        (1 < self.entries.len()).then(|| Block::decode(self.row_from(0)).ok()).flatten()
+    pub(crate) fn first_id(&self) -> Option<EntryId> {
+        self.slots.first().map(|slot| slot.id)
     }
 
-    /// The position of `id` in [`Block::entries`], or where it would be.
+    pub(crate) fn last_id(&self) -> Option<EntryId> {
+        self.slots.last().map(|slot| slot.id)
+    }
+
+    /// The position of `id`, or where it would be.
     pub(crate) fn position(&self, id: EntryId) -> Result<usize, usize> {
-        self.entries.binary_search_by_key(&id, |entry| entry.id)
+        self.slots.binary_search_by_key(&id, |slot| slot.id)
     }
 
-    pub fn encode(&self) -> Vec<u8> {
-        self.encode_from(0)
+    /// The block must not be full, and the id must be greater than all ids in it.
+    pub(crate) fn push(&mut self, id: EntryId, fields: &Fields) {
+        self.push_packed(id, fields.packed());
+    }
+
+    fn push_packed(&mut self, id: EntryId, packed: &[u8]) {
+        let previous = self.last_id().unwrap_or(EntryId::MIN);
+        debug_assert!(previous < id && self.len() < BLOCK_ENTRIES);
+        let mut out = match std::mem::take(&mut self.encoded) {
+            Buffer::Growing(bytes) => bytes,
+            Buffer::Sealed(bytes) => bytes.into(),
+        };
+        out.reserve(HEADER_BYTES + ENTRY_HEADER_BYTES_MAX + packed.len());
+        match &mut out[..] {
+            [_, count, ..] => *count += 1,
+            _ => out.extend([VERSION, 1]),
+        }
+        varint::put(&mut out, id.ms - previous.ms);
+        varint::put(&mut out, if id.ms == previous.ms { id.seq - previous.seq } else { id.seq });
+        varint::put_bytes(&mut out, packed);
+        self.slots.push(Slot { id, start: (out.len() - packed.len()) as u32, end: out.len() as u32 });
+        // No entry follows one so large, and each reader would copy it.
+        self.encoded = if BLOCK_BYTES < packed.len() { Buffer::Sealed(out.into()) } else { Buffer::Growing(out) };
+    }
+
+    /// Frees spare memory, and lets readers share the rest. A later append copies the body.
+    pub fn seal(&mut self) {
+        if let Buffer::Growing(bytes) = &mut self.encoded {
+            // A copy, because an allocator may shrink an allocation without freeing anything.
+            let has_spare = bytes.len() / 8 < bytes.capacity() - bytes.len();
+            self.encoded = Buffer::Sealed(if has_spare { bytes.clone() } else { std::mem::take(bytes) }.into());
+        }
     }
 
     /// The row with a part of the body: the entries from `position` on.
     pub(crate) fn row_from(&self, position: usize) -> Bytes {
-        self.encoded.clone().filter(|_| position == 0).unwrap_or_else(|| self.encode_from(position).into())
-    }
-
-    fn encode_from(&self, position: usize) -> Vec<u8> {
-        let entries = self.entries.get(position..).unwrap_or_default();
-        let bytes: usize = entries.iter().map(|entry| entry.fields.packed_len() + 16).sum();
-        let mut out = Vec::with_capacity(bytes + 4);
-        out.push(VERSION);
-        varint::put(&mut out, entries.len() as u64);
-        let mut previous = EntryId::MIN;
-        for Entry { id, fields } in entries {
-            varint::put(&mut out, id.ms - previous.ms);
-            varint::put(&mut out, if id.ms == previous.ms { id.seq - previous.seq } else { id.seq });
-            varint::put_bytes(&mut out, fields.packed());
-            previous = *id;
+        match (&self.encoded, position) {
+            (Buffer::Growing(bytes), 0) => Bytes::copy_from_slice(bytes),
+            (Buffer::Sealed(bytes), 0) => bytes.clone(),
+            _ => Block::from_entries(self.iter().skip(position)).row_from(0),
         }
-        out
     }
 
-    /// Decodes [`Block::encode`]. The fields share the memory of `bytes`. The error does not contain the key: see
+    /// Verifies a row with a body or a part of it, and keeps its bytes. The error does not contain the key: see
     /// [`BlockFormatError::of`].
     pub fn decode(bytes: Bytes) -> Result<Block, BlockFormatError> {
         let mut rest = match bytes.split_first() {
@@ -93,43 +204,42 @@ impl Block {
             Some((&version, _)) => return Err(BlockFormatError(format!("unknown block version {version}"))),
             None => return Err(BlockFormatError("no bytes".to_owned())),
         };
-        let entries = decode_entries(&bytes, &mut rest).ok_or_else(|| BlockFormatError("malformed".to_owned()))?;
+        let slots = decode_slots(bytes.len(), &mut rest).ok_or_else(|| BlockFormatError("malformed".to_owned()))?;
         if !rest.is_empty() {
             return Err(BlockFormatError(format!("{} unexpected bytes at the end", rest.len())));
         }
-        Ok(Block { entries, encoded: Some(bytes) })
+        Ok(Block { encoded: Buffer::Sealed(bytes), slots })
     }
 
     /// Adds the next part of the body; `position` is that of its first entry.
-    pub fn append_part(&mut self, position: u32, part: Block) -> Result<(), BlockFormatError> {
-        let length = self.entries.len();
+    pub fn append_part(&mut self, position: u32, part: &Block) -> Result<(), BlockFormatError> {
+        let length = self.len();
         if position as usize != length {
             return Err(BlockFormatError(format!("a part starts at position {position} instead of {length}")));
         }
-        let is_later = |first: &Entry| self.entries.last().is_none_or(|last| last.id < first.id);
-        if !part.entries.first().is_some_and(is_later) || BLOCK_ENTRIES < length + part.entries.len() {
+        if part.first_id() <= self.last_id() || BLOCK_ENTRIES < length + part.len() {
             return Err(BlockFormatError(format!("the part at position {position} does not continue the block")));
         }
-        self.entries.extend(part.entries);
-        self.encoded = None;
+        part.iter().for_each(|entry| self.push_packed(entry.id(), entry.packed()));
         Ok(())
     }
 
     /// The first `entries` entries. `None` if there are fewer.
     pub fn cut(self: &Arc<Self>, entries: u32) -> Option<Arc<Block>> {
-        match self.entries.get(..entries as usize)? {
-            all if all.len() == self.entries.len() => Some(self.clone()),
-            first => Some(Arc::new(Block { entries: first.to_vec(), encoded: None })),
+        match self.len().checked_sub(entries as usize)? {
+            0 => Some(self.clone()),
+            _ => Some(Arc::new(Block::from_entries(self.iter().take(entries as usize)))),
         }
     }
 }
 
-fn decode_entries(bytes: &Bytes, rest: &mut &[u8]) -> Option<Vec<Entry>> {
-    let count = usize::try_from(varint::take(rest)?).ok()?;
+/// `rest` is what follows the version in a row of `row_len` bytes.
+fn decode_slots(row_len: usize, rest: &mut &[u8]) -> Option<Vec<Slot>> {
+    let count = usize::from(*rest.split_off_first()?);
     if count == 0 || count > BLOCK_ENTRIES {
         return None;
     }
-    let mut entries = Vec::with_capacity(count);
+    let mut slots = Vec::with_capacity(count);
     let mut previous = EntryId::MIN;
     for _ in 0..count {
         let ms_step = varint::take(rest)?;
@@ -139,14 +249,15 @@ fn decode_entries(bytes: &Bytes, rest: &mut &[u8]) -> Option<Vec<Entry>> {
         } else {
             EntryId::new(previous.ms.checked_add(ms_step)?, seq)
         };
-        if id <= previous {
+        let packed = varint::take_bytes(rest)?;
+        if id <= previous || !Fields::is_well_formed(packed) {
             return None;
         }
-        let packed = varint::take_bytes(rest)?;
-        entries.push(Entry { id, fields: Fields::from_packed(bytes.slice_ref(packed))? });
+        let end = u32::try_from(row_len - rest.len()).ok()?;
+        slots.push(Slot { id, start: end - packed.len() as u32, end });
         previous = id;
     }
-    Some(entries)
+    Some(slots)
 }
 
 /// The bytes are not a valid block.
@@ -214,5 +325,65 @@ pub struct NoBlocks;
 impl Blocks for NoBlocks {
     fn get(&self, key: BlockKey, _: u32) -> Result<Arc<Block>, BlockError> {
         Err(BlockError::Missing { key })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Entries 5-1, 5-3 and 7-0, whose field `f` is `a`, `b` and `c`.
+    const ROW: &[u8] = b"\x01\x03\x05\x01\x05\x01\x01f\x01a\x00\x02\x05\x01\x01f\x01b\x02\x00\x05\x01\x01f\x01c";
+
+    fn entry(ms: u64, seq: u64, value: impl AsRef<[u8]>) -> Entry {
+        Entry { id: EntryId::new(ms, seq), fields: Fields::from_pairs([("f", value.as_ref())]).unwrap() }
+    }
+
+    fn entries(block: &Block) -> Vec<Entry> {
+        block.iter().map(EntryRef::to_entry).collect()
+    }
+
+    #[test]
+    fn an_append_does_not_change_rows_that_were_taken_before() {
+        let all = [entry(5, 1, "a"), entry(5, 3, "b"), entry(7, 0, "c")];
+        for seals in [false, true] {
+            let (mut block, mut rows) = (Block::default(), Vec::new());
+            for Entry { id, fields } in &all {
+                block.push(*id, fields);
+                if seals {
+                    block.seal();
+                }
+                rows.push(block.row_from(0));
+            }
+            assert_eq!(block.row_from(0), ROW);
+            assert_eq!(entries(&block), all);
+            for (last, row) in rows.into_iter().enumerate() {
+                assert_eq!(entries(&Block::decode(row).unwrap()), all[..=last]);
+            }
+        }
+    }
+
+    #[test]
+    fn parts_are_joined_only_in_order() {
+        let whole = Arc::new(Block::decode(ROW.into()).unwrap());
+        for position in [1, 2] {
+            let mut block = Block::decode(whole.cut(position).unwrap().row_from(0)).unwrap();
+            let part = Block::decode(whole.row_from(position as usize)).unwrap();
+            assert!(block.append_part(position + 1, &part).is_err());
+            assert!(block.append_part(position, &whole).is_err());
+            block.append_part(position, &part).unwrap();
+            assert_eq!(block.row_from(0), ROW);
+        }
+        assert!(whole.cut(4).is_none());
+    }
+
+    #[test]
+    fn readers_share_a_large_entry() {
+        let Entry { id, fields } = entry(1, 0, [0; BLOCK_BYTES]);
+        let mut block = Block::default();
+        block.push(id, &fields);
+        let (first, second) = (entries(&block), entries(&block));
+        assert_eq!(first[0].fields, fields);
+        assert_eq!(first[0].fields.packed().as_ptr(), second[0].fields.packed().as_ptr());
     }
 }

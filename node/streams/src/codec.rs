@@ -260,6 +260,11 @@ pub(crate) mod wide_option {
 
 /// LEB128 numbers and byte strings, for packed fields and blocks, which do not use minicbor.
 pub(crate) mod varint {
+    /// The number of bytes that [`put`] appends.
+    pub(crate) fn len(number: usize) -> usize {
+        (number | 1).ilog2() as usize / 7 + 1
+    }
+
     pub(crate) fn put(out: &mut Vec<u8>, mut number: u64) {
         while number >= 0x80 {
             out.push(number as u8 | 0x80);

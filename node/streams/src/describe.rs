@@ -61,7 +61,7 @@ pub fn describe(key: &RowKey, value: &Bytes) -> Result<String, DecodeError> {
     if kind == BODY_PREFIX {
         let block = Block::decode(value.clone());
         let block = block.map_err(|BlockFormatError(problem)| DecodeError::Malformed { problem })?;
-        show_entries(block.entries(), &mut text);
+        show_entries(&block, &mut text);
         return Ok(text);
     }
     let mut d = Decoder::new(codec::body(value)?);
@@ -85,9 +85,9 @@ pub fn describe_proposal(proposal: &Bytes) -> Result<String, DecodeError> {
     Ok(text)
 }
 
-fn show_entries(entries: &[Entry], text: &mut String) {
-    let _ = write!(text, "{} entries [", entries.len());
-    for (nth, Entry { id, fields }) in entries.iter().enumerate() {
+fn show_entries(block: &Block, text: &mut String) {
+    let _ = write!(text, "{} entries [", block.len());
+    for (nth, Entry { id, fields }) in block.iter().map(|entry| entry.to_entry()).enumerate() {
         text.push_str(if nth == 0 { "" } else { ", " });
         let _ = write!(text, "{id}");
         for (nth, (name, value)) in fields.iter().enumerate() {

@@ -19,8 +19,8 @@ use std::sync::Arc;
 
 pub(crate) use self::index::{GoneBlock, IndexRow, is_dead};
 use self::index::{IndexedBlock, Open, View, size};
-use crate::block::{Block, BlockError, BlockKey, Blocks};
-use crate::entry::{Entry, Fields};
+use crate::block::{Block, BlockError, BlockKey, Blocks, EntryRef};
+use crate::entry::Fields;
 use crate::entry_id::EntryId;
 use crate::lag::Counters;
 use crate::limits::ENTRIES_ADDED_MAX;
@@ -97,28 +97,29 @@ impl Entries {
     /// Appends an entry. Its id must be greater than the last id.
     pub(crate) fn append(&mut self, id: EntryId, fields: &Fields) {
         debug_assert!(self.counters.last_id < id);
-        let size = size(fields);
-        let entry = Entry { id, fields: fields.clone() };
+        let size = size(fields.packed_len());
         match (self.blocks.last_entry(), &mut self.open) {
             (Some(mut slot), Some(open)) if slot.get().meta.fits(size) => {
-                self.dirty_blocks.insert(*slot.key());
+                if self.dirty_blocks.last() != Some(slot.key()) {
+                    self.dirty_blocks.insert(*slot.key());
+                }
                 if let Some(journal) = &mut self.journal {
                     journal.save(*slot.key(), Some(slot.get()));
                 }
-                slot.get_mut().push(entry, size);
+                slot.get_mut().push(id, fields);
                 open.last = id;
             }
             (sealed, open) => {
                 // The previously open block is sealed, and its index row must say so.
                 if let Some(mut slot) = sealed.filter(|_| open.is_some()) {
                     self.dirty_blocks.insert(*slot.key());
-                    slot.get_mut().pack();
+                    slot.get_mut().seal();
                 }
                 if let Some(journal) = &mut self.journal {
                     journal.save(id, None);
                 }
                 let mut body = Block::default();
-                body.push(entry);
+                body.push(id, fields);
                 self.counters.bodies += 1;
                 if let Some(block) = IndexedBlock::of(body, self.counters.bodies) {
                     self.blocks.insert(id, Box::new(block));
@@ -207,15 +208,15 @@ impl Entries {
             let body = self.view(first, block, blocks)?;
             let (mut marks, mut stopped) = (0u128, false);
             for (position, entry) in body.live(block.meta.dead) {
-                stopped = is_done(length, bytes, entry.id, removed);
+                stopped = is_done(length, bytes, entry.id(), removed);
                 if stopped {
                     break;
                 }
-                match judge(entry.id) {
+                match judge(entry.id()) {
                     Verdict::Remove => {
                         marks |= 1u128 << position;
                         length = length.saturating_sub(1);
-                        bytes = bytes.saturating_sub(size(&entry.fields));
+                        bytes = bytes.saturating_sub(size(entry.packed_len()));
                         removed += 1;
                     }
                     Verdict::PassOver => {}
@@ -268,25 +269,25 @@ impl Entries {
         if let Some(journal) = &mut self.journal {
             journal.save(first, Some(block));
         }
-        let bytes: u64 = body.marked(marks).map(|entry| size(&entry.fields)).sum();
+        let bytes: u64 = body.marked(marks).map(|entry| size(entry.packed_len())).sum();
         block.meta.dead = dead;
         block.meta.live_bytes = block.meta.live_bytes.saturating_sub(bytes as u32);
-        block.meta.first_live = oldest.id;
-        block.meta.last_live = newest.id;
+        block.meta.first_live = oldest.id();
+        block.meta.last_live = newest.id();
         self.counters.length = self.counters.length.saturating_sub(marks.count_ones().into());
         self.counters.bytes = self.counters.bytes.saturating_sub(bytes);
         self.dirty_blocks.insert(first);
         let mostly_dead = dead.count_ones() * 2 > block.meta.entries;
         if mostly_dead {
-            let mut rewritten = Block::default();
-            body.live(dead).for_each(|(_, entry)| rewritten.push(entry.clone()));
+            let mut rewritten = Block::from_entries(body.live(dead).map(|(_, entry)| entry));
+            rewritten.seal();
             self.gone.extend(GoneBlock::body(first, block));
             self.counters.bodies += 1;
             if let Some(rewritten) = IndexedBlock::of(rewritten, self.counters.bodies) {
                 **block = IndexedBlock { indexed: block.indexed, ..rewritten };
             }
             if let Some(open) = self.open.as_mut().filter(|_| is_last) {
-                *open = Open { last: newest.id, last_stored: EntryId::MIN };
+                *open = Open { last: newest.id(), last_stored: EntryId::MIN };
             }
         }
         self.refresh_first_id();
@@ -340,11 +341,11 @@ impl Entries {
         let stored = match self.stored_from(start, first, block) {
             Some((key, entries)) => {
                 let stored = get(blocks, key, entries)?;
-                let next = block.held.as_ref().and_then(|held| held.entries().first());
-                if let (Some(last), Some(next)) = (stored.entries().last(), next)
-                    && next.id <= last.id
+                let next = block.held.as_ref().and_then(|held| held.first_id());
+                if let (Some(last), Some(next)) = (stored.last_id(), next)
+                    && next <= last
                 {
-                    let problem = format!("its entry {} is not before {}", last.id, next.id);
+                    let problem = format!("its entry {last} is not before {next}");
                     return Err(BlockError::Corrupt { key, problem });
                 }
                 Some(stored)
@@ -356,9 +357,9 @@ impl Entries {
 
     /// The body and the number of its entries that are not in memory. `None` if all of these are before `start`.
     fn stored_from(&self, start: EntryId, first: EntryId, block: &IndexedBlock) -> Option<(BlockKey, u32)> {
-        let is_wanted = match (self.open_at(first), block.held.as_ref().and_then(|held| held.entries().first())) {
+        let is_wanted = match (self.open_at(first), block.held.as_ref().and_then(|held| held.first_id())) {
             (Some(open), _) => start <= open.last_stored,
-            (None, Some(held)) => start < held.id,
+            (None, Some(held)) => start < held,
             (None, None) => true,
         };
         (is_wanted && block.stored() > 0).then(|| (self.key(first, block), block.stored()))
@@ -375,7 +376,7 @@ impl Entries {
         &self,
         after: EntryId,
         blocks: &dyn Blocks,
-        mut visit: impl FnMut(&Entry) -> bool,
+        mut visit: impl FnMut(EntryRef<'_>) -> bool,
     ) -> Result<(), BlockError> {
         for (first, block) in self.blocks_from(after) {
             if block.meta.last_live <= after {
@@ -386,7 +387,7 @@ impl Entries {
                 None => return Ok(()),
             };
             for (position, entry) in body.iter() {
-                if entry.id > after && !is_dead(block.meta.dead, position) && !visit(entry) {
+                if entry.id() > after && !is_dead(block.meta.dead, position) && !visit(entry) {
                     return Ok(());
                 }
             }
@@ -423,8 +424,8 @@ impl Entries {
 pub(crate) fn get(blocks: &dyn Blocks, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
     let body = blocks.get(key, entries)?;
     // Deleted entries are marked by position: with a different body, the marks would apply to other entries.
-    if body.entries().len() != entries as usize {
-        let problem = format!("{} entries instead of {entries}", body.entries().len());
+    if body.len() != entries as usize {
+        let problem = format!("{} entries instead of {entries}", body.len());
         return Err(BlockError::Corrupt { key, problem });
     }
     Ok(body)
@@ -439,7 +440,7 @@ pub(crate) struct Cursor<'a> {
 
 impl Cursor<'_> {
     /// Returns the entry; `None` if it is not in the stream.
-    pub(crate) fn get(&mut self, id: EntryId) -> Result<Option<&Entry>, BlockError> {
+    pub(crate) fn get(&mut self, id: EntryId) -> Result<Option<EntryRef<'_>>, BlockError> {
         let Some((&first, block)) = self.entries.blocks.range(..=id).next_back() else { return Ok(None) };
         if !(block.meta.first_live..=block.meta.last_live).contains(&id) {
             return Ok(None);

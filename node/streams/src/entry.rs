@@ -46,28 +46,50 @@ pub enum FieldsError {
 }
 
 impl Fields {
+    /// Packs 1 to [`FIELDS_MAX`] pairs of name and value, if they are not too large.
     pub fn from_pairs<N: AsRef<[u8]>, V: AsRef<[u8]>>(
-        pairs: impl IntoIterator<Item = (N, V)>,
+        pairs: impl IntoIterator<Item = (N, V), IntoIter: Clone>,
     ) -> Result<Fields, FieldsError> {
-        let mut builder = FieldsBuilder::new();
-        for (name, value) in pairs {
-            builder.push(name, value);
+        let pairs = pairs.into_iter();
+        let (mut count, mut bytes, mut length_bytes) = (0, 0, 0);
+        for (name, value) in pairs.clone() {
+            count += 1;
+            for part in [name.as_ref(), value.as_ref()] {
+                bytes += part.len();
+                length_bytes += varint::len(part.len());
+            }
         }
-        builder.finish()
+        if count == 0 {
+            return Err(FieldsError::Empty);
+        }
+        if count > FIELDS_MAX {
+            return Err(FieldsError::TooMany);
+        }
+        if bytes > ENTRY_BYTES_MAX {
+            return Err(FieldsError::TooLarge);
+        }
+        // Exact, because `Bytes` needs a second allocation for a `Vec` with spare capacity.
+        let mut packed = Vec::with_capacity(varint::len(count) + length_bytes + bytes);
+        varint::put(&mut packed, count as u64);
+        for (name, value) in pairs {
+            varint::put_bytes(&mut packed, name.as_ref());
+            varint::put_bytes(&mut packed, value.as_ref());
+        }
+        Ok(Fields(packed.into()))
     }
 
-    /// `None` if the bytes are not well-formed.
-    pub(crate) fn from_packed(packed: Bytes) -> Option<Fields> {
-        let mut rest = packed.as_ref();
-        let count = varint::take(&mut rest)?;
-        if count == 0 || count > FIELDS_MAX as u64 {
-            return None;
-        }
-        let mut bytes = 0;
-        for _ in 0..count * 2 {
-            bytes += varint::take_bytes(&mut rest)?.len();
-        }
-        (rest.is_empty() && bytes <= ENTRY_BYTES_MAX).then_some(Fields(packed))
+    /// Whether the bytes are packed fields within the limits.
+    pub(crate) fn is_well_formed(mut packed: &[u8]) -> bool {
+        let Some(count) = varint::take(&mut packed).filter(|count| (1..=FIELDS_MAX as u64).contains(count)) else {
+            return false;
+        };
+        let bytes = (0..count * 2).try_fold(0, |bytes, _| Some(bytes + varint::take_bytes(&mut packed)?.len()));
+        packed.is_empty() && bytes.is_some_and(|bytes| bytes <= ENTRY_BYTES_MAX)
+    }
+
+    pub(crate) fn from_well_formed(packed: Bytes) -> Fields {
+        debug_assert!(Fields::is_well_formed(&packed));
+        Fields(packed)
     }
 
     pub(crate) fn packed(&self) -> &Bytes {
@@ -128,54 +150,10 @@ impl<C> Encode<C> for Fields {
 
 impl<'b, C> Decode<'b, C> for Fields {
     fn decode(d: &mut Decoder<'b>, _: &mut C) -> Result<Self, decode::Error> {
-        // Copied deliberately: a slice would keep the whole network frame or log batch in memory as long as the entry.
-        Fields::from_packed(Bytes::copy_from_slice(d.bytes()?))
-            .ok_or_else(|| decode::Error::message("malformed fields"))
-    }
-}
-
-/// Packs fields one by one.
-#[derive(Debug, Default)]
-pub struct FieldsBuilder {
-    pairs: Vec<u8>,
-    count: usize,
-    bytes: usize,
-}
-
-impl FieldsBuilder {
-    pub fn new() -> Self {
-        FieldsBuilder::default()
-    }
-
-    pub fn push(&mut self, name: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
-        let pair = [name.as_ref(), value.as_ref()];
-        self.count += 1;
-        self.bytes += pair[0].len() + pair[1].len();
-        // If it is too large, `finish` returns the error, so copying more is useless.
-        if self.bytes <= ENTRY_BYTES_MAX {
-            // Each part follows its length, which usually has at most 3 bytes.
-            self.pairs.reserve(pair[0].len() + pair[1].len() + 6);
-            pair.iter().for_each(|part| varint::put_bytes(&mut self.pairs, part));
+        match d.bytes()? {
+            packed if Fields::is_well_formed(packed) => Ok(Fields(Bytes::copy_from_slice(packed))),
+            _ => Err(decode::Error::message("malformed fields")),
         }
-    }
-
-    /// Returns the fields if there are 1 to [`FIELDS_MAX`] and they are not too large.
-    pub fn finish(self) -> Result<Fields, FieldsError> {
-        if self.count == 0 {
-            return Err(FieldsError::Empty);
-        }
-        if self.count > FIELDS_MAX {
-            return Err(FieldsError::TooMany);
-        }
-        if self.bytes > ENTRY_BYTES_MAX {
-            return Err(FieldsError::TooLarge);
-        }
-        // Exact, because `Bytes` needs a second allocation for a `Vec` with spare capacity.
-        let count_bytes = self.count.ilog2() as usize / 7 + 1;
-        let mut packed = Vec::with_capacity(count_bytes + self.pairs.len());
-        varint::put(&mut packed, self.count as u64);
-        packed.extend_from_slice(&self.pairs);
-        Ok(Fields(packed.into()))
     }
 }
 

@@ -82,7 +82,7 @@ pub struct FrozenBody {
 impl FrozenBody {
     /// The number of entries to write.
     pub fn written(&self) -> u32 {
-        self.held_from + self.entries.entries().len() as u32
+        self.held_from + self.entries.len() as u32
     }
 }
 

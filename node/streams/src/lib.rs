@@ -53,7 +53,7 @@ pub use codec::{Proposal, RequestId, decode_applied, decode_outcome, encode_appl
 pub use commands::*;
 pub use config::{Retention, StreamConfig};
 pub use describe::{describe, describe_proposal};
-pub use entry::{Entry, Fields, FieldsBuilder, FieldsError};
+pub use entry::{Entry, Fields, FieldsError};
 pub use entry_id::{EntryId, ParseEntryIdError};
 pub use error::{ApplyError, DecodeError, LastIdBound, Outcome, Refusal, RestoreError};
 pub use freeze::{Frozen, FrozenBody, FrozenRows};

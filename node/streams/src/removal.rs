@@ -247,7 +247,7 @@ mod tests {
             stream
                 .entries
                 .scan(EntryId::MIN, &NoBlocks, |entry| {
-                    entries.push(entry.id.ms);
+                    entries.push(entry.id().ms);
                     true
                 })
                 .unwrap();

@@ -208,7 +208,7 @@ impl State {
             let mut cursor = self.streams.get(stream).map(|stream| stream.entries.cursor(blocks));
             for id in ids {
                 payloads.push(match &mut cursor {
-                    Some(cursor) => cursor.get(*id)?.cloned(),
+                    Some(cursor) => cursor.get(*id)?.map(|entry| entry.to_entry()),
                     None => None,
                 });
             }

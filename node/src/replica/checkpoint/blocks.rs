@@ -15,8 +15,8 @@ use crate::storage::{StateStore, StoreError};
 /// Bytes of cached blocks: 64 MiB, some 5,000 blocks.
 const CACHE_BYTES_MAX: usize = 64 << 20;
 
-/// Memory that an entry takes beside its names and values.
-const ENTRY_OVERHEAD_BYTES: usize = 96;
+/// Memory that a cached block takes beside its entries.
+const BLOCK_OVERHEAD_BYTES: usize = 192;
 
 /// Blocks that are put into the cache at a time: readers wait for its lock meanwhile.
 const KEEP_CHUNK: usize = 64;
@@ -47,7 +47,7 @@ impl Cache {
     }
 
     fn insert(&mut self, key: BlockKey, block: Arc<Block>) {
-        let size: usize = block.entries().iter().map(|entry| entry.fields.packed_len() + ENTRY_OVERHEAD_BYTES).sum();
+        let size = block.heap_bytes() + BLOCK_OVERHEAD_BYTES;
         self.bytes += size;
         if let Some((_, (_, replaced))) = self.blocks.push(key, (block, size)) {
             self.bytes -= replaced;
@@ -138,7 +138,7 @@ pub(crate) fn walk_body(
     let Some(row) = store.get(&first_key)? else { return Ok(None) };
     each(&first_key, &row)?;
     let mut block = Block::decode(row).map_err(|error| damaged(error.to_string()))?;
-    let length = |block: &Block| block.entries().len() as u32;
+    let length = |block: &Block| block.len() as u32;
     if entries <= length(&block) {
         return Ok(Some(block));
     }
@@ -150,8 +150,9 @@ pub(crate) fn walk_body(
             let (_, position) = part.ok_or_else(|| damaged("one of its parts has a malformed key".to_owned()))?;
             each(&stored_key, &row)?;
             let part = Block::decode(row).map_err(|error| damaged(error.to_string()))?;
-            block.append_part(position, part).map_err(|error| damaged(error.to_string()))?;
+            block.append_part(position, &part).map_err(|error| damaged(error.to_string()))?;
             if entries <= length(&block) {
+                block.seal();
                 return Ok(());
             }
         }
@@ -168,7 +169,8 @@ pub(crate) fn walk_body(
 /// Joins the first entries of a block and those that follow from a position on.
 fn join(first: &Block, position: u32, rest: &Block) -> Option<Arc<Block>> {
     let mut whole = first.clone();
-    whole.append_part(position, rest.clone()).ok()?;
+    whole.append_part(position, rest).ok()?;
+    whole.seal();
     Some(Arc::new(whole))
 }
 
@@ -232,15 +234,15 @@ mod tests {
     fn a_body_in_parts_is_read_as_far_as_it_is_wanted() {
         let (story, key) = parted();
         for entries in [1, 30, 31, 60, 90, 10] {
-            assert_eq!(story.blocks.get(key, entries).unwrap().entries().len(), entries as usize);
+            assert_eq!(story.blocks.get(key, entries).unwrap().len(), entries as usize);
             let cold = StoredBlocks::new(story.store());
-            assert_eq!(cold.get(key, entries).unwrap().entries().len(), entries as usize);
+            assert_eq!(cold.get(key, entries).unwrap().len(), entries as usize);
         }
         let cold = StoredBlocks::new(story.store());
         assert!(matches!(cold.get(key, 91), Err(BlockError::Corrupt { .. })));
         // A cached block with fewer entries is read again.
         cold.get(key, 20).unwrap();
-        assert_eq!(cold.get(key, 80).unwrap().entries().len(), 80);
+        assert_eq!(cold.get(key, 80).unwrap().len(), 80);
     }
 
     #[test]

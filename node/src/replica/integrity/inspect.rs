@@ -93,7 +93,7 @@ pub(crate) fn blocks(store: &dyn StateStore, mut progress: impl FnMut(u64)) -> R
         };
         match &mut at_hand {
             Some((other, block)) if *other == body => {
-                if let Err(error) = block.append_part(position, part) {
+                if let Err(error) = block.append_part(position, &part) {
                     found.wrong(error.of(body).to_string());
                 }
             }
@@ -135,7 +135,7 @@ impl BlocksFound {
             return;
         };
         self.entries += u64::from(entries);
-        let found = block.entries().len();
+        let found = block.len();
         if found < entries as usize {
             self.wrong(format!("block {key:?} has {found} of {entries} entries"));
         } else if !matches!(describes(&row, &Arc::new(block)), Ok(true)) {

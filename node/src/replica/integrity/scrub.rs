@@ -147,7 +147,7 @@ fn read_step(store: &dyn StateStore, start: &[u8]) -> Result<Step, StoreError> {
 fn read_body(store: &dyn StateStore, key: &[u8], value: &Bytes) -> Result<u64, StoreError> {
     match named_body(key, value)? {
         Some((body, entries)) => match blocks::read_body(store, body, entries) {
-            Ok(Some(block)) => Ok(block.entries().iter().map(|entry| entry.fields.packed_len() as u64).sum()),
+            Ok(Some(block)) => Ok(block.packed_len() as u64),
             // A checkpoint or garbage collection may have changed the row and deleted the body meanwhile.
             Ok(None) | Err(StoreError::Corrupt { .. }) if store.get(key)?.as_ref() != Some(value) => Ok(0),
             Ok(None) => Err(StoreError::Corrupt { what: format!("block {body:?} is named, but it is not there") }),

@@ -1,7 +1,7 @@
 //! XADD, XTRIM, XSETID, XCFGSET, XIDMPRECORD.
 
 use millstream_streams::{
-    Append, Command, ConfigureStream, EntryId, FieldsBuilder, FieldsError, Idempotency, IdempotencyKey, NewId, Outcome,
+    Append, Command, ConfigureStream, EntryId, Fields, FieldsError, Idempotency, IdempotencyKey, NewId, Outcome,
     ProducerId, RecordIdempotency, References, Refusal, Reply as Done, SetLastId, Trim, TrimPolicy, TrimThreshold,
 };
 
@@ -120,13 +120,12 @@ pub(in crate::resp) fn xadd(arguments: &mut Arguments<'_>, encode: Encoder) -> P
     if id == NewId::Explicit(EntryId::MIN) {
         return Err(ErrorReply::err("The ID specified in XADD must be greater than 0-0"));
     }
-    let mut fields = FieldsBuilder::new();
-    pairs.chunks_exact(2).for_each(|pair| fields.push(&pair[0], &pair[1]));
-    let fields = fields.finish().map_err(|error| match error {
-        FieldsError::Empty => ErrorReply::arity("xadd"),
-        FieldsError::TooLarge => ErrorReply::err("Elements are too large to be stored"),
-        error => ErrorReply::err(error.to_string()),
-    })?;
+    let fields =
+        Fields::from_pairs(pairs.chunks_exact(2).map(|pair| (&pair[0], &pair[1]))).map_err(|error| match error {
+            FieldsError::Empty => ErrorReply::arity("xadd"),
+            FieldsError::TooLarge => ErrorReply::err("Elements are too large to be stored"),
+            error => ErrorReply::err(error.to_string()),
+        })?;
     let append = Append { stream: stream(name)?, id, fields, no_create, trim: policy, idempotency };
     Ok(Call::command(append, encode))
 }

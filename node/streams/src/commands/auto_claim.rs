@@ -84,7 +84,7 @@ impl Apply for AutoClaim {
             if !pending.is_claimable(self.min_idle_ms, now_ms) {
                 continue;
             }
-            if !self.ids_only && !budget.admit(entry.fields.packed_len() as u64) {
+            if !self.ids_only && !budget.admit(entry.packed_len() as u64) {
                 next = pending.id;
                 break;
             }

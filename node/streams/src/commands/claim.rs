@@ -110,7 +110,7 @@ impl Apply for Claim {
                 None if self.force => 1,
                 None => continue,
             };
-            if !self.ids_only && !budget.admit(entry.fields.packed_len() as u64) {
+            if !self.ids_only && !budget.admit(entry.packed_len() as u64) {
                 break;
             }
             let counted = count_before.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);

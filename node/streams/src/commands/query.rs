@@ -6,7 +6,7 @@
 use minicbor::{Decode, Encode};
 
 use super::{Apply, Context, Stop};
-use crate::block::{BlockError, Blocks};
+use crate::block::{BlockError, Blocks, EntryRef};
 use crate::budget::Budget;
 use crate::entry::Entry;
 use crate::entry_id::EntryId;
@@ -274,7 +274,7 @@ impl QueryPlan {
     pub fn run(self, blocks: &dyn Blocks, bytes_max: u64) -> Result<(Answer, Vec<Entry>), BlockError> {
         let mut budget = self.limits.narrow(&Budget::bytes(bytes_max));
         let mut entries = Vec::new();
-        let answer = self.run_within(blocks, &mut budget, |entry| entries.push(entry.clone()))?;
+        let answer = self.run_within(blocks, &mut budget, |entry| entries.push(entry.to_entry()))?;
         Ok((answer, entries))
     }
 
@@ -283,7 +283,7 @@ impl QueryPlan {
         mut self,
         blocks: &dyn Blocks,
         budget: &mut Budget,
-        mut take: impl FnMut(&Entry),
+        mut take: impl FnMut(EntryRef<'_>),
     ) -> Result<Answer, BlockError> {
         let mut read = |plan: &EntryPlan, ids: &mut Vec<EntryId>| {
             // No entry can be returned, so no block is read.
@@ -291,9 +291,9 @@ impl QueryPlan {
                 return Ok(!plan.is_empty());
             }
             plan.visit(blocks, |entry| {
-                let fits = budget.admit(entry.fields.packed_len() as u64);
+                let fits = budget.admit(entry.packed_len() as u64);
                 if fits {
-                    ids.push(entry.id);
+                    ids.push(entry.id());
                     take(entry);
                 }
                 fits

@@ -202,7 +202,7 @@ impl Reader<'_> {
                 break;
             }
             let Some(entry) = cursor.get(pending.id)? else { continue };
-            if !budget.admit(entry.fields.packed_len() as u64) {
+            if !budget.admit(entry.packed_len() as u64) {
                 break;
             }
             found.push(*pending);
@@ -225,10 +225,10 @@ impl Reader<'_> {
             return Ok(ids);
         }
         entries.scan(group.last_id(), blocks, |entry| {
-            if !budget.admit(entry.fields.packed_len() as u64) {
+            if !budget.admit(entry.packed_len() as u64) {
                 return false;
             }
-            ids.push(entry.id);
+            ids.push(entry.id());
             ids.len() < count
         })?;
         for &id in &ids {
@@ -256,7 +256,7 @@ impl Reader<'_> {
         let mut cursor = entries.cursor(blocks);
         let (mut ids, mut live) = (Vec::new(), Vec::new());
         for &id in owner.pending().range((Excluded(after), Unbounded)).take(count) {
-            let packed_len = cursor.get(id)?.map(|entry| entry.fields.packed_len() as u64);
+            let packed_len = cursor.get(id)?.map(|entry| entry.packed_len() as u64);
             if !budget.admit(packed_len.unwrap_or(0)) {
                 break;
             }

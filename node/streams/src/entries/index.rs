@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 
-use crate::block::{Block, BlockKey};
+use crate::block::{Block, BlockKey, EntryRef};
 use crate::codec;
-use crate::entry::{Entry, Fields};
+use crate::entry::Fields;
 use crate::entry_id::EntryId;
 use crate::freeze::Rows;
 use crate::limits::{BLOCK_BYTES, BLOCK_ENTRIES};
@@ -133,20 +133,20 @@ impl IndexedBlock {
         self.held_from.into()
     }
 
-    pub(super) fn push(&mut self, entry: Entry, size: u64) {
+    pub(super) fn push(&mut self, id: EntryId, fields: &Fields) {
+        let size = size(fields.packed_len());
         self.meta.entries += 1;
         self.meta.bytes = self.meta.bytes.saturating_add(size as u32);
         self.meta.live_bytes = self.meta.live_bytes.saturating_add(size as u32);
-        self.meta.last_live = entry.id;
+        self.meta.last_live = id;
         // Copies the entries if a reader uses them; otherwise adds the new one in place.
-        Arc::make_mut(self.held.get_or_insert_default()).push(entry);
+        Arc::make_mut(self.held.get_or_insert_default()).push(id, fields);
     }
 
-    /// Moves the entries in memory to one allocation. Done when the block is sealed, while they are still in the CPU's cache: the
-    /// next entries then reuse their memory.
-    pub(super) fn pack(&mut self) {
-        if let Some(packed) = self.held.as_ref().and_then(|held| held.packed()) {
-            self.held = Some(Arc::new(packed));
+    /// Called when the block gets no more entries.
+    pub(super) fn seal(&mut self) {
+        if let Some(held) = &mut self.held {
+            Arc::make_mut(held).seal();
         }
     }
 
@@ -154,12 +154,7 @@ impl IndexedBlock {
     pub(super) fn drop_first(&mut self, entries: u32) -> Option<Arc<Block>> {
         let count = entries.checked_sub(self.stored()).filter(|count| *count > 0)? as usize;
         let held = self.held.take()?;
-        let rest = held.entries().get(count..).unwrap_or_default();
-        if !rest.is_empty() {
-            let mut tail = Block::default();
-            rest.iter().for_each(|entry| tail.push(entry.clone()));
-            self.held = Some(Arc::new(tail));
-        }
+        self.held = (count < held.len()).then(|| Arc::new(Block::from_entries(held.iter().skip(count))));
         self.held_from = entries.min(self.meta.entries) as u8;
         Some(held)
     }
@@ -178,27 +173,27 @@ impl BlockMeta {
     /// Whether this metadata describes the body.
     pub(super) fn describes(&self, block: &Block) -> bool {
         let view = View::whole(Arc::new(block.clone()));
-        let size_of = |(_, entry): (usize, &Entry)| size(&entry.fields);
+        let size_of = |(_, entry): (usize, EntryRef<'_>)| size(entry.packed_len());
         let ends = (view.live(self.dead).next(), view.live(self.dead).next_back());
-        block.entries().len() == self.entries as usize
+        block.len() == self.entries as usize
             && view.live(0).map(size_of).sum::<u64>() == u64::from(self.bytes)
             && view.live(self.dead).map(size_of).sum::<u64>() == u64::from(self.live_bytes)
-            && ends.0.is_some_and(|(_, oldest)| oldest.id == self.first_live)
-            && ends.1.is_some_and(|(_, newest)| newest.id == self.last_live)
+            && ends.0.is_some_and(|(_, oldest)| oldest.id() == self.first_live)
+            && ends.1.is_some_and(|(_, newest)| newest.id() == self.last_live)
     }
 
     /// For a body without deleted entries; `None` if it is empty.
     fn of(block: &Block, version: u64) -> Option<BlockMeta> {
-        let (first, last) = (block.entries().first()?, block.entries().last()?);
-        let bytes: u64 = block.entries().iter().map(|entry| size(&entry.fields)).sum();
+        let (first, last) = (block.first_id()?, block.last_id()?);
+        let bytes: u64 = block.iter().map(|entry| size(entry.packed_len())).sum();
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         Some(BlockMeta {
-            entries: block.entries().len() as u32,
+            entries: block.len() as u32,
             bytes,
             live_bytes: bytes,
             version,
-            first_live: first.id,
-            last_live: last.id,
+            first_live: first,
+            last_live: last,
             dead: 0,
         })
     }
@@ -249,24 +244,26 @@ impl View {
         self.stored.is_some() || self.held_from == 0
     }
 
-    fn slices(&self) -> (&[Entry], &[Entry]) {
-        (self.stored.as_deref().map_or(&[], Block::entries), self.held.as_deref().map_or(&[], Block::entries))
+    /// The stored entries and those in memory.
+    fn parts(&self) -> (&Block, &Block) {
+        static EMPTY: Block = Block::new();
+        (self.stored.as_deref().unwrap_or(&EMPTY), self.held.as_deref().unwrap_or(&EMPTY))
     }
 
     /// The entries with their positions in the body.
-    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = (usize, &Entry)> {
-        let (stored, held) = self.slices();
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = (usize, EntryRef<'_>)> {
+        let (stored, held) = self.parts();
         let held_from = self.held_from;
         stored.iter().enumerate().chain(held.iter().enumerate().map(move |(n, entry)| (held_from + n, entry)))
     }
 
     /// The entries that are not marked in `dead`.
-    pub(super) fn live(&self, dead: u128) -> impl DoubleEndedIterator<Item = (usize, &Entry)> {
+    pub(super) fn live(&self, dead: u128) -> impl DoubleEndedIterator<Item = (usize, EntryRef<'_>)> {
         self.iter().filter(move |(position, _)| !is_dead(dead, *position))
     }
 
-    pub(super) fn get(&self, position: usize) -> Option<&Entry> {
-        let (stored, held) = self.slices();
+    pub(super) fn get(&self, position: usize) -> Option<EntryRef<'_>> {
+        let (stored, held) = self.parts();
         match position.checked_sub(self.held_from) {
             Some(n) => held.get(n),
             None => stored.get(position),
@@ -274,14 +271,14 @@ impl View {
     }
 
     /// The entries that are marked in `mask`. Does not visit the others, since there is mostly one.
-    pub(super) fn marked(&self, mask: u128) -> impl Iterator<Item = &Entry> {
+    pub(super) fn marked(&self, mask: u128) -> impl Iterator<Item = EntryRef<'_>> {
         positions(mask).filter_map(|position| self.get(position as usize))
     }
 
     /// The entry's position in the body.
     pub(super) fn position(&self, id: EntryId) -> Option<usize> {
         match &self.held {
-            Some(held) if held.entries().first().is_some_and(|first| first.id <= id) => {
+            Some(held) if held.first_id().is_some_and(|first| first <= id) => {
                 held.position(id).ok().map(|n| self.held_from + n)
             }
             _ => self.stored.as_ref()?.position(id).ok(),
@@ -304,6 +301,6 @@ fn positions(mut mask: u128) -> impl Iterator<Item = u32> + Clone {
 }
 
 /// The size of an entry in bytes, as counted everywhere.
-pub(super) fn size(fields: &Fields) -> u64 {
-    fields.packed_len() as u64 + ENTRY_OVERHEAD
+pub(super) fn size(packed_len: usize) -> u64 {
+    packed_len as u64 + ENTRY_OVERHEAD
 }

@@ -50,8 +50,8 @@ impl Entries {
             return None;
         }
         let held = block.drop_first(body.written())?;
-        if let (Some(open), Some(last)) = (self.open.as_mut().filter(|_| is_last), body.entries.entries().last()) {
-            open.last_stored = last.id;
+        if let (Some(open), Some(last)) = (self.open.as_mut().filter(|_| is_last), body.entries.last_id()) {
+            open.last_stored = last;
         }
         Some(held)
     }
@@ -62,9 +62,8 @@ impl Entries {
         for (&first, block) in &self.blocks {
             let open = self.open_at(first).map(|open| open.last);
             frozen.index.push((self.stream, first, IndexRow { meta: block.meta, body: None, open, parts: None }));
-            let mut body = Block::default();
-            self.view(first, block, blocks)?.iter().for_each(|(_, entry)| body.push(entry.clone()));
-            frozen.put(self.key(first, block).row_key(), body.encode().into());
+            let body = Block::from_entries(self.view(first, block, blocks)?.iter().map(|(_, entry)| entry));
+            frozen.put(self.key(first, block).row_key(), body.row_from(0));
         }
         Ok(())
     }
@@ -138,7 +137,7 @@ impl IndexRow {
         };
         // An open block as written by the first release.
         let body = Block::decode(body.into()).map_err(|error| error.to_string())?;
-        let Some(last) = body.entries().last().map(|entry| entry.id).filter(|_| meta.describes(&body)) else {
+        let Some(last) = body.last_id().filter(|_| meta.describes(&body)) else {
             return Err("its body does not match its index row".to_owned());
         };
         let held = Some(Arc::new(body));

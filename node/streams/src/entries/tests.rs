@@ -21,7 +21,7 @@ impl Blocks for Store {
             let part = Block::decode(row.clone()).unwrap();
             match position {
                 0 => body = part,
-                position => body.append_part(position, part).unwrap(),
+                position => body.append_part(position, &part).unwrap(),
             }
         }
         Arc::new(body).cut(entries).ok_or(BlockError::Missing { key })
@@ -127,7 +127,7 @@ proptest! {
                     for _ in 0..count {
                         let id = EntryId::new(entries.counters().last_id.ms + 1, 0);
                         entries.append(id, &fields);
-                        model.insert(id, size(&fields));
+                        model.insert(id, size(fields.packed_len()));
                     }
                 }
                 Step::Delete(from, every) => {
@@ -194,7 +194,7 @@ proptest! {
             prop_assert_eq!(entries.last_live(), model.keys().next_back().copied());
             let mut seen = Vec::new();
             entries.scan(EntryId::MIN, &store, |entry| {
-                seen.push((entry.id, size(&entry.fields)));
+                seen.push((entry.id(), size(entry.packed_len())));
                 true
             }).unwrap();
             prop_assert!(seen.iter().eq(model.iter().map(|(id, bytes)| (*id, *bytes)).collect::<Vec<_>>().iter()));

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::block::{Block, BlockError, Blocks};
+use crate::block::{Block, BlockError, Blocks, EntryRef};
 use crate::entries::{PlanPart, get, is_dead};
 use crate::entry::Entry;
 use crate::entry_id::EntryId;
@@ -104,10 +104,10 @@ impl EntryPlan {
         let mut page = EntryPage::default();
         let mut bytes = 0usize;
         page.more = self.visit(blocks, |entry| {
-            bytes = bytes.saturating_add(entry.fields.packed_len());
+            bytes = bytes.saturating_add(entry.packed_len());
             page.is_full = bytes_max < bytes && !page.entries.is_empty();
             if !page.is_full {
-                page.entries.push(entry.clone());
+                page.entries.push(entry.to_entry());
             }
             !page.is_full
         })?;
@@ -121,15 +121,18 @@ impl EntryPlan {
 
     /// Passes at most `count` entries of the query to `take`, until it returns false. Reads no further block after
     /// that. Returns whether there are more entries in the range.
-    pub(crate) fn visit(&self, blocks: &dyn Blocks, mut take: impl FnMut(&Entry) -> bool) -> Result<bool, BlockError> {
+    pub(crate) fn visit(
+        &self,
+        blocks: &dyn Blocks,
+        mut take: impl FnMut(EntryRef<'_>) -> bool,
+    ) -> Result<bool, BlockError> {
         let mut taken = 0;
         for part in &self.parts {
             let mut visit = |block: &Block, from: usize| {
-                let entries = block.entries();
-                for n in 0..entries.len() {
-                    let position = if self.reverse { entries.len() - 1 - n } else { n };
-                    let Some(entry) = entries.get(position) else { continue };
-                    let in_range = self.start <= entry.id && entry.id <= self.end;
+                for n in 0..block.len() {
+                    let position = if self.reverse { block.len() - 1 - n } else { n };
+                    let Some(entry) = block.get(position) else { continue };
+                    let in_range = self.start <= entry.id() && entry.id() <= self.end;
                     if !in_range || is_dead(part.dead, from + position) {
                         continue;
                     }

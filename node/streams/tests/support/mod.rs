@@ -22,7 +22,7 @@ impl Blocks for Store {
         for (part, row) in self.rows.range(from..=to) {
             let (_, position) = part.body_part().expect("a part's key");
             let part = Block::decode(row.clone()).map_err(|error| error.of(key))?;
-            body.append_part(position, part).map_err(|error| error.of(key))?;
+            body.append_part(position, &part).map_err(|error| error.of(key))?;
         }
         Arc::new(body)
             .cut(entries)
