@@ -142,7 +142,7 @@ impl Entries {
     /// Deletes the entry; false if it does not exist.
     pub(crate) fn delete(&mut self, id: EntryId, blocks: &dyn Blocks) -> Result<bool, BlockError> {
         let Some((&first, block)) = self.blocks.range(..=id).next_back() else { return Ok(false) };
-        if !(block.meta.first_live..=block.meta.last_live).contains(&id) {
+        if !block.meta.spans(id) {
             return Ok(false);
         }
         let body = self.view(first, block, blocks)?;
@@ -441,10 +441,14 @@ pub(crate) struct Cursor<'a> {
 impl Cursor<'_> {
     /// Returns the entry; `None` if it is not in the stream.
     pub(crate) fn get(&mut self, id: EntryId) -> Result<Option<EntryRef<'_>>, BlockError> {
-        let Some((&first, block)) = self.entries.blocks.range(..=id).next_back() else { return Ok(None) };
-        if !(block.meta.first_live..=block.meta.last_live).contains(&id) {
-            return Ok(None);
-        }
+        let (first, block) = match self.at {
+            // The ranges of live ids do not overlap.
+            Some((first, block, _)) if block.meta.spans(id) => (first, block),
+            _ => match self.entries.blocks.range(..=id).next_back() {
+                Some((&first, block)) if block.meta.spans(id) => (first, &**block),
+                _ => return Ok(None),
+            },
+        };
         let is_there = |at: &View| at.is_whole() || self.entries.stored_from(id, first, block).is_none();
         if !self.at.as_ref().is_some_and(|(at, _, body)| *at == first && is_there(body)) {
             self.at = Some((first, block, self.entries.view_from(id, first, block, self.blocks)?));

@@ -166,6 +166,11 @@ impl BlockMeta {
         u64::from(self.entries.saturating_sub(self.dead.count_ones()))
     }
 
+    /// Whether `id` is between the first and the last entry that are not deleted, inclusive.
+    pub(super) fn spans(&self, id: EntryId) -> bool {
+        (self.first_live..=self.last_live).contains(&id)
+    }
+
     pub(super) fn fits(&self, size: u64) -> bool {
         (self.entries as usize) < BLOCK_ENTRIES && u64::from(self.bytes).saturating_add(size) <= BLOCK_BYTES as u64
     }
