@@ -2,9 +2,9 @@
 
 use std::borrow::Borrow;
 use std::fmt;
-use std::sync::Arc;
 
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
+use smol_str::SmolStr;
 
 use crate::limits::NAME_BYTES_MAX;
 
@@ -23,7 +23,7 @@ macro_rules! name {
     ($(#[$doc:meta])* $name:ident, may_be_empty: $may_be_empty:literal) => {
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub struct $name(Arc<str>);
+        pub struct $name(SmolStr);
 
         impl $name {
             /// Validates a text as a name.
@@ -35,7 +35,7 @@ macro_rules! name {
                 if name.len() > NAME_BYTES_MAX {
                     return Err(NameError::TooLong { bytes: name.len(), max: NAME_BYTES_MAX });
                 }
-                Ok(Self(Arc::from(name)))
+                Ok(Self(SmolStr::new(name)))
             }
 
             pub fn as_str(&self) -> &str {
