@@ -106,7 +106,10 @@ fn change_interrupted(cluster: &mut Cluster) -> Result<(), Failure> {
     let (node, id) = SPARE;
     add(cluster, node, id)?;
     let leader = a_leader(cluster)?;
-    let gone = any_other(cluster, &leader);
+    let mut gone = any_other(cluster, &leader);
+    while gone == node {
+        gone = any_other(cluster, &leader);
+    }
     let gone_id = cluster.id(&gone);
     let rest = others(cluster, &[&leader]);
     cluster.phase(&format!("{node} is to replace {gone}"));
