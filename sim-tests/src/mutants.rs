@@ -30,6 +30,8 @@ const FAREWELL: &str = "mutant: reached ";
 const HANGS_AFTER: (u64, u64) = (10, 30);
 /// Limit of CPU time for a run without a mutant, in seconds.
 const CONTROL_SECONDS_MAX: u64 = 300;
+/// Further seeds for each scenario of a mutant that has survived.
+const SURVIVOR_SEEDS: u64 = 10;
 
 #[derive(Args, Debug, Clone)]
 pub struct Arguments {
@@ -42,7 +44,7 @@ pub struct Arguments {
     /// First of these seeds
     #[arg(long, default_value_t = 1)]
     first_seed: u64,
-    /// Seeds for each scenario that is assigned to a mutant; these run first. 0: none
+    /// Seeds for each scenario that is assigned to a mutant; these run first. A survivor gets ten more. 0: none
     #[arg(long, default_value_t = 2)]
     scenario_seeds: u64,
     /// Run only the mutants that are killed fastest [default without N: 16]
@@ -166,7 +168,32 @@ pub fn run(arguments: &Arguments) -> io::Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
 
-    let controls = controls(&mutants, arguments)?;
+    let (mut fates, mut failed) = try_all(&mutants, arguments)?;
+    for (mutant, fate) in mutants.iter().zip(&mut fates) {
+        // Some scenarios expose their bug only with some seeds, and any change of the timing changes which ones.
+        if fate.killed_by.is_none() && !mutant.scenarios.is_empty() && 0 < arguments.scenario_seeds {
+            let first_seed = arguments.first_seed.saturating_add(arguments.scenario_seeds);
+            let more = Arguments { first_seed, seeds: 0, scenario_seeds: SURVIVOR_SEEDS, ..arguments.clone() };
+            let (again, more_failed) = try_all(std::slice::from_ref(mutant), &more)?;
+            failed += more_failed;
+            for again in again {
+                let (attempts, cpu_ms) = (fate.attempts + again.attempts, fate.cpu_ms + again.cpu_ms);
+                *fate = Fate { attempts, cpu_ms, reached: fate.reached + again.reached, ..again };
+            }
+        }
+    }
+    println!("{}", table(&fates));
+    if let Some(path) = &arguments.report {
+        std::fs::write(path, serde_json::to_string_pretty(&fates)? + "\n")?;
+    }
+    let survived = fates.iter().filter(|fate| fate.killed_by.is_none()).count();
+    println!("{} killed, {survived} survived; {failed} runs fail without a mutant", fates.len() - survived);
+    Ok(if survived == 0 && failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Returns the result for each mutant, and the number of runs that fail without a mutant.
+fn try_all(mutants: &[Planted], arguments: &Arguments) -> io::Result<(Vec<Fate>, usize)> {
+    let controls = controls(mutants, arguments)?;
     let failed: Vec<_> =
         controls.iter().filter_map(|(attempt, ended)| Some((attempt, ended.problem.as_ref()?))).collect();
     for (attempt, problem) in &failed {
@@ -181,18 +208,12 @@ pub fn run(arguments: &Arguments) -> io::Result<ExitCode> {
     let passed = controls.len() - failed.len();
     println!("without a mutant {passed} of {} runs pass, {:.1} s of CPU", controls.len(), cpu_ms as f64 / 1e3);
 
-    let fates = each(&mutants, arguments.jobs, |mutant| {
+    let fates = each(mutants, arguments.jobs, |mutant| {
         let fate = try_one(mutant, &controls, arguments)?;
         println!("{}", line(&fate));
         Ok(fate)
     })?;
-    println!("{}", table(&fates));
-    if let Some(path) = &arguments.report {
-        std::fs::write(path, serde_json::to_string_pretty(&fates)? + "\n")?;
-    }
-    let survived = fates.iter().filter(|fate| fate.killed_by.is_none()).count();
-    println!("{} killed, {survived} survived; {} runs fail without a mutant", fates.len() - survived, failed.len());
-    Ok(if survived == 0 && failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok((fates, failed.len()))
 }
 
 /// Calls `work` for each item, in `jobs` threads. Returns the results in the order of the items.
