@@ -12,7 +12,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 
-use super::handle::Replica;
+use super::handle::{Inner, Replica};
 use super::outcome::{Leadership, Unavailable};
 use super::read;
 use super::snapshot::incoming;
@@ -51,6 +51,18 @@ fn refuses(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) -> b
     shared.log.waits_for_room() || !may_grow && request.entries.iter().any(grows)
 }
 
+/// Whether a request is a heartbeat that names only entries which are on stable storage. openraft would answer it after
+/// the sync of all other entries, so that slow disks would delay reads and look like a lost quorum. A node whose log
+/// makes no progress at all keeps that behaviour: the leader must not count on it.
+fn needs_no_sync(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) -> bool {
+    let log = &shared.log;
+    request.entries.is_empty()
+        && request.prev_log_id.is_none_or(|prev| prev.index <= log.durable_index() && !log.contradicts(&prev))
+        && !log.waits_for_room()
+        && !shared.disk_hangs.load(Ordering::Relaxed)
+        && !millstream_streams::mutant!(HeartbeatsWaitForSync)
+}
+
 fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
@@ -67,7 +79,16 @@ impl RaftCalls for Calls {
             self.0.inner.shared.world.probe.mark("entries_refused_full");
             return Err(FULL.to_owned());
         }
-        self.0.inner.raft.append_entries(request).await.map_err(text)
+        let Inner { shared, raft, .. } = &*self.0.inner;
+        let (vote, needs_no_sync) = (request.vote, needs_no_sync(shared, &request));
+        // The second call is queued behind the first, so it sees the vote after openraft has handled the request.
+        tokio::select! {
+            biased;
+            response = raft.append_entries(request) => response.map_err(text),
+            Ok(true) = raft.with_raft_state(move |state| *state.vote_ref() == vote), if needs_no_sync => {
+                Ok(AppendEntriesResponse::Success)
+            }
+        }
     }
 
     fn stream_append(

@@ -6,6 +6,7 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use super::admission::Admission;
 use super::checkpoint::write::Checkpoints;
@@ -24,6 +25,8 @@ pub(crate) struct Subsystems {
     pub(crate) admission: Arc<Admission>,
     pub(crate) checkpoints: Arc<Checkpoints>,
     pub(crate) room: Arc<FreeSpace>,
+    /// No sync of the log has returned for several seconds.
+    pub(crate) disk_hangs: AtomicBool,
     pub(crate) outgoing: Arc<Outgoing>,
     pub(crate) incoming: Incoming,
     pub(crate) contact: Contact,
@@ -44,6 +47,7 @@ impl Subsystems {
             admission,
             checkpoints,
             room,
+            disk_hangs: AtomicBool::new(false),
             incoming: Incoming::default(),
             contact: Contact::default(),
             removal: Removal::default(),

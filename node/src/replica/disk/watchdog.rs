@@ -1,7 +1,8 @@
 //! Detects a disk that hangs. openraft's heartbeats do not need the leader's own disk, so a leader whose fsync does not
-//! return would remain the leader without committing what needs it. Such a leader hands over, and a node whose disk
-//! hangs for long aborts.
+//! return would remain the leader without committing what needs it. Such a leader hands over, a follower stops
+//! answering heartbeats, and a node whose disk hangs for long aborts.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::replica::handle::Replica;
@@ -11,8 +12,8 @@ use crate::world::spawn;
 
 /// Time between two checks.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// A leader hands over when no fsync has returned for this long. Stalls of 0.8 s were seen on healthy disks.
-const HAND_OVER_AFTER: Duration = Duration::from_secs(5);
+/// The disk counts as hanging when no fsync has returned for this long. Stalls of 0.8 s were seen on healthy disks.
+const HANGS_AFTER: Duration = Duration::from_secs(5);
 /// Any node aborts after this long.
 const STOP_AFTER: Duration = Duration::from_secs(60);
 
@@ -44,7 +45,9 @@ pub(crate) fn watch_disk(replica: &Replica) {
                 replica.inner.shared.world.abort.abort("the disk has not finished a write for a minute");
                 return;
             }
-            if HAND_OVER_AFTER <= stalled {
+            let hangs = HANGS_AFTER <= stalled;
+            replica.inner.shared.disk_hangs.store(hangs, Ordering::Relaxed);
+            if hangs {
                 tracing::warn!(seconds = stalled.as_secs(), "the disk does not finish a write");
                 transfer::hand_over(&replica).await;
             }
