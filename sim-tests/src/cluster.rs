@@ -306,6 +306,11 @@ impl Cluster {
         &self.marks
     }
 
+    /// Keeps the clients from beginning calls, or lets them continue. Orders are carried out in any case.
+    pub fn suspend_clients(&self, is_suspended: bool) {
+        self.workload.set_suspended(is_suspended);
+    }
+
     /// Clients stop appending, consume all entries and read everything.
     pub fn stop_appending(&self) {
         self.workload.drain();

@@ -18,6 +18,7 @@ use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use super::convert::{
     append_response_from_pb, append_to_pb, as_stream_result, unreachable, vote_request_to_pb, vote_response_from_pb,
 };
+use super::identity::Stamp;
 use super::peers::{Peers, Target, Transfer};
 use super::replication::replicate;
 use super::send_snapshot::send_snapshot;
@@ -102,6 +103,7 @@ impl PeerNetwork {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
+        let stamp = Stamp::now(&*self.peers.context, request.vote.leader_id);
         let request = pb::AppendRequest { envelope: self.envelope(), append: Some(append_to_pb(request)) };
         let answer = self
             .peers
@@ -110,7 +112,11 @@ impl PeerNetwork {
             })
             .await
             .map_err(unreachable)?;
-        append_response_from_pb(answer.result).map_err(unreachable)
+        let response = append_response_from_pb(answer.result).map_err(unreachable)?;
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            self.peers.context.acknowledged(self.target.id, stamp);
+        }
+        Ok(response)
     }
 }
 

@@ -6,18 +6,19 @@
 //! sender, which treats the node that it wanted to call as unreachable.
 
 use millstream_proto::internal::v1 as pb;
+use tokio::time::Instant;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
 use super::error::PeerError;
-use crate::types::NodeId;
+use crate::types::{LeaderId, NodeId};
 
 /// The metadata key of a refusal.
 const MARKER: &str = "millstream-identity";
 const UNWELCOME: &str = "unwelcome";
 const MISDIRECTED: &str = "misdirected";
 
-/// Makes and checks envelopes. The replica implements this.
+/// Makes and checks envelopes, and learns how peers answer. The replica implements this.
 pub trait PeerContext: Send + Sync + 'static {
     /// The envelope of a message to `to`.
     fn envelope(&self, to: NodeId) -> pb::Envelope;
@@ -30,6 +31,31 @@ pub trait PeerContext: Send + Sync + 'static {
     /// Whether this node knows that its log is committed up to this index. Affects only when requests are sent.
     fn is_committed(&self, _index: u64) -> bool {
         false
+    }
+
+    /// The value of [`Stamp::round`] for an AppendEntries that is sent now.
+    fn round(&self) -> u64 {
+        0
+    }
+
+    /// Called when a peer has answered an AppendEntries without a higher vote, before openraft gets the answer.
+    fn acknowledged(&self, _peer: NodeId, _request: Stamp) {}
+}
+
+/// Who sent an AppendEntries, and when. A later request has a greater stamp.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Stamp {
+    /// This node and its term.
+    pub leader: LeaderId,
+    /// The number of rounds that reads had begun before the request was sent.
+    pub round: u64,
+    /// Taken before the request was passed to the connection.
+    pub sent: Instant,
+}
+
+impl Stamp {
+    pub(super) fn now(context: &dyn PeerContext, leader: LeaderId) -> Self {
+        Self { leader, round: context.round(), sent: Instant::now() }
     }
 }
 

@@ -42,7 +42,7 @@ pub use commands::{CommandCalls, Committed, Execute, Executed, LeaderHint, Store
 pub use digest::{Sample, StateDigest};
 pub use error::PeerError;
 pub use factory::{NetworkFactory, PeerNetwork};
-pub use identity::{IdentityError, PeerContext};
+pub use identity::{IdentityError, PeerContext, Stamp};
 pub use join::{JoinOutcome, JoinRequest, ask_to_join};
 pub use options::NetworkOptions;
 pub use peers::{Peers, Transfer};

@@ -15,12 +15,13 @@ use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use millstream_proto::internal::v1 as pb;
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 use tokio::time::{Instant, Sleep};
 use tonic::Streaming;
 
 use super::convert::{append_to_pb, stream_result_from_pb, unreachable};
 use super::error::PeerError;
+use super::identity::Stamp;
 use super::link::{Lane, Link};
 use super::pacing::{Commits, Pause};
 use super::peers::{Peers, Target, later};
@@ -142,13 +143,13 @@ where
         let result = stream_result_from_pb(answer.result)?;
         let may_lag = answer.envelope.is_some_and(|envelope| envelope.no_readers)
             && matches!(result, Ok(Some(matched)) if self.peers.context.is_committed(matched.index));
-        let waker = self.shared.lock().answered(may_lag);
-        match waker {
-            Ok(waker) => waker.into_iter().for_each(Waker::wake),
-            Err(()) => {
-                return Err(PeerError::Other(format!("node {} sent an answer without a request", self.target.id)));
-            }
+        let Some((stamp, waker)) = self.shared.lock().answered(may_lag) else {
+            return Err(PeerError::Other(format!("node {} sent an answer without a request", self.target.id)));
+        };
+        if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
+            self.peers.context.acknowledged(self.target.id, stamp);
         }
+        waker.into_iter().for_each(Waker::wake);
         Ok(Some(result))
     }
 
@@ -190,6 +191,7 @@ struct Shared<S> {
 }
 
 struct Sent {
+    stamp: Stamp,
     /// For a large request a later time, when it should have arrived.
     at: Instant,
     has_entries: bool,
@@ -215,12 +217,13 @@ impl<S> Shared<S> {
         self.outstanding.len() + usize::from(self.commits.held.is_some())
     }
 
-    /// Records an answer. Fails if no request was outstanding. Returns the task to wake. For `may_lag`, see [`Pause`].
-    fn answered(&mut self, may_lag: bool) -> Result<Option<Waker>, ()> {
+    /// Records an answer. Returns the stamp of its request and the task to wake; `None` if no request was outstanding.
+    /// For `may_lag`, see [`Pause`].
+    fn answered(&mut self, may_lag: bool) -> Option<(Stamp, Option<Waker>)> {
         self.progress = Instant::now();
-        let sent = self.outstanding.pop_front().ok_or(())?;
+        let sent = self.outstanding.pop_front()?;
         let ends_pause = sent.has_entries && self.pause.answered(may_lag);
-        Ok(if std::mem::take(&mut self.is_full) || ends_pause { self.waker.take() } else { None })
+        Some((sent.stamp, if std::mem::take(&mut self.is_full) || ends_pause { self.waker.take() } else { None }))
     }
 }
 
@@ -346,8 +349,10 @@ impl<S: Stream<Item = Append> + Send + Unpin + 'static> Stream for Requests<S> {
         if has_entries && shared.pause.sent(request.entries.len(), is_small) {
             peers.world.probe.mark("replication_paused");
         }
+        let stamp = Stamp::now(&*peers.context, request.vote.leader_id);
         shared.outstanding.push_back(Sent {
-            at: Instant::now() + peers.options.time_for(bytes),
+            stamp,
+            at: stamp.sent + peers.options.time_for(bytes),
             has_entries,
             is_small,
         });

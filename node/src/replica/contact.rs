@@ -2,9 +2,9 @@
 //! leader.
 //!
 //! openraft reports a leader until another is elected, even if that leader has lost the majority or is gone. Such a
-//! leader can serve no call. So this node counts as the leader only while a majority has answered it within the lease,
-//! which is also when openraft accepts proposals. Another node counts as the leader only while it sends messages to
-//! this node and does not say in them that it has lost the majority.
+//! leader can serve no call. So this node counts as the leader only while a majority has answered it within the lease:
+//! see [`Acknowledgements`]. Another node counts as the leader only while it sends messages to this node and does not
+//! say in them that it has lost the majority.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,11 +15,13 @@ use openraft::{Instant as _, RaftMetrics, ServerState};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::acknowledgements::Acknowledgements;
 use crate::types::{NodeId, TypeConfig};
 
 /// The contact of this node with others.
 #[derive(Default)]
 pub(crate) struct Contact {
+    pub(crate) acknowledgements: Acknowledgements,
     /// This node was elected and has lost the majority. Every envelope says so to the others.
     lost_quorum: AtomicBool,
     /// The term in which this node has asked another to take over; 0 if it has not. openraft accepts no proposals from
@@ -98,7 +100,7 @@ impl Contact {
     pub(crate) fn observe(&self, metrics: &RaftMetrics<TypeConfig>, lease: Duration) {
         // Until it gets the first answers, a new leader has the majority that elected it.
         let was_acked = metrics.last_quorum_acked.is_some();
-        let lost = metrics.state == ServerState::Leader && was_acked && !has_quorum(metrics, lease);
+        let lost = metrics.state == ServerState::Leader && was_acked && !self.has_quorum(metrics, lease);
         self.lost_quorum.store(lost, Ordering::Relaxed);
     }
 
@@ -114,7 +116,7 @@ impl Contact {
 
     /// Whether this node, which leads by these metrics, can serve calls.
     pub(crate) fn leads(&self, metrics: &RaftMetrics<TypeConfig>, lease: Duration) -> bool {
-        has_quorum(metrics, lease) && !self.is_handing_over(metrics)
+        self.has_quorum(metrics, lease) && !self.is_handing_over(metrics)
     }
 
     /// Whether this node gets messages of a leader, and `leader` can serve calls.
@@ -123,21 +125,24 @@ impl Contact {
         heard.leader.is_some_and(|at| at.elapsed() < lease) && !heard.without_quorum.contains(&leader)
     }
 
+    /// Whether a member has answered this leader within the lease; `None` if this node does not lead.
+    pub(crate) fn answers(&self, metrics: &RaftMetrics<TypeConfig>, member: NodeId, lease: Duration) -> Option<bool> {
+        let leads = metrics.state == ServerState::Leader;
+        leads.then(|| self.acknowledgements.answers(metrics.vote.leader_id, member, lease))
+    }
+
+    /// Whether a majority has answered this leader within the lease. The only voter is a majority by itself.
+    fn has_quorum(&self, metrics: &RaftMetrics<TypeConfig>, lease: Duration) -> bool {
+        if millstream_streams::mutant!(OldAnswersConfirm) {
+            return metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.into_inner().elapsed() < lease);
+        }
+        let voter_sets = metrics.membership_config.membership().get_joint_config();
+        self.acknowledgements.has_quorum(metrics.vote.leader_id, voter_sets, lease)
+    }
+
     fn heard(&self) -> MutexGuard<'_, Heard> {
         self.heard.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Whether a member has answered this leader within the lease; `None` if this node does not lead.
-pub(crate) fn answers(metrics: &RaftMetrics<TypeConfig>, member: NodeId, lease: Duration) -> Option<bool> {
-    let answered = metrics.heartbeat.as_ref()?.get(&member).and_then(Option::as_ref);
-    Some(member == metrics.id || answered.is_some_and(|at| at.into_inner().elapsed() < lease))
-}
-
-/// Whether a majority has answered this leader within the lease. The only voter is a majority by itself.
-fn has_quorum(metrics: &RaftMetrics<TypeConfig>, lease: Duration) -> bool {
-    let answered = metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.into_inner().elapsed() < lease);
-    answered || metrics.membership_config.membership().get_joint_config().iter().flatten().all(|id| *id == metrics.id)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use millstream_proto::internal::v1 as pb;
 
 use super::feature_levels::FEATURE_LEVEL;
 use super::subsystems::Subsystems;
-use crate::network::{IdentityError, PeerContext};
+use crate::network::{IdentityError, PeerContext, Stamp};
 use crate::types::NodeId;
 
 /// The id of the only Raft group.
@@ -33,6 +33,14 @@ impl PeerContext for Identity {
 
     fn is_committed(&self, index: u64) -> bool {
         self.0.log.committed().is_some_and(|committed| index <= committed.index)
+    }
+
+    fn round(&self) -> u64 {
+        self.0.contact.acknowledgements.round()
+    }
+
+    fn acknowledged(&self, peer: NodeId, request: Stamp) {
+        self.0.contact.acknowledgements.record(peer, request);
     }
 
     fn check(&self, envelope: Option<&pb::Envelope>, from: Option<NodeId>) -> Result<(), IdentityError> {

@@ -20,7 +20,6 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::time::Instant;
 
-use super::contact;
 use super::handle::{Inner, Replica};
 use super::leadership::not_leader;
 use super::outcome::{Freshness, Leadership, Unavailable};
@@ -227,7 +226,7 @@ impl Replica {
         }
         // There is no leader until a failed transfer is noticed, so this checks that it can succeed.
         let lease = self.inner.shared.config.raft.lease();
-        if contact::answers(&raft.metrics().borrow_watched(), node_id, lease) != Some(true) {
+        if self.inner.shared.contact.answers(&raft.metrics().borrow_watched(), node_id, lease) != Some(true) {
             return Err(not_ready(node_id, "the node does not answer"));
         }
         let mut metrics = raft.metrics();

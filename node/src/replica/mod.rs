@@ -12,6 +12,7 @@
 //! subsystem owns its state; [`subsystems`] puts these together; [`state_machine`] and [`handle`] use them; background
 //! tasks work with the handle; [`lifecycle`] starts them all.
 
+mod acknowledgements;
 mod admission;
 mod bootstrap;
 mod calls;

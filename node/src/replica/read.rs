@@ -3,11 +3,15 @@
 //! A read may be answered from a state that reflects every command acknowledged before it arrived. The leader
 //! determines the index of that state with one round of heartbeats; a follower asks the leader. Reads that arrive
 //! during a round share the next one.
+//!
+//! openraft provides the index and sends the heartbeats. Its confirmation alone is not sufficient: the read also waits
+//! for [`Acknowledgements`](super::acknowledgements::Acknowledgements) of requests that were sent after it began.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::ReadPolicy;
+use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::sync::{mpsc, oneshot};
 
@@ -77,20 +81,46 @@ async fn current(shared: &Subsystems, raft: &Raft, peers: &Peers) -> Result<u64,
 }
 
 /// The read index, if this node leads.
-pub(crate) async fn as_leader(shared: &Shared, raft: &Raft) -> Result<LogId, Unavailable> {
+pub(crate) async fn as_leader(shared: &Subsystems, raft: &Raft) -> Result<LogId, Unavailable> {
     let time = Duration::from_millis(2 * shared.config.raft.election_ms_max);
-    let lease = millstream_streams::mutant!(LeaseReads);
-    let policy = if lease { ReadPolicy::LeaseRead } else { ReadPolicy::ReadIndex };
-    let asked = tokio::time::timeout(time, raft.get_read_log_id(policy)).await;
-    match asked {
-        Ok(Ok((read, _applied))) => Ok(*read.log_id()),
-        Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
-            Err(not_leader(shared, &forward))
-        }
+    match tokio::time::timeout(time, confirmed_index(shared, raft)).await {
+        Ok(index) => index,
         // No other node has to answer, so this one is busy.
         Err(_) if is_alone(raft) => Err(Unavailable::Overloaded { limit: WAITING_MAX as u64 }),
-        Ok(Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)))) | Err(_) => Err(Unavailable::NoLeader),
-        Ok(Err(RaftError::Fatal(_))) => Err(Unavailable::Stopped),
+        Err(_) => Err(Unavailable::NoLeader),
+    }
+}
+
+/// Returns the read index when a majority has confirmed that this node still led when the call began.
+async fn confirmed_index(shared: &Subsystems, raft: &Raft) -> Result<LogId, Unavailable> {
+    let acknowledgements = &shared.contact.acknowledgements;
+    let round = acknowledgements.begin_round();
+    let lease = millstream_streams::mutant!(LeaseReads);
+    let policy = if lease { ReadPolicy::LeaseRead } else { ReadPolicy::ReadIndex };
+    let index = match raft.get_read_log_id(policy).await {
+        Ok((read, _applied)) => *read.log_id(),
+        Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
+            return Err(not_leader(shared, &forward));
+        }
+        Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => return Err(Unavailable::NoLeader),
+        Err(RaftError::Fatal(_)) => return Err(Unavailable::Stopped),
+    };
+    if lease || millstream_streams::mutant!(OldAnswersConfirm) {
+        return Ok(index);
+    }
+    // The index is at least that of the leader's first entry, so it names the term that must be confirmed.
+    let leader = index.leader_id;
+    let mut server = raft.server_metrics();
+    loop {
+        let membership = match &*server.borrow_and_update() {
+            now if now.vote.leader_id == leader => now.membership_config.clone(),
+            _ => return Err(Unavailable::NoLeader),
+        };
+        tokio::select! {
+            biased;
+            () = acknowledgements.confirmed(leader, membership.membership().get_joint_config(), round) => return Ok(index),
+            changed = server.changed() => changed.map_err(|_| Unavailable::Stopped)?,
+        }
     }
 }
 

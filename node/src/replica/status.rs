@@ -5,7 +5,6 @@ use std::sync::Arc;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
-use super::contact;
 use super::disk::pressure;
 use super::handle::Replica;
 use super::integrity::digests::Comparison;
@@ -118,7 +117,7 @@ impl Replica {
                 .as_ref()
                 .and_then(|progress| progress.get(id))
                 .map(|matched| matched.as_ref().map_or(0, |log_id| log_id.index)),
-            answers: contact::answers(&metrics, *id, lease),
+            answers: shared.contact.answers(&metrics, *id, lease),
         });
         let leadership = self.leadership();
         Status {

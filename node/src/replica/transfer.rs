@@ -11,7 +11,6 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::VoteRequest;
 use tokio::sync::watch;
 
-use super::contact;
 use super::handle::Replica;
 use crate::network::Transfer;
 use crate::types::Vote;
@@ -110,9 +109,8 @@ pub(crate) async fn hand_over(replica: &Replica) {
         if !voters.contains(&me) {
             return;
         }
-        let lease = replica.inner.shared.config.raft.lease();
-        let can_lead =
-            |id: u64| id != me && voters.contains(&id) && contact::answers(&metrics, id, lease) == Some(true);
+        let (contact, lease) = (&replica.inner.shared.contact, replica.inner.shared.config.raft.lease());
+        let can_lead = |id: u64| id != me && voters.contains(&id) && contact.answers(&metrics, id, lease) == Some(true);
         let followers = metrics.replication.iter().flatten().filter(|(id, _)| can_lead(**id));
         followers.max_by_key(|(_, matched)| matched.as_ref().map_or(0, |id| id.index)).map(|(id, _)| *id)
     };

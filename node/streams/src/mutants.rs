@@ -82,6 +82,8 @@ table! {
     ReadsBeforeApplied: "reads see what was acknowledged before", [];
     /// The leader relies on its lease instead of asking a quorum.
     LeaseReads: "reads see what was acknowledged before", ["pause_longer_than_a_lease_then_a_read"];
+    /// The leader relies on openraft, which credits an old answer with the time of a newer request.
+    OldAnswersConfirm: "reads see what was acknowledged before", ["answers_delayed_across_an_election"];
     /// A follower uses its own applied index for linearizable reads.
     FollowerReadsAlone: "reads see what was acknowledged before; reads are monotone", [];
 
@@ -152,6 +154,8 @@ table! {
     // Calls and responses.
     /// Calls to peers have no deadline.
     CallsWithoutDeadline: "each node serves reads", ["questions_between_nodes_without_answer"];
+    /// A follower answers a heartbeat only when all its entries are on stable storage.
+    HeartbeatsWaitForSync: "slow disks do not delay reads", ["slow_disks_on_all_followers"];
     /// A replication stream waits for its response without a deadline.
     StreamsWithoutDeadline: "liveness", ["lost_answers_between_nodes"];
     /// The responses of two commands that are applied together are exchanged.
@@ -194,6 +198,8 @@ table! {
     // Members and damage.
     /// A node whose disk was wiped is accepted under its old id.
     WipedNodeAccepted: "election safety; acknowledged appends stay", ["wiped_node_does_not_vote"];
+    /// A node without data forms a cluster without asking the other initial members.
+    FormsWithoutAsking: "no second cluster is formed", ["two_empty_nodes_beside_the_survivor"];
     /// Learners without free space count like voters.
     LearnersCountForRoom: "work goes on", ["learner_and_follower_without_room"];
     /// A change of the voters that an earlier leader has begun can be replaced by another.

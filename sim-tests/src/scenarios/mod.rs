@@ -13,6 +13,7 @@ mod links;
 mod membership;
 mod pacing;
 mod planted;
+mod reads;
 mod resp;
 mod snapshots;
 mod tails;
@@ -34,6 +35,8 @@ pub const SCENARIOS: &[Scenario] = &[
     elections::VOTE_GRANTED_THEN_POWER_LOSS,
     elections::PAUSE_THEN_READ,
     elections::TRANSFERS,
+    reads::ANSWERS_DELAYED_ACROSS_AN_ELECTION,
+    reads::SLOW_DISKS_ON_ALL_FOLLOWERS,
     tails::OLD_LEADER_WITH_A_LONGER_TAIL,
     tails::TRUNCATION_THEN_POWER_LOSS,
     tails::ISOLATED_LEADER_WITH_CLIENTS,

@@ -13,7 +13,7 @@ use super::HOT;
 use super::perform::{failed, perform};
 use super::worker::connect;
 use crate::entropy::Rng;
-use crate::history::{Action, Fresh, History, Outcome};
+use crate::history::{Action, Fresh, History, Outcome, Put};
 
 /// Time limit for a call.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -46,6 +46,11 @@ pub enum Order {
     ReadAt {
         endpoint: String,
     },
+    /// Appends to the hot stream through this node only. Uses no session, so that the call is a single log entry. The call
+    /// is part of the history.
+    AppendAt {
+        endpoint: String,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,6 +66,7 @@ pub enum OrderResult {
     },
     /// Number of entries returned.
     Read(usize),
+    Appended,
     UserSet,
 }
 
@@ -122,11 +128,12 @@ impl Admin {
 
     async fn carry_out(&self, number: u64, order: Order) -> Result<OrderResult, Error> {
         let endpoints = match &order {
-            Order::ReadAt { endpoint } => vec![endpoint.clone()],
+            Order::ReadAt { endpoint } | Order::AppendAt { endpoint } => vec![endpoint.clone()],
             _ => self.endpoints.clone(),
         };
         let rng = Rng::stream(self.seed, &format!("admin {number}"));
-        let client = connect(&self.net, endpoints, rng, true)?.with_deadline(DEADLINE);
+        let sessions = !matches!(order, Order::AppendAt { .. });
+        let client = connect(&self.net, endpoints, rng, sessions)?.with_deadline(DEADLINE);
         let members = |members: Vec<millstream_client::Member>| {
             OrderResult::Members(members.into_iter().map(|member| (member.node_id, member.voter)).collect())
         };
@@ -139,22 +146,30 @@ impl Admin {
                 client.set_user(name, rules).await?;
                 OrderResult::UserSet
             }
-            Order::ReadAt { .. } => OrderResult::Read(self.read(&client, number).await?),
+            Order::ReadAt { .. } => {
+                let (stream, fresh) = (HOT.to_owned(), Fresh::Linearizable);
+                let read = Action::Range { stream, reverse: true, beyond: None, count: 1, fresh };
+                OrderResult::Read(match self.call(&client, number, read).await? {
+                    Outcome::Read { entries, .. } => entries.len(),
+                    _ => 0,
+                })
+            }
+            Order::AppendAt { .. } => {
+                let content = format!("operator{number}/1/").into_bytes();
+                let put = Put { stream: HOT.to_owned(), content, ..Put::default() };
+                self.call(&client, number, Action::Append(put)).await?;
+                OrderResult::Appended
+            }
         })
     }
 
-    async fn read(&self, client: &Client, number: u64) -> Result<usize, Error> {
-        let stream = HOT.to_owned();
-        let action = Action::Range { stream, reverse: true, beyond: None, count: 1, fresh: Fresh::Linearizable };
+    /// Makes a call and records it in the history.
+    async fn call(&self, client: &Client, number: u64, action: Action) -> Result<Outcome, Error> {
         let call = self.history.made(&format!("operator{number}"), action.clone());
         match perform(client, &action).await {
             Ok((index, outcome)) => {
-                let count = match &outcome {
-                    Outcome::Read { entries, .. } => entries.len(),
-                    _ => 0,
-                };
-                self.history.answered(call, index, outcome);
-                Ok(count)
+                self.history.answered(call, index, outcome.clone());
+                Ok(outcome)
             }
             Err(error) => {
                 self.history.answered(call, None, failed(&error));

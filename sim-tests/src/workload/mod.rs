@@ -21,7 +21,7 @@ mod tailers;
 mod trimmers;
 mod worker;
 
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use millstream_client::Error;
@@ -71,6 +71,8 @@ pub struct Workload {
     history: History,
     marks: Marks,
     stage: Arc<AtomicU8>,
+    /// Clients begin no calls while this is set.
+    is_suspended: Arc<AtomicBool>,
     /// How often everything is to be read.
     readings: Arc<AtomicU64>,
     endings: Arc<Mutex<Vec<Ending>>>,
@@ -97,10 +99,16 @@ impl Workload {
             history,
             marks,
             stage,
+            is_suspended: Arc::default(),
             readings,
             endings: Arc::default(),
             waits_for: Arc::default(),
         }
+    }
+
+    /// Keeps the clients from beginning calls, or lets them continue.
+    pub fn set_suspended(&self, is_suspended: bool) {
+        self.is_suspended.store(is_suspended, Ordering::Relaxed);
     }
 
     /// Stops all appends. When the groups are empty, everything is read.

@@ -1,5 +1,6 @@
 //! A client of the workload. It makes calls and records them in the history.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -79,6 +80,9 @@ impl Worker {
 
     /// Makes a call and records it. Sometimes abandons it before the response.
     pub(super) async fn call(&mut self, action: Action) -> CallResult {
+        while self.workload.is_suspended.load(Ordering::Relaxed) {
+            tokio::time::sleep(HASTE).await;
+        }
         let leaves = self.workload.load.leave_one_in;
         let leaves = self.stage() == Stage::Work && 0 < leaves && self.rng.one_in(leaves);
         let leaves_after = Duration::from_millis(self.rng.below(LEAVE_MAX_MS));
