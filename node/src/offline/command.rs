@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 
+use super::backup::{BackupArguments, backup as run_backup, describe};
 use super::dump::{Dump, Part, dump as run_dump};
 use super::error::ToolError;
 use super::restore::{RestoreArguments, restore as run_restore};
@@ -32,6 +33,11 @@ pub enum Tool {
     Verify(VerifyArguments),
     /// Prints the content of a data directory: the log, the state, or the identity of its node
     Dump(DumpArguments),
+    /// Makes a backup from a data directory, with all writes that its node has received; changes nothing
+    ///
+    /// It needs neither a majority nor a password. Exit code: 0 if the backup is complete, 1 if the directory is damaged,
+    /// 2 for other errors.
+    Backup(BackupArguments),
     /// Creates the data directory of the first node of a new cluster from a backup
     ///
     /// The directory must be absent or empty. Other nodes join with --join and `millstream cluster add`.
@@ -74,6 +80,7 @@ pub fn run(world: &World, data_dir: &Path, tool: Tool) -> ExitCode {
     let code = match tool {
         Tool::Verify(arguments) => verify(world, data_dir, &arguments),
         Tool::Dump(arguments) => dump(world, data_dir, &arguments),
+        Tool::Backup(arguments) => backup(world, data_dir, &arguments),
         Tool::Restore(arguments) => restore(world, data_dir, arguments),
     };
     ExitCode::from(code)
@@ -117,13 +124,22 @@ fn dump(world: &World, data_dir: &Path, arguments: &DumpArguments) -> u8 {
     }
 }
 
+fn backup(world: &World, data_dir: &Path, arguments: &BackupArguments) -> u8 {
+    let mut progress = Progress::new();
+    let written = block_on(run_backup(world, data_dir, arguments, &mut |what, done| progress.show(what, done)));
+    progress.end();
+    match written.map_err(ToolError::io("cannot start")).flatten() {
+        Ok(replayed) => {
+            // The reader may have closed the pipe.
+            let _ = writeln!(std::io::stdout(), "{}", describe(&arguments.file, &replayed));
+            EXIT_OK
+        }
+        Err(error) => failed(&error),
+    }
+}
+
 fn restore(world: &World, data_dir: &Path, arguments: RestoreArguments) -> u8 {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let restored = match runtime {
-        Ok(runtime) => runtime.block_on(run_restore(world, data_dir, arguments)),
-        Err(error) => Err(error.to_string()),
-    };
-    match restored {
+    match block_on(run_restore(world, data_dir, arguments)).map_err(|error| error.to_string()).flatten() {
         Ok(sentence) => {
             println!("{sentence}");
             EXIT_OK
@@ -133,6 +149,11 @@ fn restore(world: &World, data_dir: &Path, arguments: RestoreArguments) -> u8 {
             EXIT_FAILED
         }
     }
+}
+
+/// Runs a future. Fails if no runtime can be created.
+fn block_on<T>(work: impl Future<Output = T>) -> std::io::Result<T> {
+    Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work))
 }
 
 fn failed(error: &ToolError) -> u8 {

@@ -10,9 +10,9 @@ pub enum ToolError {
     DataDir(#[from] DataDirError),
     #[error("{what}: {source}")]
     Io { what: String, source: std::io::Error },
-    /// The scratch directory has not enough free space for the copy of the state.
+    /// The scratch directory has not enough free space for a copy.
     #[error(
-        "the state takes {needed} bytes and is copied before it is read, but {path} has {free} bytes free: choose \
+        "a copy of {needed} bytes is read instead of the original, but {path} has {free} bytes free: choose \
          another directory with --scratch"
     )]
     DiskFull {
@@ -21,7 +21,10 @@ pub enum ToolError {
         needed: u64,
         free: u64,
     },
-    /// The data to dump is damaged.
+    /// The node has never received the data of a cluster.
+    #[error("the node of {path} has no data of a cluster: use the data directory of another node")]
+    NoData { path: String },
+    /// The data to read is damaged.
     #[error("{0}; run `millstream-node verify` for details")]
     Damaged(String),
 }

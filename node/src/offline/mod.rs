@@ -1,9 +1,10 @@
-//! Tools for the data directory of a node that does not run: `verify`, `dump` and `restore`.
+//! Tools for the data directory of a node that does not run: `verify`, `dump`, `backup` and `restore`.
 //!
-//! `verify` and `dump` change nothing in the directory. The engines of the state store write when they open (sled
-//! always does), so the state is copied to a scratch directory and opened there. The log and all other files are read
-//! in place.
+//! Only `restore` changes the directory. The engines of the state store write when they open (sled always does), so the
+//! state is copied to a scratch directory and opened there. `backup` also copies the log, to recover it as a start does.
+//! All other files are read in place.
 
+mod backup;
 mod command;
 mod dump;
 mod error;
@@ -11,6 +12,7 @@ mod restore;
 mod scratch;
 mod verify;
 
+pub use backup::{BackupArguments, backup};
 pub use command::{DumpArguments, Tool, VerifyArguments, run};
 pub use dump::{Dump, Part, dump};
 pub use error::ToolError;

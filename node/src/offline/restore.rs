@@ -10,7 +10,7 @@ use crate::world::World;
 
 #[derive(Debug, Args)]
 pub struct RestoreArguments {
-    /// The backup file, as written by `millstream backup`
+    /// The backup file, as written by `millstream backup` or `millstream-node backup`
     pub file: PathBuf,
     /// The node's id in the new cluster
     #[arg(long, env = "MILLSTREAM_NODE_ID", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]

@@ -1,4 +1,4 @@
-//! A temporary copy of a state, which is opened instead of the original.
+//! A temporary copy of a state or a log, which is opened instead of the original.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -16,6 +16,12 @@ const CHUNK_BYTES: usize = 1 << 20;
 pub struct Scratch {
     world: World,
     path: PathBuf,
+}
+
+impl Scratch {
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
 }
 
 impl Drop for Scratch {
@@ -88,37 +94,62 @@ impl StoredState {
         &self,
         world: &World,
         parent: Option<&Path>,
-        mut progress: impl FnMut(u64),
+        progress: impl FnMut(u64),
     ) -> Result<Scratch, ToolError> {
-        let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
-        let shown = parent.display().to_string();
-        world.fs.create_dir_all(&parent).map_err(ToolError::io(format!("{shown} cannot be created")))?;
-        let free = world
-            .fs
-            .free_bytes(&parent)
-            .map_err(ToolError::io(format!("the free space in {shown} cannot be determined")))?;
-        if free < self.bytes() {
-            return Err(ToolError::DiskFull { path: shown, needed: self.bytes(), free });
-        }
-        let path = parent.join(format!("millstream-scratch-{:016x}", world.random.next_u64()));
-        let scratch = Scratch { world: world.clone(), path };
-        let mut copied = 0;
-        for (name, _) in &self.files {
-            let (from, to) = (self.path.join(name), scratch.path.join(name));
-            let what = || format!("{} cannot be copied to {}", from.display(), to.display());
-            copy(world, &from, &to, |bytes| {
-                copied += bytes;
-                progress(copied);
-            })
-            .map_err(|source| ToolError::Io { what: what(), source })?;
-        }
-        Ok(scratch)
+        copy_files(world, &self.path, &self.files, parent, progress)
     }
 
     pub(super) fn open(&self, world: &World, scratch: Scratch) -> Result<OpenedState, StoreError> {
         let (directory, store) = StateDir::open(world, &scratch.path, self.engine)?;
         Ok(OpenedState { store, directory, generation: self.generation, _scratch: scratch })
     }
+}
+
+/// Copies the directory `path` to a new directory in `parent`. Calls `progress` with the bytes copied so far.
+pub(super) fn copy_directory(
+    world: &World,
+    path: &Path,
+    parent: Option<&Path>,
+    progress: impl FnMut(u64),
+) -> Result<Scratch, ToolError> {
+    let mut files = Vec::new();
+    list(world, path, Path::new(""), &mut files)
+        .map_err(ToolError::io(format!("{} cannot be read", path.display())))?;
+    copy_files(world, path, &files, parent, progress)
+}
+
+/// Copies files below `root`, given with their lengths, to a new directory in `parent`.
+fn copy_files(
+    world: &World,
+    root: &Path,
+    files: &[(PathBuf, u64)],
+    parent: Option<&Path>,
+    mut progress: impl FnMut(u64),
+) -> Result<Scratch, ToolError> {
+    let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
+    let shown = parent.display().to_string();
+    world.fs.create_dir_all(&parent).map_err(ToolError::io(format!("{shown} cannot be created")))?;
+    let free = world
+        .fs
+        .free_bytes(&parent)
+        .map_err(ToolError::io(format!("the free space in {shown} cannot be determined")))?;
+    let needed = files.iter().map(|(_, bytes)| bytes).sum();
+    if free < needed {
+        return Err(ToolError::DiskFull { path: shown, needed, free });
+    }
+    let path = parent.join(format!("millstream-scratch-{:016x}", world.random.next_u64()));
+    let scratch = Scratch { world: world.clone(), path };
+    let mut copied = 0;
+    for (name, _) in files {
+        let (from, to) = (root.join(name), scratch.path.join(name));
+        let what = || format!("{} cannot be copied to {}", from.display(), to.display());
+        copy(world, &from, &to, |bytes| {
+            copied += bytes;
+            progress(copied);
+        })
+        .map_err(|source| ToolError::Io { what: what(), source })?;
+    }
+    Ok(scratch)
 }
 
 /// Adds the files below `name` in `root`, with their lengths.

@@ -55,5 +55,7 @@ pub use lifecycle::{ReplicaParts, check_times};
 pub use membership::MembershipError;
 pub use outcome::{Committed, Freshness, LeaderHint, Leadership, Unavailable};
 pub use snapshot::backup::{Backup, BackupError, Restore, RestoreError, Restored, restore};
+pub use snapshot::replay::Replayed;
+pub(crate) use snapshot::replay::replay_to_file;
 pub use start_error::StartError;
 pub use status::{MemberStatus, Position, Role, Status};

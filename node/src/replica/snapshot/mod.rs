@@ -5,4 +5,5 @@ pub(crate) mod fetch;
 pub(crate) mod incoming;
 pub(crate) mod install;
 pub(crate) mod receive;
+pub(crate) mod replay;
 pub(crate) mod send;

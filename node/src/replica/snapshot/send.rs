@@ -382,6 +382,13 @@ fn malformed(error: millstream_streams::DecodeError) -> StoreError {
     StoreError::Corrupt { what: error.to_string() }
 }
 
+/// Copies a store that does not change meanwhile to a snapshot file, and returns its length in bytes. Blocks.
+pub(super) fn copy_all(world: &World, store: &dyn StateStore, path: &Path) -> Result<u64, StoreError> {
+    let copied = AtomicU64::new(0);
+    let (writer, bodies) = copy_index(world, store, path, &copied)?;
+    copy_bodies(writer, store, bodies, &copied)
+}
+
 /// Copies all rows but bodies and garbage. Returns the bodies that these rows name, with their numbers of entries.
 fn copy_index(
     world: &World,

@@ -1,0 +1,102 @@
+//! Makes a backup from the state and the log of a node that does not run.
+//!
+//! The whole log is applied, also the entries that the node did not know to be committed: it may have been part of the
+//! majority for them, and then a client has its acknowledgement.
+
+use std::io;
+use std::path::Path;
+use std::pin::pin;
+use std::sync::Arc;
+
+use futures::StreamExt;
+use millstream_streams::{FrozenRows, State};
+use openraft::RaftLogReader;
+
+use super::install::{restore_state, why_not_restored};
+use super::send;
+use crate::replica::checkpoint::blocks::StoredBlocks;
+use crate::replica::checkpoint::write;
+use crate::replica::integrity::inspect;
+use crate::storage::{LogStore, StateStore, StoreError};
+use crate::types::{LogPayload, SnapshotMeta, StoredMembership};
+use crate::world::World;
+
+/// Bytes of changed state after which a checkpoint is written, which bounds the memory: 8 MiB.
+const DIRTY_BYTES_MAX: u64 = 8 << 20;
+
+/// What a backup of a stopped node contains.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Replayed {
+    /// The index of the last log entry.
+    pub log_index: u64,
+    /// The term of that entry. Of several nodes, the one with the highest term, and then index, has the newest log.
+    pub term: u64,
+    /// The number of commands at the end of the log that the node did not know to be committed.
+    pub unconfirmed: u64,
+    /// The time of the last command, in milliseconds since the Unix epoch.
+    pub clock_ms: u64,
+    /// The length of the backup in bytes.
+    pub length: u64,
+}
+
+/// Applies the log to the state in `store`, and writes the result to a new snapshot file at `path`. Changes the store, so it
+/// must be a copy. Calls `progress` with the index of each entry. Blocks on files.
+///
+/// Fails with [`StoreError::Corrupt`] if the state is damaged or the log does not continue it. `None`: the node has no data.
+pub(crate) async fn replay_to_file(
+    world: &World,
+    store: Arc<dyn StateStore>,
+    mut log: LogStore,
+    path: &Path,
+    mut progress: impl FnMut(u64),
+) -> Result<Option<Replayed>, StoreError> {
+    let corrupt = |what| StoreError::Corrupt { what };
+    let (mut state, mut covered) = match inspect::coverage(&*store)? {
+        Some((last_log_id, last_membership)) => {
+            let state = restore_state(&*store).map_err(|error| corrupt(why_not_restored(error)))?;
+            (state, SnapshotMeta { last_log_id, last_membership })
+        }
+        None => (State::new(), SnapshotMeta::default()),
+    };
+    let next = covered.last_log_id.map_or(0, |id| id.index + 1);
+    if next < log.first_index() {
+        return Err(corrupt(format!("the state has {next} entries, but the log begins at {}", log.first_index())));
+    }
+    // As at a start: a log that contradicts an installed snapshot was never committed.
+    let end = if covered.last_log_id.is_some_and(|id| log.contradicts(&id)) { next } else { u64::MAX };
+    let (blocks, committed) = (StoredBlocks::new(store.clone()), log.committed());
+    let mut unconfirmed = 0;
+    let mut entries = pin!(log.entries_stream(next..end).await);
+    while let Some(entry) = entries.next().await {
+        let entry = entry?;
+        let index = entry.log_id.index;
+        match entry.payload {
+            LogPayload::Blank => {}
+            LogPayload::Normal(proposal) => {
+                let failed = |error| io::Error::other(format!("log entry {index} cannot be applied: {error}"));
+                state.apply(index, &proposal.0, &blocks, false).map_err(failed)?;
+                unconfirmed += u64::from(committed < Some(entry.log_id));
+            }
+            LogPayload::Membership(membership) => {
+                covered.last_membership = StoredMembership::new(Some(entry.log_id), membership);
+            }
+        }
+        covered.last_log_id = Some(entry.log_id);
+        if DIRTY_BYTES_MAX <= state.dirty_bytes() {
+            checkpoint(&mut state, &*store, &covered)?;
+        }
+        progress(index);
+    }
+    let Some(last) = covered.last_log_id.filter(|_| state.cluster_id().is_some()) else { return Ok(None) };
+    checkpoint(&mut state, &*store, &covered)?;
+    let (log_index, term, length) = (last.index, last.leader_id.term, send::copy_all(world, &*store, path)?);
+    Ok(Some(Replayed { log_index, term, unconfirmed, clock_ms: state.clock_ms(), length }))
+}
+
+/// Stores the changes of the state, and frees their memory.
+fn checkpoint(state: &mut State, store: &dyn StateStore, covered: &SnapshotMeta) -> Result<(), StoreError> {
+    let FrozenRows { rows, bodies } = state.freeze().into_rows();
+    store.commit(write::batch(rows, covered, usize::MAX, false))?;
+    drop(state.thaw(&bodies));
+    Ok(())
+}
