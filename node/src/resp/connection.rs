@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::arguments::{ErrorReply, is_word};
 use super::call::{self, Call, Executed, Operation};
 use super::clients::{Client, Connected};
+use super::deadline::Deadline;
 use super::dispatch::{self, Found};
 use super::encode;
 use super::pages;
@@ -86,6 +87,7 @@ pub(super) struct Connection {
     pub(super) users_at: u64,
     /// Log index of the last write of this connection, for WAIT.
     pub(super) last_write: u64,
+    pub(super) deadline: Deadline,
     pub(super) closing: bool,
     /// Approximate bytes held by the current requests and their replies.
     pub(super) current_bytes: usize,
@@ -185,6 +187,7 @@ pub(super) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         users_at: server.service.replica.users_changed_at(),
         caller: server.service.anonymous(),
         last_write: 0,
+        deadline: Deadline::default(),
         closing: false,
         current_bytes: 0,
         server,
@@ -238,6 +241,16 @@ impl Connection {
     async fn run(&mut self) -> io::Result<()> {
         loop {
             self.all_that_arrived().await?;
+            if self.deadline.has_passed() && !self.closing {
+                // The rest of a long pipeline may still be in the socket. This looks before the errors are sent, because a
+                // request that answers them has a new deadline.
+                if self.wire.read_some().await? {
+                    continue;
+                }
+                if self.wire.is_between_requests() {
+                    self.deadline = Deadline::default();
+                }
+            }
             self.wire.send_some().await?;
             self.weigh();
             if self.closing || !self.more().await? {
@@ -508,8 +521,11 @@ impl Connection {
 
     /// Executes a command on the leader. A refusal is an outcome.
     pub(super) async fn execute(&mut self, command: &Command) -> service::Result<Executed> {
+        let began = self.begin_wait().await?;
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
-        match self.server.service.execute_batched(caller, command).await {
+        let result = self.server.service.execute_batched(caller, command).await;
+        self.deadline.note(&result, began, self.server.options.wait);
+        match result {
             Ok(committed) => {
                 self.last_write = self.last_write.max(committed.log_index);
                 Ok((committed.outcome, committed.entries))
@@ -521,7 +537,7 @@ impl Connection {
 
     /// Answers queries from the state of this node.
     async fn query(&mut self, operation: Operation) -> Reply {
-        if let Err(error) = self.server.barrier().await {
+        if let Err(error) = self.barrier().await {
             return encode::failed(&error);
         }
         if operation.is_about_presence() {
@@ -570,7 +586,7 @@ impl Connection {
     }
 
     async fn range(&mut self, query: RangeQuery, count: Option<u64>) -> Reply {
-        if let Err(error) = self.server.barrier().await {
+        if let Err(error) = self.barrier().await {
             return encode::failed(&error);
         }
         let bytes_max = self.server.options.reply_bytes_max;

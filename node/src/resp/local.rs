@@ -186,7 +186,7 @@ impl Connection {
     }
 
     async fn dbsize(&mut self) -> Parsed<Reply> {
-        if let Err(error) = self.server.barrier().await {
+        if let Err(error) = self.barrier().await {
             return Ok(encode::failed(&error));
         }
         let count = self.server.service.replica.with_state(millstream_streams::State::stream_count);
@@ -195,7 +195,7 @@ impl Connection {
 
     async fn keys(&mut self, left: &mut Arguments<'_>) -> Parsed<Reply> {
         let pattern = left.next()?;
-        if let Err(error) = self.server.barrier().await {
+        if let Err(error) = self.barrier().await {
             return Ok(encode::failed(&error));
         }
         let bytes_max = self.server.options.reply_bytes_max;
@@ -208,7 +208,7 @@ impl Connection {
 
     async fn scan(&mut self, left: &mut Arguments<'_>) -> Parsed<Reply> {
         let scan = keys::scan(left)?;
-        if let Err(error) = self.server.barrier().await {
+        if let Err(error) = self.barrier().await {
             return Ok(encode::failed(&error));
         }
         let replica = &self.server.service.replica;

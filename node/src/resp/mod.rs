@@ -7,6 +7,7 @@
 //! - [`streams`], [`keys`]: the commands on streams, and on keys, all of which are streams.
 //! - [`transactions`]: MULTI and WATCH, which become one entry of the log.
 //! - [`waiting`]: XREAD and XREADGROUP, which may wait.
+//! - [`deadline`]: how long the requests of a pipeline wait for the cluster.
 //! - [`parts`]: requests that need several commands of the state machine.
 //! - [`local`], [`commands`], [`syntax`], [`info`], [`settings`]: commands about the connection and the node.
 //! - [`small_nodes`]: trims with `~` by the node size that CONFIG SET asks for.
@@ -22,6 +23,7 @@ mod client_commands;
 mod clients;
 mod commands;
 mod connection;
+mod deadline;
 mod dispatch;
 mod encode;
 mod info;
@@ -79,6 +81,7 @@ pub(crate) fn serve(
                 Some(_) = connections.join_next() => {}
             }
         }
+        drop(incoming);
         // Each connection ends by itself after the reply to its current request.
         server.clients.stop();
         while connections.join_next().await.is_some() {}

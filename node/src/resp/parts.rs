@@ -24,6 +24,7 @@ use super::server::Server;
 use super::streams::reads;
 use crate::access::Caller;
 use crate::network::Committed;
+use crate::replica::Freshness;
 use crate::service::{self, Answered, Error};
 
 /// What an XREAD may still return, of all its streams together.
@@ -236,7 +237,7 @@ pub(super) async fn read_group(
         return Ok(gathered);
     }
     // A missing group is an error for the whole read.
-    server.barrier().await?;
+    service.barrier(Freshness::Linearizable).await?;
     service.replica.with_state(|state| check_groups(state, read))?;
     let part = |streams: &[GroupRead]| ReadGroup { streams: streams.to_vec(), ..read.clone() };
     let parts: Vec<ReadGroup> = read.streams.chunks(GROUP_READ_STREAMS_MAX).map(part).collect();

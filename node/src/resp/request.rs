@@ -91,6 +91,11 @@ impl Parser {
         Self { bounds, arguments: Vec::new(), missing: 0, length: None, bytes: 0, discarded: None }
     }
 
+    /// Whether a request has begun whose arguments have not all arrived.
+    pub(super) fn is_within_request(&self) -> bool {
+        0 < self.missing
+    }
+
     /// Bytes of the current request that are no longer in the buffer.
     pub(super) fn held(&self) -> usize {
         // An incomplete argument is still in the buffer.

@@ -11,8 +11,7 @@ use super::keys::Scans;
 use super::settings::Settings;
 use super::slow_log::SlowLog;
 use crate::config::RespOptions;
-use crate::replica::Freshness;
-use crate::service::{self, Service};
+use crate::service::Service;
 use crate::world::World;
 
 /// The RESP server of a node.
@@ -57,11 +56,6 @@ impl Server {
             world,
             options,
         })
-    }
-
-    /// Waits until the state of this node is as new as every acknowledged write.
-    pub(super) async fn barrier(&self) -> service::Result<()> {
-        self.service.barrier(Freshness::Linearizable).await
     }
 
     /// The number of connections since the last reset of the statistics.

@@ -108,7 +108,7 @@ impl Connection {
         if BATCH_GUARDS_MAX < self.watched.len() + names.len() {
             return Reply::Error(format!("ERR at most {BATCH_GUARDS_MAX} keys can be watched in Millstream"));
         }
-        if let Err(error) = self.server.barrier().await {
+        if let Err(error) = self.barrier().await {
             return encode::failed(&error);
         }
         let watched = &mut self.watched;
@@ -211,7 +211,7 @@ impl Connection {
         if guards.is_empty() {
             return Ok(true);
         }
-        self.server.barrier().await.map_err(|error| encode::failed(&error))?;
+        self.barrier().await.map_err(|error| encode::failed(&error))?;
         let holds = |state: &State, guard: &Guard| match guard {
             Guard::Unchanged { stream, last_change_index } => {
                 state.last_change_index(stream) == Some(*last_change_index)

@@ -41,6 +41,10 @@ impl Connection {
         if let Err(refusal) = millstream_streams::Command::from(millstream_streams::Query::Read(read.clone())).check() {
             return Some(Reply::Error(format!("ERR {refusal}")));
         }
+        let began = match self.begin_wait().await {
+            Ok(began) => began,
+            Err(error) => return Some(encode::failed(&error)),
+        };
         let server = self.server.clone();
         let service = &server.service;
         let deadline = wait.map(deadline);
@@ -71,6 +75,7 @@ impl Connection {
         };
         // It no longer waits.
         drop(blocked);
+        self.deadline.note(&found, began, server.options.wait);
         Some(match found {
             Ok(found) => self.rest_of_read(&read, count, found).await,
             Err(error) => encode::failed(&error),
@@ -84,6 +89,10 @@ impl Connection {
         count: Option<u64>,
         wait: Option<Wait>,
     ) -> Option<Reply> {
+        let began = match self.begin_wait().await {
+            Ok(began) => began,
+            Err(error) => return Some(encode::failed(&error)),
+        };
         let (server, client) = (self.server.clone(), self.client.clone());
         let blocked: OnceLock<Blocked<'_>> = OnceLock::new();
         let on_blocked = || {
@@ -107,6 +116,7 @@ impl Connection {
         let reading = parts::read_group(&server, &caller, &read, deadline, cancel, &on_blocked, &mut last_write);
         let done = self.while_there(reading).await?;
         self.last_write = last_write;
+        self.deadline.note(&done, began, server.options.wait);
         let ended = blocked.get().and_then(Blocked::ended);
         // It no longer waits.
         drop(blocked);

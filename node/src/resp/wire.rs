@@ -126,6 +126,27 @@ impl Wire {
         Poll::Ready(Ok(read.filled().len()))
     }
 
+    /// Adds input that has arrived, without waiting for any. Returns whether there was some.
+    pub(super) async fn read_some(&mut self) -> io::Result<bool> {
+        // Lets other tasks run, and renews the budget of this one: without it, a socket reports no input.
+        tokio::task::yield_now().await;
+        let read = |cx: &mut Context<'_>| match self.poll_read(cx) {
+            Poll::Pending => Poll::Ready(Ok(false)),
+            Poll::Ready(read) => Poll::Ready(read.map(|bytes| 0 < bytes)),
+        };
+        std::future::poll_fn(read).await
+    }
+
+    /// Whether the input ends with a complete request, and all requests have been taken.
+    pub(super) fn is_between_requests(&self) -> bool {
+        self.input.is_empty() && !self.parser.is_within_request()
+    }
+
+    /// Whether there are replies that have not been sent.
+    pub(super) fn has_unsent(&self) -> bool {
+        0 < self.unsent
+    }
+
     /// Whether more input may be read before the requests in the buffer have been executed.
     pub(super) fn has_room(&self) -> bool {
         self.input.len() < AHEAD_MAX
