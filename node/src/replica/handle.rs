@@ -250,6 +250,24 @@ impl Replica {
         Some(now.saturating_sub(since))
     }
 
+    /// Resolves when this node has known no leader for `time` without interruption, counted from this call at the
+    /// earliest.
+    pub(crate) async fn without_leader_for(&self, time: Duration) {
+        let mut view = self.inner.view.clone();
+        let has_leader = |view: &View| view.leadership != Leadership::NoLeader;
+        // The channel is closed only when the replica is dropped.
+        while view.wait_for(|view| !has_leader(view)).await.is_ok() {
+            if !tokio::time::timeout(time, view.wait_for(has_leader)).await.is_ok_and(|found| found.is_ok()) {
+                return;
+            }
+        }
+    }
+
+    /// The configuration of this node.
+    pub(crate) fn config(&self) -> &Config {
+        &self.inner.shared.config
+    }
+
     /// Resolves when the leader, its term or the readiness of this node differs from what it was at the call.
     pub fn leadership_changed(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut view = self.inner.view.clone();

@@ -103,6 +103,8 @@ struct Timeouts {
     answer: Duration,
     /// While the outcome of a command is unknown and no leader answers.
     outcome: Duration,
+    /// While a blocked read has no leader. Longer than an election usually takes.
+    blocked: Duration,
 }
 
 /// Executes commands and queries. Cheap to clone; clones share their sessions.
@@ -129,7 +131,8 @@ impl Service {
     pub(crate) fn new(replica: Replica, limits: Limits, raft: &RaftTimes, access: Access) -> Self {
         let remote_calls = Arc::new(Semaphore::new(remote_calls_max(&limits).min(Semaphore::MAX_PERMITS)));
         let outcome = Duration::from_millis(3 * raft.election_ms_max);
-        let timeouts = Timeouts { leader: Duration::ZERO, answer: limits.call_time_max, outcome };
+        let blocked = replica.config().resp.wait.max(outcome);
+        let timeouts = Timeouts { leader: Duration::ZERO, answer: limits.call_time_max, outcome, blocked };
         let (access, batch_queue) = (Arc::new(access), Arc::new(BatchQueue::new()));
         Self { replica, limits, access, metrics: None, timeouts, sessions: None, batch_queue, remote_calls }
     }
@@ -141,7 +144,7 @@ impl Service {
 
     /// For clients that do neither: the service numbers their commands, and repeats them until `timeout`.
     pub(crate) fn with_sessions(self, timeout: Duration) -> Self {
-        let timeouts = Timeouts { leader: timeout, answer: timeout, outcome: timeout };
+        let timeouts = Timeouts { leader: timeout, answer: timeout, outcome: timeout, blocked: timeout };
         Self { timeouts, sessions: Some(Sessions::default()), ..self }
     }
 
@@ -155,10 +158,15 @@ impl Service {
 
     /// Waits until the state of this node is as fresh as asked.
     pub(crate) async fn barrier(&self, freshness: Freshness) -> Result<()> {
+        self.barrier_within(freshness, self.timeouts.leader).await
+    }
+
+    /// Waits until the state of this node is as fresh as asked, and at most `timeout` for a leader.
+    async fn barrier_within(&self, freshness: Freshness, timeout: Duration) -> Result<()> {
         if self.sessions.is_some() && millstream_streams::mutant!(RespReadsAlone) {
             return Ok(());
         }
-        let end = Instant::now() + self.timeouts.leader;
+        let end = Instant::now() + timeout;
         loop {
             let leadership_changed = self.replica.leadership_changed();
             let unavailable = match self.replica.read_barrier(freshness).await {

@@ -1,6 +1,9 @@
 //! XREAD on this node: entries after given ids, with an optional wait for the first.
 //!
 //! `$` is replaced by an id once, after the read barrier. `+` keeps its meaning until there is an entry, as in Redis.
+//!
+//! A node that is cut off receives no entries, and must not let its readers believe that there are none. So a wait ends with
+//! an error when the node has had no leader for some time, and a wait that times out is followed by another barrier.
 
 use std::future::Future;
 
@@ -50,23 +53,32 @@ impl Service {
             Some(_) => Some(self.replica.watch().reader(read.streams.iter().map(|read| &read.stream))?),
         };
         let query = Query::Read(read);
-        loop {
-            let no_longer_ready = self.no_longer_ready();
-            let answered = self.look_up(&query, bytes_max).await?;
-            let (Some(reader), Some(deadline)) = (reader.as_ref().filter(|_| answered.entries.is_empty()), deadline)
-            else {
-                return Ok(answered);
-            };
-            on_blocked();
-            tokio::select! {
-                // The deadline first: wake-ups without an entry must not postpone it.
-                biased;
-                () = tokio::time::sleep_until(deadline) => return Ok(answered),
-                () = reader.changed() => {}
-                unavailable = no_longer_ready => return Err(unavailable.into()),
-                // No new entry would arrive here.
-                () = self.replica.removed() => return Err(Unavailable::NoLeader.into()),
+        let mut answered = self.look_up(&query, bytes_max).await?;
+        let (Some(reader), Some(deadline)) = (reader.filter(|_| answered.entries.is_empty()), deadline) else {
+            return Ok(answered);
+        };
+        on_blocked();
+        let waiting = async {
+            while answered.entries.is_empty() {
+                tokio::select! {
+                    // The deadline first: wake-ups without an entry must not postpone it.
+                    biased;
+                    () = tokio::time::sleep_until(deadline) => {
+                        self.barrier_within(freshness, self.timeouts.blocked).await?;
+                        return self.look_up(&query, bytes_max).await;
+                    }
+                    () = reader.changed() => answered = self.look_up(&query, bytes_max).await?,
+                }
             }
+            Ok(answered)
+        };
+        tokio::select! {
+            biased;
+            answered = waiting => answered,
+            unavailable = self.no_longer_ready() => Err(unavailable.into()),
+            // In both cases no new entry would arrive here.
+            () = self.replica.without_leader_for(self.timeouts.blocked) => Err(Unavailable::NoLeader.into()),
+            () = self.replica.removed() => Err(Unavailable::NoLeader.into()),
         }
     }
 
