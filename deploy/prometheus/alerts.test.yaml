@@ -41,3 +41,10 @@ tests:
       - expr: 'count by (app_kubernetes_io_instance) (ALERTS{alertstate="firing", alertname="MillstreamNoLeader"})'
         eval_time: 2m
         exp_samples: [{ labels: '{app_kubernetes_io_instance="b"}', value: 1 }]
+  # A member turns out to belong to another cluster.
+  - interval: 15s
+    input_series:
+      - { series: 'millstream_members_of_other_clusters{job="millstream", instance="a"}', values: "0x4 1x4" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertname="MillstreamTwoClusters"}) or vector(0)', eval_time: 1m, exp_samples: [{ value: 0 }] }
+      - { expr: 'count(ALERTS{alertstate="firing", alertname="MillstreamTwoClusters"})', eval_time: 90s, exp_samples: [{ value: 1 }] }

@@ -63,3 +63,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found damaged data"
           description: "It repairs itself from the other nodes. Check the disk, and replace it if this happens again."
+      - alert: MillstreamTwoClusters
+        expr: millstream_members_of_other_clusters > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has members that belong to another cluster"
+          description: "Clients may be writing to two clusters. Delete no data directory, and see 'Two clusters' in docs/operations.md."

@@ -14,7 +14,7 @@ pub(crate) struct Health {
     /// Address of the node's HTTP server [default: that of --http-listen]
     #[arg(value_name = "HOST:PORT")]
     address: Option<String>,
-    /// Ask whether the node runs, not whether it has a leader
+    /// Ask whether the node runs, not whether it can serve calls
     #[arg(long)]
     live: bool,
 }

@@ -19,7 +19,7 @@ use crate::service::{LeaderCalls, Service, operations};
 use crate::storage::{DataDir, DataDirError, Wal, WalError, WalOptions};
 use crate::transport::{Role, SecureNet, Tls, TlsError, grpc};
 use crate::watch::Watch;
-use crate::world::{Incoming, Net, World};
+use crate::world::{Incoming, Net, World, spawn};
 
 /// HTTP/2 keepalive: a connection without data is pinged after this time, and closed after the same time without an
 /// answer. This detects peers that have lost power.
@@ -165,15 +165,16 @@ impl Server {
         let sender = config.traces.map(|options| {
             crate::http::send_traces(service.clone(), world.clone(), options.collector, stopping.clone())
         });
+        let clients_stopping = until_removed(&replica, stopping.clone());
         let resp_listener = resp.map(|incoming| {
             let service = service.clone().with_sessions(resp_options.wait);
-            crate::resp::serve(service, world, resp_options, keepalive, incoming, stopping.clone())
+            crate::resp::serve(service, world, resp_options, keepalive, incoming, clients_stopping.clone())
         });
         let http_listener = http.map(|incoming| crate::http::serve(service.clone(), incoming, stopping.clone()));
         let api = crate::api::handler(service).map_err(StartError::Services)?;
         let mut listeners = vec![
-            grpc::serve(server_builder(&options), grpc::handler(raft), peers, stopping.clone()),
-            grpc::serve(client_builder(), api, clients, stopping),
+            grpc::serve(server_builder(&options), grpc::handler(raft), peers, stopping),
+            grpc::serve(client_builder(), api, clients, clients_stopping),
         ];
         listeners.extend(resp_listener.into_iter().chain(http_listener).chain(sender));
         Ok(Self { replica, wal, stop, listeners })
@@ -206,6 +207,21 @@ impl Server {
         self.wal.close().await;
         stopped
     }
+}
+
+/// The stop signal of the client ports. A removed node closes them, so that its clients connect to another node.
+fn until_removed(replica: &Replica, mut stopping: watch::Receiver<bool>) -> watch::Receiver<bool> {
+    let (replica, (stop, clients_stopping)) = (replica.clone(), watch::channel(false));
+    spawn(async move {
+        tokio::select! {
+            biased;
+            // An error means that the whole node was dropped.
+            stopped = stopping.wait_for(|stop| *stop) => drop(stopped),
+            () = replica.removed() => {}
+        }
+        stop.send_replace(true);
+    });
+    clients_stopping
 }
 
 /// The networks of the ports, with their encryption.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::support::{Cluster, client_address, run};
 use hyper_util::rt::TokioIo;
 use millstream_client::{Append, ErrorReason};
-use millstream_node::replica::Role;
+use millstream_node::replica::{Role, Unhealthy};
 use millstream_node::world::RpcKind;
 use tonic::transport::Endpoint;
 use tonic_health::pb::HealthCheckRequest;
@@ -89,6 +89,30 @@ fn health_follows_the_quorum() {
     cluster.boot(others[0]).expect("it starts");
     serving(&cluster, &[leader, others[0]]);
     append(&cluster, others[0]);
+}
+
+#[test]
+fn a_follower_serves_only_when_it_has_caught_up() {
+    let mut cluster = Cluster::start(3, |_| ());
+    let leader = cluster.leader();
+    let follower = if leader == 1 { 2 } else { 1 };
+    let others: Vec<u64> = (1..=3).filter(|id| *id != follower).collect();
+    serving(&cluster, &[1, 2, 3]);
+    cluster.stop(follower);
+    append(&cluster, leader);
+
+    // It gets heartbeats, but no entries.
+    cluster
+        .cuts
+        .lock()
+        .expect("no panic under this lock")
+        .extend(others.iter().map(|id| (Some(RpcKind::Append), *id, follower)));
+    cluster.boot(follower).expect("it starts");
+    let is_behind = || cluster.server(follower).replica().health() == Err(Unhealthy::Behind);
+    cluster.eventually("a follower that is behind", || is_behind().then_some(()));
+    serving(&cluster, &others);
+    cluster.heal();
+    serving(&cluster, &[1, 2, 3]);
 }
 
 #[test]

@@ -182,10 +182,9 @@ fn a_node_that_was_removed_finds_out() {
     cluster.boot(others[0]).expect("it starts");
     cluster.eventually("a node that knows", || cluster.status(others[0]).removed.then_some(()));
     assert!(cluster.running().contains(&others[0]), "it goes on all the same");
-    // It will never have what is new, and says so, instead of waiting for it longer than its callers do.
-    let alone = cluster.client([others[0]]).with_deadline(Duration::from_secs(5));
-    let error = run(alone.range(Range::of("orders"))).expect_err("it cannot tell");
-    assert_eq!(error.reason(), Some(ErrorReason::NoLeader), "{error}");
+    // Its clients must go to another node.
+    let is_closed = || cluster.network.connect(&crate::support::client_address(others[0])).is_err();
+    cluster.eventually("a closed client port", || is_closed().then_some(()));
     // A reader that waits there would wait in vain, so its client goes to another node.
     let reader = cluster.client([others[1], leader]);
     let new_entries = Read::new().new_entries("orders").wait(Duration::from_secs(3_600));

@@ -162,6 +162,7 @@ fn status(status: replica::Status) -> pb::GetStatusResponse {
         scrub,
         removed,
         feature_level,
+        members_of_other_clusters: _,
     } = status;
     let role = match role {
         Role::Leader => pb::NodeRole::Leader,

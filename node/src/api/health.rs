@@ -1,9 +1,11 @@
 //! Whether this node can serve calls, for load balancers and orchestrators (`grpc.health.v1`).
 //!
 //! The empty service name, which load balancers ask for unless told otherwise, and the names of the services for data say
-//! whether a call can succeed now: this node leads and a majority answers it, or it hears from a leader of which that is true.
+//! whether a call can succeed now: see [`Replica::health`].
 //! `millstream.admin.v1.ClusterService` answers without a leader, so its name says that the node runs: serving until it begins
 //! to stop. An orchestrator that restarts nodes asks for that one.
+
+use std::time::Duration;
 
 use millstream_proto::admin::v1::cluster_service_server as cluster;
 use millstream_proto::v1::{
@@ -14,11 +16,16 @@ use tonic_health::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::server::{HealthReporter, health_reporter};
 
-use crate::replica::Replica;
+use crate::replica::{Replica, Unhealthy};
 use crate::world::spawn;
 
 /// The name of the health service itself.
 pub(super) const SERVICE_NAME: &str = tonic_health::pb::health_server::SERVICE_NAME;
+
+/// Time between two checks of the conditions that change without an event, such as the lag of this node.
+const INTERVAL: Duration = Duration::from_millis(500);
+/// The same while this node catches up, which usually takes only a moment.
+const INTERVAL_BEHIND: Duration = Duration::from_millis(20);
 
 /// Those that need a leader.
 const LED: [&str; 5] = ["", streams::SERVICE_NAME, groups::SERVICE_NAME, batches::SERVICE_NAME, sessions::SERVICE_NAME];
@@ -32,19 +39,24 @@ pub(super) fn service() -> (HealthServer<impl Health>, HealthReporter) {
 /// Reports what the replica says, until it stops.
 pub(super) fn follow(replica: Replica, reporter: HealthReporter) {
     spawn(async move {
+        let mut reported = None;
         loop {
             // Before the look, so that a change after it is not missed.
             let changed = replica.leadership_changed();
-            let is_ready = replica.is_ready();
-            let is_led = is_ready && replica.leadership().takes_calls();
-            for name in LED {
-                reporter.set_service_status(name, serving(is_led)).await;
+            let health = replica.health();
+            let (serves, runs) = (health.is_ok(), health != Err(Unhealthy::Stopping));
+            // Each report is sent to the clients that watch.
+            if reported.replace((serves, runs)) != Some((serves, runs)) {
+                for name in LED {
+                    reporter.set_service_status(name, serving(serves)).await;
+                }
+                reporter.set_service_status(cluster::SERVICE_NAME, serving(runs)).await;
             }
-            reporter.set_service_status(cluster::SERVICE_NAME, serving(is_ready)).await;
-            if !is_ready {
+            if !runs {
                 return;
             }
-            changed.await;
+            let interval = if health == Err(Unhealthy::Behind) { INTERVAL_BEHIND } else { INTERVAL };
+            let _ = tokio::time::timeout(interval, changed).await;
         }
     });
 }

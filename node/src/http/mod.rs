@@ -75,9 +75,10 @@ async fn answer<B>(service: &Service, request: &Request<B>) -> Response<Full<Byt
         // An orchestrator restarts a node that is not alive, so this does not depend on other nodes.
         "/livez" if replica.is_ready() => respond(StatusCode::OK, "ok\n"),
         "/livez" => respond(StatusCode::SERVICE_UNAVAILABLE, "the node stops\n"),
-        "/readyz" if !replica.is_ready() => respond(StatusCode::SERVICE_UNAVAILABLE, "the node stops\n"),
-        "/readyz" if replica.leadership().takes_calls() => respond(StatusCode::OK, "ok\n"),
-        "/readyz" => respond(StatusCode::SERVICE_UNAVAILABLE, "no leader is known\n"),
+        "/readyz" => match replica.health() {
+            Ok(()) => respond(StatusCode::OK, "ok\n"),
+            Err(reason) => respond(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
+        },
         "/metrics" => {
             let accepted = request.headers().get(ACCEPT).and_then(|accepted| accepted.to_str().ok());
             let (content_type, body) = text::encode(page::read(service).await, accepted.unwrap_or_default());

@@ -51,6 +51,8 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
         Family::gauge("members", "Members of the cluster")
             .row([("role", "voter")], members(true))
             .row([("role", "learner")], members(false)),
+        Family::gauge("members_of_other_clusters", "Members that belong to another cluster than this node")
+            .value(status.members_of_other_clusters.len() as f64),
         Family::gauge("member_lag_entries", "Log entries that a member does not have yet. Only on the leader").rows(
             others().filter_map(|member| Some(([("member", member.node_id.to_string())], lag(member.matched_index)?))),
         ),

@@ -40,6 +40,9 @@ pub trait PeerContext: Send + Sync + 'static {
 
     /// Called when a peer has answered an AppendEntries without a higher vote, before openraft gets the answer.
     fn acknowledged(&self, _peer: NodeId, _request: Stamp) {}
+
+    /// Called when a peer has refused this node with [`PeerError::Identity`].
+    fn refused(&self) {}
 }
 
 /// Who sent an AppendEntries, and when. A later request has a greater stamp.

@@ -8,11 +8,12 @@ use std::time::Duration;
 use futures::FutureExt;
 use millstream_proto::internal::v1 as pb;
 use millstream_proto::internal::v1::raft_service_client::RaftServiceClient;
+use openraft::raft::VoteRequest;
 use tokio::sync::{oneshot, watch};
 use tonic::{Code, Response, Status};
 
 use super::calls::RegisterOutcome;
-use super::convert::Enveloped;
+use super::convert::{Enveloped, vote_request_to_pb, vote_response_from_pb};
 use super::digest::StateDigest;
 use super::error::PeerError;
 use super::identity::{PeerContext, refusal};
@@ -21,7 +22,7 @@ use super::options::NetworkOptions;
 use super::outages::Outages;
 use super::throttle::Throttle;
 use crate::types::wire::log_id_from_pb;
-use crate::types::{LogId, NodeId};
+use crate::types::{LogId, NodeId, Vote};
 use crate::world::{OnAnswer, OnRequest, RpcKind, World, spawn};
 
 /// The node to call.
@@ -117,6 +118,28 @@ impl Peers {
                 0 => format!("node {to} is not the leader and knows none"),
                 leader => format!("node {to} is not the leader; node {leader} is"),
             })),
+        }
+    }
+
+    /// Asks a node whether it belongs to a cluster, for a caller that belongs to none. This uses a pre-vote, which changes
+    /// nothing and which all versions answer.
+    pub async fn has_cluster(&self, to: NodeId, address: &str) -> Result<bool, PeerError> {
+        let (target, envelope) = (Target { id: to, address: address.to_owned() }, self.context.envelope(to));
+        let arguments = Some(vote_request_to_pb(&VoteRequest::new(Vote::new(1, envelope.from), None)));
+        let request = pb::PreVoteRequest { envelope: Some(envelope), arguments };
+        let answer = self
+            .call(&target, RpcKind::PreVote, self.options.call_timeout, request, |mut client, request| async move {
+                client.pre_vote(request).await
+            })
+            .await;
+        match answer {
+            Ok(answer) => {
+                let has_id = answer.envelope.is_some_and(|envelope| !envelope.cluster_id.is_empty());
+                Ok(has_id || vote_response_from_pb(answer.result)?.last_log_id.is_some())
+            }
+            // Its cluster knows this node's id with another data directory.
+            Err(PeerError::Identity(_)) => Ok(true),
+            Err(error) => Err(error),
         }
     }
 
@@ -271,8 +294,9 @@ impl Peers {
     pub(super) fn failed(&self, target: &Target, lane: Lane, link: &Arc<Link>, status: &Status) -> PeerError {
         if let Some(refusal) = refusal(status) {
             link.touch();
-            if matches!(refusal, PeerError::Unreachable(_)) {
-                self.discard(target, lane, link);
+            match refusal {
+                PeerError::Identity(_) => self.context.refused(),
+                _ => self.discard(target, lane, link),
             }
             self.warn(target, status.message());
             return refusal;

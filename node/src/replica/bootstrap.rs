@@ -1,4 +1,4 @@
-//! Tasks that make this node part of its cluster and end its part: forms the cluster, registers the node, maintains the
+//! Tasks that make this node part of its cluster and end its part: registers the node, maintains the
 //! membership, and ends the node if Raft has ended.
 
 use std::collections::BTreeSet;
@@ -11,9 +11,6 @@ use super::handle::Replica;
 use super::leadership::{initial_members, peer_address};
 use super::membership;
 use super::outcome::Leadership;
-use super::shared::Shared;
-use super::start_error::StartError;
-use super::state_machine::Raft;
 use crate::access;
 use crate::network::PeerError;
 use crate::world::spawn;
@@ -24,33 +21,6 @@ const REGISTER_INTERVAL: Duration = Duration::from_millis(250);
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
 /// Checks of the addresses that are skipped after a node did not answer at its own.
 const READDRESS_PAUSE: u32 = 4;
-
-/// Forms the cluster if this node is responsible for that: it has the lowest initial id, and its log is empty. The
-/// others wait.
-pub(crate) async fn form_cluster(shared: &Shared, raft: &Raft) -> Result<(), StartError> {
-    let members = initial_members(&shared.config);
-    let initialized = raft.is_initialized().await.map_err(|fatal| StartError::Raft(fatal.to_string()))?;
-    if initialized {
-        return Ok(());
-    }
-    if members.is_empty() || shared.config.joins() {
-        tracing::info!(peer_address = shared.config.peer_advertise, "waiting to be added to a cluster");
-        return Ok(());
-    }
-    if !members.contains_key(&shared.node_id()) {
-        return Err(StartError::Config(format!(
-            "node {} is not among the initial members: name it in --initial-members with its peer address, or start it \
-             with --join and add it to a running cluster",
-            shared.node_id()
-        )));
-    }
-    if members.keys().next() == Some(&shared.node_id()) {
-        tracing::info!(members = members.len(), "forming a new cluster");
-        raft.initialize(members).await.map_err(|error| StartError::Raft(error.to_string()))?;
-        shared.world.probe.mark("cluster_formed");
-    }
-    Ok(())
-}
 
 /// Aborts the node when openraft's core has ended unexpectedly: the node would continue to answer from a state that no
 /// longer changes.

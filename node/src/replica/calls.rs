@@ -34,6 +34,13 @@ fn is_recorded(node: &NodeRecord, command: &RegisterNode) -> bool {
     node.incarnation == *incarnation && node.peer_address == *peer_address && node.client_address == *client_address
 }
 
+/// Notes a message of a leader.
+fn hear(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) {
+    shared.removal.hear();
+    let applied = *shared.applied.borrow();
+    shared.contact.hear(request.leader_commit, applied);
+}
+
 /// Whether this node rejects these entries because its disk is full. It still takes entries that add no data, since
 /// deletions free space. It also takes all entries of a leader without free space: that one accepts no more data, and
 /// deletions wait behind what it accepted before.
@@ -73,13 +80,12 @@ impl RaftCalls for Calls {
         &self,
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Result<AppendEntriesResponse<TypeConfig>, String> {
-        self.0.inner.shared.removal.hear();
-        self.0.inner.shared.contact.hear();
-        if refuses(&self.0.inner.shared, &request) {
-            self.0.inner.shared.world.probe.mark("entries_refused_full");
+        let Inner { shared, raft, .. } = &*self.0.inner;
+        hear(shared, &request);
+        if refuses(shared, &request) {
+            shared.world.probe.mark("entries_refused_full");
             return Err(FULL.to_owned());
         }
-        let Inner { shared, raft, .. } = &*self.0.inner;
         let (vote, needs_no_sync) = (request.vote, needs_no_sync(shared, &request));
         // The second call is queued behind the first, so it sees the vote after openraft has handled the request.
         tokio::select! {
@@ -99,8 +105,7 @@ impl RaftCalls for Calls {
         let (shared, refused) = (self.0.inner.shared.clone(), Arc::new(AtomicBool::new(false)));
         let refusing = refused.clone();
         let taken = requests.take_while(move |request| {
-            shared.removal.hear();
-            shared.contact.hear();
+            hear(&shared, request);
             let refuse = refuses(&shared, request);
             if refuse {
                 shared.world.probe.mark("entries_refused_full");

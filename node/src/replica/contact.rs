@@ -12,11 +12,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use openraft::{Instant as _, RaftMetrics, ServerState};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::acknowledgements::Acknowledgements;
-use crate::types::{NodeId, TypeConfig};
+use crate::types::{LogId, NodeId, TypeConfig};
 
 /// The contact of this node with others.
 #[derive(Default)]
@@ -36,8 +36,46 @@ pub(crate) struct Contact {
 struct Heard {
     /// When a leader last sent a message to this node.
     leader: Option<Instant>,
+    /// A commit index that a leader has announced, and when. Replaced by a newer one once this node has applied it.
+    commit: Option<(u64, Instant)>,
+    /// When the last replaced `commit` was announced.
+    applied_as_of: Option<Instant>,
     /// Nodes that have lost the majority, by their last message.
     without_quorum: BTreeSet<NodeId>,
+}
+
+impl Heard {
+    /// This node has applied all that the leader had committed at the returned time.
+    fn current_at(&self, applied: u64) -> Option<Instant> {
+        self.commit.filter(|(index, _)| *index <= applied).map(|(_, at)| at).or(self.applied_as_of)
+    }
+}
+
+/// The members that belong to another cluster: see [`super::other_clusters`].
+#[derive(Default)]
+pub(crate) struct OtherClusters {
+    members: watch::Sender<BTreeSet<NodeId>>,
+    suspicion: Notify,
+}
+
+impl OtherClusters {
+    pub(crate) fn members(&self) -> BTreeSet<NodeId> {
+        self.members.borrow().clone()
+    }
+
+    pub(super) fn set_members(&self, members: BTreeSet<NodeId>) {
+        self.members.send_replace(members);
+    }
+
+    /// Notes a refused message that may mean that a member belongs to another cluster.
+    pub(crate) fn suspect(&self) {
+        self.suspicion.notify_one();
+    }
+
+    /// Resolves if [`suspect`](Self::suspect) was called since this last resolved.
+    pub(super) async fn suspected(&self) {
+        self.suspicion.notified().await;
+    }
 }
 
 /// Whether this node was removed from its cluster.
@@ -77,9 +115,21 @@ impl Removal {
 }
 
 impl Contact {
-    /// Notes a message of a leader.
-    pub(crate) fn hear(&self) {
-        self.heard().leader = Some(Instant::now());
+    /// Notes a message of a leader and the commit that it announces. `applied` is the index that this node has applied.
+    pub(crate) fn hear(&self, commit: Option<LogId>, applied: u64) {
+        let (mut heard, now) = (self.heard(), Instant::now());
+        heard.leader = Some(now);
+        if let Some(commit) = commit
+            && heard.commit.is_none_or(|(index, _)| index <= applied)
+        {
+            heard.applied_as_of = heard.current_at(applied);
+            heard.commit = Some((commit.index, now));
+        }
+    }
+
+    /// Whether the index `applied` covers all that the leader had committed `lag_max` ago.
+    pub(crate) fn is_current(&self, applied: u64, lag_max: Duration) -> bool {
+        self.heard().current_at(applied).is_some_and(|at| at.elapsed() < lag_max)
     }
 
     /// Notes whether another node says that it has lost the majority.
@@ -148,6 +198,7 @@ impl Contact {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::LeaderId;
 
     const LEASE: Duration = Duration::from_secs(1);
 
@@ -155,7 +206,7 @@ mod tests {
     async fn a_follower_follows_a_leader_that_sends_messages_and_has_a_majority() {
         let contact = Contact::default();
         assert!(!contact.follows(1, LEASE), "there was no message yet");
-        contact.hear();
+        contact.hear(None, 0);
         assert!(contact.follows(1, LEASE));
         contact.note(1, true);
         assert!(!contact.follows(1, LEASE), "it has lost the majority");
@@ -164,7 +215,29 @@ mod tests {
         assert!(contact.follows(1, LEASE));
         tokio::time::advance(LEASE).await;
         assert!(!contact.follows(1, LEASE), "it sends no messages");
-        contact.hear();
+        contact.hear(None, 0);
         assert!(contact.follows(1, LEASE), "it is back");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_follower_is_current_while_it_applies_commits_soon_after_their_announcement() {
+        let contact = Contact::default();
+        let commit = |index| Some(LogId { leader_id: LeaderId { term: 1, node_id: 1 }, index });
+        contact.hear(None, 10);
+        assert!(!contact.is_current(10, LEASE), "a new leader does not know the commit index yet");
+        contact.hear(commit(1_000), 10);
+        assert!(!contact.is_current(999, LEASE));
+
+        tokio::time::advance(2 * LEASE).await;
+        contact.hear(commit(2_000), 900);
+        assert!(!contact.is_current(1_000, LEASE), "that index was announced long ago");
+        contact.hear(commit(2_000), 1_000);
+        assert!(contact.is_current(2_000, LEASE));
+
+        contact.hear(commit(2_100), 2_000);
+        assert!(contact.is_current(2_000, LEASE), "under load there is always a short lag");
+        tokio::time::advance(LEASE).await;
+        contact.hear(commit(2_200), 2_000);
+        assert!(!contact.is_current(2_000, LEASE), "it has stopped applying");
     }
 }

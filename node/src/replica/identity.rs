@@ -43,6 +43,10 @@ impl PeerContext for Identity {
         self.0.contact.acknowledgements.record(peer, request);
     }
 
+    fn refused(&self) {
+        self.0.other_clusters.suspect();
+    }
+
     fn check(&self, envelope: Option<&pb::Envelope>, from: Option<NodeId>) -> Result<(), IdentityError> {
         let Some(envelope) = envelope else {
             return Err(IdentityError::new("the message does not say who sends it"));
@@ -69,9 +73,10 @@ impl PeerContext for Identity {
         let (ours, theirs) = (&*identities.cluster_id, envelope.cluster_id.as_str());
         // A new node does not know its cluster's id until it gets that from the log.
         if !ours.is_empty() && !theirs.is_empty() && ours != theirs {
+            self.0.other_clusters.suspect();
             return Err(IdentityError::new(format!(
-                "node {} belongs to cluster {theirs}, but node {me} to cluster {ours}: give it the right peers, or an \
-                 empty data directory and a new node id",
+                "node {} belongs to cluster {theirs}, but node {me} to cluster {ours}: check the peer addresses, and \
+                 find out which cluster has your data before you delete a data directory",
                 envelope.from
             )));
         }

@@ -26,7 +26,7 @@ use super::start_error::StartError;
 use super::state_machine::{Raft, StateMachine};
 use super::subsystems::Subsystems;
 use super::time::Stamper;
-use super::{removed, retention, transfer};
+use super::{formation, other_clusters, removed, retention, transfer};
 use crate::config::Config;
 use crate::network::{NetworkFactory, NetworkOptions, PeerContext, Peers, RaftCalls};
 use crate::storage::{DataDir, LogStore};
@@ -93,13 +93,13 @@ impl Replica {
 
         let (ready, is_ready) = watch::channel(true);
         let view = watch_leadership(&shared, &raft, is_ready);
-        bootstrap::form_cluster(&shared, &raft).await?;
         let read_index = ReadIndex::start(shared.clone(), raft.clone(), peers.clone());
         let proposer = Proposer::start(raft.clone(), shared.config.limits.call_time_max);
         let disk_reads = Arc::new(Semaphore::new(DISK_READS_MAX));
         let membership = tokio::sync::Mutex::default();
         let inner = Inner { shared, raft, peers, stamper, proposer, read_index, disk_reads, view, membership, ready };
         let replica = Self { inner: Arc::new(inner) };
+        formation::form_cluster(&replica).await?;
         replica.start_tasks();
         Ok(replica)
     }
@@ -117,6 +117,7 @@ impl Replica {
         bootstrap::maintain_membership(self);
         transfer::watch_transfers(self);
         removed::detect_removal(self);
+        other_clusters::detect_other_clusters(self);
         watchdog::watch_disk(self);
         pressure::watch_space(shared, raft, ready.subscribe());
         compact::compact_when_short(shared, ready.subscribe());

@@ -1,8 +1,8 @@
 //! Detects that this node was removed from its cluster.
 //!
 //! The leader stops sending messages to a node with the change that removes it. The node may have that change in its
-//! own log. Otherwise it gets no messages of a leader any more, and asks the other members. It then continues to run as
-//! a learner without a leader, so that its data can still be inspected, until its operator stops it.
+//! own log. Otherwise it gets no messages of a leader any more, and asks the other members. It then closes its client
+//! ports, and runs until its operator stops it: an orchestrator would restart a process that ends.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -45,8 +45,8 @@ pub(crate) fn detect_removal(replica: &Replica) {
                 replica.inner.raft.runtime_config().elect(false);
                 tracing::warn!(
                     node_id = shared.node_id(),
-                    "this node was removed from its cluster: stop it; to use the machine for the cluster again, start \
-                     the node with an empty data directory and a new node id"
+                    "this node was removed from its cluster, and closes its client ports: stop it; to use the machine for \
+                     the cluster again, start the node with an empty data directory and a new node id"
                 );
                 return;
             }

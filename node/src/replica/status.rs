@@ -82,6 +82,8 @@ pub struct Status {
     pub scrub: ScrubStatus,
     /// Whether this node has detected that it was removed from the cluster.
     pub removed: bool,
+    /// The members that belong to another cluster than this node.
+    pub members_of_other_clusters: Vec<u64>,
     /// The feature level of the cluster. Only the leader knows it.
     pub feature_level: Option<u32>,
 }
@@ -151,6 +153,7 @@ impl Replica {
             comparison: shared.digests.comparison(),
             scrub: shared.scrub.status(),
             removed: shared.removal.is_known(),
+            members_of_other_clusters: shared.other_clusters.members().into_iter().collect(),
             feature_level: matches!(leadership, Leadership::Leader { .. }).then(|| self.feature_level()),
         }
     }

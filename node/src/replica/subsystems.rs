@@ -10,7 +10,7 @@ use std::sync::atomic::AtomicBool;
 
 use super::admission::Admission;
 use super::checkpoint::write::Checkpoints;
-use super::contact::{Contact, Removal};
+use super::contact::{Contact, OtherClusters, Removal};
 use super::disk::space::FreeSpace;
 use super::feature_levels::FeatureLevels;
 use super::integrity::digests::Digests;
@@ -31,6 +31,7 @@ pub(crate) struct Subsystems {
     pub(crate) incoming: Incoming,
     pub(crate) contact: Contact,
     pub(crate) removal: Removal,
+    pub(crate) other_clusters: OtherClusters,
     pub(crate) feature_levels: FeatureLevels,
     pub(crate) digests: Arc<Digests>,
     pub(crate) scrub: Arc<Scrub>,
@@ -51,6 +52,7 @@ impl Subsystems {
             incoming: Incoming::default(),
             contact: Contact::default(),
             removal: Removal::default(),
+            other_clusters: OtherClusters::default(),
             feature_levels: FeatureLevels::default(),
             digests: Arc::default(),
             scrub: Arc::default(),

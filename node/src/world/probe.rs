@@ -69,7 +69,7 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 33] = [
+pub const MARKS: [(&str, &str); 35] = [
     ("asked_again", "a command with an unknown outcome was sent again, and answered"),
     ("back_pressure", "apply waited for a checkpoint"),
     ("bodies_held", "a checkpoint left obsolete blocks to garbage collection, as a snapshot was being copied"),
@@ -81,6 +81,7 @@ pub const MARKS: [(&str, &str); 33] = [
     ("dead_swept", "garbage collection removed rows of deleted data"),
     ("disk_full_refused", "a command was refused with DISK_FULL"),
     ("entries_refused_full", "this node refused entries because its disk was full"),
+    ("existing_cluster_found", "this node formed no cluster, as an initial member belongs to one"),
     ("forwarded", "a call was forwarded to the leader"),
     (
         "late_delivery_ruled_out",
@@ -93,6 +94,7 @@ pub const MARKS: [(&str, &str); 33] = [
     ("log_purged_past_follower", "the log was purged past what a follower still needed"),
     ("log_truncated", "entries of the log were replaced by another leader's"),
     ("log_waits_for_room", "the log waited for free disk space"),
+    ("other_cluster_found", "a member turned out to belong to another cluster"),
     ("overloaded", "a proposal was refused with OVERLOADED"),
     ("permission_renewed", "a permission was checked again, as the users had changed"),
     ("readdressed", "a member's peer address was changed"),

@@ -35,6 +35,14 @@ impl Cluster {
         self.set_lives(&BTreeMap::from([(node.to_owned(), Life::Runs)]))
     }
 
+    /// Lets the next start of this node use an empty data directory, as if it had lost its disk; `None`: its own
+    /// directory again. The checks do not see what the node does in another directory.
+    pub fn use_directory(&mut self, node: &str, name: Option<&str>) {
+        self.nemesis(format_args!("{node} uses the data directory {name:?} from its next start"));
+        let directory = name.map_or_else(host::data_dir, |name| host::data_dir().with_file_name(name));
+        self.node(node).config.lock().unwrap_or_else(PoisonError::into_inner).data_dir = directory;
+    }
+
     /// Excludes the node on this machine from all further checks.
     pub fn leave(&mut self, node: &str) {
         self.node_mut(node).is_member = false;

@@ -150,6 +150,10 @@ impl Host {
         let Self { name, disk, clock, timers, net, random, config, stops, witness, events, rpc } = self;
         let config = config.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let leaps = timers.new_life();
+        let probe: Arc<dyn Probe> = match config.data_dir == data_dir() {
+            true => Arc::new(Probes { witness: witness.probe(&name), events: events.listener(config.node_id) }),
+            false => Arc::new(OnlyMarks(witness.probe(&name))),
+        };
         let world = World {
             fs: Arc::new(disk.mount()),
             clock: Arc::new(clock),
@@ -158,7 +162,7 @@ impl Host {
             net: Arc::new(net),
             rpc: rpc.at(config.node_id),
             abort: Arc::new(Doom { node: name.clone(), disk, stops: stops.clone() }),
-            probe: Arc::new(Probes { witness: witness.probe(&name), events: events.listener(config.node_id) }),
+            probe,
             logging: Arc::new(FixedLogging),
         };
         let node = async {
@@ -287,6 +291,15 @@ impl Probe for Probes {
 
     fn mark(&self, name: &'static str) {
         self.witness.mark(name);
+    }
+}
+
+/// The observer of a node whose log is not that of the simulated cluster.
+struct OnlyMarks(Arc<dyn Probe>);
+
+impl Probe for OnlyMarks {
+    fn mark(&self, name: &'static str) {
+        self.0.mark(name);
     }
 }
 

@@ -9,6 +9,7 @@ mod clocks;
 mod disks;
 mod elections;
 mod first;
+mod formation;
 mod links;
 mod membership;
 mod pacing;
@@ -58,6 +59,7 @@ pub const SCENARIOS: &[Scenario] = &[
     membership::REMOVE_THE_LEADER,
     membership::WIPED_AND_REJOINED,
     membership::CHANGE_INTERRUPTED,
+    formation::TWO_EMPTY_NODES_BESIDE_THE_SURVIVOR,
     disks::SYNC_FAILS_ON_THE_LEADER,
     disks::SYNC_FAILS_ON_A_FOLLOWER,
     disks::FULL_ON_THE_LEADER,

@@ -1,0 +1,52 @@
+//! Whether clients should use this node, for health checks.
+
+use super::handle::Replica;
+use super::outcome::Leadership;
+use crate::types::NodeId;
+
+/// A follower counts as behind if it lacks entries that the leader had committed this many leases ago. A linearizable
+/// read waits two leases for such entries.
+const BEHIND_AFTER_LEASES: u32 = 3;
+
+/// Why clients should not use a node. The text is meant for operators.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Unhealthy {
+    #[error("the node stops")]
+    Stopping,
+    #[error("the node was removed from its cluster")]
+    Removed,
+    /// These members belong to another cluster.
+    #[error(
+        "TWO CLUSTERS: the members {0:?} belong to another cluster than this node; delete no data directory, and see \
+         \"Two clusters\" in docs/operations.md"
+    )]
+    OtherClusters(Vec<NodeId>),
+    #[error("no leader is known")]
+    NoLeader,
+    /// The node follows a leader, but has not applied what that leader committed some seconds ago.
+    #[error("the node is catching up with the leader")]
+    Behind,
+}
+
+impl Replica {
+    /// Succeeds if this node can serve reads and writes now.
+    pub fn health(&self) -> Result<(), Unhealthy> {
+        let shared = &self.inner.shared;
+        if !self.is_ready() {
+            return Err(Unhealthy::Stopping);
+        }
+        if shared.removal.is_known() {
+            return Err(Unhealthy::Removed);
+        }
+        let foreign = shared.other_clusters.members();
+        if !foreign.is_empty() {
+            return Err(Unhealthy::OtherClusters(foreign.into_iter().collect()));
+        }
+        let (applied, lag_max) = (*shared.applied.borrow(), BEHIND_AFTER_LEASES * shared.config.raft.lease());
+        match self.leadership() {
+            leadership if !leadership.takes_calls() => Err(Unhealthy::NoLeader),
+            Leadership::Follower { .. } if !shared.contact.is_current(applied, lag_max) => Err(Unhealthy::Behind),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Nodes without data that could form a second cluster.
+
+use super::Scenario;
+use super::tools::*;
+use crate::cluster::{Cluster, Failure, Life, failure};
+
+pub(super) const TWO_EMPTY_NODES_BESIDE_THE_SURVIVOR: Scenario =
+    Scenario { name: "two_empty_nodes_beside_the_survivor", setup: coarse, run: two_empty_nodes_beside_the_survivor };
+
+/// A majority, with the node that forms the cluster.
+const EMPTY: [&str; 2] = ["n1", "n2"];
+const SURVIVOR: &str = "n3";
+
+/// Two nodes start with empty data directories and their old configuration. They form no cluster while they reach the
+/// third node, also if that takes some seconds. If they do not reach it, they form one, and all nodes report the two
+/// clusters when the third is back.
+fn two_empty_nodes_beside_the_survivor(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    cluster.suspend_clients(true);
+    cluster.run_for(secs(4))?;
+    let formed = marks(cluster, "cluster_formed");
+
+    for (directory, cut_off) in [("reachable", ms(0)), ("late", cluster.rng.duration(ms(500), secs(3)))] {
+        cluster.phase("two empty nodes start beside the survivor");
+        cut_from_nodes(cluster, SURVIVOR);
+        restart_in(cluster, Some(directory))?;
+        // They stop when the survivor tells them that their ids were used with other data.
+        let until = cluster.elapsed() + secs(10);
+        EMPTY.iter().for_each(|node| cluster.expect_stop(node, until));
+        cluster.run_for(cut_off)?;
+        heal(cluster);
+        cluster.run_for(until - cluster.elapsed())?;
+        if formed < marks(cluster, "cluster_formed") {
+            return Err(failure("no second cluster is formed", cluster.describe()));
+        }
+        require("two nodes that stop", cluster.take_stopped().len() == EMPTY.len(), cluster)?;
+    }
+
+    cluster.phase("two empty nodes do not reach the survivor, and form a second cluster");
+    cut_from_nodes(cluster, SURVIVOR);
+    restart_in(cluster, Some("unreachable"))?;
+    cluster.run_until("a first start without one member", secs(15), |c| formed < marks(c, "cluster_formed"))?;
+    cluster.run_for(secs(4))?;
+    heal(cluster);
+    let all_report = |c: &Cluster| c.nodes().iter().all(|node| 0 < mark(c, node, "other_cluster_found"));
+    cluster.run_until("all nodes report the two clusters", secs(15), all_report)?;
+
+    cluster.phase("the nodes get their data directories back");
+    restart_in(cluster, None)?;
+    cluster.suspend_clients(false);
+    ends_well(cluster)
+}
+
+fn restart_in(cluster: &mut Cluster, directory: Option<&str>) -> Result<(), Failure> {
+    set(cluster, &EMPTY, Life::Dead)?;
+    EMPTY.iter().for_each(|node| cluster.use_directory(node, directory));
+    set(cluster, &EMPTY, Life::Runs)
+}
