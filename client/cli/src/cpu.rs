@@ -20,7 +20,7 @@ pub(crate) fn pids_in(dir: &Path) -> Result<Vec<u32>, CliError> {
     paths.iter().map(pid).collect()
 }
 
-/// User and system time used by a process; `None` if it does not exist.
+/// User and system time used by a process; `None` if it does not exist, or the system is not Linux.
 pub(crate) fn used(pid: u32) -> Option<Duration> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     ticks(&stat).map(|ticks| Duration::from_secs_f64(ticks as f64 / ticks_per_second()))
@@ -49,7 +49,7 @@ mod tests {
     fn stat_lines_with_odd_names_are_read() {
         assert_eq!(ticks("7 (a) b) S 1 2 3 4 5 6 7 8 9 10 250 50 0 0"), Some(300));
         assert_eq!(ticks("7 (a) S 1"), None);
-        assert!(used(std::process::id()).is_some());
+        assert_eq!(used(std::process::id()).is_some(), cfg!(target_os = "linux"));
     }
 
     #[test]

@@ -14,7 +14,10 @@ mod redb;
 mod rows;
 mod sled;
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod sled_power_tests;
+// On other systems, sled syncs the whole file by itself.
+#[cfg(target_os = "linux")]
 mod sled_sync;
 mod state_store;
 

@@ -1,7 +1,7 @@
 //! The engine sled 0.34, with additional syncs that make its commits durable.
 //!
 //! sled overwrites old segments as soon as it considers their replacements stable, so its log must really be synced at
-//! that point: see [`super::sled_sync`]. sled never syncs its other files; this module does after each flush. sled
+//! that point: on Linux, `sled_sync` ensures that. sled never syncs its other files; this module does after each flush. sled
 //! stores a leaf that is larger than a quarter of a segment in a separate file. With segments of 8 MiB and values of 24
 //! KiB this does not happen; if it does, the commit fails. sled panics on some damage; a panic becomes an error here.
 //! Its background flush is off, so that only commits decide what is durable.
@@ -20,7 +20,6 @@ use bytes::Bytes;
 use super::error::StoreError;
 use super::guard;
 use super::rows::{Obsolete, RawBatch, RawStore};
-use super::sled_sync;
 use super::state_store::Rows;
 
 /// Size of sled's segments: 8 MiB. With our size of pieces, leaves stay inside them.
@@ -86,7 +85,8 @@ impl SledStore {
             synced: Mutex::default(),
             log_syncs: AtomicU64::new(0),
         };
-        if !sled_sync::is_in_use(&store.log) {
+        #[cfg(target_os = "linux")]
+        if !super::sled_sync::is_in_use(&store.log) {
             return Err(
                 io::Error::other("this program was linked without the function that syncs the files of sled").into()
             );
