@@ -1,5 +1,7 @@
 //! The gRPC API, call by call: results and refusals. A refusal changes nothing.
 
+mod http2;
+
 use std::future::Future;
 use std::pin::Pin;
 

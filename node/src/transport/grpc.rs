@@ -8,17 +8,24 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::StreamExt;
-use futures::future::BoxFuture;
-use http::{Request, Response};
+use futures::future::{BoxFuture, ready};
+use http::header::{ALLOW, CONTENT_TYPE};
+use http::{HeaderValue, Method, Request, Response, StatusCode};
 use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use millstream_proto::Yielding;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
+use tonic::Status;
 use tonic::body::Body;
+use tonic::server::NamedService;
 
 use crate::world::{BoxedIo, Connection, Incoming, spawn};
+
+/// Calls of a connection that may be cancelled before the server has seen them, for example while it stalls. One more closes the
+/// connection. hyper's default is 20; a client may have this many calls in progress, and all of them may time out.
+const CANCELLED_MAX: usize = 16_384;
 
 /// The response to a call. It is dropped if the client cancels the call.
 pub type ResponseFuture = BoxFuture<'static, Result<Response<Body>, Infallible>>;
@@ -29,10 +36,17 @@ pub type Handler = Arc<dyn Fn(Request<Body>, &Connection) -> ResponseFuture + Se
 /// The handler for a server that tonic has generated.
 pub fn handler<S>(server: S) -> Handler
 where
-    S: tower::Service<Request<Body>, Future = ResponseFuture> + Clone + Send + Sync + 'static,
+    S: tower::Service<Request<Body>, Future = ResponseFuture> + NamedService + Clone + Send + Sync + 'static,
 {
-    // Generated servers are always ready.
-    Arc::new(move |request, _| server.clone().call(request))
+    Arc::new(move |request, _| {
+        if request.uri().path().split('/').nth(1) != Some(S::NAME) {
+            // The generated server would answer without a message.
+            let problem = format!("this port serves only {}: check the port of the address", S::NAME);
+            return Box::pin(ready(Ok(Status::unimplemented(problem).into_http())));
+        }
+        // Generated servers are always ready.
+        server.clone().call(request)
+    })
 }
 
 /// Serves until `stop` is set and the calls in progress have ended. Aborting the task closes all connections.
@@ -42,8 +56,8 @@ pub fn serve(
     mut incoming: Incoming,
     stop: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
-    // As in tonic, no limit on reset streams: a client that cancels many calls must keep its connection.
-    builder.timer(TokioTimer::new()).auto_date_header(false).max_local_error_reset_streams(None);
+    // hyper's limit on the streams that a client makes the server reset, by invalid frames, stays in force (RUSTSEC-2024-0003).
+    builder.timer(TokioTimer::new()).auto_date_header(false).max_pending_accept_reset_streams(CANCELLED_MAX);
     spawn(async move {
         let mut connections = JoinSet::new();
         loop {
@@ -65,7 +79,10 @@ pub fn serve(
 
 async fn connection(builder: Builder<TokioExecutor>, handler: Handler, io: BoxedIo, stop: watch::Receiver<bool>) {
     let connection = Connection { peer: io.peer(), ..Connection::default() };
-    let service = service_fn(move |request: Request<_>| handler(request.map(Body::new), &connection));
+    let service = service_fn(move |request: Request<_>| match refuse_other_protocol(&request) {
+        Some(refusal) => Box::pin(ready(Ok(refusal))),
+        None => handler(request.map(Body::new), &connection),
+    });
     let mut serving = pin!(builder.serve_connection(TokioIo::new(io), service));
     let served = tokio::select! {
         biased;
@@ -78,6 +95,28 @@ async fn connection(builder: Builder<TokioExecutor>, handler: Handler, io: Boxed
     if let Err(error) = served {
         tracing::debug!(%error, "a gRPC connection failed");
     }
+}
+
+/// The response to a request that is not a gRPC call with protobuf messages. Its HTTP status is an error, so that other clients
+/// do not take it for a success.
+fn refuse_other_protocol<B>(request: &Request<B>) -> Option<Response<Body>> {
+    if request.method() != Method::POST {
+        let mut response = Status::internal("a gRPC call needs the method POST").into_http();
+        *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
+        response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
+        return Some(response);
+    }
+    if !request.headers().get(CONTENT_TYPE).is_some_and(is_grpc) {
+        let mut response = Status::invalid_argument("a gRPC call needs the content type application/grpc").into_http();
+        *response.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
+        return Some(response);
+    }
+    None
+}
+
+fn is_grpc(content_type: &HeaderValue) -> bool {
+    let media_type = content_type.as_bytes().split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii();
+    media_type.eq_ignore_ascii_case(b"application/grpc") || media_type.eq_ignore_ascii_case(b"application/grpc+proto")
 }
 
 async fn stopped(mut stop: watch::Receiver<bool>) {
