@@ -1069,6 +1069,22 @@ async fn health_and_reflection_are_served() {
     ];
     assert_eq!(names, expected);
 
+    // Tools need these types, and the files that they import, to decode the details of errors.
+    let mut ask = async |request| {
+        let request = ServerReflectionRequest { host: String::new(), message_request: Some(request) };
+        let answers = reflection.server_reflection_info(tokio_stream::once(request)).await.expect("answered");
+        let answer = answers.into_inner().message().await.expect("an answer").expect("not over").message_response;
+        let Some(MessageResponse::FileDescriptorResponse(files)) = answer else { panic!("{answer:?}") };
+        <prost_types::FileDescriptorProto as prost::Message>::decode(&*files.file_descriptor_proto[0]).expect("a file")
+    };
+    for symbol in ["google.rpc.Status", "google.rpc.ErrorInfo", "google.rpc.RetryInfo"] {
+        let file = ask(MessageRequest::FileContainingSymbol(symbol.into())).await;
+        assert_eq!(file.package(), "google.rpc");
+        for import in file.dependency {
+            assert_eq!(ask(MessageRequest::FileByFilename(import.clone())).await.name(), import);
+        }
+    }
+
     // The version that older tools use.
     use tonic_reflection::pb::v1alpha;
     use v1alpha::server_reflection_request::MessageRequest as OldRequest;

@@ -5,10 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::support::{Cluster, peer, run, wipe};
+use crate::api_support::{Clients, check_refused, seconds};
+use crate::support::{Cluster, Port, client_address, peer, run, wipe};
 use futures::TryStreamExt;
 use millstream_client::{Append, Client, Error, ErrorReason, Range, Read};
-use millstream_node::config::Config;
+use millstream_node::config::{Config, Secret};
+use millstream_node::world::RpcKind;
+use millstream_proto::admin::v1 as admin;
 
 /// A thread that appends until it is told to stop, and insists on each entry.
 struct Writer {
@@ -255,6 +258,87 @@ fn what_would_break_the_cluster_is_refused() {
     let error = run(client.add_learner(5, peer(5))).expect_err("another cluster's");
     refused(error, ErrorReason::MembershipRefused, "belongs to cluster");
     assert_eq!(cluster.status(leader).members.len(), 3);
+}
+
+#[test]
+fn a_wrong_port_is_refused_and_the_id_stays_free() {
+    for has_secret in [false, true] {
+        let protect = move |config: &mut Config| {
+            let secret = Secret::new(b"a secret that is long enough".to_vec());
+            config.security.cluster_secret = Some(secret).filter(|_| has_secret);
+        };
+        let mut cluster = Cluster::start(1, protect);
+        let with_ports = |config: &mut Config| {
+            protect(config);
+            (config.resp.listen, config.http_listen) = (Some("n2:7379".into()), Some("n2:7480".into()));
+        };
+        cluster.join(2, with_ports).expect("it starts");
+        let client = cluster.client([1]);
+        for address in ["n2:7420", "n2:7379", "n2:7480"] {
+            let error = run(client.add_learner(2, address)).expect_err("not the port for other nodes");
+            refused(error, ErrorReason::MembershipRefused, "give the node's peer address");
+        }
+        assert_eq!(run(client.add_learner(2, peer(2))).expect("added").len(), 2);
+    }
+}
+
+/// Generated clients of one node, which follow no redirection.
+fn raw(cluster: &Cluster, id: u64) -> Clients {
+    Clients::over(Arc::new(Port(cluster.network.clone())), &client_address(id))
+}
+
+#[test]
+fn a_follower_forwards_changes_of_the_members() {
+    let mut cluster = Cluster::start(3, |_| ());
+    cluster.join(4, |_| ()).expect("it starts");
+    let leader = cluster.eventually("a leader that all know", || {
+        cluster.status(1).leader_id.filter(|leader| (2..=3).all(|id| cluster.status(id).leader_id == Some(*leader)))
+    });
+    let follower = leader % 3 + 1;
+    run(async {
+        let mut c = raw(&cluster, follower).cluster;
+        let add = |peer_address| admin::AddLearnerRequest { node_id: 4, peer_address };
+        check_refused(c.add_learner(add(peer(9))).await, "MEMBERSHIP_NOT_READY", &[("node_id", "4")]);
+        check_refused(c.add_learner(add(client_address(4))).await, "MEMBERSHIP_REFUSED", &[("node_id", "4")]);
+        let members = c.add_learner(add(peer(4))).await.expect("added").into_inner().members;
+        assert_eq!(members.last().map(|member| (member.node_id, member.voter)), Some((4, false)));
+
+        let change =
+            |add_node_ids| admin::ChangeVotersRequest { add_node_ids, remove_node_ids: vec![], wait: seconds(30) };
+        check_refused(c.change_voters(change(vec![9])).await, "MEMBER_NOT_FOUND", &[("node_id", "9")]);
+        let members = c.change_voters(change(vec![4])).await.expect("promoted").into_inner().members;
+        assert_eq!(members.iter().filter(|member| member.voter).count(), 4);
+
+        let transfer = admin::TransferLeaderRequest { node_id: follower };
+        let term = c.transfer_leader(transfer).await.expect("transferred").into_inner().term;
+        assert_eq!(cluster.status(follower).term, term);
+    });
+    assert_eq!(cluster.leader(), follower);
+}
+
+#[test]
+fn a_forwarded_change_needs_a_current_permission() {
+    let cluster = Cluster::start(3, |_| ());
+    let leader = cluster.leader();
+    let follower = leader % 3 + 1;
+    let client = cluster.client([leader]);
+    // Users need a feature level, which the leader learns from the first answers of the others.
+    cluster.eventually("a user", || run(client.set_user("ada", ["on", ">pw", "+@all"])).ok());
+    cluster.converged();
+    let transfer = || {
+        let mut request = tonic::Request::new(admin::TransferLeaderRequest { node_id: leader });
+        request.metadata_mut().insert("authorization", "Basic YWRhOnB3".parse().expect("ASCII"));
+        run(async { raw(&cluster, follower).cluster.transfer_leader(request).await })
+    };
+    transfer().expect("permitted");
+
+    // The follower gets heartbeats, but not the log entry that takes the permission away.
+    cluster.cuts.lock().expect("not poisoned").insert((Some(RpcKind::Append), leader, follower));
+    run(client.set_user("ada", ["-cluster|members"])).expect("changed");
+    check_refused(transfer(), "NOT_READY", &[]);
+    cluster.heal();
+    cluster.converged();
+    check_refused(transfer(), "PERMISSION_DENIED", &[("action", "cluster|members")]);
 }
 
 #[test]

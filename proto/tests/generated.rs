@@ -6,6 +6,8 @@
 use std::path::Path;
 use std::{env, fs};
 
+use prost_types::{DescriptorProto, FileDescriptorSet};
+
 const GENERATED: &str = "src/generated";
 const SERVICES: &str = r#"#[cfg(feature = "services")]"#;
 const FILES: [&str; 8] = [
@@ -18,6 +20,41 @@ const FILES: [&str; 8] = [
     "millstream/admin/v1/user_service.proto",
     "millstream/internal/v1/raft.proto",
 ];
+
+/// The highest field number in the Rust struct `GetStatusResponse`.
+const STATUS_FIELD_MAX: i32 = 34;
+const STATUS_EXTENSION: &str = ".millstream.admin.v1.StatusExtension";
+
+/// Moves the newer fields of `GetStatusResponse` to a message of their own. The client library exports the struct as
+/// `NodeStatus`, so a new field in it would break programs that list all fields.
+fn split_status(mut files: FileDescriptorSet) -> FileDescriptorSet {
+    let file = files.file.iter_mut().find(|file| file.name().ends_with("cluster_service.proto")).expect("the file");
+    let status = file.message_type.iter().position(|message| message.name() == "GetStatusResponse").expect("defined");
+    let fields = &mut file.message_type[status].field;
+    let kept = fields.iter().take_while(|field| field.number() <= STATUS_FIELD_MAX).count();
+    let field = fields.split_off(kept);
+    // The comments move too. The path of a field is [4, index of the message, 2, index of the field].
+    let extension = file.message_type.len() as i32;
+    let locations = &mut file.source_code_info.as_mut().expect("comments").location;
+    for location in locations.iter_mut() {
+        if let [4, message, 2, field, ..] = &mut location.path[..]
+            && *message == status as i32
+            && kept as i32 <= *field
+        {
+            (*message, *field) = (extension, *field - kept as i32);
+        }
+    }
+    let comment = " The fields of GetStatusResponse that its Rust struct lacks.\n Decode it from the same bytes, or append its \
+                   encoding to that of the struct.";
+    locations.push(prost_types::source_code_info::Location {
+        path: vec![4, extension],
+        leading_comments: Some(comment.to_owned()),
+        ..Default::default()
+    });
+    let name = STATUS_EXTENSION.rsplit('.').next().map(str::to_owned);
+    file.message_type.push(DescriptorProto { name, field, ..Default::default() });
+    files
+}
 
 /// Compiles with protox, so that `protoc` is not needed.
 fn generate(out: &Path) {
@@ -34,9 +71,10 @@ fn generate(out: &Path) {
         .build_transport(false)
         .client_mod_attribute(".", SERVICES)
         .server_mod_attribute(".", SERVICES)
+        .message_attribute(STATUS_EXTENSION, "#[non_exhaustive]")
         .emit_rerun_if_changed(false)
         .out_dir(out)
-        .compile_fds(protox::compile(FILES, ["."]).expect("valid files"))
+        .compile_fds(split_status(protox::compile(FILES, ["."]).expect("valid files")))
         .expect("generated");
 }
 

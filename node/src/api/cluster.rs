@@ -1,24 +1,32 @@
-//! `millstream.admin.v1.ClusterService`. Every node reports its status; only the leader changes the members, and other nodes
-//! answer NOT_LEADER with its address.
+//! `millstream.admin.v1.ClusterService`. Every node reports its own status and makes its own backups; the leader changes the
+//! members.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::future::ready;
+use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures::StreamExt;
 use millstream_proto::admin::v1 as pb;
 use millstream_proto::admin::v1::backup_response::Part;
-use millstream_proto::admin::v1::cluster_service_server::ClusterService;
+use prost::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::server::Grpc;
 use tonic::{Request, Response, Status};
 
-use super::call::{Answer, Api};
+use super::call::{Answer, Api, Encoded, Rpcs};
+use super::codec::{BytesCodec, decode};
 use super::errors::ApiError;
 use super::values;
-use crate::replica::{self, MemberStatus, Replica, Role};
+use crate::access::{self, Caller};
+use crate::network::{MemberChange, MembersChanged, VOTERS_WAIT_MAX};
+use crate::replica::{self, Replica, Role};
+use crate::transport::grpc::Handler;
 use crate::world::spawn;
 
-/// Longest wait for new voters.
-const WAIT_MAX: Duration = Duration::from_secs(30);
 /// Bytes of a backup in one message.
 const BACKUP_CHUNK_BYTES: u64 = 512 << 10;
 /// Messages of a backup that wait for the connection.
@@ -30,14 +38,27 @@ const BACKUP_IDLE: Duration = Duration::from_secs(30);
 /// Ids in one call.
 const NODES_MAX: usize = 100;
 
-#[tonic::async_trait]
-impl ClusterService for Api {
-    async fn get_status(&self, _: Request<pb::GetStatusRequest>) -> Result<Response<pb::GetStatusResponse>, Status> {
-        Ok(Response::new(status(self.service.replica.status())))
+/// The unary RPCs. The generated server cannot be used, because its status lacks the fields of [`pb::StatusExtension`].
+pub(super) const RPCS: Rpcs = &[
+    ("GetStatus", |api, _, request| Box::pin(ready(api.get_status(request)))),
+    ("AddLearner", |api, caller, request| Box::pin(api.add_learner(caller, request))),
+    ("ChangeVoters", |api, caller, request| Box::pin(api.change_voters(caller, request))),
+    ("TransferLeader", |api, caller, request| Box::pin(api.transfer_leader(caller, request))),
+];
+
+/// The path of the streaming RPC, whose handler is [`backups`].
+pub(super) const BACKUP: &str = "/millstream.admin.v1.ClusterService/Backup";
+
+impl Api {
+    fn get_status(&self, request: Bytes) -> Answer<Encoded> {
+        let pb::GetStatusRequest {} = decode(request)?;
+        let (status, extension) = status(self.service.replica.status());
+        // Protobuf reads two messages in a row as one with the fields of both.
+        Ok(Response::new([status.encode_to_vec(), extension.encode_to_vec()].concat()))
     }
 
-    async fn add_learner(&self, request: Request<pb::AddLearnerRequest>) -> Answer<pb::AddLearnerResponse> {
-        let pb::AddLearnerRequest { node_id, peer_address } = request.into_inner();
+    async fn add_learner(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+        let pb::AddLearnerRequest { node_id, peer_address } = decode(request)?;
         let node_id = self::node_id("node_id", node_id)?;
         let is_address = matches!(peer_address.rsplit_once(':'), Some((host, port))
             if !host.is_empty() && port.parse::<u16>().is_ok() && http::uri::Authority::try_from(&*peer_address).is_ok());
@@ -48,44 +69,69 @@ impl ClusterService for Api {
         if limit < peer_address.len() {
             return Err(ApiError::too_large("peer_address", limit as u64, "bytes").into());
         }
-        self.service.replica.add_learner(node_id, &peer_address).await.map_err(ApiError::from)?;
-        Ok(Response::new(pb::AddLearnerResponse { members: self.members() }))
+        let change = MemberChange::AddLearner { node_id, peer_address };
+        let members = self.change_members(caller, "AddLearner", change).await?.members;
+        self.executed(None, |_| Ok(pb::AddLearnerResponse { members }.encode_to_vec()))
     }
 
-    async fn change_voters(&self, request: Request<pb::ChangeVotersRequest>) -> Answer<pb::ChangeVotersResponse> {
-        let pb::ChangeVotersRequest { add_node_ids, remove_node_ids, wait } = request.into_inner();
+    async fn change_voters(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+        let pb::ChangeVotersRequest { add_node_ids, remove_node_ids, wait } = decode(request)?;
         let add = node_ids("add_node_ids", &add_node_ids)?;
         let remove = node_ids("remove_node_ids", &remove_node_ids)?;
         if add.is_empty() && remove.is_empty() {
             return Err(ApiError::invalid("add_node_ids", "no node is to be added or removed").into());
         }
         let wait = values::wait(wait)?;
-        if WAIT_MAX < wait {
-            return Err(ApiError::too_large("wait", WAIT_MAX.as_secs(), "seconds").into());
+        if VOTERS_WAIT_MAX < wait {
+            return Err(ApiError::too_large("wait", VOTERS_WAIT_MAX.as_secs(), "seconds").into());
         }
-        self.service.replica.change_voters(&add, &remove, wait).await.map_err(ApiError::from)?;
-        Ok(Response::new(pb::ChangeVotersResponse { members: self.members() }))
+        let change = MemberChange::ChangeVoters { add, remove, wait };
+        let members = self.change_members(caller, "ChangeVoters", change).await?.members;
+        self.executed(None, |_| Ok(pb::ChangeVotersResponse { members }.encode_to_vec()))
     }
 
-    async fn transfer_leader(&self, request: Request<pb::TransferLeaderRequest>) -> Answer<pb::TransferLeaderResponse> {
-        let node_id = self::node_id("node_id", request.into_inner().node_id)?;
-        let term = self.service.replica.transfer_leader(node_id).await.map_err(ApiError::from)?;
-        Ok(Response::new(pb::TransferLeaderResponse { term }))
+    async fn transfer_leader(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+        let pb::TransferLeaderRequest { node_id } = decode(request)?;
+        let change = MemberChange::TransferLeader { node_id: self::node_id("node_id", node_id)? };
+        let term = self.change_members(caller, "TransferLeader", change).await?.term;
+        // The response names no leader, because this node may still follow the former one.
+        Ok(Response::new(pb::TransferLeaderResponse { term }.encode_to_vec()))
     }
 
-    type BackupStream = ReceiverStream<Result<pb::BackupResponse, Status>>;
+    async fn change_members(
+        &self,
+        caller: &Caller,
+        rpc: &str,
+        change: MemberChange,
+    ) -> Result<MembersChanged, ApiError> {
+        // An RPC that is missing in the table is not permitted.
+        let action = access::by_rpc(&format!("/millstream.admin.v1.ClusterService/{rpc}")).unwrap_or(usize::MAX);
+        self.service.change_members(caller, action, &change).await
+    }
+}
 
-    async fn backup(&self, _: Request<pb::BackupRequest>) -> Answer<Self::BackupStream> {
-        let (parts, sent) = mpsc::channel(BACKUP_AHEAD);
-        let replica = self.service.replica.clone();
-        spawn(async move {
-            if let Err(failure) = send_backup(&replica, &parts).await {
-                // The client may be gone.
-                let _ = parts.send(Err(failure.into())).await;
-            }
+/// The handler of [`BACKUP`].
+pub(super) fn backups(replica: Replica) -> Handler {
+    Arc::new(move |request, _| {
+        let replica = replica.clone();
+        let backup = tower::service_fn(move |request: Request<Bytes>| {
+            let parts = decode(request.into_inner()).map(|pb::BackupRequest {}| begin_backup(replica.clone()));
+            let encoded = parts.map(|parts| parts.map(|part| part.map(|part| part.encode_to_vec())));
+            ready(encoded.map(Response::new).map_err(Status::from))
         });
-        Ok(Response::new(ReceiverStream::new(sent)))
-    }
+        Box::pin(async move { Ok::<_, Infallible>(Grpc::new(BytesCodec).server_streaming(backup, request).await) })
+    })
+}
+
+fn begin_backup(replica: Replica) -> ReceiverStream<Result<pb::BackupResponse, Status>> {
+    let (parts, sent) = mpsc::channel(BACKUP_AHEAD);
+    spawn(async move {
+        if let Err(failure) = send_backup(&replica, &parts).await {
+            // The client may be gone.
+            let _ = parts.send(Err(failure.into())).await;
+        }
+    });
+    ReceiverStream::new(sent)
 }
 
 /// Sends a backup, as long as somebody takes it.
@@ -124,12 +170,6 @@ async fn send_backup(
     Ok(())
 }
 
-impl Api {
-    fn members(&self) -> Vec<pb::Member> {
-        self.service.replica.status().members.into_iter().map(member).collect()
-    }
-}
-
 fn node_id(field: &str, node_id: u64) -> Result<u64, ApiError> {
     if node_id == 0 { Err(ApiError::invalid(field, "a node's id is at least 1")) } else { Ok(node_id) }
 }
@@ -141,7 +181,7 @@ fn node_ids(field: &str, ids: &[u64]) -> Result<BTreeSet<u64>, ApiError> {
     ids.iter().map(|id| node_id(field, *id)).collect()
 }
 
-fn status(status: replica::Status) -> pb::GetStatusResponse {
+fn status(status: replica::Status) -> (pb::GetStatusResponse, pb::StatusExtension) {
     let replica::Status {
         cluster_id,
         node_id,
@@ -171,7 +211,7 @@ fn status(status: replica::Status) -> pb::GetStatusResponse {
         Role::Learner => pb::NodeRole::Learner,
         Role::LeaderWithoutQuorum => pb::NodeRole::LeaderWithoutQuorum,
     };
-    pb::GetStatusResponse {
+    let status = pb::GetStatusResponse {
         cluster_id: cluster_id.to_string(),
         node_id,
         role: role.into(),
@@ -182,7 +222,7 @@ fn status(status: replica::Status) -> pb::GetStatusResponse {
         applied_index,
         checkpoint_index,
         state_digest: format!("{state_digest:032x}"),
-        members: members.into_iter().map(member).collect(),
+        members: members.into_iter().map(Into::into).collect(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         durable_index,
         first_log_index,
@@ -195,10 +235,6 @@ fn status(status: replica::Status) -> pb::GetStatusResponse {
         scrub_last_round_ms: scrub.last_round_ms.unwrap_or(0),
         removed,
         feature_level,
-    }
-}
-
-fn member(member: MemberStatus) -> pb::Member {
-    let MemberStatus { node_id, peer_address, client_address, voter, matched_index, answers } = member;
-    pb::Member { node_id, peer_address, client_address, voter, matched_index, answers }
+    };
+    (status, pb::StatusExtension::default())
 }

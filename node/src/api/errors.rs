@@ -33,11 +33,13 @@ pub(crate) struct ApiError {
     /// Sorted, so that equal failures are equal bytes.
     metadata: BTreeMap<&'static str, String>,
     retry_delay: Option<Duration>,
+    /// Replaces the status code of the reason.
+    code: Option<Code>,
 }
 
 impl ApiError {
     fn new(reason: ErrorReason, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into(), metadata: BTreeMap::new(), retry_delay: None }
+        Self { reason, message: message.into(), metadata: BTreeMap::new(), retry_delay: None, code: None }
     }
 
     fn with(mut self, key: &'static str, value: impl ToString) -> Self {
@@ -225,6 +227,11 @@ impl From<Unavailable> for ApiError {
                     .with("leader_address", client_address)
             }
             Unavailable::NoLeader => Self::no_leader("no leader is known"),
+            // A client that is connected to the leader itself gets this code from its library.
+            Unavailable::CommitUnknown(problem) if problem == Unavailable::LEADER_LOST => Self {
+                code: Some(Code::Unavailable),
+                ..Self::commit_unknown(format!("{problem}; the call may or may not have been applied"))
+            },
             Unavailable::CommitUnknown(problem) => Self::commit_unknown(problem),
             Unavailable::NotReady => Self::new(ErrorReason::NotReady, "the node is starting, stopping or far behind"),
             Unavailable::Stopped => Self::stopped("the node has stopped"),
@@ -302,7 +309,7 @@ impl ApiError {
 
 impl From<ApiError> for OperationError {
     fn from(error: ApiError) -> Self {
-        let ApiError { reason, message, metadata, retry_delay: _ } = error;
+        let ApiError { reason, message, metadata, retry_delay: _, code: _ } = error;
         let metadata = metadata.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
         Self { reason: reason.into(), message: shortened(&message), metadata }
     }
@@ -310,10 +317,11 @@ impl From<ApiError> for OperationError {
 
 impl From<ApiError> for Status {
     fn from(error: ApiError) -> Self {
-        let ApiError { reason, message, metadata, retry_delay } = error;
+        let ApiError { reason, message, metadata, retry_delay, code } = error;
         let message = shortened(&message);
         // Every reason but UNSPECIFIED has a row, and nothing above makes that one.
-        let (name, code) = reasons::traits(reason).map_or(("", Code::Unknown as i32), |row| (row.name, row.code));
+        let (name, usual_code) = reasons::traits(reason).map_or(("", Code::Unknown as i32), |row| (row.name, row.code));
+        let code = code.map_or(usual_code, i32::from);
         let metadata = metadata.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
         let info = ErrorInfo { reason: name.to_owned(), domain: reasons::DOMAIN.to_owned(), metadata };
         let retry_delay = retry_delay.and_then(|delay| prost_types::Duration::try_from(delay).ok());
@@ -501,6 +509,12 @@ mod tests {
             ),
             (Unavailable::NoLeader.into(), "NO_LEADER", Code::Unavailable, &[]),
             (Unavailable::CommitUnknown("timed out".into()).into(), "COMMIT_UNKNOWN", Code::Unknown, &[]),
+            (
+                Unavailable::CommitUnknown(Unavailable::LEADER_LOST.into()).into(),
+                "COMMIT_UNKNOWN",
+                Code::Unavailable,
+                &[],
+            ),
             (Unavailable::NotReady.into(), "NOT_READY", Code::Unavailable, &[]),
             (Unavailable::Stopped.into(), "NODE_STOPPED", Code::Unknown, &[]),
             (

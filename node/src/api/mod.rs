@@ -28,7 +28,7 @@ mod values;
 
 use std::sync::Arc;
 
-use millstream_proto::admin::v1::cluster_service_server::{self, ClusterServiceServer};
+use millstream_proto::admin::v1::cluster_service_server;
 use millstream_proto::admin::v1::user_service_server::{self, UserServiceServer};
 use millstream_proto::v1::{
     batch_service_server, consumer_group_service_server, session_service_server, stream_service_server,
@@ -56,6 +56,8 @@ pub(crate) fn handler(service: Service) -> Result<Handler, String> {
         tonic_reflection::server::Builder::configure()
             .include_reflection_service(false)
             .register_encoded_file_descriptor_set(millstream_proto::DESCRIPTORS)
+            // `google.rpc`: without it, tools cannot decode the details of errors.
+            .register_encoded_file_descriptor_set(tonic_types::pb::FILE_DESCRIPTOR_SET)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
             .register_encoded_file_descriptor_set(tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET)
             .register_encoded_file_descriptor_set(tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET)
@@ -76,7 +78,8 @@ pub(crate) fn handler(service: Service) -> Result<Handler, String> {
         .rpcs(consumer_group_service_server::SERVICE_NAME, groups::RPCS)
         .rpcs(batch_service_server::SERVICE_NAME, batch::RPCS)
         .rpcs(session_service_server::SERVICE_NAME, sessions::RPCS)
-        .server(ClusterServiceServer::from_arc(api.clone()))
+        .method(cluster::BACKUP, cluster::backups(api.service.replica.clone()))
+        .rpcs(cluster_service_server::SERVICE_NAME, cluster::RPCS)
         .server(UserServiceServer::from_arc(api))
         .public_server(health)
         .public_server(reflection_v1)

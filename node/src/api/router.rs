@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::ready;
 use http::{HeaderMap, HeaderName, Request, Response};
+use millstream_proto::internal::v1::raft_service_server;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 use tonic::body::Body;
@@ -36,7 +37,7 @@ const AHEAD: Duration = Duration::from_millis(2);
 
 pub(super) struct Router {
     api: Arc<Api>,
-    /// With the full name of the service.
+    /// With the full name of a service or the path of a method. The first that fits is used.
     routes: Vec<(&'static str, Route)>,
     request_bytes_max: usize,
 }
@@ -69,6 +70,12 @@ impl Router {
         self
     }
 
+    /// Adds a method that is not unary. It must precede the other methods of its service.
+    pub(super) fn method(mut self, path: &'static str, handler: Handler) -> Self {
+        self.routes.push((path, Route::Server(handler)));
+        self
+    }
+
     pub(super) fn server<S: Server>(mut self, server: S) -> Self {
         self.routes.push((S::NAME, Route::Server(grpc::handler(server))));
         self
@@ -87,7 +94,11 @@ impl Router {
         let unknown = || Status::unimplemented("this node has no such method");
         let names = request.uri().path().strip_prefix('/').and_then(|path| path.split_once('/'));
         let (service, method) = names.ok_or_else(unknown)?;
-        let (_, route) = self.routes.iter().find(|(name, _)| *name == service).ok_or_else(unknown)?;
+        let route = self.routes.iter().find(|(name, _)| *name == service || *name == request.uri().path());
+        let (_, route) = route.ok_or_else(|| match service {
+            raft_service_server::SERVICE_NAME => Status::unimplemented("this port is for clients, not for other nodes"),
+            _ => unknown(),
+        })?;
         let end = deadline(request.headers());
         let response = match route {
             Route::PublicServer(server) => return Ok(server(request, connection)),

@@ -18,16 +18,6 @@ use super::{PeerError, Peers};
 use crate::types::NodeId;
 use crate::world::{OnAnswer, OnRequest, RpcKind};
 
-/// Executes on the leader what followers ask for. A call is dropped when the caller goes away.
-#[tonic::async_trait]
-pub trait CommandCalls: Send + Sync + 'static {
-    /// Executes a command. Calls `on_blocked` when the call begins to wait, possibly several times.
-    async fn execute(&self, call: Execute<'_>, on_blocked: &(dyn Fn() + Sync)) -> Executed;
-
-    /// Where a log entry is on stable storage; `None`: this node does not lead.
-    fn stored(&self, log_index: u64) -> Option<Stored>;
-}
-
 /// A command for the leader.
 #[derive(Debug, Clone, Copy)]
 pub struct Execute<'c> {
@@ -99,6 +89,11 @@ pub enum Unavailable {
     },
 }
 
+impl Unavailable {
+    /// The text of [`CommitUnknown`](Self::CommitUnknown) for a call that was sent to a leader that then disappeared.
+    pub const LEADER_LOST: &str = "the connection to the leader was lost before it answered";
+}
+
 /// Where a log entry is on stable storage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Stored {
@@ -131,39 +126,48 @@ pub(super) fn executed_to_pb(executed: Executed) -> pb::ExecuteResult {
 }
 
 fn result_to_pb(executed: Executed) -> Kind {
+    match executed {
+        Ok(Some(Committed { log_index, term, outcome, entries })) => {
+            Kind::Executed(pb::Executed { log_index, term, applied: encode_applied(&outcome, &entries) })
+        }
+        Ok(None) => Kind::Nothing(pb::Nothing {}),
+        Err(unavailable) => Kind::NotExecuted(unavailable_to_pb(unavailable)),
+    }
+}
+
+pub(super) fn unavailable_to_pb(unavailable: Unavailable) -> pb::NotExecuted {
     let failed = |reason: Reason| pb::NotExecuted { reason: reason.into(), ..Default::default() };
     let unknown = |problem| pb::NotExecuted { problem, ..failed(Reason::Unknown) };
-    Kind::NotExecuted(match executed {
-        Ok(Some(Committed { log_index, term, outcome, entries })) => {
-            let applied = encode_applied(&outcome, &entries);
-            return Kind::Executed(pb::Executed { log_index, term, applied });
-        }
-        Ok(None) => return Kind::Nothing(pb::Nothing {}),
-        Err(Unavailable::NotLeader(leader)) => {
-            pb::NotExecuted { leader_id: leader.node_id, ..failed(Reason::NotLeader) }
-        }
-        Err(Unavailable::NoLeader) => failed(Reason::NotLeader),
-        Err(Unavailable::NotReady) => failed(Reason::NotReady),
-        Err(Unavailable::Overloaded { limit }) => pb::NotExecuted { limit, ..failed(Reason::Overloaded) },
-        Err(Unavailable::DiskFull { nodes }) => pb::NotExecuted { nodes, ..failed(Reason::DiskFull) },
-        Err(Unavailable::CommitUnknown(problem)) => unknown(problem),
-        Err(Unavailable::Stopped) => unknown("the node has stopped".into()),
-    })
+    match unavailable {
+        Unavailable::NotLeader(leader) => pb::NotExecuted { leader_id: leader.node_id, ..failed(Reason::NotLeader) },
+        Unavailable::NoLeader => failed(Reason::NotLeader),
+        Unavailable::NotReady => failed(Reason::NotReady),
+        Unavailable::Overloaded { limit } => pb::NotExecuted { limit, ..failed(Reason::Overloaded) },
+        Unavailable::DiskFull { nodes } => pb::NotExecuted { nodes, ..failed(Reason::DiskFull) },
+        Unavailable::CommitUnknown(problem) => unknown(problem),
+        Unavailable::Stopped => unknown("the node has stopped".into()),
+    }
 }
 
 /// After an answer that cannot be read, the outcome is unknown.
+fn unreadable() -> Unavailable {
+    Unavailable::CommitUnknown("the leader's answer cannot be read".into())
+}
+
 fn executed_from_pb(result: Option<pb::ExecuteResult>) -> Executed {
-    let unreadable = || Unavailable::CommitUnknown("the leader's answer cannot be read".into());
-    let failed = match result.and_then(|result| result.result) {
+    match result.and_then(|result| result.result) {
         Some(Kind::Executed(pb::Executed { log_index, term, applied })) => {
             let (outcome, entries) = decode_applied(&applied).map_err(|_| unreadable())?;
-            return Ok(Some(Committed { log_index, term, outcome, entries }));
+            Ok(Some(Committed { log_index, term, outcome, entries }))
         }
-        Some(Kind::Nothing(pb::Nothing {})) => return Ok(None),
-        Some(Kind::NotExecuted(failed)) => failed,
-        None => return Err(unreadable()),
-    };
-    Err(match failed.reason() {
+        Some(Kind::Nothing(pb::Nothing {})) => Ok(None),
+        Some(Kind::NotExecuted(failed)) => Err(unavailable_from_pb(failed)),
+        None => Err(unreadable()),
+    }
+}
+
+pub(super) fn unavailable_from_pb(failed: pb::NotExecuted) -> Unavailable {
+    match failed.reason() {
         Reason::NotLeader if failed.leader_id == 0 => Unavailable::NoLeader,
         Reason::NotLeader => {
             Unavailable::NotLeader(LeaderHint { node_id: failed.leader_id, client_address: String::new() })
@@ -173,7 +177,7 @@ fn executed_from_pb(result: Option<pb::ExecuteResult>) -> Executed {
         Reason::DiskFull => Unavailable::DiskFull { nodes: failed.nodes },
         Reason::Unknown => Unavailable::CommitUnknown(failed.problem),
         Reason::Unspecified => unreadable(),
-    })
+    }
 }
 
 impl Peers {

@@ -16,6 +16,7 @@
 //! This module neither retries nor queues calls: a call is answered or fails within its deadline, and openraft decides
 //! what to do next.
 
+mod address;
 mod calls;
 mod commands;
 mod convert;
@@ -26,6 +27,7 @@ mod fetch_snapshot;
 mod identity;
 mod join;
 mod link;
+mod membership;
 mod options;
 mod outages;
 mod pacing;
@@ -37,14 +39,16 @@ mod service;
 mod snapshot;
 mod throttle;
 
+pub use address::AddressError;
 pub use calls::{RaftCalls, ReadIndexRefused, RegisterOutcome};
-pub use commands::{CommandCalls, Committed, Execute, Executed, LeaderHint, Stored, Unavailable};
+pub use commands::{Committed, Execute, Executed, LeaderHint, Stored, Unavailable};
 pub use digest::{Sample, StateDigest};
 pub use error::PeerError;
 pub use factory::{NetworkFactory, PeerNetwork};
 pub use identity::{IdentityError, PeerContext, Stamp};
 pub use join::{JoinOutcome, JoinRequest, ask_to_join};
+pub use membership::{ChangeOutcome, MemberChange, MembersChanged, MembershipError, VOTERS_WAIT_MAX};
 pub use options::NetworkOptions;
 pub use peers::{Peers, Transfer};
-pub use service::{RaftApi, raft_service, server_builder};
+pub use service::{CommandCalls, RaftApi, raft_service, server_builder};
 pub use snapshot::{Reception, SnapshotBytes, SnapshotOffer, SnapshotSink, SnapshotSource};

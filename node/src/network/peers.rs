@@ -85,23 +85,6 @@ impl Peers {
         self.addresses.lock().unwrap_or_else(PoisonError::into_inner).get(&node_id).cloned()
     }
 
-    /// Whether exactly this node answers at `address`, even if it is usually called at another one.
-    pub async fn is_at(&self, node_id: NodeId, address: &str) -> bool {
-        // A separate channel: the existing ones must stay in use.
-        let Ok(link) = Link::new(&self.world, address, &self.options) else { return false };
-        let request = pb::ReadIndexRequest { envelope: Some(self.context.envelope(node_id)) };
-        let mut client = link.client();
-        match tokio::time::timeout(self.options.call_timeout, client.read_index(request)).await {
-            Ok(Ok(response)) => {
-                let answer = response.into_inner();
-                self.context.check(answer.envelope.as_ref(), Some(node_id)).is_ok()
-            }
-            // The node has checked the envelope before it returned this error, so it is the right one.
-            Ok(Err(status)) => refusal(&status).is_none() && is_answer(status.code()),
-            Err(_) => false,
-        }
-    }
-
     /// Asks the leader for a log entry that covers every command acknowledged before the call. Returns `Other` if `to`
     /// is not the leader.
     pub async fn read_index(&self, to: NodeId, address: &str) -> Result<LogId, PeerError> {
@@ -379,7 +362,7 @@ fn is_answer(code: Code) -> bool {
 }
 
 /// Whether a call failed because its connection could not be made.
-fn is_connect_error(status: &Status) -> bool {
+pub(super) fn is_connect_error(status: &Status) -> bool {
     let mut causes = std::iter::successors(std::error::Error::source(status), |cause| (*cause).source());
     causes.any(|cause| cause.is::<tonic::ConnectError>())
 }

@@ -21,7 +21,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::calls::{RaftCalls, ReadIndexRefused};
-use super::commands::{self, CommandCalls, Execute};
+use super::commands::{self, Execute, Executed, Stored};
 use super::convert::{
     append_from_pb, append_response_to_pb, present_vote, stream_result_to_pb, transfer_from_pb, vote_request_from_pb,
     vote_response_to_pb,
@@ -31,6 +31,7 @@ use super::fetch_snapshot;
 use super::identity::PeerContext;
 use super::join::{JoinOutcome, JoinRequest};
 use super::link::FRAME_BYTES;
+use super::membership::{self, ChangeOutcome, MemberChange, MembershipError};
 use super::options::NetworkOptions;
 use super::receive_snapshot::Receiver;
 use super::snapshot::SnapshotOffer;
@@ -41,6 +42,19 @@ use crate::world::{World, spawn};
 
 /// Messages of a snapshot transfer that are prepared before the connection takes them.
 const SNAPSHOT_ANSWERS: usize = 2;
+
+/// Executes on the leader what followers ask for. A call is dropped when the caller goes away.
+#[tonic::async_trait]
+pub trait CommandCalls: Send + Sync + 'static {
+    /// Executes a command. Calls `on_blocked` when the call begins to wait, possibly several times.
+    async fn execute(&self, call: Execute<'_>, on_blocked: &(dyn Fn() + Sync)) -> Executed;
+
+    /// Changes the membership, unless the users have changed after the log index `users_at`.
+    async fn change_members(&self, change: MemberChange, users_at: u64) -> Result<ChangeOutcome, MembershipError>;
+
+    /// Where a log entry is on stable storage; `None`: this node does not lead.
+    fn stored(&self, log_index: u64) -> Option<Stored>;
+}
 
 /// The service for the peer port.
 pub fn raft_service(
@@ -334,6 +348,18 @@ impl RaftService for RaftApi {
         let signed =
             answers.map(move |step| Ok(pb::ExecuteWaitingResponse { envelope: signer.sign(from), step: Some(step) }));
         Ok(Response::new(Box::pin(signed)))
+    }
+
+    async fn change_members(
+        &self,
+        request: Request<pb::ChangeMembersRequest>,
+    ) -> Result<Response<pb::ChangeMembersResponse>, Status> {
+        let pb::ChangeMembersRequest { envelope, users_at, change } = request.into_inner();
+        let from = self.0.admit(envelope.as_ref(), None)?;
+        let change = change.ok_or_else(|| Status::invalid_argument("an unknown change of the membership"))?;
+        let outcome = self.0.commands.change_members(membership::change_from_pb(change), users_at).await;
+        let result = Some(membership::outcome_to_pb(outcome));
+        Ok(Response::new(pb::ChangeMembersResponse { envelope: self.0.sign(from), result }))
     }
 
     async fn stored(&self, request: Request<pb::StoredRequest>) -> Result<Response<pb::StoredResponse>, Status> {

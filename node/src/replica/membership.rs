@@ -23,40 +23,14 @@ use tokio::time::Instant;
 use super::handle::{Inner, Replica};
 use super::leadership::not_leader;
 use super::outcome::{Freshness, Leadership, Unavailable};
-use crate::network::PeerError;
+use crate::network::AddressError;
+pub use crate::network::MembershipError;
 use crate::types::{NodeId, PeerNode, StoredMembership, TypeConfig};
 
 /// A node that is at most this many entries behind may become a voter or the leader: it will catch up soon.
 const LAG_MAX: u64 = 2_000;
 /// Time between two checks of the progress of a learner.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
-
-/// Why the membership was not changed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum MembershipError {
-    /// As for any command, for example because no leader is known.
-    Unavailable(Unavailable),
-    /// The node is not a member.
-    NotFound { node_id: u64 },
-    /// The change is not allowed, and will not be later.
-    Refused {
-        node_id: u64,
-        /// The reason, and what to do.
-        problem: String,
-    },
-    /// The change may be possible later.
-    NotReady {
-        /// `None` if the problem concerns no single node.
-        node_id: Option<u64>,
-        problem: String,
-    },
-}
-
-impl From<Unavailable> for MembershipError {
-    fn from(unavailable: Unavailable) -> Self {
-        Self::Unavailable(unavailable)
-    }
-}
 
 fn refused(node_id: u64, problem: impl Into<String>) -> MembershipError {
     MembershipError::Refused { node_id, problem: problem.into() }
@@ -129,14 +103,11 @@ impl Replica {
         if self.inner.shared.node_id() == node_id {
             return Err(refused(node_id, "this is the leader's own id"));
         }
-        // Any answer proves that this node is reachable at the address, and does not belong to another cluster.
-        match self.inner.peers.read_index(node_id, peer_address).await {
-            Ok(_) | Err(PeerError::Other(_)) => {}
-            Err(PeerError::Identity(problem)) => return Err(refused(node_id, problem)),
-            Err(PeerError::Unreachable(problem) | PeerError::NotSent(problem)) => {
-                return Err(not_ready(node_id, format!("start the node with --join first: {problem}")));
-            }
-        }
+        // A member with a wrong address could only be removed, which uses up its id.
+        self.inner.peers.check_address(node_id, peer_address).await.map_err(|error| match error {
+            AddressError::Absent(problem) => not_ready(node_id, format!("start the node with --join first: {problem}")),
+            AddressError::Unwelcome(problem) | AddressError::WrongPort(problem) => refused(node_id, problem),
+        })?;
         let node = PeerNode { peer_address: peer_address.to_owned() };
         self.change(ChangeMembers::AddNodes([(node_id, node)].into()), true, node_id).await
     }
@@ -478,7 +449,7 @@ pub(crate) async fn update_addresses(replica: &Replica) -> usize {
         };
         let is_there = match *node_id == shared.node_id() {
             true => members.nodes.len() == 1 && may_replace(&node.peer_address, &address),
-            false => peers.is_at(*node_id, &address).await,
+            false => peers.check_address(*node_id, &address).await.is_ok(),
         };
         if !is_there {
             not_there += 1;

@@ -8,7 +8,7 @@ use openraft::async_runtime::WatchReceiver;
 use super::handle::Replica;
 use super::leadership::{leader_hint, peer_address};
 use super::outcome::{Leadership, Unavailable};
-use crate::network::{Execute, Executed, PeerError, Stored};
+use crate::network::{ChangeOutcome, Execute, Executed, MemberChange, MembershipError, PeerError, Stored};
 use crate::types::NodeId;
 
 impl Replica {
@@ -33,6 +33,26 @@ impl Replica {
                 Ok(Err(Unavailable::NotLeader(leader_hint(&self.inner.shared, leader.node_id))))
             }
             executed => executed,
+        }
+    }
+
+    /// Sends a change of the membership to the leader. After [`PeerError::Unreachable`], the outcome is unknown.
+    pub(crate) async fn change_members_at(
+        &self,
+        leader: NodeId,
+        change: &MemberChange,
+        users_at: u64,
+        deadline: Duration,
+    ) -> Result<Result<ChangeOutcome, MembershipError>, PeerError> {
+        let Some(address) = peer_address(&self.inner.raft, leader) else {
+            return Ok(Err(Unavailable::NoLeader.into()));
+        };
+        match self.inner.peers.change_members(leader, &address, change, users_at, deadline).await {
+            // The answer has only the id of the new leader.
+            Ok(Err(MembershipError::Unavailable(Unavailable::NotLeader(leader)))) => {
+                Ok(Err(Unavailable::NotLeader(leader_hint(&self.inner.shared, leader.node_id)).into()))
+            }
+            outcome => outcome,
         }
     }
 

@@ -6,7 +6,9 @@ use millstream_streams::{Command, Query, RequestId};
 use tokio::time::Instant;
 
 use super::{Answered, Error, Result, Service, consumer_times};
-use crate::network::{CommandCalls, Committed, Execute, Executed, Stored};
+use crate::network::{
+    ChangeOutcome, CommandCalls, Committed, Execute, Executed, MemberChange, MembershipError, Stored,
+};
 use crate::replica::{Freshness, Leadership, Unavailable};
 
 /// Executes the commands that followers send.
@@ -19,6 +21,14 @@ impl CommandCalls for LeaderCalls {
             Ok(()) => self.0.execute_here(call, on_blocked).await,
             Err(refusal) => Ok(Some(Committed::refused(refusal))),
         }
+    }
+
+    async fn change_members(
+        &self,
+        change: MemberChange,
+        users_at: u64,
+    ) -> std::result::Result<ChangeOutcome, MembershipError> {
+        self.0.change_members_here(&change, users_at).await
     }
 
     fn stored(&self, log_index: u64) -> Option<Stored> {

@@ -8,6 +8,7 @@
 //!   nothing is not written to the log.
 //! - [`batching`] lets concurrent commands of Redis clients share a log entry.
 //! - [`users`] authenticates callers and changes the users.
+//! - [`membership`] changes the members, on the leader or through it.
 //! - [`measure`] counts the calls.
 //! - [`consumer_times`] keeps the times of group reads that found nothing.
 
@@ -16,6 +17,7 @@ mod batching;
 mod consumer_times;
 mod leader;
 mod measure;
+mod membership;
 mod query;
 mod read;
 mod read_group;

@@ -352,6 +352,8 @@ impl Service {
                     Ok(executed) => executed,
                     Err(PeerError::NotSent(_)) => Err(Unavailable::NoLeader),
                     Err(_) if millstream_streams::mutant!(LostForwardMeansNothing) => Err(Unavailable::NoLeader),
+                    // The log of this node has the cause.
+                    Err(PeerError::Unreachable(_)) => Err(Unavailable::CommitUnknown(Unavailable::LEADER_LOST.into())),
                     Err(error) => return Err(Failed::OutcomeUnknown(error.to_string())),
                 }
             }

@@ -76,7 +76,12 @@ pub struct Clients {
 
 impl Clients {
     pub fn connect(network: &Network, address: &str) -> Self {
-        let (network, address) = (network.clone(), address.to_owned());
+        Self::over(Arc::new(network.clone()), address)
+    }
+
+    /// Connects through any network.
+    pub fn over(network: Arc<dyn Net>, address: &str) -> Self {
+        let address = address.to_owned();
         let endpoint = Endpoint::try_from(format!("http://{address}")).expect("an address");
         let channel = endpoint.connect_with_connector_lazy(tower::service_fn(move |_: http::Uri| {
             let connecting = network.connect(&address);

@@ -12,9 +12,10 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use millstream_node::network::{
-    CommandCalls, Execute, Executed, IdentityError, JoinOutcome, JoinRequest, NetworkOptions, PeerContext, RaftCalls,
-    ReadIndexRefused, Reception, RegisterOutcome, SnapshotBytes, SnapshotOffer, SnapshotSink, SnapshotSource,
-    StateDigest, Stored, Unavailable, raft_service, server_builder,
+    ChangeOutcome, CommandCalls, Execute, Executed, IdentityError, JoinOutcome, JoinRequest, MemberChange,
+    MembershipError, NetworkOptions, PeerContext, RaftCalls, ReadIndexRefused, Reception, RegisterOutcome,
+    SnapshotBytes, SnapshotOffer, SnapshotSink, SnapshotSource, StateDigest, Stored, Unavailable, raft_service,
+    server_builder,
 };
 use millstream_node::transport::grpc;
 use millstream_node::types::{
@@ -440,6 +441,10 @@ struct Idle;
 impl CommandCalls for Idle {
     async fn execute(&self, _: Execute<'_>, _: &(dyn Fn() + Sync)) -> Executed {
         Err(Unavailable::NotReady)
+    }
+
+    async fn change_members(&self, _: MemberChange, _: u64) -> Result<ChangeOutcome, MembershipError> {
+        Err(Unavailable::NotReady.into())
     }
 
     fn stored(&self, _: u64) -> Option<Stored> {

@@ -215,6 +215,16 @@ pub struct BackupEnd {
     #[prost(uint64, tag = "1")]
     pub length: u64,
 }
+/// The fields of GetStatusResponse that its Rust struct lacks.
+/// Decode it from the same bytes, or append its encoding to that of the struct.
+#[non_exhaustive]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StatusExtension {
+    /// The ids of members whose nodes belong to another cluster, as far as this node knows. Either cluster may have the
+    /// only copy of some data, so no data directory may be deleted. Empty: none.
+    #[prost(uint64, repeated, tag = "35")]
+    pub members_of_other_clusters: ::prost::alloc::vec::Vec<u64>,
+}
 /// The role of a node in its Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -273,6 +283,7 @@ pub mod cluster_service_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Describes the cluster and changes its members. All changes describe the desired result, so they are safe to repeat.
+    /// A follower passes them on to the leader; while a node of version 0.2.0 or older leads, it answers NOT_LEADER.
     #[derive(Debug, Clone)]
     pub struct ClusterServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -372,8 +383,8 @@ pub mod cluster_service_client {
         }
         /// Adds a running node that is not yet a member as a learner: it receives the log but has no vote. Returns when the
         /// new membership is committed; the node may still be catching up.
-        /// Errors: MEMBERSHIP_REFUSED if the id was used before, or if the member has a different address;
-        /// MEMBERSHIP_NOT_READY if the node does not answer at its address.
+        /// Errors: MEMBERSHIP_REFUSED if the id was used before, if the member has a different address, or if the address is
+        /// not a port for other nodes; MEMBERSHIP_NOT_READY if the node does not answer at its address.
         pub async fn add_learner(
             &mut self,
             request: impl tonic::IntoRequest<super::AddLearnerRequest>,
@@ -516,8 +527,8 @@ pub mod cluster_service_server {
         >;
         /// Adds a running node that is not yet a member as a learner: it receives the log but has no vote. Returns when the
         /// new membership is committed; the node may still be catching up.
-        /// Errors: MEMBERSHIP_REFUSED if the id was used before, or if the member has a different address;
-        /// MEMBERSHIP_NOT_READY if the node does not answer at its address.
+        /// Errors: MEMBERSHIP_REFUSED if the id was used before, if the member has a different address, or if the address is
+        /// not a port for other nodes; MEMBERSHIP_NOT_READY if the node does not answer at its address.
         async fn add_learner(
             &self,
             request: tonic::Request<super::AddLearnerRequest>,
@@ -561,6 +572,7 @@ pub mod cluster_service_server {
         ) -> std::result::Result<tonic::Response<Self::BackupStream>, tonic::Status>;
     }
     /// Describes the cluster and changes its members. All changes describe the desired result, so they are safe to repeat.
+    /// A follower passes them on to the leader; while a node of version 0.2.0 or older leads, it answers NOT_LEADER.
     #[derive(Debug)]
     pub struct ClusterServiceServer<T> {
         inner: Arc<T>,

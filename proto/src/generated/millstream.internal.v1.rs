@@ -763,6 +763,90 @@ pub mod not_executed {
         }
     }
 }
+/// Request of ChangeMembers.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeMembersRequest {
+    /// Sender and receiver.
+    #[prost(message, optional, tag = "1")]
+    pub envelope: ::core::option::Option<Envelope>,
+    /// The log index of the last change of the users that the sender knew when it checked the client's permission.
+    #[prost(uint64, tag = "2")]
+    pub users_at: u64,
+    /// The client's request, which the sender has validated. One is set.
+    #[prost(oneof = "change_members_request::Change", tags = "3, 4, 5")]
+    pub change: ::core::option::Option<change_members_request::Change>,
+}
+/// Nested message and enum types in `ChangeMembersRequest`.
+pub mod change_members_request {
+    /// The client's request, which the sender has validated. One is set.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Change {
+        /// Adds a learner.
+        #[prost(message, tag = "3")]
+        AddLearner(super::super::super::admin::v1::AddLearnerRequest),
+        /// Makes learners voters and removes members.
+        #[prost(message, tag = "4")]
+        ChangeVoters(super::super::super::admin::v1::ChangeVotersRequest),
+        /// Transfers leadership.
+        #[prost(message, tag = "5")]
+        TransferLeader(super::super::super::admin::v1::TransferLeaderRequest),
+    }
+}
+/// Response of ChangeMembers.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangeMembersResponse {
+    /// Sender and receiver.
+    #[prost(message, optional, tag = "1")]
+    pub envelope: ::core::option::Option<Envelope>,
+    /// One is set.
+    #[prost(oneof = "change_members_response::Result", tags = "2, 3, 4, 5, 6, 7")]
+    pub result: ::core::option::Option<change_members_response::Result>,
+}
+/// Nested message and enum types in `ChangeMembersResponse`.
+pub mod change_members_response {
+    /// One is set.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Result {
+        /// The change is made.
+        #[prost(message, tag = "2")]
+        Changed(super::MembersChanged),
+        /// Nothing was done: the users changed at this log index, so the sender must check the permission again.
+        #[prost(uint64, tag = "3")]
+        UsersChangedAt(u64),
+        /// The change was not made, or its outcome is unknown.
+        #[prost(message, tag = "4")]
+        NotExecuted(super::NotExecuted),
+        /// The id of a node that is not a member.
+        #[prost(uint64, tag = "5")]
+        NotFound(u64),
+        /// The change is not allowed.
+        #[prost(message, tag = "6")]
+        Refused(super::MemberProblem),
+        /// The change may be possible later.
+        #[prost(message, tag = "7")]
+        NotReady(super::MemberProblem),
+    }
+}
+/// The cluster after a change of the membership.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MembersChanged {
+    /// The members.
+    #[prost(message, repeated, tag = "1")]
+    pub members: ::prost::alloc::vec::Vec<super::super::admin::v1::Member>,
+    /// After a transfer, the term of the new leader; otherwise 0.
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+}
+/// Why the membership was not changed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberProblem {
+    /// The id of the node concerned; 0 if the problem concerns no single node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// A description for people.
+    #[prost(string, tag = "2")]
+    pub problem: ::prost::alloc::string::String,
+}
 /// Request of Stored.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredRequest {
@@ -1208,6 +1292,36 @@ pub mod raft_service_client {
                 );
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Asks the leader to change the membership on behalf of a client of the sender. Nodes up to version 0.2.0 lack it.
+        pub async fn change_members(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeMembersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeMembersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.internal.v1.RaftService/ChangeMembers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "millstream.internal.v1.RaftService",
+                        "ChangeMembers",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Asks the leader how many nodes have a log entry on stable storage.
         pub async fn stored(
             &mut self,
@@ -1379,6 +1493,14 @@ pub mod raft_service_server {
             request: tonic::Request<super::ExecuteWaitingRequest>,
         ) -> std::result::Result<
             tonic::Response<Self::ExecuteWaitingStream>,
+            tonic::Status,
+        >;
+        /// Asks the leader to change the membership on behalf of a client of the sender. Nodes up to version 0.2.0 lack it.
+        async fn change_members(
+            &self,
+            request: tonic::Request<super::ChangeMembersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeMembersResponse>,
             tonic::Status,
         >;
         /// Asks the leader how many nodes have a log entry on stable storage.
@@ -2012,6 +2134,51 @@ pub mod raft_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.internal.v1.RaftService/ChangeMembers" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChangeMembersSvc<T: RaftService>(pub Arc<T>);
+                    impl<
+                        T: RaftService,
+                    > tonic::server::UnaryService<super::ChangeMembersRequest>
+                    for ChangeMembersSvc<T> {
+                        type Response = super::ChangeMembersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangeMembersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RaftService>::change_members(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChangeMembersSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -47,6 +47,8 @@ pub enum ErrorReason {
     /// This node knows no leader at the moment.
     NoLeader = 13,
     /// The command may or may not be applied. Repeat it with the same RequestIdentity to learn the outcome.
+    /// If a follower has lost its connection to the leader during the call, the status code is UNAVAILABLE, as it is for a
+    /// client that has lost its own connection.
     CommitUnknown = 14,
     /// The node processes too many calls. Metadata: "limit". A RetryInfo detail contains the time to wait.
     Overloaded = 15,
