@@ -7,18 +7,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use millstream_proto::admin::v1 as admin;
 use millstream_proto::v1 as pb;
 use tokio::time::Instant;
 
 use crate::call;
-use crate::endpoints::{self, Endpoints};
+use crate::endpoints::Endpoints;
 use crate::login;
 use crate::message::Request;
 use crate::session::Lane;
 use crate::transport::Pool;
 use crate::types::Response;
-use crate::{Connector, Error, Freshness, NodeStatus, Rpc, TcpConnector};
+use crate::{Connector, Error, Freshness, Rpc, TcpConnector};
 
 /// Sessions that one call may lose before the error is returned. Without a limit, a store that forgets sessions at once
 /// would cause endless retries.
@@ -179,14 +178,6 @@ impl Client {
         R::Response: Response,
     {
         Ok(self.call(request).await?.value())
-    }
-
-    /// Returns the status of one node. The call is not retried.
-    pub async fn status(&self, endpoint: &str) -> Result<NodeStatus, Error> {
-        let address = endpoints::parse(endpoint)?;
-        let request = admin::GetStatusRequest {}.boxed();
-        let response = self.send_once(&address, &*request, Instant::now() + self.deadline).await?;
-        admin::GetStatusRequest::response(response)
     }
 
     /// Closes the sessions of this client and its clones, which otherwise use memory of the cluster until they expire.

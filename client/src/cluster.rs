@@ -1,21 +1,53 @@
-//! Membership and leadership. Each call names the desired state, so it can be retried.
+//! Status, membership and leadership. Each change names the desired state, so it can be retried.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use millstream_proto::admin::v1 as admin;
+use prost::Message;
+use tokio::time::Instant;
 
-use crate::{Client, Error, Member};
+use crate::{Client, Error, Member, NodeStatus, Rpc, endpoints, rpc};
+
+/// All that a node reports about itself and its cluster. See [`Client::status_report`].
+#[derive(Debug, Clone, Default, PartialEq)]
+#[non_exhaustive]
+pub struct StatusReport {
+    /// What [`Client::status`] returns.
+    pub status: NodeStatus,
+    /// The ids of members whose nodes belong to another cluster, as far as this node knows. Either cluster may have the only
+    /// copy of some data, so no data directory may be deleted. Nodes up to version 0.2.0 report none.
+    pub members_of_other_clusters: Vec<u64>,
+}
 
 impl Client {
+    /// Returns the status of one node. The call is not retried.
+    pub async fn status(&self, endpoint: &str) -> Result<NodeStatus, Error> {
+        Ok(self.status_report(endpoint).await?.status)
+    }
+
+    /// Returns the status of the node at `endpoint` (`host:port`), with the parts that [`NodeStatus`] lacks. The call is not
+    /// retried.
+    ///
+    /// Errors: PERMISSION_DENIED without the permission `cluster|status`; [`Error::Unavailable`] or [`Error::Deadline`] if the
+    /// node does not answer.
+    pub async fn status_report(&self, endpoint: &str) -> Result<StatusReport, Error> {
+        let address = endpoints::parse(endpoint)?;
+        let request = admin::GetStatusRequest {}.boxed();
+        let response = self.send_once(&address, &*request, Instant::now() + self.deadline).await?;
+        let extension = admin::StatusExtension::decode(&*response).map_err(|error| rpc::undecodable(false, &error))?;
+        let status = admin::GetStatusRequest::response(response)?;
+        Ok(StatusReport { status, members_of_other_clusters: extension.members_of_other_clusters })
+    }
+
     /// Adds a node that was started with `millstream-node --join` as a learner, and returns the members. A learner
     /// receives the log and has no vote; it may still be catching up when this returns.
     ///
     /// `node_id` is at least 1 and was never used in this cluster. `peer_address` is the node's address for other
     /// nodes, as `host:port`.
     ///
-    /// Errors: MEMBERSHIP_REFUSED if the id was used before or belongs to a member with another address;
-    /// MEMBERSHIP_NOT_READY if the node does not answer.
+    /// Errors: MEMBERSHIP_REFUSED if the id was used before or belongs to a member with another address, or if the
+    /// address is not a port for other nodes; MEMBERSHIP_NOT_READY if the node does not answer.
     pub async fn add_learner(&self, node_id: u64, peer_address: impl Into<String>) -> Result<Vec<Member>, Error> {
         let request = admin::AddLearnerRequest { node_id, peer_address: peer_address.into() };
         Ok(self.call(request).await?.members)

@@ -68,6 +68,7 @@ mod users;
 pub use backup::*;
 pub use batch::*;
 pub use client::*;
+pub use cluster::*;
 pub use connect::*;
 pub use deliveries::*;
 pub use describe::*;

@@ -42,7 +42,7 @@ pub trait Rpc: sealed::Sealed + prost::Message + Clone + Sync + 'static {
 }
 
 /// The error for a response that cannot be decoded. Another attempt would get the same.
-fn undecodable(mutates: bool, error: &prost::DecodeError) -> Error {
+pub(crate) fn undecodable(mutates: bool, error: &prost::DecodeError) -> Error {
     let message = format!("cannot decode the response: {error}");
     if mutates { Error::OutcomeUnknown { message } } else { Error::Unavailable { reason: None, message } }
 }

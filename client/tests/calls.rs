@@ -7,9 +7,9 @@ use std::time::Duration;
 use crate::support::{Cluster, Step};
 use futures::TryStreamExt;
 use millstream_client::{
-    AckAndDelete, Append, AutoClaim, Batch, Claim, ConfigureStream, CreateGroup, DeleteEntries, EntryId, Error,
-    ErrorReason, GroupPosition, InspectStream, ListPending, Nack, Operation, OperationResult, Range, Read, ReadGroup,
-    Removal, SetLastId, Trim,
+    AckAndDelete, Append, AutoClaim, Batch, Claim, Client, ClientOptions, ConfigureStream, CreateGroup, DeleteEntries,
+    EntryId, Error, ErrorReason, GroupPosition, InspectStream, ListPending, Nack, Operation, OperationResult, Range,
+    Read, ReadGroup, Removal, SetLastId, Trim,
 };
 use prost::Message;
 
@@ -164,4 +164,26 @@ async fn each_id_has_its_result() {
     let ids = [EntryId::new(1, 1), EntryId::new(1, 2), EntryId::new(1, 3)];
     let done = cluster.client(&["a:1"]).delete_entries(DeleteEntries::of("s", ids)).await.expect("done");
     assert_eq!((done.deleted, done.results), (1, vec![Removal::Deleted, Removal::NotFound, Removal::Referenced]));
+}
+
+#[tokio::test]
+async fn a_status_report_has_the_fields_that_the_status_lacks() {
+    let connector = |_| async {
+        let (near, far) = tokio::io::duplex(1 << 16);
+        tokio::spawn(async move {
+            let mut connection = h2::server::handshake(far).await.expect("HTTP/2");
+            while let Some(Ok((_request, mut respond))) = connection.accept().await {
+                // The prefix of a message of 7 bytes; node_id = 1; members_of_other_clusters = [2, 3].
+                let message = bytes::Bytes::from_static(b"\0\0\0\0\x07\x10\x01\x9a\x02\x02\x02\x03");
+                let mut body = respond.send_response(http::Response::new(()), false).expect("sent");
+                body.send_data(message, false).expect("sent");
+                let status = (http::HeaderName::from_static("grpc-status"), http::HeaderValue::from(0));
+                body.send_trailers([status].into_iter().collect()).expect("sent");
+            }
+        });
+        Ok(near)
+    };
+    let options = ClientOptions { connector: std::sync::Arc::new(connector), ..ClientOptions::default() };
+    let report = Client::connect(options).expect("valid").status_report("a:1").await.expect("answered");
+    assert_eq!((report.status.node_id, report.members_of_other_clusters), (1, vec![2, 3]));
 }

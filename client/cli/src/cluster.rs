@@ -1,4 +1,4 @@
-//! `cluster status|add|promote|remove|transfer`.
+//! `cluster status|health|add|promote|remove|keep|transfer`.
 
 use std::io::{self, IsTerminal};
 use std::time::Duration;
@@ -8,8 +8,10 @@ use millstream_client::{Client, Member};
 use serde_json::{Value, json};
 
 use crate::error::CliError;
-use crate::output::Output;
+use crate::health::Health;
+use crate::output::{Output, say};
 use crate::parse;
+use crate::reach::Reach;
 use crate::view::View;
 
 #[derive(Subcommand)]
@@ -17,20 +19,21 @@ pub(crate) enum Cluster {
     /// Shows the role, lag and health of every member. The digests of two nodes are comparable at the same applied
     /// index
     Status,
+    Health(Health),
     /// Adds a node that was started with --join as a learner: it receives the log and has no vote
     Add {
         /// The node's id, which must never have been used in this cluster
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         node_id: u64,
-        /// The node's peer address as host:port
+        /// The node's address for other nodes (its --peer-listen) as host:port
         peer_address: String,
     },
     /// Gives a learner a vote once it has caught up
     Promote {
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         node_id: u64,
-        /// How long to wait for a node that is far behind, at most 30s
-        #[arg(long, default_value = "30s", value_parser = parse::duration)]
+        /// How long to wait for a node that is far behind, at most 30s; a plain number is seconds
+        #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse::duration)]
         wait: Duration,
     },
     /// Removes a node permanently: its id can never be used again. Stop the node afterwards. Asks for confirmation if
@@ -60,18 +63,22 @@ pub(crate) enum Cluster {
 }
 
 impl Cluster {
-    pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
+    pub(crate) async fn run(self, client: &Client, reach: &Reach, out: &mut Output) -> Result<(), CliError> {
         match self {
-            Self::Status => status(client, out).await,
+            Self::Status => status(&View::of(client, reach).await, out),
+            Self::Health(health) => health.run(&View::of(client, reach).await, out),
             Self::Add { node_id, peer_address } => members(client.add_learner(node_id, peer_address).await?, out),
             Self::Promote { node_id, wait } => members(client.change_voters([node_id], [], wait).await?, out),
             Self::Remove { node_id, yes } => {
-                if !yes {
-                    confirm(client, node_id).await?;
+                let view = View::when_reachable(client, reach).await?;
+                if !yes && let Some(risk) = view.risk_of_removing(node_id) {
+                    ask(&risk)?;
                 }
-                remove(client, &View::of(client).await, &[node_id], out).await
+                remove(client, &view, &[node_id], out).await
             }
-            Self::Keep { peer_addresses, yes } => keep(client, &peer_addresses, yes, out).await,
+            Self::Keep { peer_addresses, yes } => {
+                keep(client, &View::when_reachable(client, reach).await?, &peer_addresses, yes, out).await
+            }
             Self::Transfer { node_id } => {
                 let term = client.transfer_leader(node_id).await?;
                 Ok(out.result(format!("node {node_id} leads"), json!({ "leader_id": node_id, "term": term }))?)
@@ -80,11 +87,8 @@ impl Cluster {
     }
 }
 
-async fn keep(client: &Client, addresses: &[String], yes: bool, out: &mut Output) -> Result<(), CliError> {
-    let view = View::of(client).await;
-    if view.nobody_answered() {
-        return Err(CliError::NobodyAnswered);
-    }
+async fn keep(client: &Client, view: &View, addresses: &[String], yes: bool, out: &mut Output) -> Result<(), CliError> {
+    view.require_status()?;
     let all = view.members().to_vec();
     let (kept, others): (Vec<_>, Vec<_>) = all.iter().partition(|member| addresses.contains(&member.peer_address));
     if others.is_empty() {
@@ -99,10 +103,11 @@ async fn keep(client: &Client, addresses: &[String], yes: bool, out: &mut Output
         )));
     }
     if !yes {
-        ask(&format!("This removes {names}"))?;
+        let warning = view.split_warning().map(|warning| format!("{warning}. ")).unwrap_or_default();
+        ask(&format!("{warning}This removes {names}"))?;
     }
     let others: Vec<u64> = others.iter().map(|member| member.node_id).collect();
-    remove(client, &view, &others, out).await
+    remove(client, view, &others, out).await
 }
 
 /// Removes nodes. If the leader is among them, another node leads first; otherwise the cluster would wait for an election.
@@ -117,8 +122,7 @@ async fn remove(client: &Client, view: &View, node_ids: &[u64], out: &mut Output
     members(client.change_voters([], node_ids.iter().copied(), Duration::ZERO).await?, out)
 }
 
-async fn status(client: &Client, out: &mut Output) -> Result<(), CliError> {
-    let view = View::of(client).await;
+fn status(view: &View, out: &mut Output) -> Result<(), CliError> {
     let rows = view.lines().into_iter().map(|line| -> [Value; 11] {
         let status = line.status.as_ref();
         [
@@ -148,15 +152,12 @@ async fn status(client: &Client, out: &mut Output) -> Result<(), CliError> {
         "version",
         "error",
     ];
-    out.table(header, rows.collect())?;
-    out.flush()?;
-    if view.nobody_answered() { Err(CliError::NobodyAnswered) } else { Ok(()) }
-}
-
-/// Asks for confirmation if removing the node is a risk.
-async fn confirm(client: &Client, node_id: u64) -> Result<(), CliError> {
-    let Some(risk) = View::of(client).await.risk_of_removing(node_id) else { return Ok(()) };
-    ask(&risk)
+    let printed = out.table(header, rows.collect()).and_then(|()| out.flush());
+    if let Some(warning) = view.split_warning() {
+        say(format_args!("\nWARNING: {warning}."));
+    }
+    printed?;
+    view.require_status()
 }
 
 fn ask(risk: &str) -> Result<(), CliError> {

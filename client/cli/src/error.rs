@@ -24,11 +24,18 @@ pub(crate) enum CliError {
     /// An import ended early. The lines concerned have been reported.
     #[error("stopped: {0}")]
     Stopped(Error),
-    #[error("no node answered")]
-    NobodyAnswered,
+    /// What the nodes that were asked for their status have answered, or why they have not.
+    #[error("{0}")]
+    NoStatus(String),
+    /// The result of `cluster health`, which has been printed.
+    #[error("the cluster is not healthy")]
+    Unhealthy { exit_code: u8 },
     /// Each endpoint with the reason why the connection failed.
     #[error("cannot connect to {0}: check --endpoints, and that a node is running there")]
     Unreachable(String),
+    /// Each endpoint with a reason that waiting does not remove, such as a wrong port or certificate.
+    #[error("cannot connect to {0}")]
+    WrongEndpoints(String),
     /// The reader of stdout closed it before the end, so its copy is incomplete.
     #[error("the backup was not read to its end")]
     BackupNotRead,
@@ -48,7 +55,8 @@ impl CliError {
             // The reader of stdout, such as `head`, needs no more.
             CliError::Io(error) if error.kind() == io::ErrorKind::BrokenPipe => 0,
             CliError::Io(_) | CliError::BackupNotRead => 2,
-            CliError::NobodyAnswered | CliError::Unreachable(_) => 3,
+            CliError::NoStatus(_) | CliError::Unreachable(_) | CliError::WrongEndpoints(_) => 3,
+            CliError::Unhealthy { exit_code } => *exit_code,
         }
     }
 }

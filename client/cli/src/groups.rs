@@ -158,12 +158,12 @@ pub(crate) struct ReadGroup {
     /// At most this many bytes of fields in total, but at least one entry [default: the server's limit]
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     max_bytes: Option<u64>,
-    /// First deliver pending entries of any consumer that were released or not delivered for at least MS milliseconds.
-    /// Each entry then shows how often it was delivered before
-    #[arg(long, value_name = "MS")]
-    claim: Option<u64>,
-    /// If there are no entries, wait up to MS milliseconds; 0 is an hour
-    #[arg(long, value_name = "MS", value_parser = parse::block)]
+    /// First deliver pending entries of any consumer that were released or not delivered for at least this long, such as 5m;
+    /// a plain number is milliseconds. Each entry then shows how often it was delivered before
+    #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
+    claim: Option<Duration>,
+    /// If there are no entries, wait up to this long, such as 6s; a plain number is milliseconds, and 0 is an hour
+    #[arg(long, value_name = "TIME", value_parser = parse::block)]
     block: Option<Duration>,
     /// Acknowledge entries on delivery (NOACK)
     #[arg(long)]
@@ -182,8 +182,8 @@ impl Verb for ReadGroup {
         if let Some(block) = self.block {
             read = read.wait(block);
         }
-        if let Some(ms) = self.claim {
-            read = read.claim(Duration::from_millis(ms));
+        if let Some(idle) = self.claim {
+            read = read.claim(idle);
         }
         if self.no_ack {
             read = read.no_ack();

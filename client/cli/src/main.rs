@@ -11,7 +11,9 @@ mod certs;
 mod cluster;
 mod cpu;
 mod error;
+mod first_byte;
 mod groups;
+mod health;
 mod info;
 mod jsonl;
 mod lines;
@@ -20,6 +22,7 @@ mod operation;
 mod output;
 mod parse;
 mod pending;
+mod port;
 mod reach;
 mod read;
 mod record;
@@ -44,6 +47,7 @@ use crate::reach::Reach;
 
 const AFTER_HELP: &str = "\
 Exit codes: 0 done, 1 refused by the store, 2 usage, 3 unavailable or outcome unknown.
+Times have a unit: 500ms, 10s, 5m, 12h, 7d. The help of each option says what a plain number means.
 In JSON, bytes that are not UTF-8 are written {\"$base64\": \"...\"}, and fields are [name, value] pairs in their order.";
 
 /// Client of a Millstream cluster.
@@ -74,8 +78,9 @@ struct Global {
     /// Output format; json by default when stdout is not a terminal
     #[arg(long, global = true, value_enum)]
     output: Option<Format>,
-    /// Time limit of a call with all its retries, in addition to --block: 500ms, 10s, 1m
-    #[arg(long, global = true, default_value = "10s", value_parser = parse::duration)]
+    /// Time limit of a call with all its retries, in addition to --block; a plain number is seconds. Within it, a command
+    /// waits up to 30s for a node that is just starting
+    #[arg(long, global = true, value_name = "TIME", default_value = "10s", value_parser = parse::duration)]
     timeout: Duration,
     #[command(flatten)]
     login: Login,
@@ -125,7 +130,7 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             let code = failure.exit_code();
-            if code != 0 && !matches!(failure, CliError::BackupNotRead) {
+            if code != 0 && !matches!(failure, CliError::BackupNotRead | CliError::Unhealthy { .. }) {
                 say(format_args!("millstream: {failure}"));
             }
             ExitCode::from(code)
@@ -143,19 +148,19 @@ async fn run(cli: Cli) -> Result<(), CliError> {
     if let Verb::Manual(verb) = cli.verb {
         return Ok(verb.run(Cli::command())?);
     }
-    let reach = Reach::new(&endpoints, login.connector(&endpoints)?);
+    let reach = Reach::new(&endpoints, login.connector(&endpoints)?, timeout);
     let connector = Arc::new(reach.clone());
     let options = login.apply(ClientOptions { deadline: timeout, connector, ..ClientOptions::new(endpoints) })?;
     let client = Client::connect(options.clone())?;
-    // `status` reports each unreachable endpoint itself.
-    let is_status = matches!(cli.verb, Verb::Cluster(cluster::Cluster::Status));
+    // These report each unreachable endpoint themselves, and do not wait for it.
+    let is_status = matches!(cli.verb, Verb::Cluster(cluster::Cluster::Status | cluster::Cluster::Health(_)));
     let verb = async {
         match cli.verb {
             Verb::Operation(verb) => verb.run(&client, &mut out).await,
             Verb::Batch(verb) => verb.run(&client, &mut out).await,
             Verb::Tail(verb) => verb.run(&client, &mut out).await,
             Verb::Streams(verb) => verb.run(&client, &mut out).await,
-            Verb::Cluster(verb) => verb.run(&client, &mut out).await,
+            Verb::Cluster(verb) => verb.run(&client, &reach, &mut out).await,
             Verb::Backup(verb) => verb.run(&client, &mut out).await,
             Verb::Users(verb) => verb.run(&client, &mut out).await,
             Verb::Certs(verb) => verb.run(&mut out),
@@ -163,10 +168,15 @@ async fn run(cli: Cli) -> Result<(), CliError> {
             Verb::Bench(verb) => verb.run(&options, &mut out).await,
         }
     };
-    tokio::select! {
+    let outcome = tokio::select! {
         biased;
-        outcome = verb => outcome?,
-        problems = reach.unreachable(), if !is_status => return Err(CliError::Unreachable(problems)),
+        outcome = verb => outcome,
+        error = reach.give_up(), if !is_status => return Err(error),
+    };
+    match outcome {
+        // The library knows only the last failure, and not its cause.
+        Err(error) if error.exit_code() == 3 && !is_status => return Err(reach.error().await.unwrap_or(error)),
+        outcome => outcome?,
     }
     out.flush()?;
     // Otherwise the cluster keeps the session until it expires.

@@ -135,36 +135,58 @@ pub(crate) fn group_position(text: &str) -> Result<GroupPosition, String> {
     if text == "$" { Ok(GroupPosition::End) } else { Ok(GroupPosition::After(id(text)?)) }
 }
 
-/// A number and `ms`, `s` or `m`. The default unit is the second.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let seconds = match &text[digits.len()..] {
-        "ms" => 0.001,
-        "" | "s" => 1.0,
-        "m" => 60.0,
-        _ => return Err("expected a time such as 500ms, 10s or 1m".to_owned()),
-    };
-    let number: f64 = digits.parse().map_err(|_| "expected a time such as 500ms, 10s or 1m".to_owned())?;
-    // A day is longer than any call, and does not overflow clocks.
-    if !(0.0..=86_400.0).contains(&(number * seconds)) {
-        return Err("expected at most a day".to_owned());
-    }
-    Ok(Duration::from_secs_f64(number * seconds))
-}
+const UNITS: &str = "such as 500ms, 10s, 5m, 12h or 7d";
 
-/// A whole number and `ms`, `s`, `m`, `h` or `d`. Unlike a timeout, an age may exceed a day.
-pub(crate) fn age(text: &str) -> Result<Duration, String> {
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let ms: u64 = match &text[digits.len()..] {
+/// Splits a time into its number and the milliseconds of its unit, which is `None` for a plain number.
+fn split_time(text: &str) -> Option<(&str, Option<u64>)> {
+    let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    let unit_ms = match &text[number.len()..] {
+        "" => return Some((number, None)),
         "ms" => 1,
-        "s" => 1000,
-        "m" => 60_000,
+        "s" => 1_000,
+        // The server's options have `min`.
+        "m" | "min" => 60_000,
         "h" => 3_600_000,
         "d" => 86_400_000,
-        _ => return Err("expected a whole number and a unit, such as 500ms, 100s, 15m, 12h or 7d".to_owned()),
+        _ => return None,
     };
-    let number: u64 = digits.parse().map_err(|_| "expected a whole number before the unit".to_owned())?;
-    number.checked_mul(ms).map(Duration::from_millis).ok_or_else(|| "too long".to_owned())
+    Some((number, Some(unit_ms)))
+}
+
+/// A whole number of units, without rounding.
+fn whole(number: &str, unit_ms: u64) -> Option<Duration> {
+    number.parse::<u64>().ok()?.checked_mul(unit_ms).map(Duration::from_millis)
+}
+
+/// Any number of units that is not negative.
+fn fractional(number: &str, unit_ms: u64) -> Option<Duration> {
+    let seconds = || Some(number.parse::<f64>().ok()? * unit_ms as f64 / 1_000.0);
+    whole(number, unit_ms).or_else(|| Duration::try_from_secs_f64(seconds()?).ok())
+}
+
+/// A time of at most a day. A plain number is seconds.
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+    match split_time(text).and_then(|(number, unit_ms)| fractional(number, unit_ms.unwrap_or(1_000))) {
+        // A day is longer than any call, and does not overflow clocks.
+        Some(time) if time <= Duration::from_secs(86_400) => Ok(time),
+        Some(_) => Err("expected at most a day".to_owned()),
+        None => Err(format!("expected seconds, or a time {UNITS}")),
+    }
+}
+
+/// A time for an argument that Redis has too. A plain number is milliseconds, as there.
+pub(crate) fn milliseconds(text: &str) -> Result<Duration, String> {
+    let time = split_time(text).and_then(|(number, unit_ms)| match unit_ms {
+        Some(unit_ms) => fractional(number, unit_ms),
+        None => whole(number, 1),
+    });
+    time.ok_or_else(|| format!("expected milliseconds, or a time {UNITS}"))
+}
+
+/// A whole number and a unit. A plain number is refused, because a wrong unit would delete entries.
+pub(crate) fn age(text: &str) -> Result<Duration, String> {
+    let time = split_time(text).and_then(|(number, unit_ms)| whole(number, unit_ms?));
+    time.ok_or_else(|| format!("expected a whole number and a unit, {UNITS}"))
 }
 
 /// `STREAM=INDEX`. The name may contain `=`.
@@ -218,11 +240,11 @@ impl std::convert::From<Mode> for NackMode {
     }
 }
 
-/// Milliseconds to wait for entries. 0 is the store's maximum of an hour; in Redis it is unlimited.
+/// The time to wait for entries; a plain number is milliseconds. 0 is the store's maximum of an hour; in Redis it is unlimited.
 pub(crate) fn block(text: &str) -> Result<Duration, String> {
     const MAX: Duration = Duration::from_secs(3600);
-    let ms: u64 = text.parse().map_err(|_| "expected milliseconds".to_owned())?;
-    Ok(if ms == 0 { MAX } else { Duration::from_millis(ms).min(MAX) })
+    let time = milliseconds(text)?;
+    Ok(if time.is_zero() { MAX } else { time.min(MAX) })
 }
 
 #[cfg(test)]
@@ -314,10 +336,12 @@ mod tests {
 
     #[test]
     fn times() {
-        for (text, ms) in [("500ms", 500), ("2", 2000), ("1.5s", 1500), ("1m", 60_000)] {
+        for (text, ms) in
+            [("500ms", 500), ("2", 2000), ("1.5s", 1500), ("1m", 60_000), ("2min", 120_000), ("1h", 3_600_000)]
+        {
             assert_eq!(duration(text), Ok(Duration::from_millis(ms)), "{text}");
         }
-        for text in ["", "s", "1h", "-1s", "1e9", "nan", "inf"] {
+        for text in ["", "s", "2d", "-1s", "1e9", "nan", "inf"] {
             assert!(duration(text).is_err(), "{text}");
         }
         for (text, ms) in
@@ -328,6 +352,16 @@ mod tests {
         for text in ["", "5", "d", "1.5h", "-1s", "1w", "999999999999d"] {
             assert!(age(text).is_err(), "{text}");
         }
+        for (text, ms) in
+            [("250", 250), ("6s", 6_000), ("1.5s", 1_500), ("0.1s", 100), ("5m", 300_000), ("7d", 604_800_000)]
+        {
+            assert_eq!(milliseconds(text), Ok(Duration::from_millis(ms)), "{text}");
+        }
+        assert_eq!(milliseconds("18446744073709551615"), Ok(Duration::from_millis(u64::MAX)));
+        for text in ["", "ms", "1.5", "-1", "-1s", "1w", "5 m", "1e99d"] {
+            assert!(milliseconds(text).is_err(), "{text}");
+        }
+        assert_eq!((block("6s"), block("1d")), (Ok(Duration::from_secs(6)), Ok(Duration::from_secs(3600))));
         assert_eq!(block("0"), Ok(Duration::from_secs(3600)));
         assert_eq!(block("250"), Ok(Duration::from_millis(250)));
     }

@@ -132,9 +132,9 @@ pub(crate) struct Pending {
     /// Only entries of this consumer
     #[arg(long)]
     consumer: Option<String>,
-    /// Only entries that were released or not delivered for at least MS milliseconds
-    #[arg(long, value_name = "MS")]
-    min_idle: Option<u64>,
+    /// Only entries that were released or not delivered for at least this long, such as 5m; a plain number is milliseconds
+    #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
+    min_idle: Option<Duration>,
 }
 
 impl Verb for Pending {
@@ -151,8 +151,8 @@ impl Verb for Pending {
         if let Some(consumer) = consumer {
             list = list.consumer(consumer);
         }
-        if let Some(ms) = min_idle {
-            list = list.min_idle(Duration::from_millis(*ms));
+        if let Some(idle) = min_idle {
+            list = list.min_idle(*idle);
         }
         Ok(list.into())
     }
@@ -210,13 +210,14 @@ pub(crate) struct Claim {
     group: String,
     /// The new owner; created if it does not exist
     consumer: String,
-    /// Only entries that were not delivered for at least this many milliseconds
-    min_idle_ms: u64,
+    /// Only entries that were not delivered for at least this long, such as 5m; a plain number is milliseconds
+    #[arg(value_parser = parse::milliseconds)]
+    min_idle: Duration,
     #[arg(value_name = "ID", required = true, value_parser = parse::id)]
     ids: Vec<EntryId>,
-    /// Set the last delivery to MS milliseconds ago
-    #[arg(long, value_name = "MS", conflicts_with = "time")]
-    idle: Option<u64>,
+    /// Set the last delivery to this long ago, such as 5m; a plain number is milliseconds
+    #[arg(long, value_name = "TIME", value_parser = parse::milliseconds, conflicts_with = "time")]
+    idle: Option<Duration>,
     /// Set the last delivery to this time, in milliseconds since the Unix epoch
     #[arg(long, value_name = "UNIX_MS")]
     time: Option<u64>,
@@ -236,11 +237,11 @@ pub(crate) struct Claim {
 
 impl Verb for Claim {
     fn operation(&self) -> Result<Operation, CliError> {
-        let Self { stream, group, consumer, min_idle_ms, ids, idle, time, retry_count, force, just_id, last_id } = self;
+        let Self { stream, group, consumer, min_idle, ids, idle, time, retry_count, force, just_id, last_id } = self;
         let claim = millstream_client::Claim::new(stream, group, consumer);
-        let mut claim = claim.min_idle(Duration::from_millis(*min_idle_ms)).ids(ids.iter().copied());
-        if let Some(ms) = idle {
-            claim = claim.idle(Duration::from_millis(*ms));
+        let mut claim = claim.min_idle(*min_idle).ids(ids.iter().copied());
+        if let Some(idle) = idle {
+            claim = claim.idle(*idle);
         }
         if let Some(unix_ms) = time {
             claim = claim.delivered_at_unix_ms(*unix_ms);
@@ -279,8 +280,9 @@ pub(crate) struct AutoClaim {
     group: String,
     /// The new owner; created if it does not exist
     consumer: String,
-    /// Only entries that were not delivered for at least this many milliseconds
-    min_idle_ms: u64,
+    /// Only entries that were not delivered for at least this long, such as 5m; a plain number is milliseconds
+    #[arg(value_parser = parse::milliseconds)]
+    min_idle: Duration,
     /// Start at this id: the cursor that the previous call printed
     #[arg(default_value = "-", value_parser = parse::start)]
     start: Bound<EntryId>,
@@ -294,9 +296,8 @@ pub(crate) struct AutoClaim {
 
 impl Verb for AutoClaim {
     fn operation(&self) -> Result<Operation, CliError> {
-        let Self { stream, group, consumer, min_idle_ms, start, count, just_id } = self;
-        let idle = Duration::from_millis(*min_idle_ms);
-        let mut claim = millstream_client::AutoClaim::new(stream, group, consumer, idle).start(*start);
+        let Self { stream, group, consumer, min_idle, start, count, just_id } = self;
+        let mut claim = millstream_client::AutoClaim::new(stream, group, consumer, *min_idle).start(*start);
         if let Some(count) = count {
             claim = claim.count(*count);
         }

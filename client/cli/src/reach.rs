@@ -1,13 +1,24 @@
-//! Detects that no endpoint is reachable.
+//! Detects that no endpoint is reachable, and why.
 //!
-//! The library retries a call until its deadline, which is longer than an election. If every endpoint refuses
-//! connections and none has ever accepted one, retries are useless: the address is wrong or no node is running.
+//! The library retries a call until its deadline. While no endpoint has ever answered, that is useful for a node that is just
+//! starting, but not for long; and it is useless if the port or the settings for TLS are wrong.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::io::{self, ErrorKind};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use millstream_client::{Connect, Connector};
-use tokio::sync::Notify;
+use millstream_client::{BoxedIo, Connect, Connector};
+use tokio::time::Instant;
+
+use crate::error::CliError;
+use crate::first_byte::FirstByte;
+use crate::port::{self, Protocol};
+
+/// The longest wait for a node that starts. A longer `--timeout` is meant for slow calls, and should not hide a wrong address.
+const START_WAIT_MAX: Duration = Duration::from_secs(30);
+/// Time between two checks while no endpoint has answered.
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Connects with another connector and records failures. Clones share the record.
 #[derive(Clone)]
@@ -15,20 +26,68 @@ pub(crate) struct Reach {
     connector: Arc<dyn Connector>,
     /// As `host:port`.
     endpoints: Arc<[String]>,
+    /// When the wait for a node that starts is over.
+    wait_end: Instant,
     state: Arc<Mutex<State>>,
-    unreachable: Arc<Notify>,
 }
 
 #[derive(Default)]
 struct State {
-    /// A connection was made at some time.
+    /// An HTTP/2 server has answered at some time.
     reached: bool,
-    /// Why the connection to each address failed.
-    problems: BTreeMap<String, String>,
+    /// Why the last connection to each address failed. Absent while another one is being made.
+    failures: BTreeMap<String, Failure>,
+    /// The results of [`port::mismatch`].
+    mismatches: BTreeMap<String, Option<&'static str>>,
+}
+
+#[derive(Debug, Clone)]
+struct Failure {
+    cause: String,
+    /// Something listens at the address.
+    was_accepted: bool,
+    /// Another attempt would fail in the same way.
+    is_final: bool,
+}
+
+impl Failure {
+    fn of(error: &io::Error) -> Self {
+        let cause = error.to_string();
+        match error.kind() {
+            // The errors of TLS.
+            ErrorKind::InvalidData => Self { cause: with_tls_advice(cause), was_accepted: true, is_final: true },
+            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => Self::not_a_node(),
+            kind => {
+                let is_final = matches!(kind, ErrorKind::InvalidInput | ErrorKind::PermissionDenied);
+                Self { cause, was_accepted: false, is_final }
+            }
+        }
+    }
+
+    /// Not final: a proxy behaves like this until the node behind it has started.
+    fn not_a_node() -> Self {
+        let cause =
+            "the port accepts connections but does not answer gRPC; it may be the port for other nodes".to_owned();
+        Self { cause, was_accepted: true, is_final: false }
+    }
+}
+
+fn with_tls_advice(error: String) -> String {
+    let advice = match () {
+        () if error.contains("UnknownIssuer") || error.contains("BadSignature") => {
+            "the CA of --tls-ca has not signed the node's certificate"
+        }
+        () if error.contains("CertificateRequired") => {
+            "the port requires a certificate: set --tls-cert and --tls-key, unless it is the port for other nodes"
+        }
+        () => return error,
+    };
+    format!("{advice}; {error}")
 }
 
 impl Reach {
-    pub(crate) fn new(endpoints: &[String], connector: Arc<dyn Connector>) -> Self {
+    /// `timeout` is the time limit of a call.
+    pub(crate) fn new(endpoints: &[String], connector: Arc<dyn Connector>, timeout: Duration) -> Self {
         let address = |endpoint: &String| {
             let address = endpoint.split_once("://").map_or(&**endpoint, |(_, rest)| rest);
             address.rsplit_once('@').map_or(address, |(_, address)| address).to_owned()
@@ -36,40 +95,93 @@ impl Reach {
         Self {
             connector,
             endpoints: endpoints.iter().map(address).collect(),
+            wait_end: Instant::now() + timeout.min(START_WAIT_MAX),
             state: Arc::default(),
-            unreachable: Arc::default(),
         }
     }
 
-    /// Returns when every endpoint has refused a connection and none has ever accepted one, with the reason for each.
-    /// Nothing has been sent by then, so calls can be cancelled safely.
-    pub(crate) async fn unreachable(&self) -> String {
-        self.unreachable.notified().await;
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let problems = state.problems.iter().map(|(address, problem)| format!("{address} ({problem})"));
-        problems.collect::<Vec<_>>().join(", ")
+    /// Whether the command should still wait for a node that starts.
+    pub(crate) fn may_wait(&self) -> bool {
+        Instant::now() < self.wait_end
     }
 
-    fn note(&self, address: String, problem: Option<String>) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        match problem {
-            Some(problem) => drop(state.problems.insert(address, problem)),
-            None => state.reached = true,
+    /// Returns when no endpoint has ever answered and further attempts are useless. No node has received a call by then, so
+    /// calls can be cancelled safely.
+    pub(crate) async fn give_up(&self) -> CliError {
+        while !self.state().reached {
+            match self.error().await {
+                Some(CliError::Unreachable(_)) if self.may_wait() => {}
+                Some(error) => return error,
+                None => {}
+            }
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
-        if !state.reached && self.endpoints.iter().all(|endpoint| state.problems.contains_key(endpoint)) {
-            self.unreachable.notify_one();
+        std::future::pending().await
+    }
+
+    /// The error with the cause for each endpoint, if all have failed and none has ever answered.
+    pub(crate) async fn error(&self) -> Option<CliError> {
+        // Only then are the ports examined.
+        self.failures()?;
+        futures::future::join_all(self.endpoints.iter().map(|address| self.cause(address))).await;
+        let failures = self.failures()?;
+        let causes = failures.iter().map(|(address, failure)| format!("{address} ({})", failure.cause));
+        let causes = causes.collect::<Vec<_>>().join(", ");
+        let is_final = failures.values().all(|failure| failure.is_final);
+        Some(if is_final { CliError::WrongEndpoints(causes) } else { CliError::Unreachable(causes) })
+    }
+
+    /// Why the last connection to an address failed, if it did before any answer.
+    pub(crate) async fn cause(&self, address: &str) -> Option<String> {
+        let was_accepted = self.state().failure(address)?.was_accepted;
+        if was_accepted && !self.state().mismatches.contains_key(address) {
+            let mismatch = port::mismatch(address, &*self.connector).await;
+            self.state().mismatches.insert(address.to_owned(), mismatch);
         }
+        Some(self.state().failure(address)?.cause)
+    }
+
+    fn failures(&self) -> Option<BTreeMap<&str, Failure>> {
+        let state = self.state();
+        if state.reached {
+            return None;
+        }
+        self.endpoints.iter().map(|address| Some((&**address, state.failure(address)?))).collect()
+    }
+
+    /// Records the first byte of a connection, or its error.
+    fn record(&self, address: String, first_byte: Result<u8, &io::Error>) {
+        let mut state = self.state();
+        match first_byte.map(Protocol::of) {
+            Ok(Some(Protocol::Http2)) => state.reached = true,
+            Ok(_) => drop(state.failures.insert(address, Failure::not_a_node())),
+            Err(error) => drop(state.failures.insert(address, Failure::of(error))),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn failure(&self, address: &str) -> Option<Failure> {
+        let failure = self.failures.get(address)?.clone();
+        Some(match self.mismatches.get(address) {
+            Some(Some(cause)) => Failure { cause: (*cause).to_owned(), is_final: true, ..failure },
+            _ => failure,
+        })
     }
 }
 
 impl Connector for Reach {
     fn connect(&self, address: &str) -> Connect {
+        self.state().failures.remove(address);
         let (reach, address) = (self.clone(), address.to_owned());
         let connecting = self.connector.connect(&address);
         Box::pin(async move {
-            let outcome = connecting.await;
-            reach.note(address, outcome.as_ref().err().map(ToString::to_string));
-            outcome
+            let io = connecting.await.inspect_err(|error| reach.record(address.clone(), Err(error)))?;
+            Ok(BoxedIo::new(FirstByte::new(io, move |first_byte| reach.record(address, first_byte))))
         })
     }
 
@@ -80,26 +192,51 @@ impl Connector for Reach {
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt;
     use millstream_client::TcpConnector;
+    use tokio::time::timeout;
 
     use super::*;
 
-    #[test]
-    fn all_endpoints_must_have_failed_and_none_have_answered() {
-        let failed = || Some("connection refused".to_owned());
-        let new = || Reach::new(&["a:1".to_owned(), "https://u:p@b:1".to_owned()], Arc::new(TcpConnector));
-        let reach = new();
-        reach.note("a:1".to_owned(), failed());
-        assert_eq!(reach.unreachable().now_or_never(), None);
-        reach.note("b:1".to_owned(), failed());
-        let problems = "a:1 (connection refused), b:1 (connection refused)";
-        assert_eq!(reach.unreachable().now_or_never().as_deref(), Some(problems));
+    const HOUR: Duration = Duration::from_secs(3_600);
 
-        let reach = new();
-        reach.note("a:1".to_owned(), None);
-        reach.note("a:1".to_owned(), failed());
-        reach.note("b:1".to_owned(), failed());
-        assert_eq!(reach.unreachable().now_or_never(), None, "a failover: one of them comes back");
+    fn reach(timeout: Duration) -> Reach {
+        Reach::new(&["a:1".to_owned(), "https://u:p@b:1".to_owned()], Arc::new(TcpConnector), timeout)
+    }
+
+    fn fail(reach: &Reach, address: &str, kind: ErrorKind) {
+        reach.record(address.to_owned(), Err(&kind.into()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn all_endpoints_must_have_failed_and_none_have_answered() {
+        let one_failed = reach(Duration::ZERO);
+        fail(&one_failed, "a:1", ErrorKind::ConnectionRefused);
+        assert!(timeout(START_WAIT_MAX, one_failed.give_up()).await.is_err());
+        fail(&one_failed, "b:1", ErrorKind::ConnectionRefused);
+        assert_eq!(
+            one_failed.give_up().await.to_string(),
+            "cannot connect to a:1 (connection refused), b:1 (connection refused): check --endpoints, and that a node is \
+             running there"
+        );
+
+        let failover = reach(Duration::ZERO);
+        failover.record("a:1".to_owned(), Ok(0));
+        fail(&failover, "a:1", ErrorKind::ConnectionRefused);
+        fail(&failover, "b:1", ErrorKind::ConnectionRefused);
+        assert!(timeout(HOUR, failover.give_up()).await.is_err(), "one of them comes back");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_wait_for_a_node_that_starts_is_limited() {
+        for (call_timeout, kind, wait) in [
+            (Duration::from_secs(10), ErrorKind::ConnectionRefused, Duration::from_secs(10)),
+            (HOUR, ErrorKind::ConnectionRefused, START_WAIT_MAX),
+            (HOUR, ErrorKind::InvalidInput, Duration::ZERO),
+        ] {
+            let (start, reach) = (Instant::now(), reach(call_timeout));
+            fail(&reach, "a:1", ErrorKind::InvalidInput);
+            fail(&reach, "b:1", kind);
+            assert_eq!((reach.give_up().await.exit_code(), start.elapsed()), (3, wait), "{kind}");
+        }
     }
 }

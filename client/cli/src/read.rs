@@ -98,8 +98,8 @@ pub(crate) struct Read {
     /// At most this many bytes of fields in total, but at least one entry [default: the server's limit]
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     max_bytes: Option<u64>,
-    /// If there are no entries, wait up to MS milliseconds; 0 is an hour
-    #[arg(long, value_name = "MS", value_parser = parse::block)]
+    /// If there are no entries, wait up to this long, such as 6s; a plain number is milliseconds, and 0 is an hour
+    #[arg(long, value_name = "TIME", value_parser = parse::block)]
     block: Option<Duration>,
 }
 

@@ -1,12 +1,15 @@
 //! The state of the cluster, combined from the statuses of its nodes: the role, lag and health of each member.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use millstream_client::{Client, Error, Member, NodeRole, NodeStatus};
+use millstream_client::{Client, Error, Member, NodeRole, NodeStatus, StatusReport};
+
+use crate::error::CliError;
+use crate::reach::{CHECK_INTERVAL, Reach};
 
 pub(crate) struct View {
     /// The nodes asked, in the order of the endpoints and then of the ids, with their answers.
-    asked: Vec<(String, Result<NodeStatus, Error>)>,
+    pub(crate) asked: Vec<(String, Result<StatusReport, Error>)>,
 }
 
 /// A member, or an endpoint that does not answer.
@@ -22,14 +25,36 @@ pub(crate) struct Line {
     pub(crate) error: Option<String>,
 }
 
+impl Line {
+    /// The line of a node that is not in this cluster. It must not look like a sick follower, which an operator would replace.
+    fn of_cluster(self, cluster: &str) -> Self {
+        let error = Some(format!("belongs to {cluster}: do not delete its data directory"));
+        Self { health: "other_cluster", lag: None, error, ..self }
+    }
+}
+
 impl View {
     /// Asks the endpoints, then the members that are not among them.
-    pub(crate) async fn of(client: &Client) -> Self {
+    pub(crate) async fn of(client: &Client, reach: &Reach) -> Self {
         let endpoints: Vec<String> = client.endpoints().map(str::to_owned).collect();
-        let mut view = Self { asked: ask(client, endpoints).await };
+        let mut view = Self { asked: ask(client, reach, endpoints).await };
         let others = view.others();
-        view.asked.extend(ask(client, others).await);
+        view.asked.extend(ask(client, reach, others).await);
         view
+    }
+
+    /// Like [`View::of`], but waits for a node that is just starting. Fails if no node answers.
+    pub(crate) async fn when_reachable(client: &Client, reach: &Reach) -> Result<Self, CliError> {
+        loop {
+            let view = Self::of(client, reach).await;
+            if !view.is_silent() {
+                return Ok(view);
+            }
+            if !reach.may_wait() {
+                view.require_status()?;
+            }
+            tokio::time::sleep(CHECK_INTERVAL).await;
+        }
     }
 
     /// Addresses of the members whose status is unknown.
@@ -40,19 +65,63 @@ impl View {
         addresses.filter(|address| self.asked.iter().all(|(asked, _)| asked != address)).collect()
     }
 
-    fn statuses(&self) -> impl Iterator<Item = &NodeStatus> {
+    fn reports(&self) -> impl Iterator<Item = &StatusReport> {
         self.asked.iter().filter_map(|(_, answer)| answer.as_ref().ok())
     }
 
+    pub(crate) fn statuses(&self) -> impl Iterator<Item = &NodeStatus> {
+        self.reports().map(|report| &report.status)
+    }
+
     /// The leader's status; `None` if it has not answered.
-    fn leader(&self) -> Option<&NodeStatus> {
+    pub(crate) fn leader(&self) -> Option<&NodeStatus> {
         self.statuses().filter(|status| status.role() == NodeRole::Leader).max_by_key(|status| status.term)
     }
 
-    /// The members as known to the leader, else to the node with the greatest applied index.
-    pub(crate) fn members(&self) -> &[Member] {
+    /// The status that describes the cluster: the leader's, else that of the node with the greatest applied index.
+    fn reference(&self) -> Option<&NodeStatus> {
         let newest = self.statuses().filter(|status| !status.removed).max_by_key(|status| status.applied_index);
-        self.leader().or(newest).map_or(&[], |status| status.members.as_slice())
+        self.leader().or(newest)
+    }
+
+    pub(crate) fn members(&self) -> &[Member] {
+        self.reference().map_or(&[], |status| status.members.as_slice())
+    }
+
+    /// Whether a node reports another cluster than the reference. A new node does not know its cluster yet.
+    fn has_other_cluster(&self, status: &NodeStatus) -> bool {
+        let ours = self.reference().map_or("", |reference| &reference.cluster_id);
+        !ours.is_empty() && !status.cluster_id.is_empty() && status.cluster_id != ours
+    }
+
+    /// Whether a node of this cluster has found a member in another one.
+    fn is_reported(&self, node_id: u64) -> bool {
+        let mut ours = self.reports().filter(|report| !self.has_other_cluster(&report.status));
+        ours.any(|report| report.members_of_other_clusters.contains(&node_id))
+    }
+
+    /// A warning, without a final period, if the nodes belong to more than one cluster.
+    pub(crate) fn split_warning(&self) -> Option<String> {
+        let mut clusters = BTreeMap::<&str, BTreeSet<u64>>::new();
+        for status in self.statuses().filter(|status| !status.cluster_id.is_empty()) {
+            clusters.entry(&status.cluster_id).or_default().insert(status.node_id);
+        }
+        let answered: BTreeSet<u64> = clusters.values().flatten().copied().collect();
+        let mut reported: BTreeSet<u64> =
+            self.reports().flat_map(|report| report.members_of_other_clusters.clone()).collect();
+        if 1 < clusters.len() {
+            reported.retain(|node_id| !answered.contains(node_id));
+        } else if reported.is_empty() {
+            return None;
+        }
+        let mut groups: Vec<_> =
+            clusters.iter().map(|(id, members)| format!("{} in cluster {id}", nodes(members))).collect();
+        groups.extend((!reported.is_empty()).then(|| format!("{} in another cluster", nodes(&reported))));
+        Some(format!(
+            "THE NODES BELONG TO DIFFERENT CLUSTERS: {}. Do not delete any data directory: it may have the only copy of its \
+             cluster's data",
+            groups.join("; ")
+        ))
     }
 
     /// The leader's id, as far as known.
@@ -66,8 +135,35 @@ impl View {
         member.answers.unwrap_or_else(|| self.statuses().any(|status| status.node_id == member.node_id))
     }
 
-    pub(crate) fn nobody_answered(&self) -> bool {
+    pub(crate) fn has_no_status(&self) -> bool {
         self.statuses().next().is_none()
+    }
+
+    /// Whether no node has answered, not even with a refusal.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.asked.iter().all(|(_, answer)| answer.as_ref().is_err_and(|error| !is_refusal(error)))
+    }
+
+    /// Each address without a status, with the reason.
+    pub(crate) fn errors(&self) -> impl Iterator<Item = String> {
+        self.asked.iter().filter_map(|(address, answer)| {
+            Some(match answer.as_ref().err()? {
+                Error::Unavailable { message, .. } if message.contains(address.as_str()) => message.clone(),
+                error => format!("{address}: {error}"),
+            })
+        })
+    }
+
+    /// Fails with the reasons if no node has returned its status.
+    pub(crate) fn require_status(&self) -> Result<(), CliError> {
+        if !self.has_no_status() {
+            return Ok(());
+        }
+        let refusal = self.asked.iter().find_map(|(_, answer)| answer.as_ref().err().filter(|error| is_refusal(error)));
+        Err(CliError::NoStatus(match refusal {
+            Some(refusal) => refusal.to_string(),
+            None => format!("no node answered: {}", self.errors().collect::<Vec<_>>().join("; ")),
+        }))
     }
 
     /// A line for each node asked, and for each other member.
@@ -83,19 +179,25 @@ impl View {
         lines
     }
 
-    fn line(&self, address: &str, answer: &Result<NodeStatus, Error>) -> Line {
+    fn line(&self, address: &str, answer: &Result<StatusReport, Error>) -> Line {
         let status = match answer {
-            Ok(status) => status,
+            Ok(report) => &report.status,
             Err(error) => {
                 let member = self.members().iter().find(|member| member.client_address == address);
-                return self.unanswered(member, address, error.to_string());
+                let line = self.unanswered(member, address, error.to_string());
+                return match line.health {
+                    // The node runs, but does not say how it is.
+                    "down" if is_refusal(error) => Line { role: "unknown", health: "unknown", ..line },
+                    _ if is_refusal(error) => Line { role: "unknown", ..line },
+                    _ => line,
+                };
             }
         };
         let (role, health) = match status.removed {
             true => ("removed", "not_serving"),
             false => (role(status.role()), if status.leader_id == 0 { "not_serving" } else { "serving" }),
         };
-        Line {
+        let line = Line {
             node_id: Some(status.node_id),
             role,
             address: address.to_owned(),
@@ -103,12 +205,16 @@ impl View {
             lag: self.lag(status.node_id),
             status: Some(status.clone()),
             error: None,
+        };
+        match self.has_other_cluster(status) {
+            true => line.of_cluster(&format!("cluster {}", status.cluster_id)),
+            false => line,
         }
     }
 
     /// The line of a node that does not answer. The leader may know that it runs.
     fn unanswered(&self, member: Option<&Member>, address: &str, error: String) -> Line {
-        Line {
+        let line = Line {
             node_id: member.map(|member| member.node_id),
             role: "unreachable",
             address: address.to_owned(),
@@ -116,10 +222,15 @@ impl View {
             lag: member.and_then(|member| self.lag(member.node_id)),
             status: None,
             error: Some(error),
+        };
+        match line.node_id {
+            Some(node_id) if self.is_reported(node_id) => line.of_cluster("another cluster"),
+            _ => line,
         }
     }
 
-    fn lag(&self, node_id: u64) -> Option<u64> {
+    /// Entries of the leader's log that a node is not known to have; `None` if the leader has not answered.
+    pub(crate) fn lag(&self, node_id: u64) -> Option<u64> {
         let leader = self.leader()?;
         if leader.node_id == node_id {
             return Some(0);
@@ -136,6 +247,9 @@ impl View {
 
     /// Why the removal of a node needs confirmation; `None` if it does not.
     pub(crate) fn risk_of_removing(&self, node_id: u64) -> Option<String> {
+        if let Some(warning) = self.split_warning() {
+            return Some(format!("{warning}. This removes node {node_id}"));
+        }
         let voters: Vec<&Member> = self.members().iter().filter(|member| member.voter).collect();
         let node = voters.iter().find(|member| member.node_id == node_id)?;
         let running = voters.iter().filter(|member| self.runs(member)).count();
@@ -156,9 +270,25 @@ fn spare(running: usize, voters: usize) -> i64 {
     running as i64 - (voters / 2 + 1) as i64
 }
 
-async fn ask(client: &Client, addresses: Vec<String>) -> Vec<(String, Result<NodeStatus, Error>)> {
+fn is_refusal(error: &Error) -> bool {
+    // A node that is not ready may be later.
+    matches!(error, Error::Refused { .. }) && !error.is_retryable()
+}
+
+/// `node 3`, or `nodes 1, 2`.
+fn nodes(ids: &BTreeSet<u64>) -> String {
+    let list = ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+    format!("{} {list}", if ids.len() == 1 { "node" } else { "nodes" })
+}
+
+async fn ask(client: &Client, reach: &Reach, addresses: Vec<String>) -> Vec<(String, Result<StatusReport, Error>)> {
     let asked = addresses.into_iter().map(|address| async move {
-        let answer = client.status(&address).await;
+        let mut answer = client.status_report(&address).await;
+        if let Err(Error::Unavailable { message, .. }) = &mut answer
+            && let Some(cause) = reach.cause(&address).await
+        {
+            *message = format!("cannot connect to {address}: {cause}");
+        }
         (address, answer)
     });
     futures::future::join_all(asked).await
@@ -176,7 +306,7 @@ fn role(role: NodeRole) -> &'static str {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
     fn address(node_id: u64) -> String {
@@ -184,7 +314,7 @@ mod tests {
     }
 
     /// A cluster of `voters` voters led by node 1 and a learner that lags by 5 entries. The nodes in `down` do not run.
-    fn view(voters: u64, down: &[u64]) -> View {
+    pub(crate) fn view(voters: u64, down: &[u64]) -> View {
         let members = (1..=voters + 1).map(|node_id| Member {
             node_id,
             client_address: address(node_id),
@@ -196,7 +326,9 @@ mod tests {
         let members: Vec<Member> = members.collect();
         let asked = members.iter().map(|Member { node_id, .. }| {
             let role = if *node_id == 1 { NodeRole::Leader } else { NodeRole::Follower };
-            let status = NodeStatus {
+            let mut report = StatusReport::default();
+            report.status = NodeStatus {
+                cluster_id: "new".to_owned(),
                 node_id: *node_id,
                 role: role.into(),
                 leader_id: 1,
@@ -205,9 +337,14 @@ mod tests {
                 members: members.iter().cloned().map(|member| as_seen_by(*node_id, member)).collect(),
                 ..NodeStatus::default()
             };
-            (address(*node_id), if down.contains(node_id) { Err(Error::Deadline) } else { Ok(status) })
+            (address(*node_id), if down.contains(node_id) { Err(Error::Deadline) } else { Ok(report) })
         });
         View { asked: asked.collect() }
+    }
+
+    /// The answer of a node of [`view`].
+    pub(crate) fn report(view: &mut View, node_id: usize) -> &mut StatusReport {
+        view.asked[node_id - 1].1.as_mut().expect("it has answered")
     }
 
     /// Only the leader knows the progress of the others.
@@ -232,6 +369,33 @@ mod tests {
                 (Some(4), "unreachable", "running", Some(5)),
             ]
         );
+    }
+
+    #[test]
+    fn a_node_of_another_cluster_is_not_shown_as_a_sick_follower() {
+        let health = |view: &View| view.lines().into_iter().map(|line| line.health).collect::<Vec<_>>();
+        let mut both = view(3, &[]);
+        report(&mut both, 4).status.cluster_id.clear();
+        assert_eq!(both.split_warning(), None, "a new node does not know its cluster");
+        let survivor = report(&mut both, 3);
+        (survivor.status.cluster_id, survivor.status.leader_id) = ("old".to_owned(), 0);
+        survivor.members_of_other_clusters = vec![1, 2];
+        assert_eq!(health(&both), ["serving", "serving", "other_cluster", "serving"]);
+        let line = &both.lines()[2];
+        assert_eq!(
+            (line.lag, line.error.as_deref()),
+            (None, Some("belongs to cluster old: do not delete its data directory"))
+        );
+        let warning = both.split_warning().expect("a warning");
+        assert!(warning.contains(": nodes 1, 2 in cluster new; node 3 in cluster old. Do not delete"), "{warning}");
+
+        // The survivor is not among the endpoints, and the new cluster does not know its address for clients.
+        let mut reported = view(3, &[3]);
+        reported.asked.retain(|(asked, _)| *asked != address(3));
+        report(&mut reported, 2).members_of_other_clusters = vec![3];
+        assert_eq!(health(&reported), ["serving", "serving", "serving", "other_cluster"]);
+        let risk = reported.risk_of_removing(3).expect("a risk");
+        assert!(risk.contains(": nodes 1, 2, 4 in cluster new; node 3 in another cluster. Do not delete"), "{risk}");
     }
 
     #[test]

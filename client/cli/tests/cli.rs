@@ -4,8 +4,9 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use millstream_client::ErrorReason;
+use millstream_client::{ErrorReason, Member, NodeRole, NodeStatus};
 use support::{Cluster, Step};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 #[path = "../../tests/support/mod.rs"]
 mod support;
@@ -190,20 +191,153 @@ async fn an_import_stops_at_what_is_in_doubt() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unreachable_server_is_reported_at_once() {
-    // Nothing listens on port 1 of the loopback address. The library alone would retry for an hour.
-    let args = ["append", "orders", "a=b", "--timeout", "60m"];
-    for args in [&args[..], &["tail", "orders"], &["backup", "-", "--timeout", "60m"]] {
+async fn an_unreachable_server_is_reported_after_the_timeout() {
+    // Nothing listens on port 1 of the loopback address. `tail` alone would retry for ever.
+    for args in [&["append", "orders", "a=b"][..], &["tail", "orders"], &["backup", "-"], &["cluster", "remove", "2"]] {
+        let args = &[args, &["--timeout", "1s"]].concat();
         let (code, stdout, stderr) = millstream("127.0.0.1:1, http://127.0.0.1:1/", args);
         assert_eq!((code, stdout.as_str()), (3, ""), "{args:?}");
-        assert!(stderr.starts_with("millstream: cannot connect to 127.0.0.1:1 ("), "{stderr}");
+        let last = stderr.lines().last().unwrap_or_default();
+        assert!(last.starts_with("millstream: cannot connect to 127.0.0.1:1 ("), "{stderr}");
     }
     // A node that answers may soon know a leader.
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     cluster.script("tcp", "open_session", vec![Step::Refuse(ErrorReason::NoLeader, &[]); 3]);
-    let (code, _, stderr) = millstream(&format!("127.0.0.1:1, {node}"), &args);
+    let (code, _, stderr) = millstream(&format!("127.0.0.1:1, {node}"), &["append", "orders", "a=b"]);
     assert_eq!((code, stderr.as_str()), (0, ""));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_waits_for_a_node_that_is_starting() {
+    for args in [&["append", "orders", "a=b"][..], &["cluster", "remove", "4"]] {
+        // The port is reserved, and refuses connections until the socket listens.
+        let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
+        socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
+        let node = socket.local_addr().expect("bound").to_string();
+        let command = std::thread::spawn(move || millstream(&node, &[args, &["--timeout", "30s"]].concat()));
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        Cluster::default().start_on(socket.listen(8).expect("it listens"));
+        let (code, _, stderr) = command.join().expect("no panic");
+        assert_eq!((code, stderr.as_str()), (0, ""), "{args:?}");
+    }
+}
+
+/// Starts a server that answers a Redis request with `to_redis` and anything else with `to_others`, and then closes the
+/// connection. Returns its address.
+async fn other_server(to_redis: &'static [u8], to_others: &'static [u8]) -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let address = listener.local_addr().expect("bound").to_string();
+    tokio::spawn(async move {
+        while let Ok((mut connection, _)) = listener.accept().await {
+            let mut request = [0; 4096];
+            let _ = connection.read(&mut request).await;
+            let _ = connection.write_all(if request[0] == b'*' { to_redis } else { to_others }).await;
+        }
+    });
+    address
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wrong_port_or_use_of_tls_is_named_without_a_wait() {
+    const TLS_ALERT: &[u8] = b"\x15\x03\x03\x00\x02\x02\x32";
+    const BAD_REQUEST: &[u8] = b"HTTP/1.1 400 Bad Request\r\n\r\n";
+    let directory = tempfile::tempdir().expect("a directory");
+    let certs = directory.path().to_str().expect("UTF-8");
+    assert_eq!(millstream("127.0.0.1:1", &["certs", certs, "--hosts", "localhost"]).0, 0);
+    let ca = format!("{certs}/ca.pem");
+    let (plain, tls) = (&[][..], &["--tls-ca", &ca][..]);
+    let redis = other_server(b"+PONG\r\n", b"").await;
+    for (endpoint, options, cause) in [
+        (other_server(TLS_ALERT, TLS_ALERT).await, plain, "the port uses TLS: set --tls-ca"),
+        (Cluster::default().start_tcp().await, tls, "the port does not use TLS: omit --tls-ca"),
+        (redis.clone(), plain, "this is a port for Redis clients"),
+        (redis, tls, "this is a port for Redis clients"),
+        (other_server(BAD_REQUEST, b"").await, plain, "this is an HTTP port"),
+    ] {
+        let (code, _, stderr) = millstream(&endpoint, &[&["info", "orders", "--timeout", "1h"], options].concat());
+        assert!(stderr.starts_with(&format!("millstream: cannot connect to {endpoint} ({cause}")), "{stderr}");
+        assert_eq!((code, stderr.contains("check --endpoints")), (3, false), "{stderr}");
+        let (code, stdout, stderr) = millstream(&endpoint, &[&["cluster", "status"], options].concat());
+        assert_eq!((code, stdout.contains(cause), stderr.contains(cause)), (3, true, true), "{stdout}{stderr}");
+    }
+}
+
+/// Starts node `node_id` of a cluster with the members 1 and 2, and returns its address.
+async fn member(cluster_id: &str, node_id: u64, leader_id: u64, second_answers: bool) -> String {
+    let member = |node_id, answers| Member { node_id, voter: true, answers: Some(answers), ..Member::default() };
+    let role = if node_id == leader_id { NodeRole::Leader } else { NodeRole::Follower };
+    let (cluster_id, members) = (cluster_id.to_owned(), vec![member(1, true), member(2, second_answers)]);
+    let cluster = Cluster::default();
+    cluster.set_status(NodeStatus { cluster_id, node_id, role: role.into(), leader_id, members, ..Default::default() });
+    cluster.start_tcp().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cluster_health_has_an_exit_code_for_each_verdict() {
+    let health = |endpoint: &str, format| millstream(endpoint, &["cluster", "health", "--output", format]);
+    let printed = |code, stdout: &str| (code, format!("{stdout}\n"), String::new());
+    let healthy = member("a", 1, 1, true).await;
+    assert_eq!(health(&healthy, "text"), printed(0, "healthy: node 1 leads; members: 2"));
+    assert_eq!(health(&healthy, "json"), printed(0, r#"{"health":"healthy","leader_id":1,"members":2,"problems":[]}"#));
+    let degraded = member("a", 1, 1, false).await;
+    let text = "degraded: node 1 leads; members: 2\n  node 2 does not answer the leader";
+    assert_eq!(health(&degraded, "text"), printed(1, text));
+    for endpoint in [&member("a", 1, 0, true).await, "127.0.0.1:1"] {
+        let (code, stdout, _) = health(endpoint, "json");
+        assert_eq!((code, stdout.starts_with(r#"{"health":"unavailable","leader_id":null"#)), (3, true), "{stdout}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_clusters_are_reported_prominently() {
+    let endpoints = [member("new", 1, 1, false).await, member("old", 2, 0, true).await].join(",");
+    let warning = "THE NODES BELONG TO DIFFERENT CLUSTERS: node 1 in cluster new; node 2 in cluster old. Do not delete";
+    let (code, stdout, stderr) = millstream(&endpoints, &["cluster", "status"]);
+    assert_eq!((code, stderr.contains(warning)), (0, true), "{stderr}");
+    let rows: Vec<serde_json::Value> = stdout.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
+    assert_eq!((rows.len(), &rows[1]["health"]), (2, &"other_cluster".into()));
+    let (code, stdout, _) = millstream(&endpoints, &["cluster", "health", "--output", "text"]);
+    assert_eq!((code, stdout.starts_with(&format!("split\n  {warning}"))), (3, true), "{stdout}");
+    let (code, _, stderr) = millstream(&endpoints, &["cluster", "remove", "2"]);
+    assert_eq!((code, stderr.contains(warning)), (2, true), "{stderr}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_refuses_its_status_is_not_reported_as_down() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    cluster.script("tcp", "get_status", vec![Step::Refuse(ErrorReason::PermissionDenied, &[]); 2]);
+    let (code, stdout, stderr) = millstream(&node, &["cluster", "status"]);
+    assert_eq!((code, stderr.as_str()), (3, "millstream: refused: because of PERMISSION_DENIED (PERMISSION_DENIED)\n"));
+    let row: serde_json::Value = serde_json::from_str(&stdout).expect("one JSON object");
+    assert_eq!((&row["role"], &row["health"]), (&"unknown".into(), &"unknown".into()));
+    let (code, stdout, _) = millstream(&node, &["cluster", "health"]);
+    assert_eq!(
+        (code, stdout.contains("\"unknown\""), stdout.contains("PERMISSION_DENIED")),
+        (1, true, true),
+        "{stdout}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_time_may_have_a_unit() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    for args in [
+        &["read", "orders=0", "--block", "6s"][..],
+        &["read-group", "g", "ada", "orders=>", "--claim", "5m", "--block", "250"],
+        &["pending", "orders", "g", "--min-idle", "5min"],
+        &["claim", "orders", "g", "ada", "1h", "1-1", "--idle", "1.5s"],
+    ] {
+        let (code, _, stderr) = millstream(&node, args);
+        assert_eq!((code, stderr.as_str()), (0, ""), "{args:?}");
+    }
+    let waits = ["read", "read_group"].map(|call| cluster.seen(call)[0].wait);
+    assert_eq!(waits, [Some(Duration::from_secs(6)), Some(Duration::from_millis(250))]);
+    // The fake node refuses this call.
+    millstream(&node, &["autoclaim", "orders", "g", "ada", "30s"]);
+    assert_eq!(cluster.seen("auto_claim").len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -59,6 +59,8 @@ struct World {
     /// The fields of each appended entry.
     appended: Vec<Vec<pb::Field>>,
     sessions: u64,
+    /// Replaces the usual status.
+    status: Option<admin::v1::GetStatusResponse>,
 }
 
 #[derive(Clone, Default)]
@@ -84,9 +86,18 @@ impl Cluster {
     /// Starts a node named `tcp` that other processes can reach, and returns its address.
     pub(crate) async fn start_tcp(&self) -> String {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        self.start_on(listener)
+    }
+
+    /// Starts a node named `tcp` on a listener, and returns its address.
+    pub(crate) fn start_on(&self, listener: tokio::net::TcpListener) -> String {
         let address = listener.local_addr().expect("bound").to_string();
         self.serve("tcp", tokio_stream::wrappers::TcpListenerStream::new(listener));
         address
+    }
+
+    pub(crate) fn set_status(&self, status: admin::v1::GetStatusResponse) {
+        self.world().status = Some(status);
     }
 
     fn serve<I>(&self, address: &'static str, incoming: impl futures::Stream<Item = io::Result<I>> + Send + 'static)
@@ -567,7 +578,7 @@ impl admin::v1::cluster_service_server::ClusterService for Node {
                 state_digest: "abc".to_owned(),
                 ..Default::default()
             };
-            self.step("get_status", None, None, |_| status).await
+            self.step("get_status", None, None, |world| world.status.clone().unwrap_or(status)).await
         })
     }
 

@@ -22,8 +22,8 @@ pub(crate) struct Load {
     #[arg(long, value_name = "N,...", default_value = "1,16,256", value_delimiter = ',',
           value_parser = clap::value_parser!(u32).range(1..=4096))]
     clients: Vec<u32>,
-    /// Duration of each measurement
-    #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = parse::duration)]
+    /// Duration of each measurement, such as 2m; a plain number is seconds
+    #[arg(long, value_name = "TIME", default_value = "5", value_parser = parse::duration)]
     seconds: Duration,
     /// Open loop: start this many calls per second, whether or not earlier ones have returned, and measure latency from
     /// the intended start. By default, each client starts its next call when the last one has returned
@@ -38,7 +38,7 @@ pub(crate) struct Load {
     /// Connections shared by the clients, each with its own session
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=4096))]
     connections: u32,
-    /// Also measure the CPU time of these processes, usually the nodes
+    /// Also measure the CPU time of these processes, usually the nodes; only on Linux
     #[arg(long, value_name = "PID,...", value_delimiter = ',')]
     pids: Vec<u32>,
     /// Also measure the processes named in the *.pid files of this directory

@@ -1,0 +1,172 @@
+//! `cluster health`: one verdict on the cluster, with its reasons.
+
+use clap::Args;
+use millstream_client::Member;
+use serde_json::json;
+
+use crate::error::CliError;
+use crate::output::Output;
+use crate::view::View;
+
+const AFTER_HELP: &str = "\
+Exit codes:
+  0  healthy: the cluster has a leader, and no member has a problem
+  1  degraded: it serves, but a member is down, behind, short of disk space or has another state;
+     or unknown: the nodes refuse to return their status to this user
+  2  wrong usage
+  3  unavailable: no node answers, or none knows a leader;
+     or split: the nodes belong to different clusters";
+
+/// Checks whether the cluster serves and all members are in order, for scripts and monitoring
+#[derive(Args)]
+#[command(after_help = AFTER_HELP)]
+pub(crate) struct Health {
+    /// Log entries that a member may lack
+    #[arg(long, value_name = "N", default_value_t = 2_000)]
+    max_lag: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    Healthy,
+    Degraded,
+    Unknown,
+    Unavailable,
+    Split,
+}
+
+impl Health {
+    pub(crate) fn run(self, view: &View, out: &mut Output) -> Result<(), CliError> {
+        let (verdict, problems) = self.judge(view);
+        let (name, exit_code) = match verdict {
+            Verdict::Healthy => ("healthy", 0),
+            Verdict::Degraded => ("degraded", 1),
+            Verdict::Unknown => ("unknown", 1),
+            Verdict::Unavailable => ("unavailable", 3),
+            Verdict::Split => ("split", 3),
+        };
+        let (leader_id, members) = (view.leader_id(), view.members().len());
+        let mut text = match leader_id {
+            Some(leader_id) if verdict != Verdict::Split => {
+                format!("{name}: node {leader_id} leads; members: {members}")
+            }
+            _ => name.to_owned(),
+        };
+        text.extend(problems.iter().map(|problem| format!("\n  {problem}")));
+        let json = json!({ "health": name, "leader_id": leader_id, "members": members, "problems": problems });
+        let printed = out.result(text, json).and_then(|()| out.flush());
+        // The verdict counts even if nobody reads the output.
+        if exit_code == 0 { Ok(printed?) } else { Err(CliError::Unhealthy { exit_code }) }
+    }
+
+    fn judge(&self, view: &View) -> (Verdict, Vec<String>) {
+        if view.has_no_status() {
+            let verdict = if view.is_silent() { Verdict::Unavailable } else { Verdict::Unknown };
+            return (verdict, view.errors().collect());
+        }
+        if let Some(warning) = view.split_warning() {
+            return (Verdict::Split, vec![warning]);
+        }
+        let mut problems: Vec<_> = view.members().iter().filter_map(|member| self.problem_of(view, member)).collect();
+        problems.extend(state_problems(view));
+        if view.leader_id().is_none() {
+            problems.insert(0, "no node that answers knows a leader".to_owned());
+            return (Verdict::Unavailable, problems);
+        }
+        (if problems.is_empty() { Verdict::Healthy } else { Verdict::Degraded }, problems)
+    }
+
+    fn problem_of(&self, view: &View, member: &Member) -> Option<String> {
+        let node_id = member.node_id;
+        let status = view.statuses().find(|status| status.node_id == node_id);
+        let problem = match view.lag(node_id) {
+            _ if status.is_some_and(|status| status.leader_id == 0) => "knows no leader".to_owned(),
+            _ if member.answers == Some(false) => "does not answer the leader".to_owned(),
+            // This program need not reach a member that the others reach.
+            _ if !view.runs(member) && view.leader_id() != Some(node_id) => "does not answer".to_owned(),
+            Some(lag) if self.max_lag < lag => format!("is {lag} log entries behind"),
+            _ if view.statuses().any(|status| status.nodes_without_room.contains(&node_id)) => {
+                "has a nearly full disk".to_owned()
+            }
+            _ => return None,
+        };
+        Some(format!("node {node_id} {problem}"))
+    }
+}
+
+/// Differences between the states of the nodes.
+fn state_problems(view: &View) -> Vec<String> {
+    let disputed = view.leader().map(|leader| &leader.states_disputed).filter(|disputed| !disputed.is_empty());
+    let mut problems: Vec<_> = disputed.map(|disputed| format!("the states differ: {disputed}")).into_iter().collect();
+    for (a, b) in view.statuses().flat_map(|a| view.statuses().map(move |b| (a, b))) {
+        if a.node_id < b.node_id && a.applied_index == b.applied_index && a.state_digest != b.state_digest {
+            let (a, b, index) = (a.node_id, b.node_id, a.applied_index);
+            problems.push(format!("nodes {a} and {b} have different digests at log index {index}"));
+        }
+    }
+    problems
+}
+
+#[cfg(test)]
+mod tests {
+    use millstream_client::{Error, NodeRole};
+
+    use super::*;
+    use crate::view::tests::{report, view};
+
+    #[track_caller]
+    fn check(view: &View, verdict: Verdict, problems: &[&str]) {
+        let (found, texts) = Health { max_lag: 5 }.judge(view);
+        assert_eq!((found, texts.iter().map(String::as_str).collect::<Vec<_>>()), (verdict, problems.to_vec()));
+    }
+
+    #[test]
+    fn a_member_with_a_problem_degrades_the_cluster() {
+        check(&view(3, &[]), Verdict::Healthy, &[]);
+        check(&view(3, &[3]), Verdict::Degraded, &["node 3 does not answer the leader"]);
+
+        let mut cluster = view(3, &[]);
+        report(&mut cluster, 1).status.members[1].matched_index = Some(94);
+        report(&mut cluster, 2).status.nodes_without_room = vec![3];
+        report(&mut cluster, 4).status.leader_id = 0;
+        let problems = ["node 2 is 6 log entries behind", "node 3 has a nearly full disk", "node 4 knows no leader"];
+        check(&cluster, Verdict::Degraded, &problems);
+
+        let mut cluster = view(1, &[]);
+        report(&mut cluster, 1).status.states_disputed = "at index 1024".to_owned();
+        report(&mut cluster, 2).status.state_digest = "other".to_owned();
+        let problems = ["the states differ: at index 1024", "nodes 1 and 2 have different digests at log index 0"];
+        check(&cluster, Verdict::Degraded, &problems);
+    }
+
+    #[test]
+    fn a_member_that_only_other_nodes_reach_is_healthy() {
+        for unreachable in [0, 2] {
+            let mut cluster = view(3, &[]);
+            cluster.asked[unreachable].1 = Err(Error::Deadline);
+            check(&cluster, Verdict::Healthy, &[]);
+        }
+    }
+
+    #[test]
+    fn a_cluster_without_a_leader_is_unavailable() {
+        let mut cluster = view(2, &[1, 3]);
+        let survivor = &mut report(&mut cluster, 2).status;
+        (survivor.role, survivor.leader_id) = (NodeRole::Candidate.into(), 0);
+        let problems = [
+            "no node that answers knows a leader",
+            "node 1 does not answer",
+            "node 2 knows no leader",
+            "node 3 does not answer",
+        ];
+        check(&cluster, Verdict::Unavailable, &problems);
+        check(&view(1, &[1, 2]), Verdict::Unavailable, &["n1:7420: deadline exceeded", "n2:7420: deadline exceeded"]);
+    }
+
+    #[test]
+    fn a_member_of_another_cluster_splits_it() {
+        let mut cluster = view(3, &[3]);
+        report(&mut cluster, 2).members_of_other_clusters = vec![3];
+        check(&cluster, Verdict::Split, &[&cluster.split_warning().expect("a warning")]);
+    }
+}
