@@ -7,6 +7,7 @@ retried, and sessions make the retries safe. run.sh in this folder starts it.
 import argparse
 import base64
 import os
+import re
 import sys
 import threading
 import time
@@ -210,9 +211,13 @@ def any_of(endpoints: str) -> grpc.Channel:
     """One channel for all nodes.
 
     By default, gRPC sends the target as the HTTP authority, but a list of addresses is not a valid one. With TLS, the
-    certificate must be for the authority.
+    certificate must be for the authority. The option comes from the README, so that its advice is tested.
     """
-    return connect("ipv4:" + endpoints, [("grpc.default_authority", "localhost")])
+    readme = (Path(__file__).resolve().parents[3] / "README.md").read_text(encoding="utf-8")
+    advice = re.search(r'\("(grpc\.default_authority)", "([^"]+)"\)', readme)
+    if advice is None:
+        raise AssertionError("the README has no advice on grpc.default_authority")
+    return connect("ipv4:" + endpoints, [(advice[1], advice[2])])
 
 
 def leader_of(nodes: list[Node]) -> Node | None:
@@ -275,7 +280,7 @@ def main() -> None:
 
     with any_of(arguments.endpoints) as channel:
         status = cluster_rpc.ClusterServiceStub(channel).GetStatus(cluster_pb.GetStatusRequest(), timeout=CALL_SECONDS)
-        check(status.node_id in (1, 2, 3), "a channel for all nodes works")
+        check(status.node_id in (1, 2, 3), "a channel for all nodes works with the option from the README")
 
     print("a session, a group, one producer and two consumers")
     producer = Session(nodes)
