@@ -269,13 +269,13 @@ fn a_call_whose_leader_dies_is_unavailable_with_a_reason() {
     let mut cluster = crate::support::Cluster::start(3, |_| ());
     let leader = cluster.leader();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let waiting = runtime.block_on(async {
-        let net = Arc::new(crate::support::Port(cluster.network.clone()));
-        let mut c = Clients::over(net, &address(leader % 3 + 1));
+    let mut c = runtime.block_on(async {
+        let c = Clients::over(Arc::new(crate::support::Port(cluster.network.clone())), &address(leader % 3 + 1));
         c.create_group("orders", "billing").await;
-        let request = pb::ReadGroupRequest { wait: seconds(60), ..new_entries("billing", "ada", "orders") };
-        tokio::spawn(async move { c.groups.read_group(request).await })
+        c
     });
+    let request = pb::ReadGroupRequest { wait: seconds(60), ..new_entries("billing", "ada", "orders") };
+    let waiting = runtime.spawn(async move { c.groups.read_group(request).await });
     cluster.eventually("a waiter", || (cluster.server(leader).replica().watch().places_taken() == 1).then_some(()));
     cluster.kill(leader);
     let status = runtime.block_on(waiting).expect("not aborted").expect_err("the leader died");
