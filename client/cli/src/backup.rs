@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -38,7 +39,7 @@ impl Backup {
         let partial = file.with_file_name(name);
 
         let mut backup = client.backup().await?;
-        let mut target = OpenOptions::new().write(true).create(true).truncate(true).open(&partial)?;
+        let mut target = create_for_owner(&partial)?;
         let bar = progress_bar(backup.length);
         while let Some(bytes) = backup.next().await? {
             target.write_all(&bytes)?;
@@ -63,6 +64,15 @@ impl Backup {
             "cluster_id": backup.cluster_id,
         });
         Ok(out.result(text, json)?)
+    }
+}
+
+/// Creates a file that only its owner can read: a backup has all data and the hashes of the passwords.
+fn create_for_owner(path: &Path) -> io::Result<File> {
+    // The file of an earlier attempt may have another mode, or be open in another process.
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        _ => OpenOptions::new().write(true).create_new(true).mode(0o600).open(path),
     }
 }
 
@@ -116,5 +126,26 @@ fn progress_bar(bytes: u64) -> ProgressBar {
     match ProgressStyle::with_template("{bar:30} {bytes}/{total_bytes} ({eta} left)") {
         Ok(style) => bar.with_style(style),
         Err(_) => bar,
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn only_the_owner_can_read_a_backup_even_after_an_earlier_attempt() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("backup.partial");
+        for _ in 0..2 {
+            let mut file = create_for_owner(&path).unwrap();
+            let found = file.metadata().unwrap();
+            assert_eq!((found.permissions().mode() & 0o777, found.len()), (0o600, 0));
+            file.write_all(b"a part").unwrap();
+            file.set_permissions(fs::Permissions::from_mode(0o644)).unwrap();
+        }
     }
 }

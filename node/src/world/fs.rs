@@ -6,6 +6,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -104,7 +105,12 @@ pub trait Fs: Send + Sync + 'static {
     }
 }
 
+/// The file system of the machine. Only the owner can use the files and directories that it creates, because they hold all data
+/// and the hashes of the passwords.
 pub struct RealFs;
+
+const FILE_MODE: u32 = 0o600;
+const DIRECTORY_MODE: u32 = 0o700;
 
 struct RealFile(std::fs::File);
 
@@ -169,13 +175,13 @@ impl Fs for RealFs {
                 options.write(true);
             }
             OpenMode::CreateNew => {
-                options.write(true).create_new(true);
+                options.write(true).create_new(true).mode(FILE_MODE);
             }
         }
         Ok(Arc::new(RealFile(options.open(path)?)))
     }
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        std::fs::create_dir_all(path)
+        std::fs::DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path)
     }
     fn list(&self, path: &Path) -> io::Result<Vec<String>> {
         let mut names = std::fs::read_dir(path)?
@@ -211,7 +217,7 @@ impl Fs for RealFs {
         Ok(found.f_bavail.saturating_mul(found.f_frsize))
     }
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
-        let file = std::fs::OpenOptions::new().create(true).truncate(false).write(true).open(path)?;
+        let file = std::fs::OpenOptions::new().create(true).truncate(false).write(true).mode(FILE_MODE).open(path)?;
         match file.try_lock() {
             Ok(()) => Ok(Box::new(LockGuard(file))),
             Err(std::fs::TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
@@ -222,7 +228,20 @@ impl Fs for RealFs {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
+
+    #[test]
+    fn new_files_and_directories_are_for_their_owner_only() {
+        let folder = tempfile::tempdir().expect("is created");
+        let path = |name: &str| folder.path().join(name);
+        RealFs.create_dir_all(&path("data/spool")).expect("is created");
+        RealFs.open(&path("backup"), OpenMode::CreateNew).expect("is created");
+        RealFs.lock(&path("lock")).expect("is locked");
+        let mode = |name| path(name).metadata().expect("exists").permissions().mode() & 0o777;
+        assert_eq!(["data", "data/spool", "backup", "lock"].map(mode), [0o700, 0o700, 0o600, 0o600]);
+    }
 
     #[test]
     fn a_lock_ends_with_its_guard_although_the_descriptor_was_copied() {
