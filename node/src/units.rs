@@ -11,9 +11,8 @@ const SIZES: &[(&str, u64)] = &[
     ("TiB", 1 << 40),
 ];
 
-const MILLISECONDS: &[(&str, u64)] = &[("ms", 1), ("s", 1_000), ("min", 60_000), ("h", 3_600_000)];
-
-const SECONDS: &[(&str, u64)] = &[("s", 1), ("min", 60), ("h", 3_600)];
+const MILLISECONDS: &[(&str, u64)] =
+    &[("ms", 1), ("s", 1_000), ("m", 60_000), ("min", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
 
 pub(crate) fn bytes(text: &str) -> Result<u64, String> {
     parse(text, SIZES).ok_or_else(|| "expected a number of bytes, or a size such as 64MiB".to_owned())
@@ -24,7 +23,9 @@ pub(crate) fn milliseconds(text: &str) -> Result<u64, String> {
 }
 
 pub(crate) fn seconds(text: &str) -> Result<u64, String> {
-    parse(text, SECONDS).ok_or_else(|| "expected a number of seconds, or a duration such as 5min".to_owned())
+    let with_unit = || parse(text, MILLISECONDS).filter(|ms| ms.is_multiple_of(1_000)).map(|ms| ms / 1_000);
+    let seconds = parse(text, &[]).or_else(with_unit);
+    seconds.ok_or_else(|| "expected a whole number of seconds, or a duration such as 5min".to_owned())
 }
 
 fn parse(text: &str, units: &[(&str, u64)]) -> Option<u64> {
@@ -44,7 +45,7 @@ mod tests {
     fn a_number_may_have_a_unit() {
         assert_eq!(["0", "4096", "64MiB", "2 GB", "7B"].map(bytes), [0, 4_096, 64 << 20, 2_000_000_000, 7].map(Ok));
         assert_eq!(["150", "150ms", "2s", "1min"].map(milliseconds), [150, 150, 2_000, 60_000].map(Ok));
-        assert_eq!(["300", "5min", "1h"].map(seconds), [300, 300, 3_600].map(Ok));
+        assert_eq!(["300", "5min", "5m", "1h", "2000ms", "1d"].map(seconds), [300, 300, 300, 3_600, 2, 86_400].map(Ok));
         for text in ["", "MiB", "-1", "1.5GiB", "1 M", "64mib", "1s", "20000000TiB", "99999999999999999999"] {
             assert!(bytes(text).is_err(), "{text:?}");
         }
