@@ -1,6 +1,7 @@
 //! The command line, the environment and the configuration file of a node.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -490,11 +491,12 @@ impl Arguments {
         if peer_tls.is_none() && peer_ca.is_some() {
             return Err("tls-ca and peer-tls-ca need tls-cert or peer-tls-cert".to_owned());
         }
-        let read = |path: &PathBuf| std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()));
+        let in_file = |path: &Path, problem: &dyn Display| format!("{}: {problem}", path.display());
+        let read = |path: &PathBuf| std::fs::read(path).map_err(|error| in_file(path, &error));
 
         let cluster_secret = self.cluster_secret_file.as_ref().map(|path| {
             let content = read(path)?;
-            let secret = content.trim_ascii();
+            let secret = millstream_secret_file::bytes(&content).map_err(|error| in_file(path, &error))?.trim_ascii();
             match secret.len() {
                 ..SECRET_BYTES_MIN => Err(format!("{}: the secret must have {SECRET_BYTES_MIN} bytes", path.display())),
                 _ => Ok(Secret::new(secret)),
@@ -502,9 +504,9 @@ impl Arguments {
         });
         let administrator = match (&self.admin_file, &self.administrator) {
             (Some(path), _) => {
-                let text = String::from_utf8(read(path)?).unwrap_or_default();
-                let parsed = text.parse::<Administrator>();
-                Some(parsed.map_err(|problem| format!("{}: {problem}", path.display()))?)
+                let content = read(path)?;
+                let text = millstream_secret_file::password(&content).map_err(|error| in_file(path, &error))?;
+                Some(text.parse::<Administrator>().map_err(|problem| in_file(path, &problem))?)
             }
             (None, Some(text)) => Some(text.parse().map_err(|problem| format!("MILLSTREAM_ADMIN: {problem}"))?),
             (None, None) => None,
@@ -561,6 +563,39 @@ mod tests {
         let tls = read("tls-cert = \"a\"\ntls-key = \"b\"\ntls-ca = \"c\"", &[]).unwrap().security;
         assert!(tls.client_tls.is_some() && tls.peer_tls == tls.client_tls);
         assert!(read("join = true\nnode-id = 4", &[]).unwrap().initial_members.is_empty());
+    }
+
+    #[test]
+    fn every_duration_takes_units() {
+        let flags =
+            "--resp-wait-ms 1m --tcp-keepalive 2000ms --heartbeat-ms 1s --election-ms 5s-1min --compare-interval-ms 1d";
+        let config = read("", &flags.split(' ').collect::<Vec<_>>()).unwrap();
+        let durations = [config.resp.wait, config.tcp_keepalive.unwrap(), config.checks.compare_interval];
+        assert_eq!(durations.map(|duration| duration.as_secs()), [60, 2, 86_400]);
+        let times = config.raft;
+        assert_eq!((times.heartbeat_ms, times.election_ms_min, times.election_ms_max), (1_000, 5_000, 60_000));
+    }
+
+    #[test]
+    fn files_with_secrets_are_read_as_an_editor_shows_them() {
+        let security = |flag: &str, content: &[u8]| {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(file.path(), content).unwrap();
+            read("", &[flag, file.path().to_str().unwrap()]).map(|config| config.security)
+        };
+        let administrator = security("--admin-file", b"\xef\xbb\xbfadmin:secret\r\n").unwrap().administrator;
+        assert_eq!(administrator, Some(Administrator { name: "admin".into(), password: Secret::new("secret") }));
+        let secret = security("--cluster-secret-file", b"\xef\xbb\xbfsixteen letters! \r\n").unwrap().cluster_secret;
+        assert_eq!(secret, Some(Secret::new("sixteen letters!")));
+        let utf16: Vec<u8> = "\u{feff}admin:sixteen letters!".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for (flag, content, expected) in [
+            ("--admin-file", &b"admin:secret \n"[..], "trailing spaces"),
+            ("--admin-file", &utf16, "UTF-16"),
+            ("--cluster-secret-file", &utf16, "UTF-16"),
+        ] {
+            let problem = security(flag, content).unwrap_err();
+            assert!(problem.contains(expected), "{flag}: {problem}");
+        }
     }
 
     #[test]

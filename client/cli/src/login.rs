@@ -1,5 +1,6 @@
 //! The user and the certificates with which the program connects.
 
+use std::fmt::Display;
 use std::fs;
 use std::io;
 use std::net::IpAddr;
@@ -93,23 +94,39 @@ fn is_local(endpoint: &str) -> bool {
     host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, CliError> {
-    fs::read(path).map_err(|error| CliError::Usage(format!("{}: {error}", path.display())))
+fn in_file(path: &Path, problem: impl Display) -> CliError {
+    CliError::Usage(format!("{}: {problem}", path.display()))
 }
 
-/// The password in a file, without the end of the line.
-pub(crate) fn password(file: &Path) -> Result<String, CliError> {
-    let content = String::from_utf8(read(file)?);
-    let content = content.map_err(|_| CliError::Usage(format!("{}: not UTF-8", file.display())))?;
-    match content.trim_end_matches(['\r', '\n']) {
-        "" => Err(CliError::Usage(format!("{}: no password", file.display()))),
-        password => Ok(password.to_owned()),
-    }
+/// The content of a file with certificates or a key.
+pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CliError> {
+    let content = fs::read(path).map_err(|error| in_file(path, error))?;
+    millstream_secret_file::bytes(&content).map(<[u8]>::to_vec).map_err(|error| in_file(path, error))
+}
+
+/// The password in a file, without a byte-order mark and the end of the line.
+pub(crate) fn password(path: &Path) -> Result<String, CliError> {
+    let content = fs::read(path).map_err(|error| in_file(path, error))?;
+    millstream_secret_file::password(&content).map(str::to_owned).map_err(|error| in_file(path, error))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_error_names_the_file_and_what_is_invisible_in_it() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let read = |content: &[u8]| {
+            fs::write(file.path(), content).expect("written");
+            password(file.path()).map_err(|error| error.to_string())
+        };
+        assert_eq!(read(b"\xef\xbb\xbfsecret\r\n"), Ok("secret".to_owned()));
+        for (content, expected) in [(&b"secret \n"[..], "trailing spaces"), (b"\xff\xfes\0", "UTF-16")] {
+            let problem = read(content).expect_err("not a password");
+            assert!(problem.contains(expected) && problem.starts_with(&*file.path().to_string_lossy()), "{problem}");
+        }
+    }
 
     #[test]
     fn passwords_are_not_sent_in_clear_text_by_mistake() {
