@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::fs::{self, OpenOptions};
 use std::io::Write;
+use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -16,6 +17,7 @@ use rcgen::{
 use serde_json::json;
 
 use crate::error::CliError;
+use crate::login;
 use crate::output::Output;
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -32,6 +34,9 @@ pub(crate) struct Certs {
     /// Names or addresses by which clients and other nodes reach each node
     #[arg(long, value_delimiter = ',', value_name = "HOST")]
     hosts: Vec<String>,
+    /// Further names or addresses for the certificate of each node, such as that of a load balancer
+    #[arg(long, value_delimiter = ',', value_name = "HOST", requires = "hosts")]
+    shared_names: Vec<String>,
     /// Names of clients that need certificates: DIR/client-NAME.pem
     #[arg(long, value_delimiter = ',', value_name = "NAME")]
     clients: Vec<String>,
@@ -42,33 +47,71 @@ pub(crate) struct Certs {
 
 impl Certs {
     pub(crate) fn run(self, out: &mut Output) -> Result<(), CliError> {
-        let Self { directory, hosts, clients, days } = self;
+        let Created { files, expires } = self.create(SystemTime::now())?;
+        let text = format!("created {}; valid until {expires}", files.join(", "));
+        Ok(out.result(text, json!({ "certificates": files, "expires": expires }))?)
+    }
+
+    fn create(self, now: SystemTime) -> Result<Created, CliError> {
+        let Self { directory, hosts, shared_names, clients, days } = self;
         if hosts.is_empty() && clients.is_empty() {
             return Err(CliError::Usage("name the nodes with --hosts, or clients with --clients".to_owned()));
         }
-        let nodes = hosts.iter().map(|host| (host.clone(), host, true));
-        let clients = clients.iter().map(|name| (format!("client-{name}"), name, false));
-        let wanted: Vec<_> = nodes.chain(clients).collect();
+        if let Some(name) = hosts.iter().chain(&shared_names).find(|name| !is_host(name)) {
+            return Err(CliError::Usage(format!("{name:?} is neither a host name nor an IP address")));
+        }
+        let nodes = hosts.iter().map(|host| (host.clone(), host, Holder::Node { shared_names: &shared_names }));
+        let clients = clients.iter().map(|name| (format!("client-{name}"), name, Holder::Client));
         // Nothing is written if one of the names is not valid or exists.
-        for (file, ..) in &wanted {
-            let path = directory.join(format!("{file}.pem"));
-            if file.is_empty() || file.contains(['/', '\0']) || path.exists() {
+        let mut paths = vec![directory.join("ca.pem"), directory.join("ca-key.pem")];
+        let (mut wanted, mut expires) = (Vec::new(), String::new());
+        for (file, name, holder) in nodes.chain(clients) {
+            let own = [format!("{file}.pem"), format!("{file}-key.pem")].map(|name| directory.join(name));
+            if let Some(path) =
+                own.iter().find(|path| file.contains(['/', '\0']) || path.exists() || paths.contains(path))
+            {
                 return Err(CliError::Usage(format!("{} is not a new file: choose another name", path.display())));
             }
+            paths.extend(own.clone());
+            let params = params(name, holder, now, days)?;
+            let (date, (hour, minute, second)) = (params.not_after.date(), params.not_after.to_hms());
+            expires = format!("{date}T{hour:02}:{minute:02}:{second:02}Z");
+            wanted.push((own, params));
         }
         fs::create_dir_all(&directory)?;
         let issuer = authority(&directory)?;
-        let mut written = Vec::new();
-        for (file, name, is_node) in wanted {
+        let mut files = Vec::new();
+        for ([path, key_path], params) in wanted {
             let key = KeyPair::generate().map_err(failed)?;
-            let certificate = params(name, is_node, days)?.signed_by(&key, &issuer).map_err(failed)?;
-            let path = directory.join(format!("{file}.pem"));
-            write(&directory.join(format!("{file}-key.pem")), &key.serialize_pem(), 0o600)?;
+            let certificate = params.signed_by(&key, &issuer).map_err(failed)?;
+            write(&key_path, &key.serialize_pem(), 0o600)?;
             write(&path, &certificate.pem(), 0o644)?;
-            written.push(path.display().to_string());
+            files.push(path.display().to_string());
         }
-        Ok(out.result(format!("created {}", written.join(", ")), json!({ "certificates": written }))?)
+        Ok(Created { files, expires })
     }
+}
+
+/// The new certificates.
+struct Created {
+    files: Vec<String>,
+    /// The end of their validity, as in RFC 3339.
+    expires: String,
+}
+
+/// Who shows a certificate.
+enum Holder<'a> {
+    Node { shared_names: &'a [String] },
+    Client,
+}
+
+/// Whether TLS clients can compare a name with that of a server: an IP address, or a DNS name whose first label may be `*`.
+fn is_host(name: &str) -> bool {
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len())
+            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    };
+    name.parse::<IpAddr>().is_ok() || name.strip_prefix("*.").unwrap_or(name).split('.').all(is_label)
 }
 
 fn failed(error: rcgen::Error) -> CliError {
@@ -87,9 +130,10 @@ fn authority(directory: &Path) -> Result<Issuer<'static, KeyPair>, CliError> {
         return Ok(Issuer::new(params, pair));
     }
     let usage = |path: &Path, error: &dyn Display| CliError::Usage(format!("{}: {error}", path.display()));
-    let pem = fs::read_to_string(&key).map_err(|error| usage(&key, &error))?;
+    let text = |path: &Path| String::from_utf8(login::read(path)?).map_err(|error| usage(path, &error));
+    let pem = text(&key)?;
     let pair = KeyPair::from_pem(&pem).map_err(|error| usage(&key, &error))?;
-    let known = fs::read_to_string(&certificate).map_err(|error| usage(&certificate, &error))?;
+    let known = text(&certificate)?;
     if !blocks(&known).any(|known| is_authority(&known, &pair)) {
         return Err(usage(&certificate, &"`millstream certs` has not created this CA with the key in ca-key.pem"));
     }
@@ -103,7 +147,7 @@ fn authority_params(pair: &KeyPair) -> CertificateParams {
     params.distinguished_name.push(DnType::CommonName, authority_name(pair));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    valid_for(&mut params, CA_DAYS);
+    valid_for(&mut params, SystemTime::now(), CA_DAYS);
     params
 }
 
@@ -129,10 +173,14 @@ fn blocks(pem: &str) -> impl Iterator<Item = Vec<u8>> {
 
 /// A node both accepts and makes connections. The certificate of a client is not valid for a server, so that no client can
 /// act as a node.
-fn params(name: &str, is_node: bool, days: u32) -> Result<CertificateParams, CliError> {
+fn params(name: &str, holder: Holder<'_>, now: SystemTime, days: u32) -> Result<CertificateParams, CliError> {
     let mut names = vec![name.to_owned()];
-    if is_node {
-        names.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned).into_iter().filter(|local| local != name));
+    if let Holder::Node { shared_names } = holder {
+        for further in shared_names.iter().cloned().chain(["localhost", "127.0.0.1", "::1"].map(str::to_owned)) {
+            if !names.contains(&further) {
+                names.push(further);
+            }
+        }
     }
     let mut params = CertificateParams::new(names).map_err(failed)?;
     params.distinguished_name.push(DnType::CommonName, name);
@@ -140,15 +188,14 @@ fn params(name: &str, is_node: bool, days: u32) -> Result<CertificateParams, Cli
     // Required by Python 3.13 and newer.
     params.use_authority_key_identifier_extension = true;
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-    if is_node {
+    if let Holder::Node { .. } = holder {
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
     }
-    valid_for(&mut params, days);
+    valid_for(&mut params, now, days);
     Ok(params)
 }
 
-fn valid_for(params: &mut CertificateParams, days: u32) {
-    let now = SystemTime::now();
+fn valid_for(params: &mut CertificateParams, now: SystemTime, days: u32) {
     (params.not_before, params.not_after) = ((now - BEFORE).into(), (now + DAY * days).into());
 }
 
@@ -162,6 +209,41 @@ fn write(path: &Path, content: &str, mode: u32) -> Result<(), CliError> {
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests {
     use super::*;
+
+    fn certs(directory: &Path, hosts: &[&str], shared_names: &[&str]) -> Certs {
+        let own = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
+        let (hosts, shared_names) = (own(hosts), own(shared_names));
+        Certs { directory: directory.join("certs"), hosts, shared_names, clients: vec!["shop".into()], days: 30 }
+    }
+
+    #[test]
+    fn nodes_get_the_shared_names_and_the_expiry_is_reported() {
+        let folder = tempfile::tempdir().unwrap();
+        // 2030-01-01T01:02:03Z
+        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_893_459_723);
+        let created = certs(folder.path(), &["n1", "10.0.0.2"], &["streams.example.net"]).create(now).unwrap();
+        assert_eq!(created.expires, "2030-01-31T01:02:03Z");
+        let has_shared_name = |file: &String| {
+            let certificate = blocks(&fs::read_to_string(file).unwrap()).next().unwrap();
+            certificate.windows(19).any(|window| window == b"streams.example.net")
+        };
+        assert_eq!(created.files.iter().map(has_shared_name).collect::<Vec<_>>(), [true, true, false]);
+    }
+
+    #[test]
+    fn nothing_is_written_for_a_name_that_cannot_be_used() {
+        let folder = tempfile::tempdir().unwrap();
+        for (hosts, shared) in
+            [(["n1", "a+b"], "lb"), (["n1", "n2"], "lb:7420"), (["n1", "n1"], "lb"), (["n1", "ca"], "lb")]
+        {
+            assert!(certs(folder.path(), &hosts, &[shared]).create(SystemTime::now()).is_err(), "{hosts:?} {shared}");
+            assert!(!folder.path().join("certs").exists());
+        }
+        assert_eq!(
+            ["*.example.net", "::1", "my_node-1", "*", "a..b", ""].map(is_host),
+            [true, true, true, false, false, false]
+        );
+    }
 
     #[test]
     fn a_ca_is_used_again_only_with_its_own_key() {
