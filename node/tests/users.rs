@@ -5,7 +5,7 @@ use std::time::Duration;
 use millstream_client::{Append, Client, ErrorReason};
 use millstream_node::config::{Administrator, Secret};
 
-use crate::resp_support::{Redis, with_resp};
+use crate::resp_support::{Redis, blocked, with_resp};
 use crate::support::{Cluster, client_address, run};
 
 const WRONG: &str = "-WRONGPASS invalid username-password pair or user is disabled.";
@@ -208,5 +208,159 @@ fn grpc_calls_name_their_user() {
         assert_eq!(root.delete_users(["alice", "nobody"]).await, Ok(1));
         let names: Vec<_> = root.list_users().await.expect("listed").into_iter().map(|user| user.name).collect();
         assert_eq!(names, ["default", "root"]);
+    });
+}
+
+/// The leader and a follower of three nodes that can change their users.
+fn leader_and_follower(cluster: &Cluster) -> (u64, u64) {
+    let client = cluster.client([1, 2, 3]);
+    cluster.eventually("a user", || run(client.set_user("first", ["off"])).ok());
+    let leader = cluster.leader();
+    (leader, leader % 3 + 1)
+}
+
+/// A follower learns of a commit a moment after the leader has answered.
+#[test]
+fn a_follower_knows_a_user_that_was_just_added() {
+    let cluster = Cluster::start(3, with_resp);
+    let (leader, follower) = leader_and_follower(&cluster);
+    run(async {
+        let (mut admin, mut other_admin) = (Redis::connect(&cluster, leader), Redis::connect(&cluster, follower));
+        let mut client = Redis::connect(&cluster, follower);
+        for n in 0..15 {
+            assert_eq!(admin.ask(&format!("ACL SETUSER u{n} on >pw{n} +@all")).await, "OK");
+            assert_eq!(client.ask(&format!("AUTH u{n} pw{n}")).await, "OK");
+            assert_eq!(admin.ask(&format!("ACL SETUSER u{n} ~orders")).await, "OK");
+            assert!(other_admin.ask(&format!("ACL GETUSER u{n}")).await.contains("~orders"));
+            assert_eq!(admin.ask(&format!("ACL SETUSER u{n} >next")).await, "OK");
+            assert_eq!(other_admin.ask(&format!("ACL SETUSER u{n} <next")).await, "OK");
+        }
+    });
+}
+
+#[test]
+fn a_node_without_a_leader_decides_by_the_users_that_it_knows() {
+    let mut cluster = Cluster::start(3, with_resp);
+    let (leader, follower) = leader_and_follower(&cluster);
+    run(async { assert_eq!(Redis::connect(&cluster, follower).ask("ACL SETUSER ada on >pw +ping").await, "OK") });
+    cluster.kill(leader);
+    cluster.kill(6 - leader - follower);
+    run(async {
+        let mut client = Redis::connect(&cluster, follower);
+        // If each of them waited for a leader, the test would exceed its time limit.
+        for _ in 0..100 {
+            assert_eq!(client.ask("AUTH ada former").await, WRONG);
+        }
+        assert_eq!(client.ask("AUTH ada pw").await, "OK", "an outdated password does not lock out the right one");
+        assert!(client.ask("XLEN orders").await.starts_with("-NOPERM"));
+        assert_eq!(client.ask("PING").await, "PONG");
+    });
+}
+
+#[test]
+fn the_connections_of_a_deleted_user_are_closed_on_every_node() {
+    let cluster = Cluster::start(3, with_resp);
+    let (leader, _) = leader_and_follower(&cluster);
+    run(async {
+        let log_in = async |node: u64, user: &str| {
+            let mut client = Redis::connect(&cluster, node);
+            assert_eq!(client.ask(&format!("AUTH {user} pw")).await, "OK");
+            client
+        };
+        let mut admin = Redis::connect(&cluster, leader);
+        let lines = ["ACL SETUSER ada on >pw ~* +@all", "ACL SETUSER bob on >pw +@all", "XGROUP CREATE s g 0 MKSTREAM"];
+        assert_eq!(admin.ask_all(&lines).await, ["OK"; 3]);
+        let (mut closed, mut open) = (Vec::new(), Vec::new());
+        for node in 1..=3 {
+            for line in ["XREAD BLOCK 0 STREAMS s $", "XREADGROUP GROUP g c BLOCK 0 STREAMS s >"] {
+                let mut client = log_in(node, "ada").await;
+                client.send_lines(&[line]).await;
+                closed.push(client);
+            }
+            closed.push(log_in(node, "ada").await);
+            let mut bob = log_in(node, "bob").await;
+            blocked(&mut bob, 2).await;
+            open.push(bob);
+        }
+        // A new user with the same name is another user.
+        let mut ada = log_in(leader, "ada").await;
+        assert_eq!(ada.ask_all(&["ACL DELUSER ada", "PING"]).await, [":1", "closed"], "as in Redis");
+        assert_eq!(admin.ask("ACL SETUSER ada on >pw ~* +@all").await, "OK");
+        for mut client in closed {
+            assert_eq!(client.reply().await, "closed");
+        }
+        open.push(log_in(leader % 3 + 1, "ada").await);
+        for mut client in open {
+            assert_eq!(client.ask("PING").await, "PONG");
+        }
+    });
+}
+
+#[test]
+fn rules_that_were_written_for_redis_are_accepted() {
+    const EXPORTER: &str = "-@all +@connection +memory -readonly +strlen +config|get +xinfo +pfcount -quit +zcard +type +xlen \
+        -readwrite -command +client -wait +scard +llen +hlen +get +eval +slowlog +cluster|info +cluster|slots +cluster|nodes \
+        -hello -echo +info +latency +scan -reset -auth -asking";
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        for (line, expected) in [
+            (&*format!("ACL SETUSER exporter on >pw ~* {EXPORTER}"), "OK"),
+            ("ACL DRYRUN exporter XINFO STREAM orders", "OK"),
+            ("ACL DRYRUN exporter XADD orders * a b", "\"User exporter has no permissions"),
+            ("ACL SETUSER hardened on >pw ~* +@all -debug -shutdown", "OK"),
+            ("ACL DRYRUN hardened XADD orders * a b", "OK"),
+            ("ACL SETUSER hardened -flushal", "-ERR Error in ACL SETUSER modifier '-flushal': Unknown command"),
+            ("ACL SETUSER probe on >pw ~a +select|0 +info|persistence +xlen|a +xlen|b", "OK"),
+            ("AUTH probe pw", "OK"),
+            ("SELECT 0", "OK"),
+            ("SELECT 1", "-NOPERM User probe has no permissions to run the 'select' command"),
+            ("INFO PERSISTENCE", "\""),
+            ("INFO", "-NOPERM"),
+            ("XLEN a", ":0"),
+            ("XLEN b", "-NOPERM No permissions to access a key"),
+        ] {
+            let reply = client.ask(line).await;
+            assert!(reply.starts_with(expected), "{line}: {reply}");
+        }
+    });
+}
+
+#[test]
+fn the_example_user_of_the_documentation_serves_programs_and_nothing_else() {
+    let mut page = include_str!("../../docs/security.md").lines();
+    let command = page.find_map(|line| line.split_once("users set --add-password-file shop-password "));
+    let name_and_rules = command.expect("the example").1.replace('\'', "");
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut admin = Redis::connect(&cluster, 1);
+        assert_eq!(admin.ask(&format!("ACL SETUSER {name_and_rules} >pw")).await, "OK");
+        let mut shop = Redis::connect(&cluster, 1);
+        // What redis-py and ioredis send after they have connected, and a consumer's work.
+        for line in [
+            "HELLO 2 AUTH shop pw",
+            "CLIENT SETINFO LIB-NAME redis-py",
+            "CLIENT SETNAME worker",
+            "INFO",
+            "PING",
+            "XGROUP CREATE orders:eu billing 0 MKSTREAM",
+            "WATCH orders:eu",
+        ] {
+            let reply = shop.ask(line).await;
+            assert!(!reply.starts_with('-'), "{line}: {reply}");
+        }
+        let pipeline = shop.ask_all(&["MULTI", "XADD orders:eu 1 a b", "XADD orders:eu 2 a b", "EXEC"]).await;
+        assert_eq!(pipeline, ["OK", "QUEUED", "QUEUED", r#"["1-0" "2-0"]"#]);
+        assert!(shop.ask("XREADGROUP GROUP billing c STREAMS orders:eu >").await.contains("2-0"));
+        assert_eq!(shop.ask("XACK orders:eu billing 1 2").await, ":2");
+        for line in
+            ["CLIENT KILL USER default", "CLIENT LIST", "CLIENT UNBLOCK 1", "FLUSHALL", "ACL LIST", "XLEN salaries"]
+        {
+            let reply = shop.ask(line).await;
+            assert!(reply.starts_with("-NOPERM"), "{line}: {reply}");
+        }
+        assert_eq!(admin.ask("PING").await, "PONG");
+        let grpc = Client::connect(cluster.client_options([1]).with_user("shop", "pw")).expect("valid options");
+        grpc.append(Append::to("orders:eu").field("a", "b")).await.expect("permitted");
     });
 }

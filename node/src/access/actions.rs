@@ -30,7 +30,7 @@ pub(crate) struct Action {
 }
 
 /// The categories of Redis, in its order. Those of other data types are empty.
-pub(crate) const CATEGORIES: [&str; 21] = [
+pub(crate) const CATEGORIES: [&str; 22] = [
     "keyspace",
     "read",
     "write",
@@ -39,6 +39,7 @@ pub(crate) const CATEGORIES: [&str; 21] = [
     "list",
     "hash",
     "string",
+    "array",
     "bitmap",
     "hyperloglog",
     "geo",
@@ -57,15 +58,15 @@ pub(crate) const CATEGORIES: [&str; 21] = [
 const KEYSPACE: u32 = 1;
 const READ: u32 = 1 << 1;
 const WRITE: u32 = 1 << 2;
-const STREAM: u32 = 1 << 11;
-const ADMIN: u32 = 1 << 13 | DANGEROUS;
-const FAST: u32 = 1 << 14;
-const SLOW: u32 = 1 << 15;
-const BLOCKING: u32 = 1 << 16;
-const DANGEROUS: u32 = 1 << 17;
-const CONNECTION: u32 = 1 << 18;
-const TRANSACTION: u32 = 1 << 19;
-const SCRIPTING: u32 = 1 << 20;
+const STREAM: u32 = 1 << 12;
+const ADMIN: u32 = 1 << 14 | DANGEROUS;
+const FAST: u32 = 1 << 15;
+const SLOW: u32 = 1 << 16;
+const BLOCKING: u32 = 1 << 17;
+const DANGEROUS: u32 = 1 << 18;
+const CONNECTION: u32 = 1 << 19;
+const TRANSACTION: u32 = 1 << 20;
+const SCRIPTING: u32 = 1 << 21;
 
 impl Action {
     pub(crate) fn categories(&self) -> impl Iterator<Item = &'static str> {

@@ -1,19 +1,22 @@
 //! Limits how many passwords can be tried, without a cost for other clients.
 //!
-//! Only wrong passwords count, for each address and user separately. Above the limit, further attempts from there are refused
-//! without a look at the password, until the second is over. A client with an outdated password does not reach the limit.
+//! Only different wrong passwords count, for each address and user separately. Above the limit, further attempts from there are
+//! refused without a look at the password, until the second is over. Repeating a password reveals nothing new, so any number of
+//! clients with an outdated password count as one.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use millstream_streams::PasswordHash;
 use tokio::time::Instant;
 
+use super::rules::hash;
 use super::users::{Caller, Denied, Users};
 
-/// Wrong passwords for a user from one address, in each [`WINDOW`].
-const WRONG_MAX: u32 = 10;
+/// Different wrong passwords for a user from one address, in each [`WINDOW`].
+const WRONG_MAX: usize = 10;
 const WINDOW: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
@@ -23,7 +26,7 @@ pub(crate) struct Attempts(Mutex<Wrong>);
 struct Wrong {
     since: Option<Instant>,
     /// By address and user. Unknown users count as one.
-    counts: BTreeMap<(Option<IpAddr>, String), u32>,
+    passwords: BTreeMap<(Option<IpAddr>, String), Vec<PasswordHash>>,
 }
 
 impl Attempts {
@@ -36,13 +39,18 @@ impl Attempts {
     ) -> Result<Caller, Denied> {
         let known = users.get(name).map_or("", |account| &account.user.name);
         let from = (address, known.to_owned());
-        if self.wrong().counts.get(&from).is_some_and(|count| WRONG_MAX <= *count) {
+        if self.wrong().passwords.get(&from).is_some_and(|tried| WRONG_MAX <= tried.len()) {
             return Err(Denied::TooManyAttempts);
         }
         // Others do not wait while this computes a hash.
         let result = users.authenticate(name, password);
         if result.is_err() {
-            *self.wrong().counts.entry(from).or_default() += 1;
+            let given = hash(password);
+            let mut wrong = self.wrong();
+            let tried = wrong.passwords.entry(from).or_default();
+            if !tried.contains(&given) {
+                tried.push(given);
+            }
         }
         result
     }
@@ -61,7 +69,7 @@ mod tests {
     use millstream_streams::{User, UserRecord};
 
     use super::*;
-    use crate::access::rules::{created, hash};
+    use crate::access::rules::created;
 
     #[tokio::test(start_paused = true)]
     async fn wrong_passwords_are_limited_for_their_address_and_user() {
@@ -73,9 +81,12 @@ mod tests {
             let caller = attempts.authenticate(&users, from(address), name, password.as_bytes());
             caller.map(|caller| caller.name().to_owned())
         };
-        for _ in 0..WRONG_MAX {
+        for _ in 0..10 * WRONG_MAX {
+            assert_eq!(attempt(1, "bob", "former"), Err(Denied::WrongPassword));
+        }
+        for n in 0..WRONG_MAX {
             assert_eq!(attempt(1, "alice", "right"), Ok("alice".into()));
-            assert_eq!(attempt(1, "alice", "wrong"), Err(Denied::WrongPassword));
+            assert_eq!(attempt(1, "alice", &format!("wrong{n}")), Err(Denied::WrongPassword));
         }
         assert_eq!(attempt(1, "alice", "right"), Err(Denied::TooManyAttempts));
         assert_eq!(attempt(1, "bob", "right"), Ok("bob".into()));
@@ -83,7 +94,7 @@ mod tests {
         tokio::time::advance(WINDOW).await;
         assert_eq!(attempt(1, "alice", "right"), Ok("alice".into()));
         for n in 0..WRONG_MAX {
-            assert_eq!(attempt(1, &format!("nobody{n}"), "x"), Err(Denied::WrongPassword));
+            assert_eq!(attempt(1, &format!("nobody{n}"), &n.to_string()), Err(Denied::WrongPassword));
         }
         assert_eq!(attempt(1, "nobody", "x"), Err(Denied::TooManyAttempts));
     }

@@ -46,6 +46,8 @@ pub(crate) struct Log(Mutex<Entries>);
 #[derive(Debug, Default)]
 struct Entries {
     last_number: u64,
+    /// Refusals for lack of a permission since the start of the node.
+    denied_calls: u64,
     /// The newest first.
     entries: VecDeque<Refused>,
 }
@@ -66,6 +68,7 @@ impl Log {
         };
         let (object, user) = (shortened(object), shortened(user));
         let (now, mut log) = (Instant::now(), self.entries());
+        log.denied_calls += u64::from(because != RefusedBecause::Auth);
         let is_same = |entry: &&mut Refused| {
             (entry.because, entry.in_multi, &*entry.object, &*entry.user) == (because, in_multi, object, user)
                 && now.duration_since(entry.created) < GROUPED
@@ -85,6 +88,11 @@ impl Log {
     /// The newest entries.
     pub(crate) fn newest(&self, count: usize) -> Vec<Refused> {
         self.entries().entries.iter().take(count).cloned().collect()
+    }
+
+    /// The number of commands and calls that were refused for lack of a permission. [`Self::clear`] does not reset it.
+    pub(crate) fn denied_calls(&self) -> u64 {
+        self.entries().denied_calls
     }
 
     pub(crate) fn clear(&self) {

@@ -6,7 +6,8 @@
 //!
 //! - [`actions`]: the table of everything that needs a permission, with the commands and RPCs that do it.
 //! - [`commands`]: what a command of the state machine needs.
-//! - [`rules`]: the rules of ACL SETUSER.
+//! - [`rules`]: the rules of ACL SETUSER. [`redis_commands`]: further names that they accept.
+//! - [`updates`]: how callers share the work of bringing the users up to date before a refusal.
 //! - [`attempts`]: limits wrong passwords.
 //! - [`log`]: what was refused, for ACL LOG.
 //! - [`node`]: what the servers of a node share.
@@ -18,7 +19,9 @@ mod commands;
 mod glob;
 mod log;
 mod node;
+mod redis_commands;
 mod rules;
+mod updates;
 mod users;
 
 pub(crate) use actions::{ACTIONS, Action, CATEGORIES, by_rpc, find};
@@ -26,4 +29,4 @@ pub(crate) use glob::matches;
 pub(crate) use log::{Refused, RefusedBecause};
 pub(crate) use node::Access;
 pub(crate) use rules::{hash, hex, patterns_text, unrestricted, user_text};
-pub(crate) use users::{Caller, Denied, Users};
+pub(crate) use users::{Account, Caller, Denied, Users};

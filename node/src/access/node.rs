@@ -1,11 +1,13 @@
 //! What the servers of a node share to decide who may call.
 
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use millstream_streams::{DEFAULT_USER, User};
 
 use super::attempts::Attempts;
 use super::log::Log;
+use super::updates::Updates;
 use super::users::{Caller, Denied, Users};
 
 #[derive(Debug, Default)]
@@ -14,6 +16,11 @@ pub(crate) struct Access {
     must_authenticate: bool,
     attempts: Attempts,
     pub(crate) log: Log,
+    pub(crate) updates: Updates,
+    /// Logins that this node has refused since its start.
+    pub(crate) failed_logins: AtomicU64,
+    /// Changes of the users that clients of this node have made since its start.
+    pub(crate) user_changes: AtomicU64,
 }
 
 impl Access {
@@ -26,7 +33,29 @@ impl Access {
         users.anonymous(self.must_authenticate)
     }
 
-    /// Whether somebody could change the users if they were these.
+    /// Whether a change of the users could permit what was refused.
+    pub(crate) fn depends_on_users(&self, denied: &Denied) -> bool {
+        match denied {
+            // Clients repeat a call that was answered with `NoUsersYet`.
+            Denied::Malformed | Denied::NoUsersYet => false,
+            Denied::NotAuthenticated => !self.must_authenticate,
+            Denied::WrongPassword | Denied::TooManyAttempts | Denied::Action { .. } | Denied::Stream { .. } => true,
+        }
+    }
+
+    /// Logs and counts a login that was refused.
+    pub(crate) fn report_failed_login(&self, users: &Users, address: Option<IpAddr>, user: &str, denied: &Denied) {
+        if *denied == Denied::NoUsersYet {
+            return;
+        }
+        self.failed_logins.fetch_add(1, Ordering::Relaxed);
+        // An unknown name may be a password in the wrong place.
+        let user = users.get(user).map_or("(unknown)", |account| &account.user.name);
+        let address = address.map_or_else(|| "unknown".to_owned(), |address| address.to_string());
+        tracing::warn!(user, address, reason = denied.to_string(), "a login failed");
+    }
+
+    /// Whether these users include an administrator.
     pub(crate) fn has_administrator(&self, users: &Users) -> bool {
         users.administrators().any(|user| !self.refuses(user))
     }

@@ -1,13 +1,15 @@
 //! The rules of ACL SETUSER.
 //!
-//! There are no channels and payloads are always checked, so the rules about these are accepted and have no effect.
+//! There are no channels and payloads are always checked, so the rules about these are accepted and have no effect. The same
+//! holds for rules about commands that only Redis has.
 
 use std::fmt;
 
 use millstream_streams::{PasswordHash, StreamPattern, User};
 
 use super::action_set::ActionSet;
-use super::actions::{ACTIONS, CATEGORIES};
+use super::actions::{self, ACTIONS, Action, CATEGORIES};
+use super::redis_commands;
 
 /// A rule that cannot be applied.
 #[derive(Debug, PartialEq, Eq)]
@@ -25,6 +27,7 @@ impl fmt::Display for RuleError {
 
 const SYNTAX: &str = "Syntax error";
 const UNKNOWN_NAME: &str = "Unknown command or category name in ACL";
+const FIRST_ARGUMENT_OF_SUBCOMMAND: &str = "Allowing first-arg of a subcommand is not supported";
 const NO_SUCH_PASSWORD: &str = "The password you are trying to remove from the user does not exist";
 const BAD_HASH: &str =
     "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
@@ -74,7 +77,7 @@ fn apply(user: &mut User, rule: &str) -> Result<(), &'static str> {
         "allcommands" => user.commands = "+@all".to_owned(),
         "nocommands" => user.commands = "-@all".to_owned(),
         "reset" => *user = created(&user.name),
-        "allchannels" | "resetchannels" | "sanitize-payload" | "skip-sanitize-payload" | "clearselectors" => {}
+        "" | "allchannels" | "resetchannels" | "sanitize-payload" | "skip-sanitize-payload" | "clearselectors" => {}
         _ => return apply_with_value(user, rule),
     }
     Ok(())
@@ -90,14 +93,14 @@ fn apply_with_value(user: &mut User, rule: &str) -> Result<(), &'static str> {
         '!' => remove_password(user, parse_hash(value)?)?,
         '~' => add_pattern(user, value, true, true)?,
         '%' => {
-            let (access, pattern) = value.split_once('~').ok_or(SYNTAX)?;
+            let (access, pattern) = value.split_once('~').unwrap_or((value, ""));
             let access = access.to_ascii_uppercase();
-            if access.is_empty() || access.chars().any(|letter| letter != 'R' && letter != 'W') {
+            if !["R", "W", "RW", "WR"].contains(&access.as_str()) {
                 return Err(SYNTAX);
             }
             add_pattern(user, pattern, access.contains('R'), access.contains('W'))?;
         }
-        '&' => {}
+        '&' => check_one_word(value)?,
         '+' | '-' => change_commands(&mut user.commands, kind, value)?,
         '(' => return Err("Selectors are not supported in Millstream"),
         _ => return Err(SYNTAX),
@@ -139,7 +142,13 @@ fn remove_password(user: &mut User, hash: PasswordHash) -> Result<(), &'static s
     Ok(())
 }
 
+/// Rules are stored and listed with spaces between them, so a rule with a space would be read as two.
+fn check_one_word(text: &str) -> Result<(), &'static str> {
+    if text.contains([' ', '\t', '\n', '\x0b', '\x0c', '\r', '\0']) { Err(SYNTAX) } else { Ok(()) }
+}
+
 fn add_pattern(user: &mut User, pattern: &str, read: bool, write: bool) -> Result<(), &'static str> {
+    check_one_word(pattern)?;
     if user.patterns.contains(&all_streams()) {
         return if pattern == "*" { Ok(()) } else { Err(PATTERN_AFTER_ALL) };
     }
@@ -160,13 +169,7 @@ fn change_commands(commands: &mut String, sign: char, name: &str) -> Result<(), 
         *commands = format!("{sign}@all");
         return Ok(());
     }
-    let is_known = match name.strip_prefix('@') {
-        Some(category) => CATEGORIES.contains(&category),
-        None => !name.is_empty() && ACTIONS.iter().any(|action| action.is_named(&name)),
-    };
-    if !is_known {
-        return Err(UNKNOWN_NAME);
-    }
+    check_name(sign, &name)?;
     let is_replaced = |rule: &str| {
         let rest = rule.get(1..).and_then(|rule| rule.strip_prefix(&*name));
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('|'))
@@ -176,6 +179,45 @@ fn change_commands(commands: &mut String, sign: char, name: &str) -> Result<(), 
     rules.push(&rule);
     *commands = rules.join(" ");
     Ok(())
+}
+
+/// Accepts a category, a command or subcommand of Millstream or Redis, and `+command|argument`.
+fn check_name(sign: char, name: &str) -> Result<(), &'static str> {
+    let known = || ACTIONS.iter().map(|action| action.name).chain(redis_commands::names());
+    let is_category = name.strip_prefix('@').is_some_and(|category| CATEGORIES.contains(&category));
+    if is_category || known().any(|known| known == name) {
+        return Ok(());
+    }
+    let (command, argument) = name.rsplit_once('|').ok_or(UNKNOWN_NAME)?;
+    let has_subcommands = known().any(|known| known.split_once('|').is_some_and(|(known, _)| known == command));
+    if sign == '-' || has_subcommands || known().all(|known| known != command) {
+        return Err(UNKNOWN_NAME);
+    }
+    if command.contains('|') {
+        return Err(FIRST_ARGUMENT_OF_SUBCOMMAND);
+    }
+    if argument.is_empty() { Err(SYNTAX) } else { check_one_word(argument) }
+}
+
+/// Whether a rule about a command or category applies to an action.
+fn concerns(name: &str, action: &Action) -> bool {
+    match name.strip_prefix('@') {
+        Some("all") => true,
+        Some(category) => action.categories().any(|known| known == category),
+        None => action.is_named(name),
+    }
+}
+
+/// The actions that rules such as `+select|0` permit with one first argument, each with that argument.
+pub(super) fn first_arguments(commands: &str) -> Vec<(usize, String)> {
+    let mut permitted: Vec<(usize, String)> = Vec::new();
+    for (sign, name) in commands.split(' ').filter_map(|rule| rule.split_at_checked(1)) {
+        permitted.retain(|(action, _)| !ACTIONS.get(*action).is_some_and(|action| concerns(name, action)));
+        if let Some((command, argument)) = name.split_once('|').filter(|_| sign == "+") {
+            permitted.extend(actions::find(command, None).map(|action| (action, argument.to_owned())));
+        }
+    }
+    permitted
 }
 
 /// The actions that the rules permit. Names that this version does not know have no effect.
@@ -188,12 +230,7 @@ pub(super) fn actions(commands: &str) -> ActionSet {
             _ => continue,
         };
         for (n, action) in ACTIONS.iter().enumerate() {
-            let concerns = match name.strip_prefix('@') {
-                Some("all") => true,
-                Some(category) => action.categories().any(|known| known == category),
-                None => action.is_named(name),
-            };
-            if concerns {
+            if concerns(name, action) {
                 set.set(n, is_permitted);
             }
         }
@@ -258,6 +295,21 @@ mod tests {
             ("+@nope", error("+@nope", UNKNOWN_NAME)),
             ("+", error("+", UNKNOWN_NAME)),
             ("+xgroup|foo", error("+xgroup|foo", UNKNOWN_NAME)),
+            ("+@all -DEBUG -shutdown -@array", "user u off +@all -debug -shutdown -@array".into()),
+            ("+cluster|info +config|rewrite +get", "user u off -@all +cluster|info +config|rewrite +get".into()),
+            ("+@all -shutdwon", error("-shutdwon", UNKNOWN_NAME)),
+            ("+cluster|nope", error("+cluster|nope", UNKNOWN_NAME)),
+            ("+command|foo", error("+command|foo", UNKNOWN_NAME)),
+            ("+select|0 +SELECT|A +get|foo", "user u off -@all +select|0 +select|a +get|foo".into()),
+            ("+select|0 -select", "user u off -@all -select".into()),
+            ("-select|0", error("-select|0", UNKNOWN_NAME)),
+            ("+nope|x", error("+nope|x", UNKNOWN_NAME)),
+            ("+select|a|b", error("+select|a|b", UNKNOWN_NAME)),
+            ("+select|", error("+select|", SYNTAX)),
+            ("+config|get|x", error("+config|get|x", FIRST_ARGUMENT_OF_SUBCOMMAND)),
+            ("", "user u off -@all".into()),
+            ("%R", "user u off %R~ -@all".into()),
+            ("%RR~a", error("%RR~a", SYNTAX)),
             ("nonsense", error("nonsense", SYNTAX)),
             ("%X~abc", error("%X~abc", SYNTAX)),
             ("%~abc", error("%~abc", SYNTAX)),
@@ -273,6 +325,24 @@ mod tests {
         ] {
             assert_eq!(after(rules), expected, "{rules}");
         }
+    }
+
+    #[test]
+    fn a_rule_is_one_word() {
+        for rule in ["~a b", "~a\tb", "~a\nb", "~a\0", "%R~a b", "&a b", "+select|0 +@all"] {
+            let mut user = created("u");
+            assert_eq!(change(&mut user, rule), Err(RuleError { rule: rule.into(), problem: SYNTAX }));
+            assert_eq!(user, created("u"));
+        }
+        assert_eq!(change(&mut created("u"), ">a b"), Ok(()), "passwords are stored as hashes");
+    }
+
+    #[test]
+    fn a_later_rule_about_a_command_replaces_its_first_arguments() {
+        let select = actions::find("select", None).unwrap();
+        assert_eq!(first_arguments("-@all +select|0 +get|a +config|get -@write"), [(select, "0".to_owned())]);
+        assert_eq!(first_arguments("-@all +select|0 -@connection"), []);
+        assert_eq!(actions("-@all +select|0 +get +cluster|info"), ActionSet::default());
     }
 
     #[test]

@@ -18,6 +18,8 @@ pub(crate) struct Account {
     pub(crate) user: User,
     created_at: u64,
     actions: ActionSet,
+    /// Actions that are permitted to Redis clients with this first argument.
+    first_arguments: Vec<(usize, String)>,
     /// Everything on all streams.
     is_unrestricted: bool,
 }
@@ -27,7 +29,8 @@ impl Account {
         let actions = rules::actions(&user.commands);
         let all_actions = (0..ACTIONS.len()).all(|action| actions.has(action));
         let is_all = |pattern: &StreamPattern| pattern.pattern == "*" && pattern.read && pattern.write;
-        Self { created_at, actions, is_unrestricted: all_actions && user.patterns.iter().any(is_all), user }
+        let is_unrestricted = all_actions && user.patterns.iter().any(is_all);
+        Self { created_at, actions, first_arguments: rules::first_arguments(&user.commands), is_unrestricted, user }
     }
 
     fn may_access(&self, stream: &[u8], access: Streams) -> bool {
@@ -54,6 +57,26 @@ impl Account {
             return Ok(());
         }
         self.check_action(action)?;
+        self.check_streams(action, streams)
+    }
+
+    /// The same for a request of a Redis client, which a rule may permit by its first argument.
+    pub(crate) fn check_request<'s>(
+        &self,
+        action: usize,
+        first_argument: Option<&[u8]>,
+        streams: impl Iterator<Item = &'s [u8]>,
+    ) -> Result<(), Denied> {
+        let permits = |(permitted, argument): &(usize, String)| {
+            *permitted == action && first_argument.is_some_and(|first| first.eq_ignore_ascii_case(argument.as_bytes()))
+        };
+        match self.first_arguments.iter().any(permits) {
+            true => self.check_streams(action, streams),
+            false => self.check(action, streams),
+        }
+    }
+
+    fn check_streams<'s>(&self, action: usize, streams: impl Iterator<Item = &'s [u8]>) -> Result<(), Denied> {
         let access = ACTIONS.get(action).map_or(Streams::ANY, |action| action.streams);
         for stream in streams {
             if !self.may_access(stream, access) {
@@ -202,8 +225,13 @@ impl Caller {
     pub(crate) fn refreshed(&self, users: &Users) -> Self {
         self.current(users).unwrap_or_else(|_| {
             let Account { user, created_at, .. } = &*self.account;
-            let actions = ActionSet::default();
-            let account = Account { user: user.clone(), created_at: *created_at, actions, is_unrestricted: false };
+            let account = Account {
+                user: user.clone(),
+                created_at: *created_at,
+                actions: ActionSet::default(),
+                first_arguments: Vec::new(),
+                is_unrestricted: false,
+            };
             Self { account: Arc::new(account), is_anonymous: false, users_at: users.changed_at }
         })
     }
@@ -213,13 +241,20 @@ impl Caller {
         if self.is_anonymous {
             return users.anonymous(false);
         }
-        let is_same = |account: &&Arc<Account>| {
-            // The default user has a record only after its first change.
-            let is_one = account.created_at == self.account.created_at || self.name() == DEFAULT_USER;
-            is_one && account.user.enabled
-        };
-        let account = users.accounts.get(self.name()).filter(is_same).ok_or(Denied::NotAuthenticated)?;
+        let account = self.account_in(users).filter(|account| account.user.enabled).ok_or(Denied::NotAuthenticated)?;
         Ok(Self { account: account.clone(), is_anonymous: false, users_at: users.changed_at })
+    }
+
+    /// Whether the user was deleted, even if a new one has its name. False if `users` are older than the caller.
+    pub(crate) fn is_deleted(&self, users: &Users) -> bool {
+        self.account.created_at <= users.changed_at && self.account_in(users).is_none()
+    }
+
+    fn account_in<'u>(&self, users: &'u Users) -> Option<&'u Arc<Account>> {
+        // The default user has a record only after its first change.
+        let is_same =
+            |account: &&Arc<Account>| account.created_at == self.account.created_at || self.name() == DEFAULT_USER;
+        users.accounts.get(self.name()).filter(is_same)
     }
 
     pub(crate) fn is_unrestricted(&self) -> bool {
@@ -249,7 +284,9 @@ impl Caller {
     pub(crate) fn renewed(&self, users: &Users, command: &Command) -> Result<Self, Denied> {
         let caller = self.current(users)?;
         // A change of its password, say, makes no difference.
-        let rules = |caller: &Self| (caller.account.actions, caller.account.user.patterns.clone());
+        let rules = |Self { account, .. }: &Self| {
+            (account.actions, account.first_arguments.clone(), account.user.patterns.clone())
+        };
         if rules(&caller) != rules(self) && !millstream_streams::mutant!(PermissionNotRenewed) {
             caller.check_command(command)?;
         }

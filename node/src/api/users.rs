@@ -35,8 +35,13 @@ impl UserService for Api {
         Ok(Response::new(pb::DeleteUsersResponse { deleted: changed.deleted }))
     }
 
-    async fn list_users(&self, _: Request<pb::ListUsersRequest>) -> Answer<pb::ListUsersResponse> {
+    async fn list_users(&self, request: Request<pb::ListUsersRequest>) -> Answer<pb::ListUsersResponse> {
+        let caller = credentials::of(&request)?;
+        self.service.update_users().await;
         let users = self.service.replica.users();
+        // The update may have withdrawn the permission.
+        let action = access::find("acl", Some("list")).unwrap_or(usize::MAX);
+        caller.current(&users).and_then(|caller| caller.account.check_action(action)).map_err(ApiError::from)?;
         let users = users.all().map(|account| described(&account.user)).collect();
         Ok(Response::new(pb::ListUsersResponse { users }))
     }

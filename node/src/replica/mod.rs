@@ -47,6 +47,7 @@ mod subsystems;
 pub(crate) mod testing;
 mod time;
 mod transfer;
+mod users;
 
 pub(crate) use admission::SMALL_BYTES_MAX;
 pub use handle::Replica;

@@ -38,7 +38,7 @@ pub(crate) struct Shared {
     pub(crate) applied: watch::Sender<u64>,
     identities: RwLock<Identities>,
     /// Copied from the state, like the identities.
-    users: RwLock<Arc<Users>>,
+    pub(super) users: watch::Sender<Arc<Users>>,
     users_changed_at: AtomicU64,
     pub(crate) failure: Arc<NodeFailure>,
 }
@@ -108,7 +108,7 @@ impl Shared {
             applied,
             identities: RwLock::new(Identities { cluster_id, nodes: BTreeMap::new() }),
             users_changed_at: AtomicU64::new(users.changed_at),
-            users: RwLock::new(Arc::new(users)),
+            users: watch::Sender::new(Arc::new(users)),
             failure,
         });
         shared.refresh_identities();
@@ -166,7 +166,7 @@ impl Shared {
 
     /// The users as of the last applied command.
     pub(crate) fn users(&self) -> Arc<Users> {
-        self.users.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.users.borrow().clone()
     }
 
     /// The log index of their last change. Faster than [`Self::users`], which is at least as new.
@@ -178,7 +178,7 @@ impl Shared {
     /// that is newer than the permissions.
     pub(crate) fn refresh_users(&self, state: &State) {
         if state.users_changed_at() != self.users_changed_at() {
-            *self.users.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(Users::of(state));
+            self.users.send_replace(Arc::new(Users::of(state)));
             self.users_changed_at.store(state.users_changed_at(), Ordering::Release);
         }
     }

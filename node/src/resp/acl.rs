@@ -9,7 +9,7 @@ use super::connection::Connection;
 use super::dispatch::{self, Found};
 use super::encode;
 use super::reply::Reply;
-use crate::access::{self, ACTIONS, CATEGORIES, Denied, RefusedBecause, Users};
+use crate::access::{self, ACTIONS, Account, CATEGORIES, Denied, RefusedBecause, Users};
 use crate::service;
 
 /// The maximum length of a generated password in bits, and the default.
@@ -18,9 +18,13 @@ const PASSWORD_BITS: i64 = 256;
 /// Entries that ACL LOG returns by default.
 const LOG_COUNT: i64 = 10;
 
-fn action_of(found: Found) -> usize {
+/// Whether a user may execute a request.
+fn check(account: &Account, found: Found, request: &[Bytes]) -> Result<(), Denied> {
     // An action that is missing in the table is not permitted.
-    access::find(found.command.name, found.subcommand.map(|row| row.name)).unwrap_or(usize::MAX)
+    let action = access::find(found.command.name, found.subcommand.map(|row| row.name)).unwrap_or(usize::MAX);
+    // The command itself reports keys that it cannot find.
+    let keys = commands::keys_of(found, request).unwrap_or_default();
+    account.check_request(action, request.get(1).map(|first| &**first), keys.into_iter().map(|key| &**key))
 }
 
 impl Connection {
@@ -39,15 +43,27 @@ impl Connection {
         self.publish_user();
     }
 
+    /// Whether the users must be updated before the current request is refused.
+    pub(super) fn may_be_outdated(&self, why: &Denied) -> bool {
+        self.wire.has_new_input && self.server.service.access.depends_on_users(why)
+    }
+
+    /// Takes all changes of the users into account that were acknowledged before the current request arrived.
+    pub(super) async fn update_caller(&mut self) {
+        // Requests that arrived together share one update.
+        if std::mem::take(&mut self.wire.has_new_input) {
+            self.server.service.update_users().await;
+        }
+        self.refresh_caller();
+    }
+
     /// Whether the user may execute a request.
     pub(super) fn permit(&self, found: Found, request: &[Bytes]) -> Result<(), Denied> {
         if self.caller.as_ref().is_ok_and(access::Caller::is_unrestricted) || found.row().has("no_auth") {
             return Ok(());
         }
         let caller = self.caller.as_ref().map_err(Clone::clone)?;
-        // The command itself reports keys that it cannot find.
-        let keys = commands::keys_of(found, request).unwrap_or_default();
-        caller.check(action_of(found), keys.into_iter().map(|key| &**key))
+        check(&caller.account, found, request)
     }
 
     /// Whether the user may still read what it has asked for: the state that was read may be newer than the permission.
@@ -68,11 +84,12 @@ impl Connection {
     }
 
     /// AUTH: `[user] password`.
-    pub(super) fn auth(&mut self, found: Found, arguments: &[Bytes]) -> Parsed<Reply> {
-        let users = self.server.service.replica.users();
-        let is_known = !self.server.service.access.lacks_users(&users);
+    pub(super) async fn auth(&mut self, found: Found, arguments: &[Bytes]) -> Parsed<Reply> {
+        if arguments.len() == 1 && self.default_has_no_password() {
+            self.update_caller().await;
+        }
         let (user, password) = match arguments {
-            [_] if is_known && users.get(DEFAULT_USER).is_some_and(|default| default.user.no_password) => {
+            [_] if self.default_has_no_password() => {
                 return Err(ErrorReply::err(
                     "AUTH <password> called without any password configured for the default user. Are you sure your \
                      configuration is correct?",
@@ -83,7 +100,7 @@ impl Connection {
             _ => return Err(ErrorReply::syntax()),
         };
         let address = self.client.peer_ip();
-        match self.server.service.authenticate(address, &user, password) {
+        match self.server.service.log_in(address, &user, password).await {
             Ok(caller) => {
                 (self.users_at, self.caller) = (caller.users_at, Ok(caller));
                 self.publish_user();
@@ -93,13 +110,30 @@ impl Connection {
         }
     }
 
-    /// Updates the user that CLIENT LIST shows.
-    pub(super) fn publish_user(&self) {
-        let name = self.caller.as_ref().map_or(DEFAULT_USER, |caller| caller.name());
-        self.client.facts(|facts| name.clone_into(&mut facts.user));
+    fn default_has_no_password(&self) -> bool {
+        let users = self.server.service.replica.users();
+        !self.server.service.access.lacks_users(&users)
+            && users.get(DEFAULT_USER).is_some_and(|default| default.user.no_password)
+    }
+
+    /// Updates the user as other connections see it. If it was deleted, the connection ends after the current reply.
+    pub(super) fn publish_user(&mut self) {
+        self.client.facts(|facts| facts.caller = self.caller.as_ref().ok().cloned());
+        // After the facts, so that either this or `Clients::close_deleted` notices a deletion during a login.
+        let users = self.server.service.replica.users();
+        self.closing |= self.caller.as_ref().is_ok_and(|caller| caller.is_deleted(&users));
     }
 
     pub(super) async fn acl(&mut self, subcommand: &str, left: &mut Arguments<'_>) -> Parsed<Reply> {
+        if ["users", "list", "getuser", "dryrun"].contains(&subcommand) {
+            self.update_caller().await;
+            // The update may have withdrawn the permission.
+            let action = access::find("acl", Some(subcommand)).unwrap_or(usize::MAX);
+            let caller = self.caller.as_ref().map_err(Clone::clone);
+            caller
+                .and_then(|caller| caller.account.check_action(action))
+                .map_err(|why| ErrorReply(encode::denied(&why)))?;
+        }
         let users = self.server.service.replica.users();
         match subcommand {
             "whoami" => Ok(Reply::text(self.caller.as_ref().map_or(DEFAULT_USER, |caller| caller.name()))),
@@ -141,7 +175,17 @@ impl Connection {
         }
         names.sort_unstable();
         names.dedup();
-        self.change_users(|_| Ok(ChangeUsers { set: Vec::new(), delete: names.clone() })).await.map(encode::integer)
+        let is_own = self.caller.as_ref().is_ok_and(|caller| names.iter().any(|name| name == caller.name()));
+        self.client.facts(|facts| facts.deletes_own_user |= is_own);
+        let deleted = self.change_users(|_| Ok(ChangeUsers { set: Vec::new(), delete: names.clone() })).await;
+        if is_own && deleted.is_ok() {
+            self.closing = true;
+        } else if is_own {
+            self.client.facts(|facts| facts.deletes_own_user = false);
+            // A deletion whose outcome is unknown may have been applied meanwhile.
+            self.publish_user();
+        }
+        deleted.map(encode::integer)
     }
 
     /// Returns the number of deleted users.
@@ -259,8 +303,7 @@ fn dry_run(users: &Users, left: &mut Arguments<'_>) -> Parsed<Reply> {
         true => ErrorReply::err(format!("Command '{command}' not found")),
         false => ErrorReply(text),
     })?;
-    let keys = commands::keys_of(found, request).unwrap_or_default();
-    Ok(match account.check(action_of(found), keys.into_iter().map(|key| &**key)) {
+    Ok(match check(account, found, request) {
         Ok(()) => Reply::OK,
         Err(Denied::Stream { stream, .. }) => {
             Reply::text(format!("User {name} has no permissions to access the '{stream}' key"))

@@ -129,7 +129,7 @@ impl Connection {
                 if self.server.service.replica.users().get(&user).is_none() {
                     return Err(ErrorReply::err(format!("No such user '{user}'")));
                 }
-                clients.retain(|client| client.facts(|facts| facts.user == user));
+                clients.retain(|client| client.facts(|facts| facts.user() == user));
             } else if left.take_option("MAXAGE", 1) {
                 let age = left.integer_or("maxage is not an integer or out of range")?;
                 let age = u64::try_from(age).ok().filter(|age| 0 < *age);

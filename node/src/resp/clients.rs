@@ -8,10 +8,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Context;
 
 use futures::task::AtomicWaker;
+use millstream_streams::DEFAULT_USER;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::reply::Version;
+use crate::access::{Caller, Users};
 
 /// All connections of a node.
 #[derive(Debug, Default)]
@@ -52,8 +54,10 @@ pub(super) struct Facts {
     pub(super) library: String,
     pub(super) library_version: String,
     pub(super) version: Version,
-    /// The user of the connection.
-    pub(super) user: String,
+    /// The user of the connection; `None`: it must authenticate first.
+    pub(super) caller: Option<Caller>,
+    /// The connection deletes its own user, and closes itself after the reply.
+    pub(super) deletes_own_user: bool,
     /// The last command and its subcommand.
     pub(super) command: (&'static str, Option<&'static str>),
     pub(super) last_used: Option<Instant>,
@@ -67,6 +71,13 @@ pub(super) struct Facts {
     /// The connection waits in a blocking command; and how CLIENT UNBLOCK ends the wait.
     pub(super) blocked: bool,
     pub(super) unblock: Option<Unblock>,
+}
+
+impl Facts {
+    /// The name of the user.
+    pub(super) fn user(&self) -> &str {
+        self.caller.as_ref().map_or(DEFAULT_USER, Caller::name)
+    }
 }
 
 /// How CLIENT UNBLOCK ends a wait.
@@ -137,6 +148,14 @@ impl Clients {
     pub(super) fn stop(&self) {
         self.is_stopping.store(true, Ordering::Release);
         self.here().values().for_each(|client| client.task.wake());
+    }
+
+    /// Closes the connections of users that were deleted.
+    pub(super) fn close_deleted(&self, users: &Users) {
+        let is_deleted = |facts: &mut Facts| {
+            !facts.deletes_own_user && facts.caller.as_ref().is_some_and(|caller| caller.is_deleted(users))
+        };
+        self.all().iter().filter(|client| client.facts(is_deleted)).for_each(|client| client.kill());
     }
 
     pub(super) fn is_stopping(&self) -> bool {
@@ -232,7 +251,8 @@ impl Client {
         let held = self.held.load(Ordering::Relaxed);
         let multi = facts.queued.map_or(-1, |queued| i64::try_from(queued).unwrap_or(i64::MAX));
         let resp = if facts.version == Version::Three { 3 } else { 2 };
-        let Facts { name, library, library_version, user, command, watching, .. } = facts;
+        let user = facts.user().to_owned();
+        let Facts { name, library, library_version, command, watching, .. } = facts;
         let command = match command {
             ("", _) => "NULL".to_owned(),
             (command, None) => command.to_owned(),

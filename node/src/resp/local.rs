@@ -34,8 +34,8 @@ impl Connection {
             ("unwatch", _) => Ok(self.unwatch()),
             ("ping", _) => ping(arguments),
             ("echo", _) => left.next().map(|text| Reply::Bulk(text.clone())),
-            ("hello", _) => self.hello(found, &mut left),
-            ("auth", _) => self.auth(found, arguments),
+            ("hello", _) => Box::pin(self.hello(found, &mut left)).await,
+            ("auth", _) => Box::pin(self.auth(found, arguments)).await,
             ("acl", Some(subcommand)) => Box::pin(self.acl(subcommand, &mut left)).await,
             ("select", _) => select(&mut left),
             ("quit", _) => {
@@ -67,7 +67,7 @@ impl Connection {
         Some(answered.unwrap_or_else(|ErrorReply(text)| Reply::Error(text)))
     }
 
-    fn hello(&mut self, found: Found, left: &mut Arguments<'_>) -> Parsed<Reply> {
+    async fn hello(&mut self, found: Found, left: &mut Arguments<'_>) -> Parsed<Reply> {
         let mut version = self.version;
         if left.peek().is_some() {
             version = match left.integer_or("Protocol version is not an integer or out of range")? {
@@ -80,13 +80,16 @@ impl Connection {
         while let Some(option) = left.peek() {
             if left.take_option("AUTH", 2) {
                 let given = [left.next()?.clone(), left.next()?.clone()];
-                self.auth(found, &given)?;
+                self.auth(found, &given).await?;
             } else if left.take_option("SETNAME", 1) {
                 name = Some(client_name(left.next()?)?);
             } else {
                 let option = String::from_utf8_lossy(option);
                 return Err(ErrorReply::err(format!("Syntax error in HELLO option '{option}'")));
             }
+        }
+        if self.caller.as_ref().is_err_and(|why| self.may_be_outdated(why)) {
+            self.update_caller().await;
         }
         if self.caller.is_err() {
             return Err(ErrorReply(

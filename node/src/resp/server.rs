@@ -12,7 +12,7 @@ use super::settings::Settings;
 use super::slow_log::SlowLog;
 use crate::config::RespOptions;
 use crate::service::Service;
-use crate::world::World;
+use crate::world::{World, spawn};
 
 /// The RESP server of a node.
 pub(super) struct Server {
@@ -41,9 +41,11 @@ impl Server {
             let drawn = world.random.next_u64().to_le_bytes();
             part.iter_mut().zip(drawn).for_each(|(to, from)| *to = from);
         });
+        let clients = Arc::new(Clients::of(service.replica.position().node_id, options.clients_bytes_max));
+        close_deleted_users(&service, clients.clone());
         Arc::new(Self {
             settings: Settings::new(&options, world.logging.clone()).with("tcp-keepalive", keepalive.to_string()),
-            clients: Arc::new(Clients::of(service.replica.position().node_id, options.clients_bytes_max)),
+            clients,
             service,
             scans: Scans::default(),
             since: Instant::now(),
@@ -83,4 +85,15 @@ impl Server {
     pub(super) fn count(&self, counter: &AtomicU64) {
         counter.fetch_add(1, Ordering::Relaxed);
     }
+}
+
+/// Closes the connections of each user that is deleted, until the replica is dropped.
+fn close_deleted_users(service: &Service, clients: Arc<Clients>) {
+    let mut changes = service.replica.watch_users();
+    spawn(async move {
+        while changes.changed().await.is_ok() {
+            let users = changes.borrow_and_update().clone();
+            clients.close_deleted(&users);
+        }
+    });
 }

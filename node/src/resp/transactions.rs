@@ -138,6 +138,9 @@ impl Connection {
         if multi.is_broken {
             return Reply::Error("EXECABORT Transaction discarded because of previous errors.".into());
         }
+        if multi.queued.iter().any(|(found, request)| self.permit(*found, request).is_err()) {
+            self.update_caller().await;
+        }
         let slots: Vec<Slot> = multi.queued.into_iter().map(|(found, request)| self.slot(found, request)).collect();
         let operation = |slot: &Slot| match slot {
             Slot::Execute(operation) => Some(operation.clone()),

@@ -40,6 +40,8 @@ pub(super) struct Wire {
     io: BoxedIo,
     parser: Parser,
     input: BytesMut,
+    /// Set when input arrives. The connection clears it when it updates the users for the requests in the buffer.
+    pub(super) has_new_input: bool,
     /// Replies to send, the oldest first, without those in `output`.
     waiting: VecDeque<BytesMut>,
     /// Bytes in `waiting`.
@@ -69,6 +71,7 @@ impl Wire {
             io,
             parser: Parser::new(bounds),
             input: BytesMut::new(),
+            has_new_input: false,
             waiting: VecDeque::new(),
             waiting_held: 0,
             output: BytesMut::new(),
@@ -104,6 +107,7 @@ impl Wire {
                 return Poll::Pending;
             }
             let arrived = ready!(wire.poll_read(cx))?;
+            wire.has_new_input = true;
             // A client that sends is alive, and may read later.
             wire.due = None;
             Poll::Ready(Ok(0 < arrived))
