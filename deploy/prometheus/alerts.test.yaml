@@ -48,3 +48,27 @@ tests:
     promql_expr_test:
       - { expr: 'count(ALERTS{alertname="MillstreamTwoClusters"}) or vector(0)', eval_time: 1m, exp_samples: [{ value: 0 }] }
       - { expr: 'count(ALERTS{alertstate="firing", alertname="MillstreamTwoClusters"})', eval_time: 90s, exp_samples: [{ value: 1 }] }
+  # The clock of a test begins at 0. The certificates have 30 days left after 10 minutes; then one is replaced by an older one.
+  - interval: 5m
+    input_series:
+      - { series: 'millstream_certificate_expiry_timestamp_seconds{instance="a", port="clients", kind="certificate"}', values: "2592600x6 260000x6" }
+      - { series: 'millstream_certificate_expiry_timestamp_seconds{instance="a", port="peers", kind="certificate"}', values: "2592600x12" }
+      - { series: 'millstream_certificate_expiry_timestamp_seconds{instance="a", port="peers", kind="ca"}', values: "300000000x12" }
+    promql_expr_test:
+      - { expr: "count(ALERTS) or vector(0)", eval_time: 9m, exp_samples: [{ value: 0 }] }
+      - expr: 'count by (alertname, kind) (ALERTS{alertstate="firing"})'
+        eval_time: 11m
+        exp_samples: [{ labels: '{alertname="MillstreamCertificateExpiresSoon", kind="certificate"}', value: 1 }]
+      - expr: 'count by (severity) (ALERTS{alertstate="firing"})'
+        eval_time: 40m
+        exp_samples: [{ labels: '{severity="warning"}', value: 1 }, { labels: '{severity="critical"}', value: 1 }]
+  # An entry that is claimed every minute is never old.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_group_pending_deliveries_max{instance="a", stream="s", group="g"}', values: "1+1x20" }
+      - { series: 'millstream_group_oldest_pending_seconds{instance="a", stream="s", group="g"}', values: "30x20" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 14m, exp_samples: [{ value: 0 }] }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 16m
+        exp_samples: [{ labels: '{alertname="MillstreamEntryRedelivered"}', value: 1 }]

@@ -57,6 +57,25 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} received an entry of {{ $labels.stream }} {{ $value | humanizeDuration }} ago and has not acknowledged it"
           description: "A consumer may have died. XAUTOCLAIM gives its entries to others; XPENDING shows them."
+      - alert: MillstreamEntryRedelivered
+        expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_pending_deliveries_max) > 10
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Group {{ $labels.group }} received an entry of {{ $labels.stream }} {{ $value }} times and has not acknowledged it"
+          description: "Probably no consumer can process it. XPENDING shows the entry; correct the consumers, or copy it elsewhere and XACK it."
+      - alert: MillstreamCertificateExpiresSoon
+        expr: min without (port) (millstream_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.kind }} of {{ $labels.instance }} expires within 30 days"
+          description: "Replace the files; the node needs no restart. `millstream-node config check` and the log name the file and the date."
+      - alert: MillstreamCertificateExpiresNow
+        expr: min without (port) (millstream_certificate_expiry_timestamp_seconds) - time() < 3 * 86400
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.kind }} of {{ $labels.instance }} expires within 3 days, or has expired"
+          description: "After the expiry, new connections fail and the node does not start. Replace the files."
       - alert: MillstreamCorruption
         expr: increase(millstream_events_total{event=~"state_suspect|state_set_aside"}[1h]) > 0 or millstream_states_differ == 1
         labels: { severity: critical }

@@ -1,6 +1,7 @@
 //! The configuration of a node: each option with its unit, its default and what it trades.
 
 mod advertise;
+mod conflicts;
 mod security;
 mod unprotected;
 
@@ -10,8 +11,9 @@ use std::time::Duration;
 
 use crate::types::NodeId;
 pub use advertise::{Advertised, Told, advertised};
+pub(crate) use conflicts::{check_initial_members, check_listeners};
 pub use security::{Administrator, ClientCertificates, SECRET_BYTES_MIN, Secret, Security, TlsFiles};
-pub use unprotected::unprotected;
+pub use unprotected::{only_encrypted, unprotected};
 
 #[derive(Debug, Clone)]
 pub struct Config {
@@ -285,6 +287,17 @@ impl Config {
     /// Whether the node asks the initial members to add it.
     pub(crate) fn joins(&self) -> bool {
         self.chose_id && !self.initial_members.is_empty() && !self.initial_members.contains_key(&self.node_id)
+    }
+
+    /// The addresses at which the node listens, each with its flag.
+    pub fn listeners(&self) -> Vec<(&'static str, &str)> {
+        let all = [
+            ("--listen", Some(&self.listen)),
+            ("--peer-listen", Some(&self.peer_listen)),
+            ("--resp-listen", self.resp.listen.as_ref()),
+            ("--http-listen", self.http_listen.as_ref()),
+        ];
+        all.into_iter().filter_map(|(flag, address)| Some((flag, address?.as_str()))).collect()
     }
 
     /// The configuration of a node without any flag: a single-node cluster on loopback, with data in `./millstream-data`.

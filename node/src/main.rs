@@ -4,6 +4,7 @@ mod health_check;
 mod logging;
 mod units;
 
+use std::net::UdpSocket;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -61,9 +62,17 @@ fn fail(problem: &str) -> ExitCode {
 
 /// Checks a configuration file.
 fn check(file: &Path) -> Result<(), String> {
-    let config = Arguments::from_file(file)?.config();
-    let checked = config.and_then(|config| Server::check(&World::real(), &config).map_err(|error| error.to_string()));
-    checked.map_err(|problem| format!("{}: {problem}", file.display()))?;
+    let in_file = |problem: String| format!("{}: {problem}", file.display());
+    let config = Arguments::from_file(file)?.config().map_err(in_file)?;
+    let checked = Server::check(&World::real(), &config).map_err(|error| in_file(error.to_string()))?;
+    for (flag, address) in config.listeners() {
+        // Any port shows whether this machine has the address. A running node may use the configured one.
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        UdpSocket::bind(format!("{host}:0"))
+            .map_err(|error| in_file(format!("{flag}: this machine cannot listen at {address}: {error}")))?;
+    }
+    checked.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+    checked.notes.iter().for_each(|note| println!("{note}"));
     println!("{} is valid", file.display());
     Ok(())
 }

@@ -16,8 +16,8 @@ use crate::metrics::{Counted, Metrics, Traces};
 use crate::network::{NetworkOptions, raft_service, server_builder};
 use crate::replica::{self, Replica, ReplicaParts};
 use crate::service::{LeaderCalls, Service, operations};
-use crate::storage::{DataDir, DataDirError, Wal, WalError, WalOptions};
-use crate::transport::{Role, SecureNet, Tls, TlsError, grpc};
+use crate::storage::{self, DataDir, DataDirError, Wal, WalError, WalOptions};
+use crate::transport::{Protocol, Role, SecureNet, Tls, TlsError, grpc};
 use crate::watch::Watch;
 use crate::world::{Incoming, Net, World, spawn};
 
@@ -55,6 +55,16 @@ pub enum StartError {
     Services(String),
 }
 
+/// What [`Server::check`] reports about a configuration that it accepts. Each item is a sentence for the operator.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Checked {
+    /// When the certificates expire.
+    pub notes: Vec<String>,
+    /// What needs attention, but does not prevent a start.
+    pub warnings: Vec<String>,
+}
+
 /// A running node.
 pub struct Server {
     replica: Replica,
@@ -66,13 +76,32 @@ pub struct Server {
 // `start` and `shutdown` return boxed futures: the code behind an `async fn` is compiled again in every program that calls
 // it, and behind these is the whole server.
 impl Server {
-    /// Checks what can be checked without starting a node.
-    pub fn check(world: &World, config: &Config) -> Result<(), StartError> {
-        Ports::load(world, &config.security)?;
-        if !DataDir::is_used(world, &config.data_dir) {
-            check_protection(config, config.security.must_authenticate(), true)?;
+    /// Makes the checks with which a start begins, and changes nothing. Blocks on files.
+    ///
+    /// # Errors
+    ///
+    /// Those of a start, except the ones that need the ports, the lock of the data directory, its log or its state.
+    pub fn check(world: &World, config: &Config) -> Result<Checked, StartError> {
+        let ports = prepare(world, config)?;
+        let mut checked = Checked::default();
+        for tls in ports.all_tls() {
+            checked.notes.extend(tls.notes());
+            checked.warnings.extend(tls.warnings());
         }
-        Ok(replica::check_times(config)?)
+        // The ports usually share their certificate.
+        for lines in [&mut checked.notes, &mut checked.warnings] {
+            lines.sort();
+            lines.dedup();
+        }
+        checked.warnings.extend(config::only_encrypted(config));
+        // A start decides this for a node with data, which may know users.
+        let unprotected = config::unprotected(config, config.security.must_authenticate());
+        checked.warnings.extend(
+            unprotected
+                .filter(|_| !config.security.insecure)
+                .map(|problem| format!("these ports may let anybody in, and the node may refuse to start: {problem}")),
+        );
+        Ok(checked)
     }
 
     /// Returns when the node listens. It may not have a leader yet.
@@ -81,12 +110,8 @@ impl Server {
     }
 
     async fn start_node(world: World, config: Config) -> Result<Self, StartError> {
-        let Ports { client_tls, client_net, peer_tls, peer_net } = Ports::load(&world, &config.security)?;
+        let Ports { client_tls, grpc_net, resp_net, peer_tls, peer_net } = prepare(&world, &config)?;
         let must_authenticate = config.security.must_authenticate();
-        if !DataDir::is_used(&world, &config.data_dir) {
-            // Before anything is created. A node with data may know users.
-            check_protection(&config, must_authenticate, true)?;
-        }
         let config = match config.node_id {
             0 => replica::choose_id(&World { net: peer_net.clone(), ..world.clone() }, config).await?,
             _ => config,
@@ -100,18 +125,14 @@ impl Server {
         };
         let data_dir = DataDir::open(&world, &config.data_dir, config.node_id)?;
         let refuses_unprotected = data_dir.identity().refuses_unprotected;
-        if refuses_unprotected {
-            // The port for other nodes does not depend on users.
-            check_protection(&config, true, true)?;
-        }
         // Listen first: if the address is in use, another node with the same configuration may be running.
         let keepalive = config.tcp_keepalive;
-        let clients = listen(&client_net, &config.listen, keepalive).await?;
+        let clients = listen(&grpc_net, &config.listen, keepalive).await?;
         // Connections between peers have HTTP/2 pings instead.
         let peers = listen(&peer_net, &config.peer_listen, None).await?;
         let resp_options = config.resp.clone();
         let resp = match &resp_options.listen {
-            Some(address) => Some(listen(&client_net, address, keepalive).await?),
+            Some(address) => Some(listen(&resp_net, address, keepalive).await?),
             None => None,
         };
 
@@ -156,10 +177,20 @@ impl Server {
 
         let (stop, stopping) = watch::channel(false);
         for tls in [client_tls, peer_tls].into_iter().flatten() {
-            tls.follow_files(world.fs.clone(), stopping.clone());
+            tls.follow_files(metrics.clone(), stopping.clone());
         }
         let options = NetworkOptions::default();
         let service = Service::new(replica.clone(), limits, &raft_times, access).with_metrics(metrics);
+        if let Some(administrator) = config.security.administrator.clone() {
+            let (service, mut stopping) = (service.clone(), stopping.clone());
+            spawn(async move {
+                tokio::select! {
+                    biased;
+                    _ = stopping.wait_for(|stop| *stop) => {}
+                    () = service.check_administrator(&administrator) => {}
+                }
+            });
+        }
         let commands = Arc::new(LeaderCalls(service.clone()));
         let raft = raft_service(world.clone(), replica.calls(), commands, replica.peer_context(), options.clone());
         let sender = config.traces.map(|options| {
@@ -224,10 +255,31 @@ fn until_removed(replica: &Replica, mut stopping: watch::Receiver<bool>) -> watc
     clients_stopping
 }
 
+/// Makes all checks that are possible before anything is created, and reads the certificates. `config check` shares this with
+/// the start, so new checks of the configuration belong here.
+fn prepare(world: &World, config: &Config) -> Result<Ports, StartError> {
+    let ports = Ports::load(world, &config.security)?;
+    config::check_listeners(config).map_err(replica::StartError::Config)?;
+    replica::check_times(config)?;
+    let owner = DataDir::check(world, &config.data_dir, config.node_id)?;
+    match &owner {
+        None => check_protection(config, config.security.must_authenticate(), true)?,
+        // A node with data may know users. The port for other nodes does not depend on them.
+        Some(owner) if owner.refuses_unprotected => check_protection(config, true, true)?,
+        Some(_) => {}
+    }
+    if owner.is_none_or(|owner| owner.cluster_id.is_none()) {
+        config::check_initial_members(config).map_err(replica::StartError::Config)?;
+    }
+    storage::check_engine(world, &config.data_dir, config.engine).map_err(replica::StartError::Store)?;
+    Ok(ports)
+}
+
 /// The networks of the ports, with their encryption.
 struct Ports {
     client_tls: Option<Arc<Tls>>,
-    client_net: Arc<dyn Net>,
+    grpc_net: Arc<dyn Net>,
+    resp_net: Arc<dyn Net>,
     peer_tls: Option<Arc<Tls>>,
     peer_net: Arc<dyn Net>,
 }
@@ -235,18 +287,24 @@ struct Ports {
 impl Ports {
     fn load(world: &World, security: &Security) -> Result<Self, TlsError> {
         let Security { client_tls, client_certificates, peer_tls, cluster_secret, .. } = security;
-        let load = |files: &Option<_>, role| files.as_ref().map(|files| Tls::load(&*world.fs, files, role)).transpose();
+        let load = |files: &Option<_>, role| files.as_ref().map(|files| Tls::load(world, files, role)).transpose();
         let client_tls = load(client_tls, Role::Clients(*client_certificates))?;
         let peer_tls = load(peer_tls, Role::Peers)?;
-        let secure = |tls: &Option<Arc<Tls>>, secret: Option<config::Secret>| -> Arc<dyn Net> {
+        let secure = |tls: &Option<Arc<Tls>>, secret: Option<config::Secret>, protocol| -> Arc<dyn Net> {
             if tls.is_none() && secret.is_none() {
                 return world.net.clone();
             }
             let (net, random, secret) = (world.net.clone(), world.random.clone(), secret.map(Arc::new));
-            Arc::new(SecureNet { net, random, tls: tls.clone(), secret })
+            Arc::new(SecureNet { net, random, tls: tls.clone(), secret, protocol })
         };
-        let (client_net, peer_net) = (secure(&client_tls, None), secure(&peer_tls, cluster_secret.clone()));
-        Ok(Self { client_tls, client_net, peer_tls, peer_net })
+        let (grpc_net, resp_net) =
+            (secure(&client_tls, None, Protocol::Grpc), secure(&client_tls, None, Protocol::Resp));
+        let peer_net = secure(&peer_tls, cluster_secret.clone(), Protocol::Grpc);
+        Ok(Self { client_tls, grpc_net, resp_net, peer_tls, peer_net })
+    }
+
+    fn all_tls(&self) -> impl Iterator<Item = &Arc<Tls>> {
+        self.client_tls.iter().chain(&self.peer_tls)
     }
 }
 

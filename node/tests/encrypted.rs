@@ -8,20 +8,23 @@ use millstream_client::{Append, Client, ClientOptions, Connector, TlsConnector};
 use millstream_node::config::{ClientCertificates, Secret, TlsFiles};
 use millstream_node::server::StartError;
 use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
-use tokio::io::AsyncReadExt;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use crate::resp_support::with_resp;
 use crate::support::{Cluster, peer, run};
 
-const DAY: Duration = Duration::from_secs(86_400);
+pub(crate) const DAY: Duration = Duration::from_secs(86_400);
 
 /// A CA, and the folder with its certificates.
-struct Ca {
+pub(crate) struct Ca {
     folder: tempfile::TempDir,
     issuer: Issuer<'static, KeyPair>,
 }
 
 impl Ca {
-    fn new(name: &str) -> Self {
+    pub(crate) fn new(name: &str) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let (mut params, key) = (CertificateParams::default(), KeyPair::generate().expect("a key"));
         params.distinguished_name.push(DnType::CommonName, name);
@@ -36,7 +39,7 @@ impl Ca {
     }
 
     /// Creates the certificate of a node, or of a client.
-    fn sign(&self, name: &str, is_node: bool, not_after: SystemTime) -> TlsFiles {
+    pub(crate) fn sign(&self, name: &str, is_node: bool, not_after: SystemTime) -> TlsFiles {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new(["n1", "n2", "n3"].map(str::to_owned)).expect("names");
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
@@ -112,6 +115,8 @@ fn certificates_are_replaced_without_a_restart() {
         };
         assert!(appends(&clients[0]).await && !appends(&clients[1]).await);
         let next = new.node("next");
+        fs::write(old.path("ca.pem"), [read(&old.path("ca.pem")), read(&new.path("ca.pem"))].concat())
+            .expect("written");
         // Between the two, the files do not belong together, and the node continues with the old certificate.
         fs::write(&files.key, read(&next.key)).expect("written");
         tokio::time::sleep(Duration::from_secs(11)).await;
@@ -173,6 +178,44 @@ fn certificates_that_cannot_be_used_prevent_the_start() {
     assert!(missing.contains("nowhere.pem"), "{missing}");
     let other_key = start(TlsFiles { key: ca.node("other").key, ..files.clone() });
     assert!(other_key.contains("n1.pem"), "{other_key}");
+    let expired = start(ca.sign("expired", true, SystemTime::now() - DAY));
+    assert!(expired.contains("expired.pem cannot be used: it expired at"), "{expired}");
     let no_ca = start(TlsFiles { ca: None, ..files });
     assert!(no_ca.contains("--peer-tls-ca is needed"), "{no_ca}");
+}
+
+#[test]
+fn the_redis_port_accepts_any_alpn_offer_and_ends_with_close_notify() {
+    let ca = Ca::new("ours");
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.security.client_tls = Some(ca.node("n1"));
+    });
+    let connect = async |offer: &[&str]| {
+        let mut roots = rustls::RootCertStore::empty();
+        roots.add(CertificateDer::from_pem_slice(&read(&ca.path("ca.pem"))).expect("PEM")).expect("a CA");
+        #[allow(deprecated, reason = "the node uses the same provider")]
+        let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
+        let builder = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let mut config = builder.expect("supported").with_root_certificates(roots).with_no_client_auth();
+        config.alpn_protocols = offer.iter().map(|name| name.as_bytes().to_vec()).collect();
+        let io = cluster.network.connect(cluster.configs[&1].resp.listen.as_ref().expect("set")).expect("it listens");
+        let connector = tokio_rustls::TlsConnector::from(std::sync::Arc::new(config));
+        let mut stream = connector.connect("n1".try_into().expect("a name"), io).await.expect("accepted");
+        assert_eq!(stream.get_ref().1.alpn_protocol(), None);
+        stream.write_all(b"PING\r\n").await.expect("sent");
+        stream.read_exact(&mut [0; b"+PONG\r\n".len()]).await.expect("answered");
+        stream
+    };
+    run(async {
+        let (idle, mut blocked) = (connect(&[]).await, connect(&["h2"]).await);
+        blocked.write_all(b"WAIT 1 0\r\n").await.expect("sent");
+        let mut admin = connect(&["redis", "http/1.1"]).await;
+        admin.write_all(b"CLIENT KILL TYPE normal\r\nQUIT\r\n").await.expect("sent");
+        for (mut stream, expected) in [(admin, ":2\r\n+OK\r\n"), (idle, ""), (blocked, "")] {
+            let mut rest = String::new();
+            stream.read_to_string(&mut rest).await.expect("rustls reports an end without close_notify as an error");
+            assert_eq!(rest, expected);
+        }
+    });
 }

@@ -1,6 +1,7 @@
 //! Health checks, metrics and traces over HTTP.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, UNIX_EPOCH};
 
 use futures::StreamExt;
 use millstream_client::{Append, CreateGroup, EntryId, GroupPosition, ReadGroup};
@@ -9,6 +10,7 @@ use millstream_node::world::{BoxedIo, Net};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use crate::encrypted::Ca;
 use crate::resp_support::{Redis, with_resp};
 use crate::support::{Cluster, Port, run};
 
@@ -76,6 +78,58 @@ fn a_node_reports_its_health_and_what_it_does() {
         let rows = page.lines().skip(2).map_while(|line| line.strip_prefix("| ")?.split(" | ").next());
         let documented = rows.flat_map(|row| row.split(", ").map(|name| name.trim_matches('`').to_owned()));
         assert_eq!(documented.collect::<BTreeSet<_>>(), names);
+    });
+}
+
+async fn assert_metrics(cluster: &Cluster, lines: &[&str]) {
+    let (_, text) = ask(cluster, "GET /metrics").await;
+    for line in lines {
+        assert!(text.lines().any(|found| found == *line), "{line} is missing:\n{text}");
+    }
+}
+
+#[test]
+fn a_node_reports_refusals_changes_of_users_and_the_expiry_of_certificates() {
+    let ca = Ca::new("ours");
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+        config.security.peer_tls = Some(ca.sign("n1", true, UNIX_EPOCH + Duration::from_secs(4_000_000_000)));
+    });
+    run(async {
+        let mut redis = Redis::connect(&cluster, 1);
+        let lines =
+            ["ACL SETUSER ada on >pw", "ACL SETUSER ada +nope", "AUTH ada x", "AUTH bob x", "AUTH ada pw", "PING"];
+        redis.ask_all(&lines).await;
+        let expected = [
+            "millstream_user_changes_total 1",
+            "millstream_failed_logins_total 2",
+            "millstream_denied_calls_total 1",
+            "millstream_certificate_expiry_timestamp_seconds{port=\"peers\",kind=\"certificate\"} 4000000000.0",
+            // The year 4096, the default of rcgen.
+            "millstream_certificate_expiry_timestamp_seconds{port=\"peers\",kind=\"ca\"} 67090118400.0",
+        ];
+        assert_metrics(&cluster, &expected).await;
+    });
+}
+
+#[test]
+fn an_entry_that_is_delivered_again_and_again_shows_behind_an_older_one() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+    });
+    run(async {
+        let mut redis = Redis::connect(&cluster, 1);
+        redis
+            .ask_all(&["XADD s 1 a b", "XADD s 2 a b", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >"])
+            .await;
+        redis.ask_all(&["XCLAIM s g c 0 2"; 11]).await;
+        let expected = [
+            "millstream_group_oldest_pending_deliveries{stream=\"s\",group=\"g\"} 1.0",
+            "millstream_group_pending_deliveries_max{stream=\"s\",group=\"g\"} 12.0",
+        ];
+        assert_metrics(&cluster, &expected).await;
     });
 }
 

@@ -1,11 +1,15 @@
 //! The program `millstream-node`: its help text and its log.
 
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use millstream_client::{Client, ClientOptions, NodeRole};
+
+use crate::encrypted::{Ca, DAY};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -78,7 +82,7 @@ fn a_node_that_lets_anybody_in_does_not_start() {
         String::from_utf8_lossy(&started.stderr).into_owned()
     };
     let open = said(&[]);
-    assert!(open.contains("clients at 0.0.0.0:0: set --admin-file, --require-auth or --tls-cert"), "{open}");
+    assert!(open.contains("clients at 0.0.0.0:0: set --admin-file or --require-auth"), "{open}");
     assert!(open.contains("--insecure") && !directory.path().join("data").exists(), "{open}");
     let short = directory.path().join("secret");
     std::fs::write(&short, "short\n").expect("written");
@@ -165,4 +169,141 @@ fn a_running_node_reports_its_health_and_changes_what_it_logs() {
     let lines: Vec<serde_json::Value> = log.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
     assert!(lines.iter().any(|line| line["message"] == "millstream-node is up" && line["node_id"] == 1), "{log}");
     assert!(!log.contains("stopping"), "information is no longer logged: {log}");
+}
+
+/// Writes a configuration file for a node in `directory`. Returns whether `config check` accepts it, and what it prints.
+fn check_file(directory: &Path, content: &str) -> (bool, String) {
+    std::fs::write(directory.join("node.toml"), content).expect("written");
+    let ended = in_directory(directory, &["config", "check", "node.toml"]).output().expect("it ends");
+    (ended.status.success(), String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned())
+}
+
+fn in_directory(directory: &Path, arguments: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_millstream-node"));
+    command.current_dir(directory).args(arguments).env_remove("MILLSTREAM_LOG");
+    command
+}
+
+/// A node that runs with `node.toml` until this is dropped.
+struct Running {
+    process: std::process::Child,
+    lines: std::sync::mpsc::Receiver<String>,
+    log: String,
+}
+
+impl Running {
+    fn start(directory: &Path) -> Self {
+        let mut command = in_directory(directory, &["--config", "node.toml"]);
+        let mut process = command.stderr(Stdio::piped()).spawn().expect("it starts");
+        let (stderr, (sender, lines)) = (process.stderr.take().expect("piped"), std::sync::mpsc::channel());
+        std::thread::spawn(move || {
+            BufReader::new(stderr).lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
+        });
+        Self { process, lines, log: String::new() }
+    }
+
+    /// Waits until the log contains a text.
+    fn logs(&mut self, text: &str) {
+        while !self.log.contains(text) {
+            let line = self.lines.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("no {text:?} in:\n{}", self.log));
+            self.log += &(line + "\n");
+        }
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+/// Lines of a configuration file that let the system choose the ports.
+const ANY_PORTS: &str = "listen = '127.0.0.1:0'\npeer-listen = '127.0.0.1:0'\nresp-listen = 'none'\n";
+
+/// Lines of a configuration file with a certificate that expires then.
+fn tls_until(ca: &Ca, not_after: SystemTime) -> String {
+    let files = ca.sign("n1", true, not_after);
+    format!("tls-cert = {:?}\ntls-key = {:?}\ntls-ca = {:?}\n", files.certificate, files.key, files.ca.expect("set"))
+}
+
+#[test]
+fn config_check_refuses_what_a_start_refuses() {
+    let (directory, ca) = (tempfile::tempdir().expect("a directory"), Ca::new("ours"));
+    let directory = directory.path();
+    assert!(check_file(directory, &format!("{ANY_PORTS}data-dir = 'used'")).0);
+    Running::start(directory).logs("millstream-node is up");
+    let member = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let members = format!("initial-members = '1={}'", member.local_addr().expect("bound"));
+    let port = free_port();
+    for (content, expected) in [
+        (format!("{ANY_PORTS}node-id = 9\n{members}"), "node 9 is not among the initial members"),
+        (format!("{ANY_PORTS}data-dir = 'used'\nnode-id = 2"), "belongs to node 1, not to node 2"),
+        (format!("{ANY_PORTS}data-dir = 'used'\nengine = 'sled'"), "written by the engine redb, not sled"),
+        (format!("{ANY_PORTS}data-dir = '.'"), "is not a data directory of Millstream"),
+        (format!("{ANY_PORTS}heartbeat-ms = 5000"), "check the heartbeat and election times"),
+        (format!("{ANY_PORTS}{}", tls_until(&ca, SystemTime::now() - DAY)), "n1.pem cannot be used: it expired at"),
+        (
+            ANY_PORTS.replace("peer-listen = '127.0.0.1", "data-dir = 'used'\npeer-listen = '0.0.0.0"),
+            "it would let anybody in",
+        ),
+        (ANY_PORTS.replace(":0", &format!(":{port}")), "--listen and --peer-listen both listen"),
+    ] {
+        let (is_valid, said) = check_file(directory, &content);
+        assert!(!is_valid && said.contains(expected), "{content}: {said}");
+        Running::start(directory).logs(expected);
+        assert!(!directory.join("millstream-data").exists(), "{content}: nothing was begun");
+    }
+    // A multicast address with a scope that does not exist belongs to no machine.
+    let (is_valid, said) = check_file(directory, "http-listen = '[ff02::1%999999]:7480'");
+    assert!(!is_valid && said.contains("--http-listen: this machine cannot listen at"), "{said}");
+}
+
+#[test]
+fn config_check_reports_expiry_and_warns_of_tls_without_authentication() {
+    let (directory, ca) = (tempfile::tempdir().expect("a directory"), Ca::new("ours"));
+    let check = |days: u32, more: &str| {
+        let content = format!("listen = '0.0.0.0:7420'\n{}{more}", tls_until(&ca, SystemTime::now() + days * DAY));
+        let (is_valid, said) = check_file(directory.path(), &content);
+        assert!(is_valid && said.contains("ca.pem expires at 4096-01-01T00:00:00Z"), "{said}");
+        assert_eq!(said.matches("n1.pem expires at ").count(), 1, "{said}");
+        said
+    };
+    for protection in ["require-auth = true", "tls-client-auth = 'required'"] {
+        assert!(!check(31, protection).contains("warning"));
+    }
+    assert!(check(31, "").contains("warning: TLS alone lets anybody in at 0.0.0.0:7420"));
+    assert!(check(29, "require-auth = true").contains("n1.pem expires within 30 days"));
+}
+
+#[test]
+fn the_log_names_logins_changes_of_users_and_an_ignored_administrator() {
+    let (directory, ca) = (tempfile::tempdir().expect("a directory"), Ca::new("ours"));
+    let (directory, redis) = (directory.path(), format!("127.0.0.1:{}", free_port()));
+    let tls =
+        tls_until(&ca, SystemTime::now() + 29 * DAY).replace("tls-c", "peer-tls-c").replace("tls-key", "peer-tls-key");
+    let content = format!("{}admin-file = 'admin'\n{tls}", ANY_PORTS.replace("none", &redis));
+    std::fs::write(directory.join("node.toml"), content).expect("written");
+    std::fs::write(directory.join("admin"), "\u{feff}admin:first-secret\r\n").expect("written");
+    let mut node = Running::start(directory);
+    node.logs("n1.pem expires within 30 days");
+    node.logs("the cluster has the administrator of the configuration");
+    let mut client = std::net::TcpStream::connect(&redis).expect("it listens");
+    let requests = "AUTH admin wrong-secret\r\nAUTH swapped-secret admin\r\nAUTH admin first-secret\r\n\
+                    ACL SETUSER ada on >ada-secret +xadd\r\nACL DELUSER ada\r\n";
+    client.write_all(requests.as_bytes()).expect("sent");
+    node.logs(r#"a login failed user="admin" address="127.0.0.1""#);
+    node.logs(r#"a login failed user="(unknown)""#);
+    node.logs(r#"a user was created or changed user="ada" by="admin" enabled=true"#);
+    node.logs(r#"users were deleted users="ada" by="admin""#);
+    assert!(!node.log.contains("-secret") && !node.log.contains("is ignored"), "{}", node.log);
+    drop(node);
+    let mode = |name: &str| directory.join(name).metadata().expect("it exists").permissions().mode() & 0o777;
+    assert_eq!(
+        ["millstream-data", "millstream-data/spool", "millstream-data/identity"].map(mode),
+        [0o700, 0o700, 0o600]
+    );
+
+    std::fs::write(directory.join("admin"), "admin:second-secret\n").expect("written");
+    Running::start(directory).logs("--admin-file or MILLSTREAM_ADMIN is ignored");
 }

@@ -2,24 +2,38 @@
 
 use std::net::IpAddr;
 
-use super::{Config, RespOptions, Security};
+use super::{ClientCertificates, Config, Security};
+
+const REMEDY: &str = "set --admin-file or --require-auth, or --tls-cert with --tls-client-auth required";
 
 /// The flags that protect ports which other machines reach, and which everybody could use; `None` if there are none.
 /// `must_authenticate`: whether clients can do nothing without a user.
 pub fn unprotected(config: &Config, must_authenticate: bool) -> Option<String> {
-    let Config { listen, peer_listen, resp: RespOptions { listen: resp_listen, .. }, security, .. } = config;
+    let Config { peer_listen, security, .. } = config;
     let Security { client_tls, peer_tls, cluster_secret, .. } = security;
     let mut problems = Vec::new();
-    let clients: Vec<&str> =
-        [Some(listen), resp_listen.as_ref()].into_iter().flatten().map(String::as_str).filter(is_reachable).collect();
-    if !clients.is_empty() && !must_authenticate && client_tls.is_none() {
-        let ports = clients.join(" and ");
-        problems.push(format!("clients at {ports}: set --admin-file, --require-auth or --tls-cert"));
+    if let Some(ports) = reachable_client_ports(config).filter(|_| !must_authenticate && client_tls.is_none()) {
+        problems.push(format!("clients at {ports}: {REMEDY}"));
     }
     if is_reachable(&peer_listen.as_str()) && peer_tls.is_none() && cluster_secret.is_none() {
         problems.push(format!("other nodes at {peer_listen}: set --cluster-secret-file or --peer-tls-cert"));
     }
     (!problems.is_empty()).then(|| problems.join("; "))
+}
+
+/// A warning if other machines reach ports for clients that have TLS, but demand neither a user nor a certificate.
+pub fn only_encrypted(config: &Config) -> Option<String> {
+    let security = &config.security;
+    let is_open = !security.must_authenticate() && security.client_certificates != ClientCertificates::Required;
+    let ports = reachable_client_ports(config).filter(|_| security.client_tls.is_some() && is_open)?;
+    Some(format!("TLS alone lets anybody in at {ports}, unless the cluster has closed the user `default`: {REMEDY}"))
+}
+
+/// The addresses for clients that other machines may reach, as text; `None` if there are none.
+fn reachable_client_ports(config: &Config) -> Option<String> {
+    let all = [Some(&config.listen), config.resp.listen.as_ref()].into_iter().flatten();
+    let reachable: Vec<&str> = all.map(String::as_str).filter(is_reachable).collect();
+    (!reachable.is_empty()).then(|| reachable.join(" and "))
 }
 
 /// Whether other machines may reach an address.

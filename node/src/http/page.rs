@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use millstream_streams::{Answer, EntryId, PendingQuery, Query, StreamName};
 
 use super::text::{Family, Value};
+use crate::access::Access;
 use crate::metrics::Metrics;
 use crate::replica::{Leadership, Role, Status};
 use crate::service::{Answered, Service};
@@ -13,6 +14,9 @@ use crate::world::MARKS;
 /// Streams with metrics of their own, and groups: Prometheus keeps a time series for each.
 const STREAMS_MAX: usize = 1_000;
 const GROUPS_MAX: usize = 1_000;
+/// The pending entries of a group whose deliveries are compared. Entries that fail again and again stay behind while others are
+/// acknowledged, so they are among the first.
+const PENDING_MAX: u32 = 100;
 
 /// All metrics.
 pub(super) async fn read(service: &Service) -> Vec<Family> {
@@ -20,6 +24,7 @@ pub(super) async fn read(service: &Service) -> Vec<Family> {
     if let Some(metrics) = &service.metrics {
         all.extend(work(metrics));
     }
+    all.extend(access(&service.access));
     all.extend(data(service).await);
     all
 }
@@ -86,13 +91,28 @@ fn work(metrics: &Metrics) -> Vec<Family> {
     let times = used().map(|(name, calls)| ([("operation", *name)], Value::Times(calls.seconds.read())));
     let events = MARKS.iter().zip(&metrics.events);
     let events = events.map(|((name, _), count)| ([("event", *name)], Value::Count(count.load(Ordering::Relaxed))));
+    let expiries = metrics.certificate_expiries().clone().into_iter();
     vec![
+        Family::gauge("certificate_expiry_timestamp_seconds", "When a certificate in use expires, as Unix time")
+            .rows(expiries.map(|((port, kind), at)| ([("port", port), ("kind", kind)], at as f64))),
         Family::counter("calls", "Commands and queries of the clients of this node, over both protocols")
             .rows(outcomes),
         Family::histogram("call_seconds", "Their duration, without those that waited for entries").rows(times),
         Family::gauge("redis_clients", "Connections of Redis clients")
             .value(std::sync::Arc::strong_count(&metrics.redis_clients).saturating_sub(1) as f64),
         Family::counter("events", "Rare events").rows(events),
+    ]
+}
+
+/// Refusals and changes of the users.
+fn access(access: &Access) -> Vec<Family> {
+    vec![
+        Family::counter("failed_logins", "Logins that the node has refused")
+            .count(access.failed_logins.load(Ordering::Relaxed)),
+        Family::counter("denied_calls", "Commands and calls that the node has refused for lack of a permission")
+            .count(access.log.denied_calls()),
+        Family::counter("user_changes", "Changes of the users by clients of this node")
+            .count(access.user_changes.load(Ordering::Relaxed)),
     ]
 }
 
@@ -105,6 +125,7 @@ async fn data(service: &Service) -> Vec<Family> {
     });
     let of_stream = |stream: &StreamName| [("stream", stream.to_string())];
     let (mut lag, mut pending, mut oldest, mut deliveries) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let mut most_deliveries = Vec::new();
     for (info, stream) in &streams {
         let left = GROUPS_MAX.saturating_sub(pending.len());
         if info.groups == 0 || left == 0 {
@@ -123,7 +144,7 @@ async fn data(service: &Service) -> Vec<Family> {
                 group: group.group,
                 start: EntryId::MIN,
                 end: EntryId::MAX,
-                count: 1,
+                count: PENDING_MAX,
                 consumer: None,
                 min_idle_ms: 0,
             });
@@ -134,6 +155,8 @@ async fn data(service: &Service) -> Vec<Family> {
                 let idle_ms = first.and_then(|entry| entry.idle_ms);
                 oldest.extend(idle_ms.map(|idle_ms| (labels.clone(), idle_ms as f64 / 1_000.0)));
                 deliveries.extend(first.map(|entry| (labels.clone(), entry.delivery_count as f64)));
+                let most = page.entries.iter().map(|entry| entry.delivery_count).max();
+                most_deliveries.extend(most.map(|most| (labels.clone(), most as f64)));
             }
             pending.push((labels, group.pending as f64));
         }
@@ -156,5 +179,7 @@ async fn data(service: &Service) -> Vec<Family> {
         )
         .rows(oldest),
         Family::gauge("group_oldest_pending_deliveries", "How often that entry was delivered").rows(deliveries),
+        Family::gauge("group_pending_deliveries_max", "The most deliveries of one of the first 100 pending entries")
+            .rows(most_deliveries),
     ]
 }

@@ -7,8 +7,8 @@ mod memory;
 mod traces;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub(crate) use calls::{Calls, Outcome};
 pub(crate) use events::Counted;
@@ -26,7 +26,11 @@ pub(crate) struct Metrics {
     /// Each connection of a Redis client holds a clone.
     pub(crate) redis_clients: Arc<()>,
     pub(crate) traces: Option<Traces>,
+    certificate_expiries: Mutex<CertificateExpiries>,
 }
+
+/// Seconds since the Unix epoch, by port and kind of certificate.
+type CertificateExpiries = BTreeMap<(&'static str, &'static str), u64>;
 
 impl Metrics {
     /// `operations`: the names of everything that clients can call.
@@ -36,6 +40,12 @@ impl Metrics {
             events: std::array::from_fn(|_| AtomicU64::new(0)),
             redis_clients: Arc::default(),
             traces,
+            certificate_expiries: Mutex::default(),
         })
+    }
+
+    /// When the certificates in use expire.
+    pub(crate) fn certificate_expiries(&self) -> MutexGuard<'_, CertificateExpiries> {
+        self.certificate_expiries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-use super::store::StateDir;
+use super::store::{StateDir, StoreError};
 use crate::config::Engine;
 use crate::world::{Fs, World};
 
@@ -99,6 +99,22 @@ fn is_ignorable(name: &str) -> bool {
     name == LOCK || name == RESTORING || name.strip_suffix(".new") == Some(IDENTITY) || name == "lost+found"
 }
 
+/// Whether no node has used a directory with these names. Fails if it holds the files of something else.
+fn is_new(names: &[String], path: &Path) -> Result<bool, DataDirError> {
+    let is_new = !names.iter().any(|name| name == IDENTITY);
+    if is_new && !names.iter().all(|name| is_ignorable(name)) {
+        return Err(DataDirError::Foreign { path: path.to_owned() });
+    }
+    Ok(is_new)
+}
+
+fn check_owner(identity: &Identity, path: &Path, node_id: u64) -> Result<(), DataDirError> {
+    if identity.node_id != node_id {
+        return Err(DataDirError::OtherNode { path: path.to_owned(), found: identity.node_id, wanted: node_id });
+    }
+    Ok(())
+}
+
 /// Creates a directory and those above it, and makes their names durable. It does so also for a directory that exists: the
 /// process that created it may have crashed before the name was durable.
 fn create_durably(fs: &dyn Fs, path: &Path) -> Result<(), DataDirError> {
@@ -126,10 +142,26 @@ pub fn engine_of(world: &World, data_dir: &Path) -> Option<Engine> {
     StateDir::engine(world, &data_dir.join(STATE))
 }
 
+/// Fails if another engine has written the state in a data directory.
+pub fn check_engine(world: &World, data_dir: &Path, engine: Engine) -> Result<(), StoreError> {
+    StateDir::check_engine(world, &data_dir.join(STATE), engine)
+}
+
 impl DataDir {
-    /// Whether a node has used the directory.
-    pub fn is_used(world: &World, path: &Path) -> bool {
-        world.fs.exists(&path.join(IDENTITY)).unwrap_or(true)
+    /// Fails if [`open`](Self::open) would refuse the content of the directory to node `node_id`; 0 stands for any node.
+    /// Returns the node that has used the directory, if one has. Changes nothing and takes no lock. Blocks on files.
+    pub fn check(world: &World, path: &Path, node_id: u64) -> Result<Option<Identity>, DataDirError> {
+        let fs = &*world.fs;
+        if !fs.exists(path).map_err(io_error(path))? || is_new(&fs.list(path).map_err(io_error(path))?, path)? {
+            return Ok(None);
+        }
+        let file = path.join(IDENTITY);
+        let content = fs.read(&file).map_err(io_error(&file))?;
+        let identity = parse(&content).map_err(|reason| DataDirError::Damaged { path: file, reason })?;
+        if node_id != 0 {
+            check_owner(&identity, path, node_id)?;
+        }
+        Ok(Some(identity))
     }
 
     /// The node that has used the directory. `None` if none has. Blocks on files.
@@ -165,10 +197,7 @@ impl DataDir {
             create_durably(fs, path)?;
         }
         let names = fs.list(path).map_err(&io)?;
-        let is_new = !names.iter().any(|name| name == IDENTITY);
-        if is_new && !names.iter().all(|name| is_ignorable(name)) {
-            return Err(DataDirError::Foreign { path: path.to_owned() });
-        }
+        let is_new = is_new(&names, path)?;
         let lock = lock(fs, path)?;
         if is_new && names.iter().any(|name| name == RESTORING) {
             let left = path.join(RESTORING);
@@ -185,9 +214,7 @@ impl DataDir {
             let content = fs.read_durably(&identity_path).map_err(io_error(&identity_path))?;
             parse(&content).map_err(|reason| DataDirError::Damaged { path: identity_path, reason })?
         };
-        if identity.node_id != node_id {
-            return Err(DataDirError::OtherNode { path: path.to_owned(), found: identity.node_id, wanted: node_id });
-        }
+        check_owner(&identity, path, node_id)?;
         let (world, path) = (world.clone(), path.to_owned());
         Ok(Self { world, path, is_new, identity: Mutex::new(identity), _lock: lock })
     }

@@ -4,15 +4,18 @@
 //! secret of the cluster. The modules above see plain connections. [`grpc`] turns connections into calls.
 
 mod accept;
+mod close_notify;
 pub mod grpc;
 mod secret;
 mod tls;
+mod validity;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::Secret;
 use crate::world::{Connect, Incoming, Listen, Net, Random};
+pub(crate) use tls::Protocol;
 pub use tls::{Role, Tls, TlsError};
 
 /// How long the other end may take to prove who it is.
@@ -24,6 +27,7 @@ pub(crate) struct SecureNet {
     pub(crate) random: Arc<dyn Random>,
     pub(crate) tls: Option<Arc<Tls>>,
     pub(crate) secret: Option<Arc<Secret>>,
+    pub(crate) protocol: Protocol,
 }
 
 impl Net for SecureNet {
@@ -34,12 +38,13 @@ impl Net for SecureNet {
     fn listen_with_keepalive(&self, address: &str, keepalive: Option<Duration>) -> Listen {
         let listening = self.net.listen_with_keepalive(address, keepalive);
         let (tls, secret, random) = (self.tls.clone(), self.secret.clone(), self.random.clone());
+        let protocol = self.protocol;
         Box::pin(async move {
             let incoming = listening.await?;
             Ok(Box::pin(accept::with_handshakes(incoming, move |io| {
                 let (tls, secret, random) = (tls.clone(), secret.clone(), random.clone());
                 async move {
-                    let io = if let Some(tls) = &tls { tls.accept(io).await? } else { io };
+                    let io = if let Some(tls) = &tls { tls.accept(io, protocol).await? } else { io };
                     if let Some(secret) = &secret { secret::accept(io, secret, &*random).await } else { Ok(io) }
                 }
             })) as Incoming)

@@ -1,4 +1,4 @@
-//! TLS, with certificates that are read again when their files change.
+//! TLS, with certificates that are read again when their files change. New ones replace those in use only if they can work.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,14 +14,22 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{ClientConfig, DigitallySignedStruct, DistinguishedName, RootCertStore, ServerConfig, SignatureScheme};
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use super::close_notify::CloseNotify;
+use super::validity::{Validity, date};
 use crate::config::{ClientCertificates, TlsFiles};
-use crate::world::{BoxedIo, Fs, spawn};
+use crate::metrics::Metrics;
+use crate::world::{BoxedIo, Clock, Fs, World, spawn};
 
 /// How often the files are compared with the certificates in use.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
-/// gRPC requires this protocol. Redis clients name none.
+/// Warnings begin so long before a certificate expires.
+const WARNING_PERIOD: Duration = Duration::from_secs(30 * 86_400);
+/// How often they are repeated.
+const WARNING_INTERVAL: Duration = Duration::from_secs(86_400);
+/// gRPC requires this protocol.
 const PROTOCOL: &[u8] = b"h2";
 
 /// Why certificates cannot be used.
@@ -43,49 +51,162 @@ pub enum Role {
     Peers,
 }
 
+/// What a port speaks within TLS.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    Grpc,
+    /// It has no name in ALPN, so the port ignores what clients offer, as Redis does.
+    Resp,
+}
+
 /// The TLS settings of a port.
 pub struct Tls {
+    fs: Arc<dyn Fs>,
+    clock: Arc<dyn Clock>,
     files: TlsFiles,
     role: Role,
     /// The content of the files, to notice changes.
     content: Mutex<Content>,
-    current: RwLock<Configs>,
+    current: RwLock<Arc<Configs>>,
 }
 
 type Content = Vec<Vec<u8>>;
 
-#[derive(Clone)]
 struct Configs {
-    server: Arc<ServerConfig>,
+    grpc: Arc<ServerConfig>,
+    resp: Arc<ServerConfig>,
     /// Only between nodes.
     client: Option<Arc<ClientConfig>>,
+    /// Of the node's certificate and the intermediate ones together.
+    validity: Validity,
+    /// `None` without a file of CAs.
+    ca: Option<Authority>,
+}
+
+/// What the file of CAs means for the node's own certificate.
+struct Authority {
+    path: PathBuf,
+    /// The expiry of the CA that signed the certificate; if there is none, of the CA that expires last.
+    not_after: u64,
+    /// Why those who trust only these CAs would refuse the certificate.
+    refusal: Option<String>,
+}
+
+/// When a certificate expires.
+struct Expiry<'a> {
+    /// `certificate` or `ca`.
+    kind: &'static str,
+    path: &'a Path,
+    /// Seconds since the Unix epoch.
+    not_after: u64,
+}
+
+impl Configs {
+    fn expiries<'a>(&'a self, files: &'a TlsFiles) -> impl Iterator<Item = Expiry<'a>> {
+        let own = Expiry { kind: "certificate", path: &files.certificate, not_after: self.validity.not_after };
+        let ca = self.ca.as_ref().map(|ca| Expiry { kind: "ca", path: &ca.path, not_after: ca.not_after });
+        std::iter::once(own).chain(ca)
+    }
+
+    fn check_expiries(&self, files: &TlsFiles, now: u64) -> Result<(), TlsError> {
+        match self.expiries(files).find(|expiry| expiry.not_after < now) {
+            Some(Expiry { path, not_after, .. }) => Err(TlsError::Certificate {
+                path: path.to_owned(),
+                error: format!("it expired at {}", date(not_after)),
+            }),
+            None => Ok(()),
+        }
+    }
+
+    /// Why the certificate is not valid yet.
+    fn too_early(&self, now: u64) -> Option<String> {
+        let not_before = self.validity.not_before;
+        (now < not_before).then(|| format!("it is not valid before {}", date(not_before)))
+    }
+
+    fn refusal(&self) -> Option<String> {
+        let Authority { path, refusal, .. } = self.ca.as_ref()?;
+        Some(format!("no CA in {} has signed it for a node ({})", path.display(), refusal.as_ref()?))
+    }
 }
 
 impl Tls {
     /// Reads the files. Blocks.
-    pub fn load(fs: &dyn Fs, files: &TlsFiles, role: Role) -> Result<Arc<Self>, TlsError> {
-        let content = read(fs, files)?;
-        let current = RwLock::new(configs(files, role, &content)?);
-        Ok(Arc::new(Self { files: files.clone(), role, content: Mutex::new(content), current }))
+    ///
+    /// # Errors
+    ///
+    /// If a file cannot be read or parsed, the key does not fit, or the certificate or its CA has expired.
+    pub fn load(world: &World, files: &TlsFiles, role: Role) -> Result<Arc<Self>, TlsError> {
+        let (fs, clock) = (world.fs.clone(), world.clock.clone());
+        let (content, now) = (read(&*fs, files)?, clock.wall_ms() / 1_000);
+        let configs = configs(files, role, &content, now)?;
+        configs.check_expiries(files, now)?;
+        let (content, current) = (Mutex::new(content), RwLock::new(Arc::new(configs)));
+        Ok(Arc::new(Self { fs, clock, files: files.clone(), role, content, current }))
     }
 
-    /// Reads the files again until `stop` is set. Files that are not valid are reported once and ignored.
-    pub(crate) fn follow_files(self: &Arc<Self>, fs: Arc<dyn Fs>, mut stop: watch::Receiver<bool>) {
+    /// Sentences that say when the certificates in use expire.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        let note = |expiry: Expiry<'_>| format!("{} expires at {}", expiry.path.display(), date(expiry.not_after));
+        self.current().expiries(&self.files).map(note).collect()
+    }
+
+    /// Sentences about the certificates in use that need the attention of the operator.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let (current, now) = (self.current(), self.now());
+        let expiring = current.expiries(&self.files).filter(|expiry| expiry.not_after < now + WARNING_PERIOD.as_secs());
+        let expiring = expiring.map(|Expiry { path, not_after, .. }| {
+            let state = if not_after < now { "has expired" } else { "expires within 30 days" };
+            format!("the certificate {} {state}, at {}: replace it", path.display(), date(not_after))
+        });
+        // On the ports for clients, the CAs may be those of client certificates only.
+        let refusal = current.refusal().filter(|_| self.role == Role::Peers);
+        let refused = current.too_early(now).into_iter().chain(refusal);
+        let certificate = self.files.certificate.display();
+        expiring.chain(refused.map(|why| format!("the certificate {certificate} may be refused: {why}"))).collect()
+    }
+
+    /// Reads the files again, and reports the expiry of the certificates in use, until `stop` is set. Files that are not valid
+    /// are reported once and ignored.
+    pub(crate) fn follow_files(self: &Arc<Self>, metrics: Option<Arc<Metrics>>, mut stop: watch::Receiver<bool>) {
         let tls = self.clone();
+        let port = if self.role == Role::Peers { "peers" } else { "clients" };
         spawn(async move {
             let mut last_problem = String::new();
-            while tokio::time::timeout(RELOAD_INTERVAL, stop.wait_for(|stop| *stop)).await.is_err() {
+            let (mut last_warnings, mut warned_at) = (Vec::new(), Instant::now());
+            loop {
+                if let Some(metrics) = &metrics {
+                    for Expiry { kind, not_after, .. } in tls.current().expiries(&tls.files) {
+                        metrics.certificate_expiries().insert((port, kind), not_after);
+                    }
+                }
+                let warnings = tls.warnings();
+                if warnings != last_warnings || WARNING_INTERVAL <= warned_at.elapsed() {
+                    for problem in &warnings {
+                        tracing::warn!(port, problem, "a certificate needs attention");
+                    }
+                    (last_warnings, warned_at) = (warnings, Instant::now());
+                }
+                if tokio::time::timeout(RELOAD_INTERVAL, stop.wait_for(|stop| *stop)).await.is_ok() {
+                    return;
+                }
                 // Some small files.
-                match tls.reload(&*fs) {
-                    Ok(false) => {}
+                match tls.reload() {
+                    Ok(false) => last_problem.clear(),
                     Ok(true) => {
                         last_problem.clear();
-                        tracing::info!(certificate = %tls.files.certificate.display(), "new certificates are in use");
+                        let (certificate, expires) =
+                            (tls.files.certificate.display(), date(tls.current().validity.not_after));
+                        tracing::info!(port, %certificate, expires, "new certificates are in use");
                     }
                     Err(problem) => {
                         let problem = problem.to_string();
                         if problem != last_problem {
-                            tracing::warn!(problem, "the new certificates are not valid; the old ones stay in use");
+                            tracing::warn!(
+                                port,
+                                problem,
+                                "the new certificates are not valid; the old ones stay in use"
+                            );
                         }
                         last_problem = problem;
                     }
@@ -95,36 +216,52 @@ impl Tls {
     }
 
     /// Whether there were new certificates. Connections keep the ones that they began with.
-    fn reload(&self, fs: &dyn Fs) -> Result<bool, TlsError> {
-        let content = read(fs, &self.files)?;
+    fn reload(&self) -> Result<bool, TlsError> {
+        let (content, now) = (read(&*self.fs, &self.files)?, self.now());
         let mut known = self.content.lock().unwrap_or_else(PoisonError::into_inner);
         if *known == content {
             return Ok(false);
         }
-        let configs = configs(&self.files, self.role, &content)?;
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = configs;
+        let configs = configs(&self.files, self.role, &content, now)?;
+        configs.check_expiries(&self.files, now)?;
+        // If the CAs did not sign the certificate in use either, they are there for the certificates of others.
+        let refusal = configs.refusal().filter(|_| self.current().refusal().is_none());
+        if let Some(error) = configs.too_early(now).or(refusal) {
+            return Err(TlsError::Certificate { path: self.files.certificate.clone(), error });
+        }
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(configs);
         *known = content;
         Ok(true)
     }
 
-    fn current(&self) -> Configs {
+    fn current(&self) -> Arc<Configs> {
         self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub(super) async fn accept(&self, io: BoxedIo) -> io::Result<BoxedIo> {
+    /// Seconds since the Unix epoch.
+    fn now(&self) -> u64 {
+        self.clock.wall_ms() / 1_000
+    }
+
+    pub(super) async fn accept(&self, io: BoxedIo, protocol: Protocol) -> io::Result<BoxedIo> {
         let (peer, local) = (io.peer(), io.local());
-        let stream = TlsAcceptor::from(self.current().server).accept(io).await.map_err(explained)?;
-        Ok(BoxedIo::new(stream).at(peer, local))
+        let config = match protocol {
+            Protocol::Grpc => self.current().grpc.clone(),
+            Protocol::Resp => self.current().resp.clone(),
+        };
+        let stream = TlsAcceptor::from(config).accept(io).await.map_err(explained)?;
+        Ok(BoxedIo::new(CloseNotify(stream)).at(peer, local))
     }
 
     /// Greets the node at `address` (`host:port`), whose certificate must be for this host.
     pub(super) async fn connect(&self, io: BoxedIo, address: &str) -> io::Result<BoxedIo> {
         let invalid = |problem: String| io::Error::new(io::ErrorKind::InvalidInput, problem);
-        let config = self.current().client.ok_or_else(|| invalid("this port accepts connections only".to_owned()))?;
+        let config =
+            self.current().client.clone().ok_or_else(|| invalid("this port accepts connections only".to_owned()))?;
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
         let name = ServerName::try_from(host.to_owned()).map_err(|error| invalid(format!("{host:?}: {error}")))?;
         let stream = TlsConnector::from(config).connect(name, io).await.map_err(explained)?;
-        Ok(BoxedIo::new(stream))
+        Ok(BoxedIo::new(CloseNotify(stream)))
     }
 }
 
@@ -146,8 +283,11 @@ fn explained(error: io::Error) -> io::Error {
 }
 
 fn read(fs: &dyn Fs, files: &TlsFiles) -> Result<Content, TlsError> {
-    let read =
-        |path: &PathBuf| fs.read(path).map_err(|error| TlsError::File { path: path.clone(), error: error.to_string() });
+    let read = |path: &PathBuf| {
+        let failed = |error: &dyn ToString| TlsError::File { path: path.clone(), error: error.to_string() };
+        let content = fs.read(path).map_err(|error| failed(&error))?;
+        millstream_secret_file::bytes(&content).map(<[u8]>::to_vec).map_err(|error| failed(&error))
+    };
     [Some(&files.certificate), Some(&files.key), files.ca.as_ref()].into_iter().flatten().map(read).collect()
 }
 
@@ -161,7 +301,61 @@ fn certificates(path: &Path, content: &[u8]) -> Result<Vec<CertificateDer<'stati
     }
 }
 
-fn configs(files: &TlsFiles, role: Role, content: &Content) -> Result<Configs, TlsError> {
+fn validity_of(path: &Path, certificate: &CertificateDer<'_>) -> Result<Validity, TlsError> {
+    Validity::of(certificate).map_err(|error| TlsError::Certificate {
+        path: path.to_owned(),
+        error: format!("its dates cannot be read: {error}"),
+    })
+}
+
+fn roots_of(path: &Path, cas: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, TlsError> {
+    let mut roots = RootCertStore::empty();
+    for ca in cas {
+        roots
+            .add(ca.clone())
+            .map_err(|error| TlsError::Certificate { path: path.to_owned(), error: error.to_string() })?;
+    }
+    Ok(Arc::new(roots))
+}
+
+/// Verifies the node's own `chain` at the time `at` as the other end would, with one CA after the other: rustls does not say
+/// which one it has used.
+fn authority(
+    path: &Path,
+    cas: &[CertificateDer<'static>],
+    chain: &[CertificateDer<'static>],
+    role: Role,
+    at: UnixTime,
+    provider: &Arc<CryptoProvider>,
+) -> Result<Authority, TlsError> {
+    let verify = |cas: &[CertificateDer<'static>]| {
+        let (own, intermediates) = chain.split_first().ok_or("there is no certificate")?;
+        let roots = roots_of(path, cas)?;
+        let algorithms = provider.signature_verification_algorithms.all;
+        verify_server_cert_signed_by_trust_anchor(
+            &ParsedCertificate::try_from(own)?,
+            &roots,
+            intermediates,
+            at,
+            algorithms,
+        )?;
+        if role == Role::Peers
+            && let Some(verifier) = verifier(role, Some(roots), provider)?
+        {
+            verifier.verify_client_cert(own, intermediates, at)?;
+        }
+        Ok::<_, Box<dyn std::error::Error>>(())
+    };
+    let refusal = verify(cas).err().map(|error| error.to_string());
+    let mut not_after = 0;
+    for ca in cas.iter().filter(|ca| refusal.is_some() || verify(std::slice::from_ref(ca)).is_ok()) {
+        not_after = not_after.max(validity_of(path, ca)?.not_after);
+    }
+    Ok(Authority { path: path.to_owned(), not_after, refusal })
+}
+
+/// `now`: seconds since the Unix epoch.
+fn configs(files: &TlsFiles, role: Role, content: &Content, now: u64) -> Result<Configs, TlsError> {
     let part = |n: usize| content.get(n).map(Vec::as_slice).unwrap_or_default();
     let chain = certificates(&files.certificate, part(0))?;
     let key = PrivateKeyDer::from_pem_slice(part(1))
@@ -171,16 +365,19 @@ fn configs(files: &TlsFiles, role: Role, content: &Content) -> Result<Configs, T
 
     #[allow(deprecated, reason = "the alternative, aws-lc-rs, takes minutes to compile")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let roots = match &files.ca {
+    let mut validity = Validity { not_before: 0, not_after: u64::MAX };
+    for certificate in &chain {
+        validity = validity.and(validity_of(&files.certificate, certificate)?);
+    }
+    let (roots, ca) = match &files.ca {
         Some(path) => {
-            let mut roots = RootCertStore::empty();
-            for certificate in certificates(path, part(2))? {
-                let added = roots.add(certificate);
-                added.map_err(|error| TlsError::Certificate { path: path.clone(), error: error.to_string() })?;
-            }
-            Some(Arc::new(roots))
+            let cas = certificates(path, part(2))?;
+            // A time at which the chain is valid, so that only its signatures and purposes count.
+            let at =
+                UnixTime::since_unix_epoch(Duration::from_secs(now.max(validity.not_before).min(validity.not_after)));
+            (Some(roots_of(path, &cas)?), Some(authority(path, &cas, &chain, role, at, &provider)?))
         }
-        None => None,
+        None => (None, None),
     };
     let verifier = verifier(role, roots.clone(), &provider)?;
     let builder = ServerConfig::builder_with_provider(provider.clone());
@@ -190,6 +387,7 @@ fn configs(files: &TlsFiles, role: Role, content: &Content) -> Result<Configs, T
         None => builder.with_no_client_auth(),
     };
     let mut server = builder.with_single_cert(chain.clone(), key.clone_key()).map_err(|error| unusable(&error))?;
+    let resp = Arc::new(server.clone());
     server.alpn_protocols = vec![PROTOCOL.to_vec()];
 
     let client = match (role, roots) {
@@ -205,7 +403,7 @@ fn configs(files: &TlsFiles, role: Role, content: &Content) -> Result<Configs, T
         }
         _ => None,
     };
-    Ok(Configs { server: Arc::new(server), client })
+    Ok(Configs { grpc: Arc::new(server), resp, client, validity, ca })
 }
 
 /// What checks the certificates of those who connect. `None`: they need none.
@@ -283,10 +481,155 @@ impl ClientCertVerifier for PeerVerifier {
 }
 
 #[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests {
+    use std::fs;
+    use std::sync::atomic::{AtomicU64, Ordering};
+    use std::time::SystemTime;
+
+    use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+    use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
     use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
     use super::*;
+
+    const NODE: &[ExtendedKeyUsagePurpose] = &[ClientAuth, ServerAuth];
+
+    /// Seconds since the Unix epoch, some days after 2030-01-01.
+    fn day(days: u64) -> u64 {
+        1_893_456_000 + days * 86_400
+    }
+
+    struct Calendar(AtomicU64);
+
+    impl Clock for Calendar {
+        fn wall_ms(&self) -> u64 {
+            1_000 * day(self.0.load(Ordering::SeqCst))
+        }
+        fn monotonic(&self) -> Duration {
+            Duration::ZERO
+        }
+    }
+
+    fn params(name: &str, days: [u64; 2]) -> CertificateParams {
+        let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+        params.distinguished_name.push(DnType::CommonName, name);
+        [params.not_before, params.not_after] =
+            days.map(|days| (SystemTime::UNIX_EPOCH + Duration::from_secs(day(days))).into());
+        params
+    }
+
+    struct Ca {
+        pem: String,
+        issuer: Issuer<'static, KeyPair>,
+    }
+
+    fn ca(name: &str, last_day: u64) -> Ca {
+        let (mut params, key) = (params(name, [0, last_day]), KeyPair::generate().unwrap());
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        Ca { pem: params.self_signed(&key).unwrap().pem(), issuer: Issuer::new(params, key) }
+    }
+
+    /// The files of a node, on day 10.
+    struct Node {
+        _folder: tempfile::TempDir,
+        files: TlsFiles,
+        today: Arc<Calendar>,
+    }
+
+    impl Node {
+        fn new(trusted: &[&Ca]) -> Self {
+            let folder = tempfile::tempdir().unwrap();
+            let [certificate, key, ca] = ["n1.pem", "key.pem", "ca.pem"].map(|name| folder.path().join(name));
+            let (files, today) = (TlsFiles { certificate, key, ca: Some(ca) }, Arc::new(Calendar(10.into())));
+            let node = Self { _folder: folder, files, today };
+            node.trust(trusted);
+            node
+        }
+
+        fn trust(&self, cas: &[&Ca]) {
+            fs::write(self.files.ca.as_ref().unwrap(), cas.iter().map(|ca| &*ca.pem).collect::<String>()).unwrap();
+        }
+
+        fn install(&self, ca: &Ca, days: [u64; 2], purposes: &[ExtendedKeyUsagePurpose]) {
+            let (mut params, key) = (params("n1", days), KeyPair::generate().unwrap());
+            params.extended_key_usages = purposes.to_vec();
+            fs::write(&self.files.certificate, params.signed_by(&key, &ca.issuer).unwrap().pem()).unwrap();
+            // As some editors save it.
+            fs::write(&self.files.key, format!("\u{feff}{}", key.serialize_pem())).unwrap();
+        }
+
+        fn load(&self, role: Role) -> Result<Arc<Tls>, TlsError> {
+            Tls::load(&World { clock: self.today.clone(), ..World::real() }, &self.files, role)
+        }
+    }
+
+    #[test]
+    fn a_working_certificate_is_replaced_only_by_one_that_works() {
+        let (ours, theirs, expired) = (ca("ours", 900), ca("theirs", 900), ca("expired", 9));
+        for role in [Role::Clients(ClientCertificates::None), Role::Peers] {
+            let node = Node::new(&[&expired, &ours]);
+            node.install(&ours, [0, 100], NODE);
+            let tls = node.load(role).unwrap();
+            let is_refused = |expected: &str| {
+                let problem = tls.reload().unwrap_err().to_string();
+                assert!(problem.contains(expected), "{problem}");
+                assert_eq!(tls.current().validity.not_after, day(100));
+            };
+            for (ca, days, purposes, expected) in [
+                (&ours, [0, 9], NODE, "n1.pem cannot be used: it expired at 2030-01-10T00:00:00Z"),
+                (&ours, [11, 200], NODE, "it is not valid before 2030-01-12T00:00:00Z"),
+                (&expired, [0, 200], NODE, "ca.pem cannot be used: it expired at 2030-01-10T00:00:00Z"),
+                (&ours, [0, 200], &[ClientAuth], "has signed it for a node"),
+                (&theirs, [0, 200], NODE, "has signed it for a node"),
+            ] {
+                node.install(ca, days, purposes);
+                is_refused(expected);
+            }
+            node.trust(&[&ours, &theirs]);
+            assert!(tls.reload().unwrap(), "the rotation of the CA");
+            assert_eq!(tls.current().validity.not_after, day(200));
+            node.trust(&[&ours]);
+            assert!(tls.reload().is_err(), "the CA of the certificate was removed");
+            node.install(&ours, [0, 300], &[ServerAuth]);
+            assert_eq!(tls.reload().is_ok(), role != Role::Peers, "a node also connects to others");
+        }
+    }
+
+    #[test]
+    fn the_cas_may_sign_only_the_certificates_of_others() {
+        let (company, public) = (ca("company", 900), ca("public", 900));
+        let node = Node::new(&[&company]);
+        node.install(&public, [0, 100], NODE);
+        let tls = node.load(Role::Clients(ClientCertificates::Required)).unwrap();
+        assert_eq!(tls.warnings(), [""; 0]);
+        node.install(&public, [0, 200], NODE);
+        assert!(tls.reload().unwrap());
+        let warnings = node.load(Role::Peers).unwrap().warnings();
+        assert!(matches!(&warnings[..], [only] if only.contains("has signed it for a node")), "{warnings:?}");
+    }
+
+    #[test]
+    fn warnings_begin_30_days_before_an_expiry() {
+        let ours = ca("ours", 120);
+        let node = Node::new(&[&ours, &ca("next", 900)]);
+        node.install(&ours, [0, 100], NODE);
+        let tls = node.load(Role::Peers).unwrap();
+        let on_day = |today: u64| {
+            node.today.0.store(today, Ordering::SeqCst);
+            tls.warnings().iter().map(|warning| warning.rsplit('/').next().unwrap().to_owned()).collect::<Vec<_>>()
+        };
+        assert_eq!(on_day(70), [""; 0]);
+        assert_eq!(on_day(71), ["n1.pem expires within 30 days, at 2030-04-11T00:00:00Z: replace it"]);
+        assert_eq!(
+            on_day(101),
+            [
+                "n1.pem has expired, at 2030-04-11T00:00:00Z: replace it",
+                "ca.pem expires within 30 days, at 2030-05-01T00:00:00Z: replace it"
+            ]
+        );
+        assert!(node.load(Role::Peers).is_err(), "a node does not start with it");
+    }
 
     #[test]
     fn failures_name_their_cause() {

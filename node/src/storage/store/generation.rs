@@ -130,6 +130,16 @@ impl StateDir {
             .find_map(|(number, engine)| has(number, engine).is_ok_and(|has| has).then_some(engine))
     }
 
+    /// Fails if another engine has written the state. A damaged state is no error here, as a start rebuilds it.
+    pub fn check_engine(world: &World, path: &Path, engine: Engine) -> Result<(), StoreError> {
+        match Self::current(world, path) {
+            Ok(Some((_, found))) if found != engine => {
+                Err(StoreError::OtherEngine { found: name_of(found).to_owned(), wanted: name_of(engine) })
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Replaces a corrupt state by an empty one. Keeps the corrupt one as `broken-<n>` for the operator, and removes an
     /// older `broken-<n>`. [`StateDir::must_rebuild`] returns the reason, also after restarts, until
     /// [`StateDir::rebuilt`] is called with `least_index` or more. No store may be open in `path`. Blocks on files.
