@@ -40,7 +40,7 @@ pub(super) struct Wire {
     io: BoxedIo,
     parser: Parser,
     input: BytesMut,
-    /// Set when input arrives. The connection clears it when it updates the users for the requests in the buffer.
+    /// Set by each attempt to read. The connection clears it when it updates the users for the requests in the buffer.
     pub(super) has_new_input: bool,
     /// Replies to send, the oldest first, without those in `output`.
     waiting: VecDeque<BytesMut>,
@@ -107,7 +107,6 @@ impl Wire {
                 return Poll::Pending;
             }
             let arrived = ready!(wire.poll_read(cx))?;
-            wire.has_new_input = true;
             // A client that sends is alive, and may read later.
             wire.due = None;
             Poll::Ready(Ok(0 < arrived))
@@ -118,6 +117,7 @@ impl Wire {
     /// Adds to the input, and returns the number of bytes. The buffer grows with the input that has arrived, not with announced
     /// lengths.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        self.has_new_input = true;
         if READ_MIN <= self.input.len() {
             self.input.reserve(READ_MAX);
             return pin!(self.io.read_buf(&mut self.input)).poll(cx);
