@@ -239,6 +239,26 @@ fn a_follower_knows_a_user_that_was_just_added() {
 }
 
 #[test]
+fn a_follower_knows_a_permission_that_was_just_added() {
+    let cluster = Cluster::start(3, with_resp);
+    let (leader, follower) = leader_and_follower(&cluster);
+    run(async {
+        let (mut admin, mut client) = (Redis::connect(&cluster, leader), Redis::connect(&cluster, follower));
+        assert_eq!(admin.ask("ACL SETUSER ada on >pw ~first +xadd").await, "OK");
+        assert_eq!(client.ask("AUTH ada pw").await, "OK");
+        for n in 1..=15 {
+            assert_eq!(admin.ask(&format!("ACL SETUSER ada ~s{n}")).await, "OK");
+            let lines = [format!("XADD first {n} a b"), format!("XADD s{n} 1 a b"), "XADD other 1 a b".to_owned()];
+            let replies = client.ask_all(&lines.each_ref().map(String::as_str)).await;
+            assert_eq!(replies, [&format!("\"{n}-0\""), "\"1-0\"", "-NOPERM No permissions to access a key"]);
+        }
+        // With an update for each of them, the test would exceed its time limit.
+        let refused = client.ask_all(&vec!["PING"; 30_000]).await;
+        assert!(refused.iter().all(|reply| reply.starts_with("-NOPERM")));
+    });
+}
+
+#[test]
 fn a_node_without_a_leader_decides_by_the_users_that_it_knows() {
     let mut cluster = Cluster::start(3, with_resp);
     let (leader, follower) = leader_and_follower(&cluster);

@@ -138,6 +138,8 @@ enum Next {
     Wait,
     Reply(Reply),
     Execute(Request),
+    /// The users that this node knows do not permit it, but they may be out of date.
+    CheckAgain(Vec<Bytes>),
 }
 
 /// A parsed request.
@@ -274,10 +276,23 @@ impl Connection {
 
     async fn all_that_arrived(&mut self) -> io::Result<()> {
         let mut run = Run::default();
+        let mut again = None;
         while !self.closing {
-            match self.wire.next(bounds(&self.server.options, self.caller.is_ok())) {
+            let next = match again.take() {
+                None => self.wire.next(bounds(&self.server.options, self.caller.is_ok())).inspect(|request| {
+                    if request.is_some() {
+                        self.server.count(&self.server.commands);
+                    }
+                }),
+                request => Ok(request),
+            };
+            match next {
                 Ok(Some(request)) => match self.begin(request, &mut run) {
                     Next::Wait => {}
+                    Next::CheckAgain(request) => {
+                        Box::pin(self.before_second_check(&mut run)).await?;
+                        again = Some(request);
+                    }
                     Next::Reply(reply) => self.put(&mut run, reply).await?,
                     // Boxed, as the future of an idle connection would otherwise be as large as that of the largest command.
                     Next::Execute(request) => Box::pin(self.execute_request(request, &mut run)).await?,
@@ -304,6 +319,14 @@ impl Connection {
         self.finish(&mut run).await
     }
 
+    /// Replies to the earlier requests, and updates the users.
+    async fn before_second_check(&mut self, run: &mut Run) -> io::Result<()> {
+        self.finish(run).await?;
+        self.wire.send_some().await?;
+        self.update_caller().await;
+        Ok(())
+    }
+
     /// The error for a request whose arguments are too large.
     fn too_large(&self, name: &[u8]) -> String {
         if let Err(why) = &self.caller {
@@ -320,7 +343,6 @@ impl Connection {
 
     /// Parses a request, and adds it to the run if it may share its entry of the log.
     fn begin(&mut self, arguments: Vec<Bytes>, run: &mut Run) -> Next {
-        self.server.count(&self.server.commands);
         let found = match dispatch::find(&arguments) {
             Ok(found) => found,
             Err(ErrorReply(text)) => return Next::Reply(Reply::Error(self.not_a_request(&arguments, text))),
@@ -332,6 +354,9 @@ impl Connection {
             self.refresh_caller();
         }
         if let Err(why) = self.permit(found, &arguments) {
+            if self.may_be_outdated(&why) {
+                return Next::CheckAgain(arguments);
+            }
             let text = self.refuse(&why, found, None);
             return Next::Reply(Reply::Error(self.not_a_request(&arguments, text)));
         }
