@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millstream_client::{Append, Client, ErrorReason};
+use millstream_client::{Append, Client, ErrorReason, Read, ReadGroup};
 use millstream_node::config::{Administrator, Secret};
 
 use crate::resp_support::{Redis, blocked, with_resp};
@@ -382,5 +382,56 @@ fn the_example_user_of_the_documentation_serves_programs_and_nothing_else() {
         assert_eq!(admin.ask("PING").await, "PONG");
         let grpc = Client::connect(cluster.client_options([1]).with_user("shop", "pw")).expect("valid options");
         grpc.append(Append::to("orders:eu").field("a", "b")).await.expect("permitted");
+    });
+}
+
+#[test]
+fn a_follower_knows_the_latest_users_over_grpc() {
+    let cluster = Cluster::start(3, |_| {});
+    let (leader, follower) = leader_and_follower(&cluster);
+    run(async {
+        let admin = cluster.client([leader]);
+        for n in 0..10 {
+            let (name, stream) = (format!("u{n}"), format!("s{n}"));
+            let user =
+                Client::connect(cluster.client_options([follower]).with_user(&name, "pw")).expect("valid options");
+            // The stream does not exist, which only a user with all three permissions learns.
+            for (rule, expected) in [
+                (">pw", ErrorReason::PermissionDenied),
+                ("+xinfo", ErrorReason::PermissionDenied),
+                (&format!("~{stream}"), ErrorReason::StreamNotFound),
+                ("-xinfo", ErrorReason::PermissionDenied),
+                ("+xinfo", ErrorReason::StreamNotFound),
+            ] {
+                admin.set_user(&name, ["on", rule]).await.expect("changed");
+                let reason = user.get_stream(&*stream).await.expect_err("no stream").reason();
+                assert_eq!(reason, Some(expected), "{name} after {rule}");
+            }
+        }
+    });
+}
+
+#[test]
+fn waiting_grpc_reads_of_a_deleted_user_end() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut admin = Redis::connect(&cluster, 1);
+        assert_eq!(
+            admin.ask_all(&["ACL SETUSER ada on >pw ~* +@all", "XGROUP CREATE s g 0 MKSTREAM"]).await,
+            ["OK"; 2]
+        );
+        let ada = Client::connect(cluster.client_options([1]).with_user("ada", "pw")).expect("valid options");
+        let hour = Duration::from_secs(3_600);
+        let delete = async {
+            while cluster.server(1).replica().watch().places_taken() < 2 {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            assert_eq!(admin.ask("ACL DELUSER ada").await, ":1");
+        };
+        let read = ada.read(Read::new().new_entries("s").wait(hour));
+        let read_group = ada.read_group(ReadGroup::new("g", "c").new_entries("s").wait(hour));
+        let (read, read_group, ()) = tokio::join!(read, read_group, delete);
+        let reasons = [read.expect_err("ended").reason(), read_group.expect_err("ended").reason()];
+        assert_eq!(reasons, [Some(ErrorReason::Unauthenticated); 2]);
     });
 }

@@ -116,7 +116,7 @@ impl Api {
         let identity = values::request_id(request.request.take())?;
         let (batch, operations) = self::batch(request, &self.service.limits)?;
         let command = Command::Batch(batch);
-        self.permit(caller, &command)?;
+        let caller = &*self.permit(caller, &command).await?;
         self.permit_session(caller, identity.map(|identity| identity.session)).await?;
         let committed = match self.service.execute(identity, caller, &command).await {
             Ok(committed) => committed,

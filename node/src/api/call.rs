@@ -1,6 +1,7 @@
 //! Calls that are one command or query of the state machine. The same conversions serve a call of its own and an operation of a
 //! batch.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::{Response, Status};
 
 use super::codec::decode;
+use super::credentials;
 use super::errors::{ApiError, Result};
 use super::response::{self, Payloads};
 use super::values;
@@ -152,7 +154,7 @@ impl Api {
                 let answered = Box::pin(self.query(caller, &command, query, freshness)).await?;
                 return self.answered(&command, answered, respond);
             }
-            self.permit(caller, &command)?;
+            let caller = &*self.permit(caller, &command).await?;
             self.permit_session(caller, identity.map(|identity| identity.session)).await?;
             let committed = self.service.execute(identity, caller, &command).await.map_err(ApiError::from)?;
             let receipt = Some(response::receipt(&committed));
@@ -163,7 +165,7 @@ impl Api {
 
     /// Answers the `query` that `command` consists of.
     async fn query(&self, caller: &Caller, command: &Command, query: &Query, freshness: Freshness) -> Result<Answered> {
-        self.permit(caller, command)?;
+        let caller = &*self.permit(caller, command).await?;
         let bytes_max = match query {
             // Two entries, whatever their size.
             Query::Stream(_) => usize::MAX,
@@ -171,16 +173,21 @@ impl Api {
             Query::Details { .. } => self.service.limits.response_bytes_max / 2,
             _ => self.service.limits.response_bytes_max,
         };
-        let answered = self.service.query(query, freshness, bytes_max).await?;
+        let answered = self.service.query(query, freshness, bytes_max).await;
+        // Also before a refusal, which would reveal whether the stream exists.
         self.still_permits(caller, command)?;
-        Ok(answered)
+        Ok(answered?)
     }
 
-    /// Refuses what the user has no permission for.
-    pub(super) fn permit(&self, caller: &Caller, command: &Command) -> Result<()> {
-        Ok(caller.check_command(command).inspect_err(|denied| {
-            self.service.access.log.add(denied, caller.name(), command.name(), false, String::new());
-        })?)
+    /// Refuses what the user has no permission for. Returns the caller whose permission was checked: it is newer if the users of
+    /// this node were out of date.
+    pub(super) async fn permit<'c>(&self, caller: &'c Caller, command: &Command) -> Result<Cow<'c, Caller>> {
+        if caller.check_command(command).is_ok() {
+            return Ok(Cow::Borrowed(caller));
+        }
+        let again =
+            credentials::permit_again(&self.service, caller, command.name(), |caller| caller.check_command(command));
+        Ok(Cow::Owned(Box::pin(again).await?))
     }
 
     /// Refuses the session of another user, as if it did not exist: its id is a log index, which is easy to guess.

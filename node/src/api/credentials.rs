@@ -1,5 +1,6 @@
 //! Who calls: the user in the metadata `authorization`, with the rules of HTTP's Basic authentication.
 
+use std::net::IpAddr;
 use std::sync::PoisonError;
 
 use base64::Engine;
@@ -23,20 +24,76 @@ struct Known {
     caller: Caller,
 }
 
-/// The caller, if it may call this RPC.
-pub(super) fn caller<B>(service: &Service, request: &Request<B>, connection: &Connection) -> Result<Caller, Denied> {
+/// The caller, if the users that this node knows permit this RPC. Otherwise [`check_again`] decides.
+pub(super) fn caller<B>(service: &Service, request: &Request<B>, connection: &Connection) -> Option<Caller> {
     let caller = match request.headers().get(AUTHORIZATION) {
-        Some(header) => authenticated(service, header, connection)?,
-        None => service.anonymous()?,
+        Some(header) => authenticated(service, header, connection),
+        None => service.anonymous(),
     };
-    let path = request.uri().path();
-    if !caller.is_unrestricted() && !FOR_EVERY_USER.contains(&path) {
-        // An RPC that is missing in the table is not permitted.
-        caller.check(access::by_rpc(path).unwrap_or(usize::MAX), [].into_iter()).inspect_err(|denied| {
-            service.access.log.add(denied, caller.name(), path, false, String::new());
-        })?;
+    caller.ok().filter(|caller| check_rpc(caller, request.uri().path()).is_ok())
+}
+
+/// The caller, if the current users permit this RPC. Reports a refusal.
+pub(super) fn check_again<B>(
+    service: Service,
+    request: &Request<B>,
+    connection: &Connection,
+) -> impl Future<Output = Result<Caller, Denied>> + Send + use<B> {
+    let (header, path) = (request.headers().get(AUTHORIZATION).cloned(), request.uri().path().to_owned());
+    let address = connection.peer.map(|peer| peer.ip());
+    async move {
+        let caller = match header {
+            Some(header) => log_in(&service, &header, address).await?,
+            None => match service.anonymous() {
+                Err(denied) if service.access.depends_on_users(&denied) => {
+                    service.update_users().await;
+                    service.anonymous()?
+                }
+                anonymous => anonymous?,
+            },
+        };
+        match check_rpc(&caller, &path) {
+            Ok(()) => Ok(caller),
+            Err(_) => permit_again(&service, &caller, &path, |caller| check_rpc(caller, &path)).await,
+        }
     }
+}
+
+/// Repeats a `check` that has failed with the current users, and returns the caller as of those. Reports a refusal of `action`.
+pub(super) async fn permit_again(
+    service: &Service,
+    caller: &Caller,
+    action: &str,
+    check: impl FnOnce(&Caller) -> Result<(), Denied>,
+) -> Result<Caller, Denied> {
+    service.update_users().await;
+    let caller = caller.current(&service.replica.users())?;
+    check(&caller).inspect_err(|denied| service.access.log.add(denied, caller.name(), action, false, String::new()))?;
     Ok(caller)
+}
+
+/// Resolves when the user of a call is deleted. A connection may have calls of several users, so it stays open.
+pub(super) async fn deleted(service: &Service, caller: &Caller) {
+    let mut users = service.replica.watch_users();
+    // The sender lives as long as the service.
+    let _ = users.wait_for(|users| caller.is_deleted(users)).await;
+}
+
+fn check_rpc(caller: &Caller, path: &str) -> Result<(), Denied> {
+    if caller.is_unrestricted() || FOR_EVERY_USER.contains(&path) {
+        return Ok(());
+    }
+    // An RPC that is missing in the table is not permitted.
+    caller.check(access::by_rpc(path).unwrap_or(usize::MAX), [].into_iter())
+}
+
+async fn log_in(service: &Service, header: &HeaderValue, address: Option<IpAddr>) -> Result<Caller, Denied> {
+    let Some((user, password)) = parse(header) else {
+        service.access.report_failed_login(&service.replica.users(), address, "", &Denied::Malformed);
+        return Err(Denied::Malformed);
+    };
+    let caller = service.log_in(address, &user, &password).await;
+    caller.inspect_err(|denied| service.access.log.add(denied, &user, "grpc", false, String::new()))
 }
 
 /// Checks credentials. A connection remembers the last ones that were right, until the users change.
@@ -51,9 +108,7 @@ fn authenticated(service: &Service, header: &HeaderValue, connection: &Connectio
     }
     let address = connection.peer.map(|peer| peer.ip());
     let (user, password) = parse(header).ok_or(Denied::Malformed)?;
-    let caller = service.authenticate(address, &user, &password).inspect_err(|denied| {
-        service.access.log.add(denied, &user, "grpc", false, String::new());
-    })?;
+    let caller = service.authenticate(address, &user, &password)?;
     *memory = Some(Box::new(Known { header: header.clone(), caller: caller.clone() }));
     Ok(caller)
 }

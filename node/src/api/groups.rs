@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::call::{Answer, Api, Call, Encoded, Envelope, Rpcs, call, query_call, respond, write_call};
 use super::codec::decode;
+use super::credentials;
 use super::errors::{ApiError, Result};
 use super::response::{self, Payloads, bare_entry, removals};
 use super::values::{
@@ -437,12 +438,13 @@ impl Api {
         let deadline = arrived + values::wait(wait)?;
         let identity = values::request_id(identity)?;
         let command = request.command(&self.service.limits)?;
-        self.permit(caller, &command)?;
+        let caller = &*self.permit(caller, &command).await?;
         self.permit_session(caller, identity.map(|identity| identity.session)).await?;
         let Command::ReadGroup(read) = &command else { return Err(ApiError::mismatched().into()) };
-        let cancel = std::future::pending();
+        let cancel = credentials::deleted(&self.service, caller);
         let delivered = self.service.read_group(identity, caller, read.clone(), deadline, cancel, &|| {}).await;
         let Some(committed) = delivered.map_err(ApiError::from)? else {
+            self.still_permits(caller, &command)?;
             let empty = |read: &GroupRead| pb::StreamDelivery { stream: read.stream.to_string(), entries: Vec::new() };
             let streams = read.streams.iter().map(empty).collect();
             return self.executed(None, |header| {

@@ -90,7 +90,7 @@ impl Router {
         self.try_call(request, connection).unwrap_or_else(|status| Box::pin(ready(Ok(status.into_http()))))
     }
 
-    fn try_call(&self, mut request: Request<Body>, connection: &Connection) -> Result<ResponseFuture, Status> {
+    fn try_call(&self, request: Request<Body>, connection: &Connection) -> Result<ResponseFuture, Status> {
         let unknown = || Status::unimplemented("this node has no such method");
         let names = request.uri().path().strip_prefix('/').and_then(|path| path.split_once('/'));
         let (service, method) = names.ok_or_else(unknown)?;
@@ -103,34 +103,53 @@ impl Router {
         let response = match route {
             Route::PublicServer(server) => return Ok(server(request, connection)),
             Route::Server(server) => {
-                let caller = self.admit(&request, connection)?;
-                request.extensions_mut().insert(caller);
-                server(request, connection)
+                let server = server.clone();
+                self.admit(request, connection, move |caller, mut request, connection| {
+                    request.extensions_mut().insert(caller);
+                    server(request, connection)
+                })?
             }
             Route::Rpcs(rpcs) => {
-                let caller = self.admit(&request, connection)?;
                 let (_, rpc) = rpcs.iter().find(|(name, _)| *name == method).ok_or_else(unknown)?;
-                self.unary(*rpc, caller, request)
+                let (api, bytes_max) = (self.api.clone(), self.request_bytes_max);
+                self.admit(request, connection, move |caller, request, _| {
+                    Self::unary(api, *rpc, bytes_max, caller, request)
+                })?
             }
         };
         Ok(Box::pin(respond(response, end, self.request_bytes_max)))
     }
 
-    fn unary(&self, rpc: Rpc, caller: Caller, request: Request<Body>) -> ResponseFuture {
-        let api = self.api.clone();
-        let mut grpc = Grpc::new(BytesCodec).max_decoding_message_size(self.request_bytes_max);
+    fn unary(api: Arc<Api>, rpc: Rpc, bytes_max: usize, caller: Caller, request: Request<Body>) -> ResponseFuture {
+        let mut grpc = Grpc::new(BytesCodec).max_decoding_message_size(bytes_max);
         Box::pin(async move {
             let handler = tower::service_fn(|request: tonic::Request<Bytes>| rpc(&api, &caller, request.into_inner()));
             Ok(grpc.unary(handler, request).await)
         })
     }
 
-    /// The caller, if the call may begin.
-    fn admit(&self, request: &Request<Body>, connection: &Connection) -> Result<Caller, ApiError> {
+    /// Passes a call to `handle` if it may begin.
+    fn admit(
+        &self,
+        request: Request<Body>,
+        connection: &Connection,
+        handle: impl FnOnce(Caller, Request<Body>, &Connection) -> ResponseFuture + Send + 'static,
+    ) -> Result<ResponseFuture, ApiError> {
         if let Some(unavailable) = self.refuse_forwarded(request.headers()) {
             return Err(unavailable.into());
         }
-        Ok(credentials::caller(&self.api.service, request, connection)?)
+        if let Some(caller) = credentials::caller(&self.api.service, &request, connection) {
+            return Ok(handle(caller, request, connection));
+        }
+        let caller = credentials::check_again(self.api.service.clone(), &request, connection);
+        // The call may outlive the borrowed connection.
+        let connection = Connection { peer: connection.peer, ..Connection::default() };
+        Ok(Box::pin(async move {
+            match caller.await {
+                Ok(caller) => handle(caller, request, &connection).await,
+                Err(denied) => Ok(Status::from(ApiError::from(denied)).into_http()),
+            }
+        }))
     }
 
     /// Why a forwarded call is not accepted.

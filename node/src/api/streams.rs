@@ -14,6 +14,7 @@ use tonic::Response;
 
 use super::call::{Answer, Api, Call, Encoded, Envelope, Rpcs, call, query_call, respond, write_call};
 use super::codec::decode;
+use super::credentials;
 use super::errors::{ApiError, Result};
 use super::response::{self, Payloads, removals};
 use super::values::{
@@ -390,10 +391,14 @@ impl Api {
         let (wait, freshness) = (values::wait(wait)?, values::freshness(options)?);
         let limits = &self.service.limits;
         let command = request.command(limits)?;
-        self.permit(caller, &command)?;
+        let caller = &*self.permit(caller, &command).await?;
         let Command::Query(Query::Read(read)) = &command else { return Err(ApiError::mismatched().into()) };
         let deadline = Some(arrived + wait).filter(|_| !wait.is_zero());
-        let answered = self.service.read(freshness, read.clone(), limits.response_bytes_max, deadline, || {}).await;
+        let answered = tokio::select! {
+            biased;
+            answered = self.service.read(freshness, read.clone(), limits.response_bytes_max, deadline, || {}) => answered,
+            () = credentials::deleted(&self.service, caller) => Err(access::Denied::NotAuthenticated.into()),
+        };
         self.still_permits(caller, &command)?;
         self.answered(&command, answered.map_err(ApiError::from)?, respond::<pb::ReadRequest>)
     }
