@@ -114,6 +114,29 @@ fn a_node_reports_refusals_changes_of_users_and_the_expiry_of_certificates() {
 }
 
 #[test]
+fn a_group_has_a_lag_after_an_entry_was_deleted() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+    });
+    run(async {
+        let mut redis = Redis::connect(&cluster, 1);
+        redis.ask_all(&["XADD s 1-* a b"; 350]).await;
+        // The entries are 1-0 to 1-349.
+        let groups = ["XGROUP CREATE s new 0", "XGROUP CREATE s slow 1-119", "XGROUP CREATE s fast 1-348"];
+        assert_eq!(redis.ask_all(&groups).await, ["OK"; 3]);
+        assert_eq!(redis.ask("XDEL s 1-110 1-130 1-349").await, ":3");
+        assert_eq!(redis.ask("XINFO GROUPS s").await.matches("\"lag\" nil").count(), 3, "as in Redis");
+        let expected = [
+            "millstream_group_lag_entries{stream=\"s\",group=\"new\"} 347.0",
+            "millstream_group_lag_entries{stream=\"s\",group=\"slow\"} 228.0",
+            "millstream_group_lag_entries{stream=\"s\",group=\"fast\"} 0.0",
+        ];
+        assert_metrics(&cluster, &expected).await;
+    });
+}
+
+#[test]
 fn an_entry_that_is_delivered_again_and_again_shows_behind_an_older_one() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);

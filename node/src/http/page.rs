@@ -138,7 +138,9 @@ async fn data(service: &Service) -> Vec<Family> {
         };
         for group in groups {
             let labels = [("stream", stream.to_string()), ("group", group.group.to_string())];
-            lag.extend(group.lag.map(|lag| (labels.clone(), lag as f64)));
+            // After an XDEL ahead of the group, Redis's rules give no lag. An alert needs one.
+            let estimate = || service.replica.with_state(|state| state.estimate_lag(stream, &group.group).ok());
+            lag.extend(group.lag.or_else(estimate).map(|lag| (labels.clone(), lag as f64)));
             let first = Query::Pending(PendingQuery {
                 stream: stream.clone(),
                 group: group.group,
@@ -159,9 +161,9 @@ async fn data(service: &Service) -> Vec<Family> {
                 most_deliveries.extend(most.map(|most| (labels.clone(), most as f64)));
             }
             pending.push((labels, group.pending as f64));
+            // Other tasks of this thread must not wait.
+            tokio::task::yield_now().await;
         }
-        // Other tasks of this thread must not wait.
-        tokio::task::yield_now().await;
     }
     let entries = streams.iter().map(|(info, stream)| (of_stream(stream), info.length as f64));
     let added = streams.iter().map(|(info, stream)| (of_stream(stream), Value::Count(info.entries_added)));

@@ -4,7 +4,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use minicbor::{Decode, Encode};
 
-use crate::entries::Entries;
+use crate::entries::{Entries, is_dead};
 use crate::entry_id::EntryId;
 use crate::error::Refusal;
 use crate::group::{Consumer, Group};
@@ -74,6 +74,35 @@ impl State {
     pub fn group_has_new(&self, stream: &StreamName, group: &GroupName) -> Result<bool, Refusal> {
         let (stream, group) = self.streams.find_group(stream, group)?;
         Ok(stream.entries.last_live().is_some_and(|last| group.last_id() < last))
+    }
+
+    /// The number of entries not yet delivered to the group, also where [`GroupInfo::lag`] is unknown. Refuses with
+    /// `GroupNotFound`.
+    ///
+    /// It reads no stored block, so it counts all entries of the block with the group's position that are not in memory: up
+    /// to 99 too many. Above a million entries it stops counting and returns an upper bound.
+    pub fn estimate_lag(&self, stream: &StreamName, group: &GroupName) -> Result<u64, Refusal> {
+        const COUNTED_MAX: u64 = 1_000_000;
+        let (stream, group) = self.streams.find_group(stream, group)?;
+        let Some(start) = group.last_id().next() else { return Ok(0) };
+        let mut blocks = stream.entries.plan(start, EntryId::MAX, false);
+        let mut lag = blocks.next().map_or(0, |first| match (&first.stored, &first.held) {
+            (None, Some(held)) => {
+                let entries = (first.held_from..).zip(held.iter());
+                entries.filter(|(position, entry)| start <= entry.id() && !is_dead(first.dead, *position)).count()
+                    as u64
+            }
+            _ => first.live,
+        });
+        for block in blocks {
+            lag += block.live;
+            if COUNTED_MAX < lag {
+                let counters = stream.entries.counters();
+                let unread = counters.entries_added.saturating_sub(group.entries_read().unwrap_or(0));
+                return Ok(unread.min(counters.length).max(lag));
+            }
+        }
+        Ok(lag)
     }
 
     /// When a group read with CLAIM can claim the next pending entry that is still in the stream, in milliseconds since
