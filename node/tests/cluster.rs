@@ -248,6 +248,7 @@ fn more_bytes_than_may_be_under_way_are_refused() {
         no_create: false,
         trim: None,
         idempotency: None,
+        defaults: None,
     };
     run(async {
         assert!(replica.propose(None, append(500_000).into()).await.is_ok(), "a larger one goes when it is alone");

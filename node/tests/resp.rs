@@ -248,7 +248,6 @@ fn streams_are_trimmed_by_nodes_of_the_size_that_was_set() {
             ("XTRIM s MINID ~ 103", ":1"),
             ("CONFIG SET stream-node-max-entries 100", "OK"),
             ("XTRIM s MAXLEN ~ 0 LIMIT 0", ":1"),
-            ("CONFIG GET stream-idmp-*", r#"["stream-idmp-duration" "100" "stream-idmp-maxsize" "100"]"#),
         ] {
             assert_eq!(client.ask(line).await, expected, "{line}");
         }
@@ -257,6 +256,82 @@ fn streams_are_trimmed_by_nodes_of_the_size_that_was_set() {
         let lines: Vec<String> = (1..=50).map(|n| format!("XADD t MAXLEN ~ 7 {n} a b")).collect();
         client.ask_all(&lines.iter().map(String::as_str).collect::<Vec<_>>()).await;
         assert_eq!(client.ask("XLEN t").await, ":7");
+    });
+}
+
+/// The replies are those of Redis 8.8.
+#[test]
+fn limit_counts_whole_nodes() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        let mut check = async |node_entries: u32, length: u32, trims: &[(&str, u32)]| {
+            let mut lines = vec!["DEL s".to_owned(), format!("CONFIG SET stream-node-max-entries {node_entries}")];
+            lines.extend((1..=length).map(|n| format!("XADD s {n} f v")));
+            lines.extend(trims.iter().map(|(trim, _)| format!("XTRIM s {trim}")));
+            let replies = client.ask_all(&lines.iter().map(String::as_str).collect::<Vec<_>>()).await;
+            let expected: Vec<_> = trims.iter().map(|(_, trimmed)| format!(":{trimmed}")).collect();
+            assert_eq!(replies[replies.len() - trims.len()..], expected, "{trims:?}");
+        };
+        let by_id = [
+            ("MINID ~ 56 LIMIT 30", 30),
+            ("MINID ~ 56 LIMIT 15", 10),
+            ("MINID ~ 56 LIMIT 5", 0),
+            ("MINID ~ 56", 10),
+            ("MINID ~ 60", 0),
+            ("MINID ~ 61", 10),
+        ];
+        check(10, 100, &by_id).await;
+        let with_references = [
+            ("MAXLEN ~ 45 LIMIT 25 DELREF", 20),
+            ("MAXLEN ~ 45 LIMIT 5 DELREF", 0),
+            ("MAXLEN ~ 45 DELREF", 35),
+            ("MINID ~ 75 ACKED", 19),
+        ];
+        check(10, 100, &with_references).await;
+        check(100, 250, &[("MAXLEN ~ 200 DELREF", 50), ("MAXLEN ~ 120 DELREF LIMIT 20", 0)]).await;
+        check(1, 150, &[("MINID ~ 999", 100), ("MINID ~ 999 LIMIT 0", 50)]).await;
+        check(120, 250, &[("MAXLEN ~ 0 LIMIT 110", 0), ("MAXLEN ~ 0 LIMIT 130", 120)]).await;
+    });
+}
+
+#[test]
+fn new_streams_get_the_idempotency_settings_of_the_node_that_creates_them() {
+    let cluster = Cluster::start(3, with_resp);
+    run(async {
+        let (mut client, mut other) = (Redis::connect(&cluster, 2), Redis::connect(&cluster, 3));
+        // The leader omits the settings until every member has sent its feature level.
+        for node in 1..=3 {
+            assert_eq!(Redis::connect(&cluster, node).ask("DEL old").await, ":0");
+        }
+        assert_eq!(client.ask("XADD old 1 f v").await, r#""1-0""#);
+        assert_eq!(client.ask("CONFIG SET stream-idmp-duration 5000 stream-idmp-maxsize 1").await, "OK");
+        assert_eq!(
+            client.ask("CONFIG GET stream-idmp-*").await,
+            r#"["stream-idmp-duration" "5000" "stream-idmp-maxsize" "1"]"#
+        );
+        client
+            .ask_all(&["XADD old 2 f v", "XADD added 1 f v", "MULTI", "XGROUP CREATE grouped g 0 MKSTREAM", "EXEC"])
+            .await;
+        other.ask("XADD elsewhere 1 f v").await;
+        for (stream, duration, keys) in
+            [("old", 100, 100), ("added", 5000, 1), ("grouped", 5000, 1), ("elsewhere", 100, 100)]
+        {
+            let info = other.ask(&format!("XINFO STREAM {stream}")).await;
+            assert!(
+                info.contains(&format!(r#""idmp-duration" :{duration} "idmp-maxsize" :{keys} "#)),
+                "{stream}: {info}"
+            );
+        }
+        let ids = client
+            .ask_all(&[
+                "XADD keyed IDMP p 1 * f v",
+                "XADD keyed IDMP p 1 * f v",
+                "XADD keyed IDMP p 2 * f v",
+                "XADD keyed IDMP p 1 * f v",
+            ])
+            .await;
+        assert!(ids[0] == ids[1] && ids[0] != ids[3], "only the last key is kept: {ids:?}");
     });
 }
 
@@ -400,7 +475,7 @@ fn more_is_asked_for_than_one_command_does() {
         let ids = (1..=ALL).map(|n| n.to_string()).collect::<Vec<_>>().join(" ");
         let index = || cluster.status(1).applied_index;
         for (line, expected) in [
-            (format!("XNACK s g FAIL IDS {} {ids} {ids}", 2 * ALL), ALL),
+            (format!("XNACK s g FAIL IDS {} {ids} {ids}", 2 * ALL), 2 * ALL),
             (format!("XCLAIM s g d 0 {ids} JUSTID"), ALL),
             (format!("XACK s g {ids} 1 2 3"), ALL),
             (format!("XACK s g {ids}"), 0),

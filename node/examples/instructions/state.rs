@@ -36,6 +36,7 @@ impl Bench {
             position: GroupPosition::After(EntryId::MIN),
             create_stream: true,
             entries_read: None,
+            defaults: None,
         };
         bench.run(group);
         (0..OPERATIONS * COUNT).for_each(|_| drop(bench.run(append_command())));
@@ -81,7 +82,15 @@ fn group() -> GroupName {
 /// Appends an entry of 100 bytes.
 pub(crate) fn append_command() -> Append {
     let fields = Fields::from_pairs([("payload", [b'x'; 100])]).expect("good fields");
-    Append { stream: stream(), id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None }
+    Append {
+        stream: stream(),
+        id: NewId::Auto,
+        fields,
+        no_create: false,
+        trim: None,
+        idempotency: None,
+        defaults: None,
+    }
 }
 
 pub(crate) fn read_command(count: u64, claim_min_idle_ms: Option<u64>) -> ReadGroup {
@@ -126,7 +135,7 @@ pub(crate) fn nack() {
         mode: NackMode::Fail,
         delivery_count: None,
         force: false,
-        skip_released: Some(true),
+        skip_released: None,
     });
 }
 

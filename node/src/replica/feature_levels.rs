@@ -7,14 +7,33 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use millstream_streams::Command;
+
 use crate::types::NodeId;
 
 /// The level of this version. The first release has 0, since it did not send any.
-pub(crate) const FEATURE_LEVEL: u32 = WITH_USERS;
-/// The first level with all fields of commands on streams.
-pub(super) const WITH_ALL_FIELDS: u32 = 1;
+pub(crate) const FEATURE_LEVEL: u32 = WITH_NODE_SETTINGS;
+/// The first level with owners of sessions, and with releases that skip released entries.
+const WITH_ALL_FIELDS: u32 = 1;
 /// The first level with users.
 pub(super) const WITH_USERS: u32 = 2;
+/// The first level whose commands can have settings of the node that received them.
+const WITH_NODE_SETTINGS: u32 = 3;
+
+/// The command without the fields that a member would ignore; `None` if it has no such fields. `level` returns the level of the
+/// cluster, and is not called for most commands.
+pub(super) fn without_newer_fields(command: &Command, level: impl FnOnce() -> u32) -> Option<Command> {
+    if !command.is_newer_than_first_release() {
+        return None;
+    }
+    match level() {
+        ..WITH_ALL_FIELDS => Some(command.clone().for_first_release()),
+        WITH_ALL_FIELDS..WITH_NODE_SETTINGS if command.has_node_settings() => {
+            Some(command.clone().without_node_settings())
+        }
+        _ => None,
+    }
+}
 
 /// The levels that other nodes support.
 #[derive(Debug, Default)]
@@ -43,7 +62,61 @@ impl FeatureLevels {
 
 #[cfg(test)]
 mod tests {
+    use millstream_streams::{
+        Append, Batch, BatchMode, CreateGroup, EntryId, Fields, GroupName, GroupPosition, Nack, NackMode, NewId,
+        NodeSize, References, StreamDefaults, StreamName, Trim, TrimPolicy, TrimThreshold,
+    };
+
     use super::*;
+
+    /// A batch with each command that has fields of a later level.
+    fn batch(skip_released: Option<bool>, with_settings: bool) -> Command {
+        let (stream, group) = (StreamName::new("s").expect("valid"), GroupName::new("g").expect("valid"));
+        let defaults = with_settings.then_some(StreamDefaults::BUILT_IN);
+        let policy = TrimPolicy {
+            threshold: TrimThreshold::MaxLength(1),
+            approximate: true,
+            limit: None,
+            references: References::Keep,
+            node_size: with_settings.then_some(NodeSize::BLOCK),
+        };
+        let fields = Fields::from_pairs([("f", "v")]).expect("valid");
+        let (ids, position) = (vec![EntryId::MIN], GroupPosition::End);
+        let operations = vec![
+            Append {
+                stream: stream.clone(),
+                id: NewId::Auto,
+                fields,
+                no_create: false,
+                trim: Some(policy),
+                idempotency: None,
+                defaults,
+            }
+            .into(),
+            CreateGroup {
+                stream: stream.clone(),
+                group: group.clone(),
+                position,
+                create_stream: true,
+                entries_read: None,
+                defaults,
+            }
+            .into(),
+            Trim { stream: stream.clone(), policy }.into(),
+            Nack { stream, group, ids, mode: NackMode::Fail, delivery_count: None, force: false, skip_released }.into(),
+        ];
+        Batch { operations, guards: Vec::new(), mode: BatchMode::ContinueOnError }.into()
+    }
+
+    #[test]
+    fn the_log_gets_only_fields_that_all_members_know() {
+        let at = |level| without_newer_fields(&batch(Some(true), true), || level);
+        assert_eq!(at(0), Some(batch(None, false)));
+        assert_eq!(at(WITH_ALL_FIELDS), Some(batch(Some(true), false)));
+        assert_eq!(at(WITH_USERS), Some(batch(Some(true), false)));
+        assert_eq!(at(WITH_NODE_SETTINGS), None);
+        assert_eq!(without_newer_fields(&batch(None, false), || 0), None);
+    }
 
     #[test]
     fn a_node_has_the_lowest_level_until_it_sends_another() {

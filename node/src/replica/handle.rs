@@ -13,7 +13,7 @@ use tokio::sync::{Semaphore, watch};
 
 use super::checkpoint::blocks::Cached;
 use super::disk::pressure;
-use super::feature_levels::{WITH_ALL_FIELDS, WITH_USERS};
+use super::feature_levels::{WITH_USERS, without_newer_fields};
 use super::integrity::scrub;
 use super::leadership::{View, is_alone, leadership_of, not_written};
 use super::outcome::{Committed, Freshness, Leadership, Unavailable};
@@ -106,11 +106,9 @@ impl Replica {
         if matches!(command, Command::ChangeUsers(_)) && self.feature_level() < WITH_USERS {
             return Ok(Committed::refused(without_users()));
         }
-        let is_too_new = command.is_newer_than_first_release() && self.feature_level() < WITH_ALL_FIELDS;
-        let proposal = Proposal(match is_too_new {
-            true => encode_proposal(at_ms, request, &command.clone().for_first_release(), bytes_max, users_at),
-            false => encode_proposal(at_ms, request, command, bytes_max, users_at),
-        });
+        let older = without_newer_fields(command, || self.feature_level());
+        let proposal =
+            Proposal(encode_proposal(at_ms, request, older.as_ref().unwrap_or(command), bytes_max, users_at));
         if COMMAND_BYTES_MAX < proposal.0.len() {
             let limit = COMMAND_BYTES_MAX as u64;
             return Ok(Committed::refused(Refusal::LimitExceeded { field: "command".to_owned(), limit }));
@@ -339,7 +337,8 @@ mod tests {
         let append = |bytes| {
             let fields = Fields::from_pairs([("f", vec![b'x'; bytes])]).unwrap();
             let stream = stream("large");
-            Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None }.into()
+            Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None, defaults: None }
+                .into()
         };
         let operations = vec![append(bytes / 2), append(bytes - bytes / 2)];
         Batch { operations, guards: Vec::new(), mode: BatchMode::AllOrNothing }.into()

@@ -60,7 +60,15 @@ impl Story {
         let fields = Fields::from_pairs([("n", "1")]).unwrap();
         for _ in 0..entries {
             let (stream, fields) = (stream(name), fields.clone());
-            self.run(Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None });
+            self.run(Append {
+                stream,
+                id: NewId::Auto,
+                fields,
+                no_create: false,
+                trim: None,
+                idempotency: None,
+                defaults: None,
+            });
         }
     }
 
@@ -187,7 +195,15 @@ impl Lone {
         let fields = Fields::from_pairs([("n", "1")]).unwrap();
         for _ in 0..entries {
             let (stream, fields) = (stream(name), fields.clone());
-            let append = Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None };
+            let append = Append {
+                stream,
+                id: NewId::Auto,
+                fields,
+                no_create: false,
+                trim: None,
+                idempotency: None,
+                defaults: None,
+            };
             self.replica.propose(None, append.into()).await.unwrap().outcome.unwrap();
         }
     }

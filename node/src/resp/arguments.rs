@@ -1,6 +1,6 @@
 //! The arguments of a request, taken one after the other, and the errors of Redis for invalid ones.
 //!
-//! Source of the texts: `t_stream.c` and `object.c` of Redis, by way of the specification that the conformance page names.
+//! Source of the texts: `t_stream.c` and `object.c` of Redis.
 
 use bytes::Bytes;
 use millstream_streams::{ConsumerName, EntryId, GroupName, StreamName};

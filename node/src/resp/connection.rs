@@ -26,7 +26,6 @@ use super::pages;
 use super::reply::{Reply, Version, Written};
 use super::request::{Bounds, ProtocolError};
 use super::server::Server;
-use super::small_nodes::Extent;
 use super::wire::Wire;
 use crate::access::{Caller, Denied};
 use crate::config::RespOptions;
@@ -445,11 +444,9 @@ impl Connection {
     /// Parses a request and applies the settings of this node.
     pub(super) fn parse(&self, found: Found, request: &[Bytes]) -> Result<Call, ErrorReply> {
         let mut call = dispatch::parse(found, request)?;
-        if let Call::Execute(operation) = &mut call
-            && let Some(size) = self.server.settings.small_nodes()
-        {
-            let extent = |stream: &_| self.server.service.replica.with_state(|state| Extent::of(state, stream));
-            operation.commands.iter_mut().for_each(|command| size.refine_command(command, extent));
+        if let Call::Execute(operation) = &mut call {
+            let settings = self.server.settings.of_streams();
+            operation.commands.iter_mut().for_each(|command| settings.copy_into(command));
         }
         let bytes_max = self.server.service.limits.entry_bytes_max;
         if let Call::Execute(operation) = &call

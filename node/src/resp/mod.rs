@@ -10,7 +10,7 @@
 //! - [`deadline`]: how long the requests of a pipeline wait for the cluster.
 //! - [`parts`]: requests that need several commands of the state machine.
 //! - [`local`], [`commands`], [`syntax`], [`info`], [`settings`]: commands about the connection and the node.
-//! - [`small_nodes`]: trims with `~` by the node size that CONFIG SET asks for.
+//! - [`stream_settings`]: the parameters of CONFIG SET that become part of commands.
 //! - [`clients`], [`client_commands`]: the connected clients, and CLIENT.
 //! - [`acl`]: users and their permissions.
 //!
@@ -36,7 +36,7 @@ mod request;
 mod server;
 mod settings;
 mod slow_log;
-mod small_nodes;
+mod stream_settings;
 mod streams;
 mod syntax;
 mod table;

@@ -1,6 +1,6 @@
 //! CONFIG GET and SET, for the parameters that clients and their test suites use. Most describe the node and cannot be changed.
-//! A few can be set, because programs do so, and have no effect. These have one: the size of a stream's nodes, which changes
-//! trims with `~` ([`small_nodes`](super::small_nodes)), the level of the log, and those of the slow log.
+//! A few can be set, because programs do so, and have no effect. These have one: those of streams
+//! ([`stream_settings`](super::stream_settings)), the level of the log, and those of the slow log.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -8,9 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use millstream_streams::limits::{IDEMPOTENCY_DURATION_S_DEFAULT, IDEMPOTENCY_KEYS_DEFAULT};
+use millstream_streams::limits::{
+    IDEMPOTENCY_DURATION_S_DEFAULT, IDEMPOTENCY_DURATION_S_MAX, IDEMPOTENCY_KEYS_DEFAULT, IDEMPOTENCY_KEYS_MAX,
+};
+use millstream_streams::{NodeSize, StreamDefaults};
 
-use super::small_nodes::NodeSize;
+use super::stream_settings::StreamSettings;
 use crate::access;
 use crate::config::RespOptions;
 use crate::world::{LOG_FILTER, Logging};
@@ -30,16 +33,27 @@ const WITHOUT_EFFECT: [&str; 8] = [
 
 const NODE_BYTES: &str = "stream-node-max-bytes";
 const NODE_ENTRIES: &str = "stream-node-max-entries";
+const IDMP_DURATION: &str = "stream-idmp-duration";
+const IDMP_KEYS: &str = "stream-idmp-maxsize";
 const LOG_LEVEL: &str = "loglevel";
 const SLOW_US: &str = "slowlog-log-slower-than";
 /// Longer than that of Redis, 10 ms, as a write waits for the disks of a majority.
 const SLOW_US_DEFAULT: i64 = 100_000;
 const SLOW_ENTRIES: &str = "slowlog-max-len";
 
+/// The integers that can be set, with their least and greatest values.
+const INTEGERS: [(&str, i64, i64); 5] = [
+    (IDMP_DURATION, 1, IDEMPOTENCY_DURATION_S_MAX as i64),
+    (IDMP_KEYS, 1, IDEMPOTENCY_KEYS_MAX as i64),
+    (NODE_ENTRIES, 0, i64::MAX),
+    (SLOW_ENTRIES, 0, i64::MAX),
+    (SLOW_US, -1, i64::MAX),
+];
+
 pub(super) struct Settings {
     values: Mutex<BTreeMap<&'static str, String>>,
-    /// Whether the nodes of a stream are smaller than the blocks of the state machine. A quick check: usually they are not.
-    small_nodes: AtomicBool,
+    /// Whether a parameter of streams differs from its initial value. Commands then need the lock.
+    streams_changed: AtomicBool,
     /// The value of [`SLOW_US`].
     slow_us: AtomicI64,
     logging: Arc<dyn Logging>,
@@ -53,8 +67,8 @@ impl Settings {
             ("maxclients", options.connections_max.to_string()),
             ("maxmemory-clients", options.clients_bytes_max.to_string()),
             ("proto-max-bulk-len", options.argument_bytes_max.to_string()),
-            ("stream-idmp-duration", IDEMPOTENCY_DURATION_S_DEFAULT.to_string()),
-            ("stream-idmp-maxsize", IDEMPOTENCY_KEYS_DEFAULT.to_string()),
+            (IDMP_DURATION, IDEMPOTENCY_DURATION_S_DEFAULT.to_string()),
+            (IDMP_KEYS, IDEMPOTENCY_KEYS_DEFAULT.to_string()),
             (SLOW_US, SLOW_US_DEFAULT.to_string()),
             (SLOW_ENTRIES, "128".to_owned()),
             (NODE_BYTES, NodeSize::BLOCK.bytes.to_string()),
@@ -79,7 +93,7 @@ impl Settings {
         let fixed = fixed.into_iter().map(|(name, value)| (name, value.to_owned()));
         Self {
             values: Mutex::new(fixed.chain(owned).collect()),
-            small_nodes: AtomicBool::new(false),
+            streams_changed: AtomicBool::new(false),
             slow_us: AtomicI64::new(SLOW_US_DEFAULT),
             logging,
         }
@@ -121,17 +135,15 @@ impl Settings {
                 return Err(format!("Unknown option or number of arguments for CONFIG SET - '{name}'"));
             };
             let failed = |why: &str| Err(format!("CONFIG SET failed (possibly related to argument '{name}') - {why}"));
-            if [NODE_ENTRIES, SLOW_ENTRIES].contains(known) {
-                match value.parse::<i64>() {
-                    Err(_) => return failed("argument couldn't be parsed into an integer"),
-                    Ok(..0) => return failed("argument must be between 0 and 9223372036854775807 inclusive"),
-                    Ok(entries) => value = entries.to_string(),
-                }
-            } else if *known == SLOW_US {
-                match value.parse::<i64>() {
-                    Err(_) => return failed("argument couldn't be parsed into an integer"),
-                    Ok(..-1) => return failed("argument must be between -1 and 9223372036854775807 inclusive"),
-                    Ok(us) => value = us.to_string(),
+            if changes.iter().any(|(earlier, _)| earlier == known) {
+                return failed("duplicate parameter");
+            }
+            if let Some((_, min, max)) = INTEGERS.iter().find(|(name, ..)| name == known) {
+                // Redis accepts no plus sign and no leading zeros.
+                match value.parse::<i64>().ok().filter(|number| number.to_string() == value) {
+                    None => return failed("argument couldn't be parsed into an integer"),
+                    Some(number) if (*min..=*max).contains(&number) => {}
+                    Some(_) => return failed(&format!("argument must be between {min} and {max} inclusive")),
                 }
             } else if *known == NODE_BYTES {
                 match memory(&value) {
@@ -149,16 +161,19 @@ impl Settings {
         }
         settings.extend(changes);
         self.slow_us.store(number(&settings, SLOW_US), Ordering::Relaxed);
-        self.small_nodes.store(node_size(&settings).is_small(), Ordering::Relaxed);
+        self.streams_changed.store(of_streams(&settings) != StreamSettings::INITIAL, Ordering::Relaxed);
         Ok(())
     }
 
-    /// The size of a stream's nodes, if it is smaller than the blocks of the state machine.
-    pub(super) fn small_nodes(&self) -> Option<NodeSize> {
-        self.small_nodes.load(Ordering::Relaxed).then(|| node_size(&self.settings()))
+    /// The present values of the parameters of streams.
+    pub(super) fn of_streams(&self) -> StreamSettings {
+        match self.streams_changed.load(Ordering::Relaxed) {
+            true => of_streams(&self.settings()),
+            false => StreamSettings::INITIAL,
+        }
     }
 
-    /// The length of the slow log, if a command that took so long belongs into it.
+    /// The capacity of the slow log; `None` if `time` is below its threshold.
     pub(super) fn slow_entries_max(&self, time: Duration) -> Option<usize> {
         let slow_us = u128::try_from(self.slow_us.load(Ordering::Relaxed)).ok()?;
         (slow_us <= time.as_micros()).then(|| number(&self.settings(), SLOW_ENTRIES))
@@ -169,8 +184,15 @@ impl Settings {
     }
 }
 
-fn node_size(settings: &BTreeMap<&'static str, String>) -> NodeSize {
-    NodeSize { entries: number(settings, NODE_ENTRIES), bytes: number(settings, NODE_BYTES) }
+fn of_streams(settings: &BTreeMap<&'static str, String>) -> StreamSettings {
+    let size = |name| u32::try_from(number::<u64>(settings, name)).unwrap_or(u32::MAX);
+    StreamSettings {
+        node_size: NodeSize { entries: size(NODE_ENTRIES), bytes: size(NODE_BYTES) },
+        defaults: StreamDefaults {
+            idempotency_duration_s: number(settings, IDMP_DURATION),
+            idempotency_keys_max: number(settings, IDMP_KEYS),
+        },
+    }
 }
 
 fn number<N: FromStr + Default>(settings: &BTreeMap<&'static str, String>, name: &str) -> N {
@@ -249,14 +271,39 @@ mod tests {
         let settings = Settings::new(&RespOptions::default(), Arc::new(FixedLogging));
         let get = || settings.get([b"stream-node-*".as_slice()].into_iter());
         let both = |bytes, entries| [(NODE_BYTES, bytes), (NODE_ENTRIES, entries)].map(owned);
-        assert_eq!((get(), settings.small_nodes()), (both("12288", "100").into(), None));
+        assert_eq!((get(), settings.of_streams()), (both("12288", "100").into(), StreamSettings::INITIAL));
         for (name, value) in [(NODE_ENTRIES, "x"), (NODE_ENTRIES, "-1"), (NODE_BYTES, "4x"), (NODE_BYTES, "-1")] {
             assert!(settings.set(&[(name.as_bytes(), value.as_bytes())]).is_err(), "{name} {value}");
         }
         assert_eq!(settings.set(&[(b"stream-node-max-entries", b"10"), (b"STREAM-NODE-MAX-BYTES", b"1MB")]), Ok(()));
         assert_eq!(get(), both("1048576", "10"));
-        assert_eq!(settings.small_nodes(), Some(NodeSize { entries: 10, bytes: 1 << 20 }));
-        assert_eq!(settings.set(&[(b"stream-node-max-entries", b"4096")]), Ok(()));
-        assert_eq!(settings.small_nodes(), None);
+        assert_eq!(settings.of_streams().node_size, NodeSize { entries: 10, bytes: 1 << 20 });
+        assert_eq!(settings.set(&[(b"stream-node-max-entries", b"9000000000")]), Ok(()));
+        assert_eq!(settings.of_streams().node_size.entries, u32::MAX);
+    }
+
+    #[test]
+    fn defaults_of_idempotency_have_the_ranges_of_redis() {
+        let settings = Settings::new(&RespOptions::default(), Arc::new(FixedLogging));
+        let set = |name: &str, value: &str| settings.set(&[(name.as_bytes(), value.as_bytes())]);
+        for (name, value, why) in [
+            (IDMP_DURATION, "0", "argument must be between 1 and 86400 inclusive"),
+            (IDMP_DURATION, "86401", "argument must be between 1 and 86400 inclusive"),
+            (IDMP_KEYS, "10001", "argument must be between 1 and 10000 inclusive"),
+            (IDMP_KEYS, "05", "argument couldn't be parsed into an integer"),
+        ] {
+            assert_eq!(
+                set(name, value),
+                Err(format!("CONFIG SET failed (possibly related to argument '{name}') - {why}"))
+            );
+        }
+        let twice = settings.set(&[(IDMP_KEYS.as_bytes(), b"5"), (IDMP_KEYS.as_bytes(), b"6")]);
+        assert!(twice.expect_err("refused").ends_with("duplicate parameter"));
+        assert_eq!(settings.of_streams(), StreamSettings::INITIAL);
+        assert_eq!((set(IDMP_DURATION, "86400"), set(IDMP_KEYS, "1")), (Ok(()), Ok(())));
+        assert_eq!(
+            settings.of_streams().defaults,
+            StreamDefaults { idempotency_duration_s: 86_400, idempotency_keys_max: 1 }
+        );
     }
 }

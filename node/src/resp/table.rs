@@ -2,7 +2,7 @@
 //!
 //! A command without a parser is about the connection or the node, and [`local`](super::local) executes it.
 //!
-//! Source of the descriptions: the command files of Redis, by way of the specification that the conformance page names.
+//! Source of the descriptions: the command files of Redis.
 
 use super::call::{Encoder, Parser};
 use super::encode;
@@ -357,7 +357,7 @@ const CLIENT: &[CommandSpec] = &[
     ),
     row("list", -2, OTHERS, NO_KEY, "connection", "Lists the connections of the node.")
         .docs("2.4.0", "[TYPE client-type(NORMAL|MASTER|REPLICA|PUBSUB)] [ID client-id:integer ...]"),
-    row("no-evict", 3, OTHERS, NO_KEY, "connection", "Has no effect: the node evicts no clients.")
+    row("no-evict", 3, OTHERS, NO_KEY, "connection", "Closes this connection last when clients hold too much memory.")
         .docs("7.0.0", "enabled(ON|OFF)"),
     row("no-touch", 3, CONNECTION, NO_KEY, "connection", "Has no effect: nothing is evicted.")
         .docs("7.2.0", "enabled(ON|OFF)"),

@@ -60,6 +60,7 @@ fn main() {
         no_create: false,
         trim,
         idempotency: None,
+        defaults: None,
     };
     let mut bench = Bench { state: State::new(), index: 0 };
 
@@ -72,6 +73,7 @@ fn main() {
         approximate: false,
         limit: None,
         references: References::Keep,
+        node_size: None,
     };
     let trimmed: Vec<_> = (0..ROUNDS).map(|n| propose(n, None, append(5000, Some(policy)))).collect();
     bench.run("append, MAXLEN = 1,000", &trimmed, ROUNDS);
@@ -116,6 +118,7 @@ fn main() {
         position: GroupPosition::After(EntryId::MIN),
         create_stream: false,
         entries_read: None,
+        defaults: None,
     };
     bench.run("create group", &[propose(ROUNDS, None, create)], 1);
     let reads: Vec<_> = (0..ROUNDS / 10)
@@ -158,7 +161,7 @@ fn main() {
                 mode: NackMode::Fail,
                 delivery_count: None,
                 force: false,
-                skip_released: Some(true),
+                skip_released: None,
             };
             propose(2 * ROUNDS, None, nack)
         })

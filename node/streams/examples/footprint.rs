@@ -114,7 +114,14 @@ impl Bench {
     /// Appends entries to the first stream and delivers them to a consumer.
     fn pend(&mut self, pending: u64) {
         let position = GroupPosition::End;
-        self.run(CreateGroup { stream: stream(0), group: group(), position, create_stream: true, entries_read: None });
+        self.run(CreateGroup {
+            stream: stream(0),
+            group: group(),
+            position,
+            create_stream: true,
+            entries_read: None,
+            defaults: None,
+        });
         let read = ReadGroup {
             group: group(),
             consumer: ConsumerName::new("worker").expect("a good name"),
@@ -149,7 +156,15 @@ fn group() -> GroupName {
 
 fn append(n: u64) -> Append {
     let fields = Fields::from_pairs([("payload", [b'x'; 100])]).expect("good fields");
-    Append { stream: stream(n), id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None }
+    Append {
+        stream: stream(n),
+        id: NewId::Auto,
+        fields,
+        no_create: false,
+        trim: None,
+        idempotency: None,
+        defaults: None,
+    }
 }
 
 fn freeze() {
@@ -183,7 +198,13 @@ fn delete(entries: u64) {
             "delete" => drop(bench.run(DeleteStream { stream: stream(0) })),
             _ => {
                 let threshold = TrimThreshold::MaxLength(0);
-                let policy = TrimPolicy { threshold, approximate: true, limit: Some(0), references: References::Keep };
+                let policy = TrimPolicy {
+                    threshold,
+                    approximate: true,
+                    limit: Some(0),
+                    references: References::Keep,
+                    node_size: None,
+                };
                 drop(bench.run(Trim { stream: stream(0), policy }));
             }
         }

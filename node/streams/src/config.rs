@@ -1,9 +1,12 @@
-//! The settings of a stream: replicated state that only [`ConfigureStream`](crate::ConfigureStream) changes.
+//! The settings of a stream: replicated state that [`ConfigureStream`](crate::ConfigureStream) changes.
 
 use minicbor::{Decode, Encode};
 
 use crate::entry_id::EntryId;
-use crate::limits::{IDEMPOTENCY_DURATION_S_DEFAULT, IDEMPOTENCY_KEYS_DEFAULT};
+use crate::error::Refusal;
+use crate::limits::{
+    IDEMPOTENCY_DURATION_S_DEFAULT, IDEMPOTENCY_DURATION_S_MAX, IDEMPOTENCY_KEYS_DEFAULT, IDEMPOTENCY_KEYS_MAX,
+};
 use crate::removal::References;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -40,12 +43,49 @@ pub struct Retention {
     pub references: References,
 }
 
+/// The settings that a stream gets when a command creates it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct StreamDefaults {
+    /// See [`StreamConfig::idempotency_duration_s`].
+    #[n(0)]
+    pub idempotency_duration_s: u32,
+    /// See [`StreamConfig::idempotency_keys_max`].
+    #[n(1)]
+    pub idempotency_keys_max: u32,
+}
+
+impl StreamDefaults {
+    /// For commands that name none.
+    pub const BUILT_IN: StreamDefaults = StreamDefaults {
+        idempotency_duration_s: IDEMPOTENCY_DURATION_S_DEFAULT,
+        idempotency_keys_max: IDEMPOTENCY_KEYS_DEFAULT,
+    };
+
+    /// Refuses values that no stream can have.
+    pub(crate) fn check(self) -> Result<(), Refusal> {
+        check_idempotency(Some(self.idempotency_duration_s), Some(self.idempotency_keys_max))
+    }
+}
+
+impl From<StreamDefaults> for StreamConfig {
+    fn from(StreamDefaults { idempotency_duration_s, idempotency_keys_max }: StreamDefaults) -> Self {
+        StreamConfig { idempotency_duration_s, idempotency_keys_max, retention: Retention::default() }
+    }
+}
+
 impl Default for StreamConfig {
     fn default() -> Self {
-        StreamConfig {
-            idempotency_duration_s: IDEMPOTENCY_DURATION_S_DEFAULT,
-            idempotency_keys_max: IDEMPOTENCY_KEYS_DEFAULT,
-            retention: Retention::default(),
-        }
+        StreamDefaults::BUILT_IN.into()
     }
+}
+
+/// Refuses given settings of idempotency that are out of range.
+pub(crate) fn check_idempotency(duration_s: Option<u32>, keys_max: Option<u32>) -> Result<(), Refusal> {
+    let check = |field: &str, value: Option<u32>, max: u32| match value {
+        Some(0) => Err(Refusal::invalid(field, "must be at least 1")),
+        Some(value) => Refusal::check_limit(field, value.into(), max.into()),
+        None => Ok(()),
+    };
+    check("idempotency_duration_s", duration_s, IDEMPOTENCY_DURATION_S_MAX)?;
+    check("idempotency_keys_max", keys_max, IDEMPOTENCY_KEYS_MAX)
 }

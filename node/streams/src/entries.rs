@@ -178,6 +178,24 @@ impl Entries {
         removed
     }
 
+    /// The number of entries with an id below `id`, but at most `max`. Reads one block at most.
+    pub(crate) fn count_before(&self, id: EntryId, max: u64, blocks: &dyn Blocks) -> Result<u64, BlockError> {
+        let mut count = 0;
+        for (&first, block) in self.blocks.iter() {
+            if max <= count || id <= block.meta.first_live {
+                break;
+            }
+            count += match block.meta.last_live < id {
+                true => block.meta.live(),
+                false => {
+                    let body = self.view(first, block, blocks)?;
+                    body.live(block.meta.dead).take_while(|(_, entry)| entry.id() < id).count() as u64
+                }
+            };
+        }
+        Ok(count.min(max))
+    }
+
     /// Deletes entries, the oldest first, until the bound holds or `limit` are deleted; returns their number. Does not
     /// raise `max_deleted_id`.
     pub(crate) fn trim(&mut self, bound: Bound, limit: Option<u64>, blocks: &dyn Blocks) -> Result<u64, BlockError> {

@@ -35,6 +35,7 @@ mod lag;
 #[cfg(feature = "mutants")]
 pub mod mutants;
 mod names;
+mod node_size;
 mod pending;
 mod producers;
 mod removal;
@@ -51,7 +52,7 @@ mod users;
 pub use block::{Block, BlockError, BlockFormatError, BlockKey, Blocks, NoBlocks};
 pub use codec::{Proposal, RequestId, decode_applied, decode_outcome, encode_applied, encode_outcome, encode_proposal};
 pub use commands::*;
-pub use config::{Retention, StreamConfig};
+pub use config::{Retention, StreamConfig, StreamDefaults};
 pub use describe::{describe, describe_proposal};
 pub use entry::{Entry, Fields, FieldsError};
 pub use entry_id::{EntryId, ParseEntryIdError};
@@ -59,6 +60,7 @@ pub use error::{ApplyError, DecodeError, LastIdBound, Outcome, Refusal, RestoreE
 pub use freeze::{Frozen, FrozenBody, FrozenRows};
 pub use idempotency::{Idempotency, IdempotencyKey, ProducerId};
 pub use names::{ConsumerName, GroupName, NameError, StreamName};
+pub use node_size::NodeSize;
 pub use queries::*;
 pub use removal::{References, Removal};
 pub use rows::RowKey;

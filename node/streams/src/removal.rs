@@ -6,8 +6,9 @@ use crate::block::{BlockError, Blocks};
 use crate::entry_id::EntryId;
 use crate::group::Group;
 use crate::names::GroupName;
+use crate::node_size::{NodeSize, Nodes};
 use crate::stream::Stream;
-use crate::trim::{Bound, TrimPolicy, Verdict};
+use crate::trim::{Bound, TrimPolicy, TrimThreshold, Verdict};
 
 /// What happens to the references that groups hold to an entry when it is deleted from the stream.
 ///
@@ -87,10 +88,27 @@ impl Stream {
         blocks: &dyn Blocks,
     ) -> Result<u64, BlockError> {
         let (bound, limit) = (policy.threshold.into(), policy.limit());
+        if let Some(size) = policy.node_size.filter(|_| policy.approximate) {
+            let limit = self.limit_in_nodes(policy, size, blocks)?;
+            return self.trim_to(bound, Some(limit), policy.references, passes, blocks);
+        }
         match policy.references {
             References::Keep if policy.approximate => Ok(self.entries.trim_blocks(bound, limit)),
             references => self.trim_to(bound, limit, references, passes, blocks),
         }
+    }
+
+    /// The most entries that an approximate trim may delete if the stream consists of nodes of this size.
+    fn limit_in_nodes(&self, policy: &TrimPolicy, size: NodeSize, blocks: &dyn Blocks) -> Result<u64, BlockError> {
+        let counters = self.entries.counters();
+        let limit = policy.limit().unwrap_or(u64::MAX);
+        let max = match (policy.references, policy.threshold) {
+            (References::Keep, TrimThreshold::MaxLength(keep)) => counters.length.saturating_sub(keep).min(limit),
+            (References::Keep, TrimThreshold::MinId(min_id)) => self.entries.count_before(min_id, limit, blocks)?,
+            // These also delete a part of a node, up to the threshold.
+            (References::Delete | References::Acked, _) => limit,
+        };
+        Ok(Nodes::new(size, counters.length, counters.bytes, counters.entries_added).round_down(max))
     }
 
     /// Deletes entries, the oldest first, until the bound holds or `limit` are deleted; returns their number. With
@@ -195,6 +213,7 @@ mod tests {
                     no_create: false,
                     trim: None,
                     idempotency: None,
+                    defaults: None,
                 });
             }
             for (name, read, acked) in groups {
@@ -205,6 +224,7 @@ mod tests {
                     position: GroupPosition::After(EntryId::MIN),
                     create_stream: false,
                     entries_read: None,
+                    defaults: None,
                 });
                 if *read > 0 {
                     story.apply(ReadGroup {
@@ -336,7 +356,7 @@ mod tests {
         for (threshold, approximate, limit, references, trimmed, oldest, pending) in cases {
             let mut story = Story::new(250, &[("a", 240, &acked)]);
             let before = story.last_change_index();
-            let policy = TrimPolicy { threshold, approximate, limit, references };
+            let policy = TrimPolicy { threshold, approximate, limit, references, node_size: None };
             let stream = story.stream.clone();
             assert_eq!(story.apply(Trim { stream, policy }), Trimmed { trimmed }.into(), "{policy:?}");
             let (entries, groups) = story.left();
@@ -358,7 +378,13 @@ mod tests {
             let (stream, group) = (story.stream.clone(), GroupName::new("a").unwrap());
             story.apply(SetGroupPosition { stream, group, position: GroupPosition::End, entries_read: None });
             let threshold = TrimThreshold::MaxLength(0);
-            let policy = TrimPolicy { threshold, approximate: false, limit: None, references: References::Acked };
+            let policy = TrimPolicy {
+                threshold,
+                approximate: false,
+                limit: None,
+                references: References::Acked,
+                node_size: None,
+            };
             let stream = story.stream.clone();
             assert_eq!(story.apply(Trim { stream, policy }), Trimmed { trimmed }.into());
         }

@@ -101,7 +101,7 @@ mod tests {
             key: Some(IdempotencyKey::new(key.to_owned()).unwrap()),
         });
         let fields = Fields::from_pairs([("f", [b'x'; 80])]).unwrap();
-        Append { stream: stream(), id: NewId::Auto, fields, no_create: false, trim: None, idempotency }
+        Append { stream: stream(), id: NewId::Auto, fields, no_create: false, trim: None, idempotency, defaults: None }
     }
 
     fn configure(duration_s: Option<u32>, keys_max: Option<u32>, retention: Option<Retention>) -> ConfigureStream {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::block::{Block, BlockError, Blocks};
+use crate::config::StreamDefaults;
 use crate::entries::Entries;
 use crate::error::Refusal;
 use crate::freeze::{Frozen, FrozenBody, Piece};
@@ -152,7 +153,8 @@ impl Streams {
         self.incarnations
     }
 
-    pub(crate) fn get_or_create(&mut self, name: &StreamName) -> &mut Stream {
+    /// A missing stream is created with `defaults`, or with the built-in ones.
+    pub(crate) fn get_or_create(&mut self, name: &StreamName, defaults: Option<StreamDefaults>) -> &mut Stream {
         let number = match self.numbers.get(name) {
             Some(number) => *number,
             None => {
@@ -164,7 +166,13 @@ impl Streams {
                 number
             }
         };
-        let stream = self.streams.entry(number).or_insert_with(|| Box::new(Stream::new(number, name.clone())));
+        let stream = self.streams.entry(number).or_insert_with(|| {
+            let mut stream = Box::new(Stream::new(number, name.clone()));
+            if let Some(defaults) = defaults {
+                stream.set_config(defaults.into());
+            }
+            stream
+        });
         self.changes.open(stream);
         stream
     }

@@ -5,6 +5,7 @@ use minicbor::{Decode, Encode};
 use crate::entry_id::EntryId;
 use crate::error::Refusal;
 use crate::limits::TRIM_APPROX_LIMIT_DEFAULT;
+use crate::node_size::NodeSize;
 use crate::removal::References;
 
 /// What must hold after trimming: the threshold of a command, or part of a stream's retention.
@@ -44,6 +45,10 @@ pub struct TrimPolicy {
     /// approximate.
     #[n(3)]
     pub references: References,
+    /// If approximate: nodes of this size take the place of blocks, and `limit` is rounded down to whole nodes for every
+    /// kind of `references`, as in Redis.
+    #[n(4)]
+    pub node_size: Option<NodeSize>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]

@@ -28,7 +28,7 @@ impl Log {
     fn leave_all_but_one_pending(&mut self) {
         let (stream, group) = (orders(), billing());
         let position = GroupPosition::After(EntryId::MIN);
-        self.run(CreateGroup { stream, group, position, create_stream: false, entries_read: None });
+        self.run(CreateGroup { stream, group, position, create_stream: false, entries_read: None, defaults: None });
         let left = self.state.stream_info(&orders()).unwrap().length - 1;
         self.run(ReadGroup {
             group: billing(),
@@ -55,7 +55,7 @@ fn billing() -> GroupName {
 
 fn append(trim: Option<TrimPolicy>) -> Append {
     let fields = Fields::from_pairs([("n", "1")]).unwrap();
-    Append { stream: orders(), id: NewId::Auto, fields, no_create: false, trim, idempotency: None }
+    Append { stream: orders(), id: NewId::Auto, fields, no_create: false, trim, idempotency: None, defaults: None }
 }
 
 fn range(count: u32) -> Command {
@@ -99,6 +99,7 @@ fn an_append_passes_over_so_many_referenced_entries() {
         approximate: false,
         limit: None,
         references: References::Acked,
+        node_size: None,
     };
     for (pending, trimmed) in [(APPEND_SCAN_MAX - 1, 1), (APPEND_SCAN_MAX, 0)] {
         let mut log = Log::with(pending + 1);

@@ -165,6 +165,53 @@ fn version_3_is_read_for_ever() {
     assert_eq!(fixture, now());
 }
 
+/// In this version, commands can have settings of a node. The story also has both kinds of repeated releases.
+#[test]
+fn version_4_is_read_for_ever() {
+    let now = || Fixture::of(&story_of_settings());
+    let fixture = fixture("version-4", now);
+    check(&fixture, &story_of_settings());
+    assert_eq!(fixture, now());
+    let last: Vec<_> = fixture.outcomes[8..].iter().map(|bytes| decode_outcome(bytes).unwrap().unwrap()).collect();
+    let released = |released| Reply::from(Nacked { released });
+    assert_eq!(last, [Trimmed { trimmed: 4 }.into(), released(1), released(2)]);
+}
+
+fn story_of_settings() -> Vec<Proposal> {
+    let (orders, billing) = (stream("orders"), group("billing"));
+    let defaults = Some(StreamDefaults { idempotency_duration_s: 7, idempotency_keys_max: 3 });
+    let policy = TrimPolicy {
+        threshold: TrimThreshold::MinId(id(6, 0)),
+        approximate: true,
+        limit: Some(5),
+        references: References::Keep,
+        node_size: Some(NodeSize { entries: 2, bytes: 4096 }),
+    };
+    let create = CreateGroup {
+        stream: orders.clone(),
+        group: billing.clone(),
+        position: GroupPosition::End,
+        create_stream: true,
+        entries_read: None,
+        defaults,
+    };
+    let mut commands: Vec<Command> =
+        vec![create.into(), Append { defaults, trim: Some(policy), ..append("returns", NewId::Auto) }.into()];
+    commands.extend((1..=6).map(|ms| append("orders", NewId::Ms(ms)).into()));
+    commands.push(Trim { stream: orders.clone(), policy }.into());
+    for skip_released in [Some(true), None] {
+        let (stream, group, ids) = (orders.clone(), billing.clone(), vec![id(5, 0), id(5, 0)]);
+        commands.push(
+            Nack { stream, group, ids, mode: NackMode::Silent, delivery_count: None, force: true, skip_released }
+                .into(),
+        );
+    }
+    commands
+        .into_iter()
+        .map(|command| Proposal { at_ms: 1_000, request: None, command, bytes_max: 0, users_at: 0 })
+        .collect()
+}
+
 /// The fixtures contain every command, reply, refusal and kind of row.
 #[test]
 fn the_stories_are_complete() {
@@ -220,7 +267,7 @@ fn id(ms: u64, seq: u64) -> EntryId {
 
 fn append(name: &str, id: NewId) -> Append {
     let fields = fields(&[("item", b"tea"), ("", b"\xff\x00")]);
-    Append { stream: stream(name), id, fields, no_create: false, trim: None, idempotency: None }
+    Append { stream: stream(name), id, fields, no_create: false, trim: None, idempotency: None, defaults: None }
 }
 
 /// Users, and a command whose permission was checked before their last change.
@@ -305,7 +352,7 @@ fn story() -> Vec<Proposal> {
         (TrimThreshold::MinId(id(2_000, 1)), true, Some(5), References::Delete),
         (TrimThreshold::MaxLength(123), true, Some(0), References::Acked),
     ] {
-        let trim = Some(TrimPolicy { threshold, approximate, limit, references });
+        let trim = Some(TrimPolicy { threshold, approximate, limit, references, node_size: None });
         say(None, Append { trim, ..append("orders", NewId::Auto) }.into());
     }
     let policy = TrimPolicy {
@@ -313,6 +360,7 @@ fn story() -> Vec<Proposal> {
         approximate: false,
         limit: None,
         references: References::Keep,
+        node_size: None,
     };
     say(None, Trim { stream: orders.clone(), policy }.into());
     say(None, Trim { stream: orders.clone(), policy: TrimPolicy { limit: Some(1), ..policy } }.into());
@@ -324,6 +372,7 @@ fn story() -> Vec<Proposal> {
         position,
         create_stream,
         entries_read: Some(3),
+        defaults: None,
     };
     say(None, create("orders", GroupPosition::After(id(0, 0)), false).into());
     say(None, create("orders", GroupPosition::End, false).into());
@@ -477,6 +526,7 @@ fn rest(say: &mut impl FnMut(Option<RequestId>, Command)) {
         position: GroupPosition::After(id(0, 0)),
         create_stream: false,
         entries_read: None,
+        defaults: None,
     };
     say(None, create.into());
     let read = ReadGroup {

@@ -54,6 +54,7 @@ fn policy() -> impl Strategy<Value = TrimPolicy> {
         approximate,
         limit,
         references,
+        node_size: None,
     })
 }
 
@@ -97,7 +98,7 @@ fn append() -> impl Strategy<Value = Command> {
     let idempotency = prop_oneof![4 => Just(None), 1 => key.prop_map(Some)];
     (stream(), new_id, fields(), any::<bool>(), trim, idempotency).prop_map(
         |(stream, id, fields, no_create, trim, idempotency)| {
-            Append { stream, id, fields, no_create, trim, idempotency }.into()
+            Append { stream, id, fields, no_create, trim, idempotency, defaults: None }.into()
         },
     )
 }
@@ -198,7 +199,7 @@ fn operation() -> impl Strategy<Value = Command> {
         1 => stream().prop_map(|stream| DeleteStream { stream }.into()),
         6 => (stream(), group(), position(), any::<bool>(), entries_read()).prop_map(
             |(stream, group, position, create_stream, entries_read)| {
-                CreateGroup { stream, group, position, create_stream, entries_read }.into()
+                CreateGroup { stream, group, position, create_stream, entries_read, defaults: None }.into()
             }
         ),
         2 => (stream(), group(), position(), entries_read()).prop_map(|(stream, group, position, entries_read)| {
@@ -334,7 +335,8 @@ fn a_body_with_later_entries_than_the_index_is_corrupt() {
     let append = |ms| {
         let (stream, fields) = (StreamName::new("orders").unwrap(), Fields::from_pairs([("n", "1")]).unwrap());
         let id = NewId::Explicit(EntryId::new(ms, 0));
-        let command = Append { stream, id, fields, no_create: false, trim: None, idempotency: None }.into();
+        let command =
+            Append { stream, id, fields, no_create: false, trim: None, idempotency: None, defaults: None }.into();
         Proposal { at_ms: 1, request: None, command, bytes_max: 0, users_at: 0 }
     };
     let stored = |ms| {

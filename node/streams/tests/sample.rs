@@ -33,13 +33,13 @@ fn apply_all(state: &mut State, every: u64) -> Store {
     for number in 0..6 {
         let position = GroupPosition::After(EntryId::MIN);
         let (stream, group) = (stream(number), billing());
-        run(CreateGroup { stream, group, position, create_stream: true, entries_read: None }.into());
+        run(CreateGroup { stream, group, position, create_stream: true, entries_read: None, defaults: None }.into());
     }
     for number in 0..900_u64 {
         let to = if number % 10 < 8 { 0 } else { number % 6 };
         let fields = Fields::from_pairs([("number", format!("{number:04}"))]).unwrap();
         let (stream, id) = (stream(to), NewId::Auto);
-        run(Append { stream, id, fields, no_create: false, trim: None, idempotency: None }.into());
+        run(Append { stream, id, fields, no_create: false, trim: None, idempotency: None, defaults: None }.into());
         if number % 100 == 60 {
             run(ReadGroup {
                 group: billing(),

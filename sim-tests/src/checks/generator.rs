@@ -160,8 +160,8 @@ impl Model {
             Action::Nack { ids, .. } => {
                 let mut released = 0;
                 for id in ids {
-                    // Entries without an owner do not count.
-                    if self.pending.get_mut(id).is_some_and(|pending| pending.0.take().is_some()) {
+                    if let Some(pending) = self.pending.get_mut(id) {
+                        pending.0 = None;
                         released += 1;
                     }
                 }

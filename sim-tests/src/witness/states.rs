@@ -122,7 +122,15 @@ mod tests {
         let stream = StreamName::new("orders").expect("a name");
         let fields = Fields::from_pairs([("content", content)]).expect("small");
         let id = NewId::Explicit(EntryId::new(1, 0));
-        let command = Command::Append(Append { stream, id, fields, no_create: false, trim: None, idempotency: None });
+        let command = Command::Append(Append {
+            stream,
+            id,
+            fields,
+            no_create: false,
+            trim: None,
+            idempotency: None,
+            defaults: None,
+        });
         let proposal = Proposal { at_ms: 1, request, command, bytes_max: 0, users_at: 0 };
         let mut state = State::new();
         state.apply(1, &proposal.encode(), &NoBlocks, false).expect("decodes");

@@ -171,6 +171,7 @@ mod tests {
                 position,
                 create_stream,
                 entries_read: None,
+                defaults: None,
             });
             story.run(ReadGroup {
                 group: group(),
@@ -234,7 +235,8 @@ mod tests {
         let mut story = story();
         let before = bodies(&story);
         let threshold = TrimThreshold::MaxLength(50);
-        let policy = TrimPolicy { threshold, approximate: false, limit: None, references: References::Keep };
+        let policy =
+            TrimPolicy { threshold, approximate: false, limit: None, references: References::Keep, node_size: None };
         story.run(Trim { stream: stream("orders"), policy });
         story.append("returns", 1);
         story.write(true);

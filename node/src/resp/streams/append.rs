@@ -81,7 +81,7 @@ impl Trimming {
         }
         let references = self.references.unwrap_or_default();
         let Self { approximate, limit, .. } = *self;
-        Ok(self.threshold.map(|threshold| TrimPolicy { threshold, approximate, limit, references }))
+        Ok(self.threshold.map(|threshold| TrimPolicy { threshold, approximate, limit, references, node_size: None }))
     }
 }
 
@@ -126,7 +126,7 @@ pub(in crate::resp) fn xadd(arguments: &mut Arguments<'_>, encode: Encoder) -> P
             FieldsError::TooLarge => ErrorReply::err("Elements are too large to be stored"),
             error => ErrorReply::err(error.to_string()),
         })?;
-    let append = Append { stream: stream(name)?, id, fields, no_create, trim: policy, idempotency };
+    let append = Append { stream: stream(name)?, id, fields, no_create, trim: policy, idempotency, defaults: None };
     Ok(Call::command(append, encode))
 }
 

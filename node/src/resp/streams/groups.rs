@@ -31,7 +31,10 @@ pub(in crate::resp) fn create(arguments: &mut Arguments<'_>, encode: Encoder) ->
         id => strict_id(id, 0).map(GroupPosition::After),
     };
     match position {
-        Ok(position) => Ok(Call::command(CreateGroup { stream, group, position, create_stream, entries_read }, encode)),
+        Ok(position) => Ok(Call::command(
+            CreateGroup { stream, group, position, create_stream, entries_read, defaults: None },
+            encode,
+        )),
         Err(error) if create_stream => Err(error),
         // Redis looks up the key before it checks the id.
         Err(ErrorReply(text)) => Ok(Call::presence(stream, None, key_required(), Reply::Error(text))),

@@ -131,10 +131,9 @@ fn claim(arguments: &mut Arguments<'_>, stream: &StreamName, group: &GroupName) 
             let time = arguments.integer_or("Invalid TIME option argument for XCLAIM")?;
             claim.delivery_time = u64::try_from(time).map_or(DeliveryTime::Now, DeliveryTime::UnixMs);
         } else if arguments.take_option("RETRYCOUNT", 1) {
-            const INVALID: &str = "Invalid RETRYCOUNT option argument for XCLAIM";
-            let count = arguments.integer_or(INVALID)?;
-            let negative = |_| ErrorReply::err(format!("{INVALID}, must be >= 0"));
-            claim.delivery_count = Some(u64::try_from(count).map_err(negative)?);
+            let count = arguments.integer_or("Invalid RETRYCOUNT option argument for XCLAIM")?;
+            // Redis ignores a negative count.
+            claim.delivery_count = u64::try_from(count).ok();
         } else if arguments.take_option("LASTID", 1) {
             claim.last_id = Some(arguments.strict_id()?);
         } else {
@@ -207,26 +206,20 @@ fn nack(arguments: &mut Arguments<'_>, stream: &StreamName, group: &GroupName) -
     let modes = [("SILENT", NackMode::Silent), ("FAIL", NackMode::Fail), ("FATAL", NackMode::Fatal)];
     let mode = modes.into_iter().find(|(word, _)| arguments.take_word(word)).map(|(_, mode)| mode);
     let mode = mode.ok_or_else(|| ErrorReply::err("mode must be SILENT, FAIL, or FATAL"))?;
-    let (mut ids, mut delivery_count, mut force) = (None::<Vec<EntryId>>, None, false);
+    let (mut ids, mut delivery_count, mut force) = (None, None, false);
     while let Some(word) = arguments.peek() {
-        if arguments.take_word("IDS") {
+        if arguments.take_option("IDS", 1) {
             const POSITIVE: &str = "numids must be a positive integer";
-            if arguments.len() == 0 {
-                return Err(ErrorReply::err("syntax error, missing numids after IDS"));
-            }
             let count = arguments.integer_or(POSITIVE)?;
-            let count = usize::try_from(count).ok().filter(|count| 0 < *count);
+            let count = usize::try_from(count).ok().filter(|count| (1..=i32::MAX as usize).contains(count));
             let count = count.ok_or_else(|| ErrorReply::err(POSITIVE))?;
             let given = arguments.rest().get(..count);
             let given = given.ok_or_else(|| ErrorReply::err("number of IDs doesn't match numids"))?;
-            ids = Some(given.iter().map(|id| strict_id(id, 0)).collect::<Parsed<_>>()?);
+            ids = Some(given);
             for _ in given {
                 arguments.next()?;
             }
-        } else if arguments.take_word("RETRYCOUNT") {
-            if arguments.len() == 0 {
-                return Err(ErrorReply::err("syntax error, missing value after RETRYCOUNT"));
-            }
+        } else if arguments.take_option("RETRYCOUNT", 1) {
             let negative = |_| ErrorReply::err("Invalid RETRYCOUNT value, must be >= 0");
             delivery_count = Some(u64::try_from(arguments.integer()?).map_err(negative)?);
         } else if arguments.take_word("FORCE") {
@@ -237,8 +230,9 @@ fn nack(arguments: &mut Arguments<'_>, stream: &StreamName, group: &GroupName) -
         }
     }
     let ids = ids.ok_or_else(|| ErrorReply::err("syntax error, expected IDS keyword"))?;
-    let (stream, group, skip_released) = (stream.clone(), group.clone(), Some(true));
-    Ok(Nack { stream, group, ids, mode, delivery_count, force, skip_released })
+    // Redis checks the ids after the options.
+    let ids = ids.iter().map(|id| strict_id(id, 0)).collect::<Parsed<_>>()?;
+    Ok(Nack { stream: stream.clone(), group: group.clone(), ids, mode, delivery_count, force, skip_released: None })
 }
 
 fn named(stream: &[u8], group: &[u8]) -> Parsed<(StreamName, GroupName)> {

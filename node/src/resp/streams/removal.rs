@@ -54,7 +54,8 @@ fn block<'r>(arguments: &mut Arguments<'r>) -> Parsed<(References, &'r [Bytes])>
             && let Some(references) = references(arguments)
         {
             kept = Some(references);
-        } else if ids.is_none() && arguments.take_option("IDS", 1) {
+        } else if arguments.take_option("IDS", 1) {
+            // As in Redis, the last list counts.
             ids = Some(counted_ids(arguments)?);
         } else {
             return Err(ErrorReply::syntax());

@@ -1,5 +1,4 @@
-//! Requests against a state machine, with the replies of Redis. Sources: the specification of the commands and its tables of
-//! errors.
+//! Requests against a state machine, with the replies of Redis.
 
 use bytes::{Bytes, BytesMut};
 use millstream_streams::{Command, NoBlocks, Outcome, Proposal, Query, State};
@@ -214,9 +213,9 @@ fn groups() {
         ("XAUTOCLAIM s g c 0 - COUNT 0", "(ERR COUNT must be > 0)"),
         ("XNACK s g FATAL IDS 1 1", "1"),
         ("XPENDING s g - + 10", "[[1-0 '' -1 9223372036854775807] [2-0 b 70 2]]"),
-        ("XNACK s g SILENT IDS 1 1", "0"),
-        ("XNACK s g SILENT IDS 1 1 FORCE RETRYCOUNT 5", "0"),
-        ("XPENDING s g - 1 10", "[[1-0 '' -1 9223372036854775807]]"),
+        ("XNACK s g SILENT IDS 1 1", "1"),
+        ("XNACK s g SILENT IDS 1 1 FORCE RETRYCOUNT 5", "1"),
+        ("XPENDING s g - 1 10", "[[1-0 '' -1 5]]"),
         ("XNACK s g WHAT IDS 1 1", "(ERR mode must be SILENT, FAIL, or FATAL)"),
         ("XACK s g 1 1", "1"),
         ("XACK s none x", "0"),
@@ -224,6 +223,7 @@ fn groups() {
         ("XACKDEL s g IDS 2 2 7", "[1 -1]"),
         ("XACKDEL none g IDS 2 x y", "[-1 -1]"),
         ("XDELEX s ACKED IDS 1 1", "[1]"),
+        ("XDELEX s IDS 1 1 IDS 2 8 9", "[-1 -1]"),
         ("XDELEX s IDS 0 1", "(ERR Number of IDs must be a positive integer)"),
         ("XDELEX s IDS 3 1", "(ERR The `numids` parameter must match the number of arguments)"),
         ("XPENDING s g", "[0 nil nil nil[]]"),
@@ -303,28 +303,36 @@ fn arguments_are_any_bytes_and_names_are_text() {
 }
 
 #[test]
-fn an_entry_is_given_back_once() {
+fn an_entry_can_be_released_again() {
     story(&[
         ("XADD s 1 f v", "1-0"),
         ("XADD s 2 f v", "2-0"),
         ("XGROUP CREATE s g 0", "OK"),
         ("XREADGROUP GROUP g a COUNT 1 STREAMS s >", "{s=[[1-0 [f v]]]}"),
         ("XCLAIM s g a 0 1 RETRYCOUNT 3", "[[1-0 [f v]]]"),
-        ("XNACK s g SILENT IDS 3 1 1 9", "1"),
+        ("XNACK s g SILENT IDS 3 1 1 9", "2"),
         ("XNACK s g FORCE IDS 1 1", "(ERR mode must be SILENT, FAIL, or FATAL)"),
-        ("XNACK s g FAIL FORCE IDS 3 1 2 2", "1"),
-        ("XPENDING s g - + 10", "[[1-0 '' -1 2] [2-0 '' -1 0]]"),
-        ("XNACK s g FAIL IDS 1 1 RETRYCOUNT", "(ERR syntax error, missing value after RETRYCOUNT)"),
+        ("XNACK s g FAIL FORCE IDS 3 1 2 2", "3"),
+        ("XPENDING s g - + 10", "[[1-0 '' -1 1] [2-0 '' -1 0]]"),
+        ("XNACK s g FAIL IDS 1 1 RETRYCOUNT", "(ERR Unrecognized XNACK option 'RETRYCOUNT')"),
         ("XNACK s g FAIL IDS 1 1 RETRYCOUNT abc", "(ERR value is not an integer or out of range)"),
         ("XNACK s g FAIL IDS 1 1 RETRYCOUNT 99999999999999999999", "(ERR value is not an integer or out of range)"),
         ("XNACK s g FAIL IDS 1 1 RETRYCOUNT -1", "(ERR Invalid RETRYCOUNT value, must be >= 0)"),
-        ("XNACK s g FAIL FORCE FORCE IDS", "(ERR syntax error, missing numids after IDS)"),
+        ("XNACK s g FAIL FORCE FORCE IDS", "(ERR Unrecognized XNACK option 'IDS')"),
         ("XNACK s g FAIL FORCE RETRYCOUNT 5", "(ERR syntax error, expected IDS keyword)"),
+        ("XNACK s g FAIL IDS 2147483648 1", "(ERR numids must be a positive integer)"),
+        ("XNACK s g FAIL IDS 1 x 2", "(ERR Unrecognized XNACK option '2')"),
         ("XNACK s g FAIL IDS 1 1 2", "(ERR Unrecognized XNACK option '2')"),
-        ("XCLAIM s g b 0 1 RETRYCOUNT -1", "(ERR Invalid RETRYCOUNT option argument for XCLAIM, must be >= 0)"),
         ("XCLAIM s g b 0 1 RETRYCOUNT x", "(ERR Invalid RETRYCOUNT option argument for XCLAIM)"),
         ("XPENDING s g - + 10 b", "[]"),
         ("XCLAIM s g b 0 1 RETRYCOUNT 0", "[[1-0 [f v]]]"),
         ("XPENDING s g - + 10 b", "[[1-0 b 10 0]]"),
+        ("XCLAIM s g b 0 1 RETRYCOUNT -1", "[[1-0 [f v]]]"),
+        ("XPENDING s g - + 10 b", "[[1-0 b 10 1]]"),
+        // An entry that is released again becomes the last of the released ones.
+        ("XNACK s g FAIL IDS 2 1-0 1-0", "2"),
+        ("XNACK s g FAIL IDS 1 2 RETRYCOUNT 4", "1"),
+        ("XREADGROUP GROUP g c COUNT 1 CLAIM 9999 STREAMS s >", "{s=[[1-0 [f v] 1270 1]]}"),
+        ("XPENDING s g 2 + 10", "[[2-0 '' -1 4]]"),
     ]);
 }

@@ -90,7 +90,7 @@ fn trims_approximately(command: &Command) -> bool {
         Command::Append(Append { trim: Some(policy), .. }) | Command::Trim(Trim { policy, .. }) => policy,
         _ => return false,
     };
-    policy.approximate && policy.references == References::Keep
+    policy.approximate && policy.node_size.is_none() && policy.references == References::Keep
 }
 
 /// Accepts the observed refusal if it is that of an operation after one whose result the model does not know.

@@ -1,4 +1,4 @@
-//! Sections 4.9 and 4.11 to 4.17: groups and their pending entries. Times follow section 5.
+//! Groups and their pending entries.
 
 use millstream_streams::limits::{AUTOCLAIM_SCAN_FACTOR, COUNT_MAX, DELIVERY_COUNT_MAX};
 use millstream_streams::*;
@@ -38,7 +38,7 @@ impl Level {
     }
 }
 
-/// The limits of a reply (section 4.10, MAXCOUNT and MAXSIZE), and that of all replies of a batch.
+/// The limits of a reply, and that of all replies of a batch.
 pub(crate) struct Budget<'a> {
     entries: u64,
     /// 0: no limit.
@@ -96,17 +96,17 @@ fn group_not_found(stream: &StreamName, group: &GroupName) -> Refusal {
 }
 
 impl Model {
-    /// The stream of an XGROUP command, which distinguishes a missing stream from a missing group (section 4.9).
+    /// The stream of an XGROUP command, which distinguishes a missing stream from a missing group.
     fn named_stream(&mut self, name: &StreamName) -> Result<&mut Stream, Refusal> {
         self.streams.get_mut(name).ok_or_else(|| Refusal::StreamNotFound { stream: name.clone() })
     }
 
-    /// Section 4.9, CREATE.
+    /// XGROUP CREATE.
     pub(crate) fn create_group(&mut self, index: u64, command: &CreateGroup) -> Step<GroupCreated> {
-        let CreateGroup { stream: name, group, position, create_stream, entries_read } = command;
+        let CreateGroup { stream: name, group, position, create_stream, entries_read, defaults } = command;
         if *create_stream && !self.streams.contains_key(name) {
             self.corners.reach("4.9 MKSTREAM made the stream");
-            self.streams.insert(name.clone(), Stream::default());
+            self.streams.insert(name.clone(), Stream::new(*defaults));
         }
         let stream = self.named_stream(name)?;
         if stream.groups.contains_key(group) {
@@ -118,7 +118,7 @@ impl Model {
         Ok(GroupCreated {})
     }
 
-    /// Section 4.9, SETID.
+    /// XGROUP SETID.
     pub(crate) fn set_group_position(&mut self, index: u64, command: &SetGroupPosition) -> Step<GroupPositionSet> {
         let SetGroupPosition { stream: name, group: group_name, position, entries_read } = command;
         let stream = self.named_stream(name)?;
@@ -133,7 +133,7 @@ impl Model {
         Ok(GroupPositionSet {})
     }
 
-    /// Section 4.9, DESTROY.
+    /// XGROUP DESTROY.
     pub(crate) fn delete_group(&mut self, index: u64, command: &DeleteGroup) -> Step<GroupDeleted> {
         let stream = self.named_stream(&command.stream)?;
         let existed = stream.groups.remove(&command.group).is_some();
@@ -144,7 +144,7 @@ impl Model {
         Ok(GroupDeleted { existed })
     }
 
-    /// Section 4.9, CREATECONSUMER.
+    /// XGROUP CREATECONSUMER.
     pub(crate) fn create_consumer(&mut self, index: u64, command: &CreateConsumer) -> Step<ConsumerCreated> {
         let CreateConsumer { stream: name, group, consumer } = command;
         let now_ms = self.clock_ms;
@@ -158,7 +158,7 @@ impl Model {
         Ok(ConsumerCreated { created })
     }
 
-    /// Section 4.9, DELCONSUMER: discards the consumer's pending entries.
+    /// XGROUP DELCONSUMER: discards the consumer's pending entries.
     pub(crate) fn delete_consumer(&mut self, index: u64, command: &DeleteConsumer) -> Step<ConsumerDeleted> {
         let DeleteConsumer { stream: name, group, consumer } = command;
         let stream = self.named_stream(name)?;
@@ -173,11 +173,11 @@ impl Model {
         Ok(ConsumerDeleted { pending })
     }
 
-    /// Section 4.11.
+    /// XREADGROUP.
     pub(crate) fn read_group(&mut self, index: u64, command: &ReadGroup) -> Step<Delivered> {
         let ReadGroup { group: group_name, consumer, streams, count, no_ack, bytes_max, total_max, claim_min_idle_ms } =
             command;
-        // An invalid stream refuses the whole command before anything is delivered (section 4.10).
+        // An invalid stream refuses the whole command before anything is delivered.
         for GroupRead { stream, .. } in streams {
             if self.group_mut(stream, group_name).is_none() {
                 return Err(group_not_found(stream, group_name).into());
@@ -212,7 +212,7 @@ impl Model {
         Ok(Delivered { streams: deliveries, more: budget.cut })
     }
 
-    /// Section 4.12.
+    /// XACK.
     pub(crate) fn ack(&mut self, index: u64, command: &Ack) -> Step<Acked> {
         let Ack { stream, group, ids } = command;
         let Some(stream) = self.streams.get_mut(stream) else { return Ok(Acked { acknowledged: 0 }) };
@@ -228,7 +228,7 @@ impl Model {
         Ok(Acked { acknowledged })
     }
 
-    /// Section 4.13.
+    /// XACKDEL.
     pub(crate) fn ack_and_delete(&mut self, index: u64, command: &AckAndDelete) -> Step<AckedAndDeleted> {
         let AckAndDelete { stream, group: group_name, ids, references } = command;
         let nothing = AckedAndDeleted { results: vec![Removal::NotFound; ids.len()] };
@@ -262,7 +262,7 @@ impl Model {
         Ok(AckedAndDeleted { results })
     }
 
-    /// Section 4.14.
+    /// XNACK.
     pub(crate) fn nack(&mut self, index: u64, command: &Nack) -> Step<Nacked> {
         let Nack { stream: name, group: group_name, ids, mode, delivery_count, force, skip_released } = command;
         let missing = || group_not_found(name, group_name);
@@ -305,7 +305,7 @@ impl Model {
         Ok(Nacked { released })
     }
 
-    /// Section 4.16.
+    /// XCLAIM.
     pub(crate) fn claim(&mut self, index: u64, command: &Claim) -> Step<Claimed> {
         let Claim {
             stream: name,
@@ -382,7 +382,7 @@ impl Model {
         Ok(Claimed { ids: claimed, more: budget.cut })
     }
 
-    /// Section 4.17.
+    /// XAUTOCLAIM.
     pub(crate) fn auto_claim(&mut self, index: u64, command: &AutoClaim) -> Step<AutoClaimed> {
         let AutoClaim { stream: name, group: group_name, consumer, min_idle_ms, start, count, ids_only } = command;
         let now_ms = self.clock_ms;
@@ -439,7 +439,7 @@ impl Model {
 }
 
 impl Stream {
-    /// The position of a group, and how many entries it counts as read (section 4.9).
+    /// The position of a group, and how many entries it counts as read.
     fn place(&self, position: GroupPosition, entries_read: Option<u64>) -> (EntryId, Option<u64>) {
         let last_id = match position {
             GroupPosition::After(id) => id,

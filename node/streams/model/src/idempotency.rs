@@ -1,4 +1,4 @@
-//! Section 4.2: idempotent production.
+//! Idempotent production.
 
 use millstream_streams::*;
 

@@ -1,4 +1,4 @@
-//! Section 7, line by line: how many entries a group has read, and how many it has not.
+//! How many entries a group has read, and how many it has not.
 
 use millstream_streams::limits::ENTRIES_ADDED_MAX;
 use millstream_streams::*;
@@ -46,7 +46,7 @@ pub(crate) fn entries_read_after(stream: &Stream, group: &Group, id: EntryId) ->
     assert!(id > group.last_id);
     match group.entries_read {
         Some(read) if group.last_id >= stream.first_id() && !tombstones_after(stream, group.last_id) => {
-            // The specification has no limit here, but a signed number needs one.
+            // Redis has no limit here, but a signed number needs one.
             Some((read + 1).min(ENTRIES_ADDED_MAX))
         }
         _ if stream.entries_added > 0 => estimate(stream, id),

@@ -1,9 +1,9 @@
-//! A reference model of the state machine: a second implementation, written from the specification of Redis Streams and
+//! A reference model of the state machine: a second implementation, written from the behaviour of Redis Streams and
 //! independently of the first. It uses plain vectors and linear searches.
 //!
 //! [`Model::step`] applies a command and checks the observed outcome. Where the state machine has a choice (an
 //! approximate trim deletes whole blocks, which the model does not have), the model checks the limits of the choice and
-//! adopts it. Section numbers in comments refer to the specification in the repository's reference material.
+//! adopts it.
 //!
 //! Two programs compare the state machine with the model: `tests/model` of millstream-streams, after each command and
 //! with all queries; and the witness of the simulator, which replays the log of a cluster. Only the latter uses

@@ -1,4 +1,4 @@
-//! Sections 4.4, 4.10, 4.15 and 4.18: queries.
+//! Queries.
 
 use std::collections::BTreeMap;
 
@@ -83,7 +83,7 @@ impl Model {
         found.ok_or_else(|| Refusal::GroupNotFound { stream: stream.clone(), group: group.clone() })
     }
 
-    /// Section 4.4.
+    /// XRANGE and XREVRANGE.
     fn range(&mut self, query: &RangeQuery, budget: &mut Budget<'_>) -> Answer {
         let RangeQuery { stream, start, end, reverse, count } = query;
         let entries = self.streams.get(stream).map_or(&[][..], |stream| &stream.entries);
@@ -95,7 +95,7 @@ impl Model {
         Answer::Entries { more: ids.len() < entries.len(), ids }
     }
 
-    /// Section 4.10.
+    /// XREAD.
     fn read(&mut self, ReadStreams { streams, count, .. }: &ReadStreams, budget: &mut Budget<'_>) -> Vec<Found> {
         let none = Stream::default();
         let mut all = Vec::new();
@@ -104,7 +104,7 @@ impl Model {
             let after = match from {
                 ReadFrom::After(id) => *id,
                 ReadFrom::New => stream.last_id,
-                // For an empty stream the specification says 0-0, and the state machine uses the last id. There is no
+                // For an empty stream Redis uses 0-0, and the state machine uses the last id. There is no
                 // entry between the two, and there can be none, unless XSETID lowers the last id while a reader waits.
                 ReadFrom::Last => stream.entries.last().map_or(stream.last_id, |last| last.id.prev().unwrap()),
             };
@@ -118,7 +118,7 @@ impl Model {
         all
     }
 
-    /// Section 4.15, summary.
+    /// XPENDING without a range.
     pub fn pending_summary(&self, stream: &StreamName, group: &GroupName) -> Result<PendingSummary, Refusal> {
         let group = self.group(stream, group)?;
         let mut consumers = BTreeMap::new();
@@ -136,7 +136,7 @@ impl Model {
         })
     }
 
-    /// Section 4.15, extended.
+    /// XPENDING with a range.
     pub fn pending_list(&self, query: &PendingQuery) -> Result<PendingPage, Refusal> {
         let PendingQuery { stream, group, start, end, count, consumer, min_idle_ms } = query;
         let describe = |pending: &Pending| PendingEntry {
@@ -158,7 +158,7 @@ impl Model {
         Ok(PendingPage { entries: found, next: None })
     }
 
-    /// Section 4.18, CONSUMERS.
+    /// XINFO CONSUMERS.
     pub fn consumers(&self, stream: &StreamName, group: &GroupName) -> Result<Vec<ConsumerInfo>, Refusal> {
         self.stream(stream)?;
         let group = self.group(stream, group)?;
@@ -171,7 +171,7 @@ impl Model {
         Ok(group.consumers.iter().map(describe).collect())
     }
 
-    /// Section 4.18, STREAM FULL.
+    /// XINFO STREAM FULL.
     pub fn details(&self, stream: &StreamName, count: u32) -> Result<StreamDetails, Refusal> {
         self.details_within(stream, count, &mut Budget::new(0, 0, &mut Level::default()))
     }
@@ -219,7 +219,7 @@ impl Model {
         Ok(StreamDetails { info: stream.info(), groups, truncated: budget.cut })
     }
 
-    /// When CLAIM can take the next entry (section 8, "CLAIM timer"), considering only entries that become claimable
+    /// When CLAIM can take the next entry, considering only entries that become claimable
     /// after `after`. The second value contains earlier times that are also accepted: those of deleted entries, which
     /// the state machine cannot always distinguish from existing ones.
     pub fn next_claimable_ms(
@@ -245,7 +245,7 @@ impl Model {
 }
 
 impl Stream {
-    /// Section 4.18, STREAM.
+    /// XINFO STREAM.
     pub fn info(&self) -> StreamInfo {
         StreamInfo {
             length: self.length(),
@@ -265,7 +265,7 @@ impl Stream {
         }
     }
 
-    /// Section 4.18, GROUPS.
+    /// XINFO GROUPS.
     pub fn groups_info(&self) -> Vec<GroupInfo> {
         let describe = |(name, group): (&GroupName, &Group)| GroupInfo {
             group: name.clone(),

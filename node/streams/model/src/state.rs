@@ -1,4 +1,4 @@
-//! The state of the model: section 1 of the specification, in plain vectors.
+//! The state of the model, in plain vectors.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::groups::Level;
 
 #[derive(Debug, Clone, Default)]
 pub struct Model {
-    /// The greatest time of all proposals (section 10, "wall clock").
+    /// The greatest time of all proposals.
     pub clock_ms: u64,
     pub streams: BTreeMap<StreamName, Stream>,
     pub corners: Corners,
@@ -20,7 +20,7 @@ pub struct Model {
     pub(crate) shared: Level,
 }
 
-/// How often each rule was applied, by the number of its section and a short description.
+/// How often each rule was applied, by a short description after a number that groups related rules.
 #[derive(Debug, Clone, Default)]
 pub struct Corners(pub BTreeMap<&'static str, u64>);
 
@@ -89,7 +89,7 @@ pub struct Group {
     /// `None`: unknown.
     pub entries_read: Option<u64>,
     /// Released entries first, in the order of their release; then by delivery time, and with equal times by their last
-    /// change (`pel_order` of the specification).
+    /// change.
     pub pending: Vec<Pending>,
     pub consumers: BTreeMap<ConsumerName, Consumer>,
 }
@@ -120,6 +120,16 @@ impl Model {
 }
 
 impl Stream {
+    /// An empty stream with the settings that its first command names.
+    pub(crate) fn new(defaults: Option<StreamDefaults>) -> Stream {
+        let mut stream = Stream::default();
+        if let Some(defaults) = defaults {
+            stream.config.idempotency_duration_s = defaults.idempotency_duration_s;
+            stream.config.idempotency_keys_max = defaults.idempotency_keys_max;
+        }
+        stream
+    }
+
     /// Number of entries.
     pub fn length(&self) -> u64 {
         self.entries.len() as u64
@@ -144,7 +154,7 @@ impl Stream {
         self.entries.iter().map(|entry| entry.fields.packed_len() as u64 + 16).sum()
     }
 
-    /// Section 4.6.
+    /// Whether a group has yet to deliver or acknowledge the entry.
     pub fn is_referenced(&self, id: EntryId) -> bool {
         let Some(min) = self.groups.values().map(|group| group.last_id).min() else { return false };
         id > min || self.groups.values().any(|group| group.find(id).is_some())
@@ -190,13 +200,13 @@ impl Group {
         pending
     }
 
-    /// Creates the consumer if it does not exist, and records its attempt (section 5).
+    /// Creates the consumer if it does not exist, and records its attempt.
     pub fn see(&mut self, consumer: &ConsumerName, now_ms: u64) {
         let seen = self.consumers.entry(consumer.clone()).or_insert(Consumer { seen_ms: now_ms, active_ms: None });
         seen.seen_ms = now_ms;
     }
 
-    /// Records that the consumer received an entry (section 5).
+    /// Records that the consumer received an entry.
     pub fn activate(&mut self, consumer: &ConsumerName, now_ms: u64) {
         self.consumers.get_mut(consumer).unwrap().active_ms = Some(now_ms);
     }

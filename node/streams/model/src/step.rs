@@ -38,7 +38,7 @@ impl Model {
 
     /// Prepares the model for a command.
     pub(crate) fn begin(&mut self, proposal: &Proposal) {
-        // Section 10, "wall clock".
+        // The clock never goes back.
         self.clock_ms = self.clock_ms.max(proposal.at_ms);
         self.changes.clear();
         self.payloads.clear();
@@ -207,7 +207,7 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
             require(*count <= COUNT_MAX, too_large(COUNT_MAX.into()));
         }
         Command::ReadGroup(ReadGroup { streams, count, total_max, .. }) => {
-            // Section 4.10: MAXCOUNT is not smaller than COUNT.
+            // MAXCOUNT is not smaller than COUNT.
             require(*total_max == 0 || count <= total_max, invalid());
             require(!streams.is_empty(), invalid());
             require(streams.len() <= GROUP_READ_STREAMS_MAX, too_large(GROUP_READ_STREAMS_MAX as u64));
@@ -277,7 +277,7 @@ fn count_of(query: &Query) -> u32 {
     }
 }
 
-/// LIMIT requires `~` (section 4.1).
+/// LIMIT requires `~`.
 fn is_well_formed(policy: &TrimPolicy) -> bool {
     policy.approximate || policy.limit.is_none()
 }

@@ -1,5 +1,4 @@
-//! Sections 2.2, 4.1 and 4.5 to 4.8: commands that change a stream and its entries; and the settings, which are an
-//! extension.
+//! Commands that change a stream, its entries and its settings.
 
 use millstream_streams::limits::ENTRIES_ADDED_MAX;
 use millstream_streams::*;
@@ -10,11 +9,11 @@ use crate::step::{Step, Stop};
 use crate::trimming;
 
 impl Model {
-    /// Section 4.1, "order of work".
+    /// XADD.
     pub(crate) fn append(&mut self, index: u64, command: &Append, observed: Option<&Outcome>) -> Step<Appended> {
-        let Append { stream: name, id, fields, no_create, trim, idempotency } = command;
+        let Append { stream: name, id, fields, no_create, trim, idempotency, defaults } = command;
         let now_ms = self.clock_ms;
-        let new = Stream::default();
+        let new = Stream::new(*defaults);
         let stream = match self.streams.get(name) {
             Some(stream) => stream,
             None if *no_create => return Err(Refusal::StreamNotFound { stream: name.clone() }.into()),
@@ -63,7 +62,7 @@ impl Model {
         Ok(Appended { id, trimmed, duplicate: false })
     }
 
-    /// Sections 4.5 and 4.6.
+    /// XDEL and XDELEX.
     pub(crate) fn delete_entries(&mut self, index: u64, command: &DeleteEntries) -> Step<EntriesDeleted> {
         let DeleteEntries { stream, ids, references } = command;
         let Some(stream) = self.streams.get_mut(stream) else {
@@ -80,7 +79,7 @@ impl Model {
         Ok(EntriesDeleted { results })
     }
 
-    /// Section 4.7.
+    /// XTRIM.
     pub(crate) fn trim(&mut self, index: u64, command: &Trim, observed: Option<&Outcome>) -> Step<Trimmed> {
         let Trim { stream, policy } = command;
         let Some(stream) = self.streams.get_mut(stream) else { return Ok(Trimmed { trimmed: 0 }) };
@@ -112,7 +111,7 @@ impl Model {
         Ok(AllDeleted { streams })
     }
 
-    /// Section 4.8.
+    /// XSETID.
     pub(crate) fn set_last_id(&mut self, index: u64, command: &SetLastId) -> Step<LastIdSet> {
         let SetLastId { stream: name, last_id, entries_added, max_deleted_id } = command;
         let too_small = |bound, id| Refusal::LastIdTooSmall { bound, id };
@@ -154,7 +153,7 @@ impl Model {
         Ok(LastIdSet {})
     }
 
-    /// Section 4.2, XCFGSET; and the retention, which is an extension.
+    /// XCFGSET; and the retention, which is an extension.
     pub(crate) fn configure_stream(&mut self, index: u64, command: &ConfigureStream) -> Step<StreamConfigured> {
         let ConfigureStream { stream: name, create_stream, idempotency_duration_s, idempotency_keys_max, retention } =
             command;
@@ -180,7 +179,7 @@ impl Model {
         Ok(StreamConfigured { config: stream.config })
     }
 
-    /// Section 4.2, XIDMPRECORD.
+    /// XIDMPRECORD.
     pub(crate) fn record_idempotency(&mut self, index: u64, command: &RecordIdempotency) -> Step<IdempotencyRecorded> {
         let RecordIdempotency { stream: name, producer, key, id } = command;
         let Some(stream) = self.streams.get_mut(name) else {
@@ -221,7 +220,7 @@ impl Model {
 }
 
 impl Stream {
-    /// Section 4.6, for one id. Also returns whether anything changed.
+    /// XDELEX, for one id. Also returns whether anything changed.
     pub(crate) fn delete(&mut self, id: EntryId, references: References, corners: &mut Corners) -> (Removal, bool) {
         let mut dropped = false;
         match references {
@@ -250,7 +249,7 @@ impl Stream {
     }
 }
 
-/// Section 2.2.
+/// The id of a new entry.
 fn choose_id(last_id: EntryId, new: NewId, now_ms: u64, corners: &mut Corners) -> Result<EntryId, Refusal> {
     if last_id == EntryId::MAX {
         return Err(Refusal::IdExhausted);

@@ -1,4 +1,4 @@
-//! Section 6, and retention: deleting the oldest entries.
+//! Trims and retention: deleting the oldest entries.
 
 use millstream_streams::limits::{BLOCK_ENTRIES, TRIM_APPROX_LIMIT_DEFAULT};
 use millstream_streams::*;
@@ -22,6 +22,15 @@ pub(crate) fn trim(
         (true, Some(limit)) => Some(limit),
         (true, None) => Some(TRIM_APPROX_LIMIT_DEFAULT),
     };
+    if let Some(size) = policy.node_size.filter(|_| policy.approximate) {
+        let exact = trim_entries(&mut stream.clone(), &wanted, References::Keep, None, corners);
+        let is_allowed = |end: &u64| {
+            limit.is_none_or(|limit| *end <= limit) && (*end <= exact || policy.references != References::Keep)
+        };
+        let allowed = node_ends(stream, size).filter(is_allowed).max().unwrap_or(0);
+        corners.reach_if(0 < allowed && allowed < exact, "6 approximate trim ended after a node");
+        return Ok(trim_entries(stream, &wanted, policy.references, Some(allowed), corners));
+    }
     if policy.approximate && policy.references == References::Keep {
         let mut exactly = stream.clone();
         let exact = trim_entries(&mut exactly, &wanted, References::Keep, None, corners);
@@ -43,6 +52,16 @@ pub(crate) fn trim(
     let trimmed = trim_entries(stream, &wanted, policy.references, limit, corners);
     corners.reach_if(policy.approximate && limit == Some(trimmed), "6 limit reached with DELREF or ACKED");
     Ok(trimmed)
+}
+
+/// For each node of this size, the number of entries up to its end.
+fn node_ends(stream: &Stream, size: NodeSize) -> impl Iterator<Item = u64> {
+    let length = stream.length();
+    let by_entries = (size.entries > 0).then_some(u64::from(size.entries));
+    let by_bytes = (size.bytes > 0 && length > 0).then(|| u64::from(size.bytes) / (stream.bytes() / length));
+    let full = by_entries.into_iter().chain(by_bytes).min().map(|full| full.max(1));
+    let removed = stream.entries_added.saturating_sub(length);
+    (1..=length).filter(move |end| *end == length || full.is_some_and(|full| (removed + end).is_multiple_of(full)))
 }
 
 /// Deletes the oldest entries while `wanted` returns true.

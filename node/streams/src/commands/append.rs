@@ -1,6 +1,7 @@
 use minicbor::{Decode, Encode};
 
 use super::{Apply, Context, Stop};
+use crate::config::StreamDefaults;
 use crate::digest::Summary;
 use crate::entry::Fields;
 use crate::entry_id::EntryId;
@@ -30,6 +31,9 @@ pub struct Append {
     /// Append only if the producer has not used this key before; only with [`NewId::Auto`]. `None`: always append.
     #[n(5)]
     pub idempotency: Option<Idempotency>,
+    /// The settings of the stream if this command creates it. `None`: [`StreamDefaults::BUILT_IN`].
+    #[n(6)]
+    pub defaults: Option<StreamDefaults>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -68,6 +72,7 @@ impl Apply for Append {
         if self.idempotency.is_some() && self.id != NewId::Auto {
             return Err(Refusal::invalid("idempotency", "only with an automatic id"));
         }
+        self.defaults.map_or(Ok(()), StreamDefaults::check)?;
         self.trim.map_or(Ok(()), |policy| policy.check("trim"))
     }
 
@@ -97,7 +102,7 @@ impl Apply for Append {
             None => {
                 // The id is checked before the stream is created: a refusal must not leave an empty stream.
                 let id = self.id.resolve(EntryId::MIN, now_ms)?;
-                (id, streams.get_or_create(&self.stream))
+                (id, streams.get_or_create(&self.stream, self.defaults))
             }
         };
         stream.entries.append(id, &self.fields);

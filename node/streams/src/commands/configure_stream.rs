@@ -1,9 +1,8 @@
 use minicbor::{Decode, Encode};
 
 use super::{Apply, Context, Stop};
-use crate::config::{Retention, StreamConfig};
+use crate::config::{Retention, StreamConfig, check_idempotency};
 use crate::error::Refusal;
-use crate::limits::{IDEMPOTENCY_DURATION_S_MAX, IDEMPOTENCY_KEYS_MAX};
 use crate::names::StreamName;
 
 /// Changes a stream's settings (XCFGSET). Settings that are `None` are unchanged; at least one is required.
@@ -40,8 +39,7 @@ impl Apply for ConfigureStream {
         if idempotency_duration_s.is_none() && idempotency_keys_max.is_none() && retention.is_none() {
             return Err(Refusal::invalid("settings", "at least one setting is needed"));
         }
-        check_range("idempotency_duration_s", idempotency_duration_s, IDEMPOTENCY_DURATION_S_MAX)?;
-        check_range("idempotency_keys_max", idempotency_keys_max, IDEMPOTENCY_KEYS_MAX)?;
+        check_idempotency(idempotency_duration_s, idempotency_keys_max)?;
         if retention.is_some_and(|retention| retention.max_age_ms == Some(0)) {
             return Err(Refusal::invalid("retention.max_age_ms", "must be at least 1"));
         }
@@ -52,7 +50,7 @@ impl Apply for ConfigureStream {
         let streams = &mut context.state.streams;
         let is_missing = streams.get(&self.stream).is_none();
         let stream = match is_missing && self.create_stream {
-            true => streams.get_or_create(&self.stream),
+            true => streams.get_or_create(&self.stream, None),
             false => streams.find_mut(&self.stream)?,
         };
         let old = *stream.config();
@@ -73,14 +71,5 @@ impl Apply for ConfigureStream {
             streams.refresh_retained(&self.stream);
         }
         Ok(StreamConfigured { config })
-    }
-}
-
-/// Refuses a given value that is not between 1 and `max`.
-fn check_range(field: &str, value: Option<u32>, max: u32) -> Result<(), Refusal> {
-    match value {
-        Some(0) => Err(Refusal::invalid(field, "must be at least 1")),
-        Some(value) => Refusal::check_limit(field, value.into(), max.into()),
-        None => Ok(()),
     }
 }

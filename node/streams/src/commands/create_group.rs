@@ -1,6 +1,7 @@
 use minicbor::{Decode, Encode};
 
 use super::{Apply, Context, Stop};
+use crate::config::StreamDefaults;
 use crate::entry_id::EntryId;
 use crate::error::Refusal;
 use crate::group::Group;
@@ -22,6 +23,9 @@ pub struct CreateGroup {
     /// Number of entries that the group counts as read, at most those ever appended. `None`: unknown.
     #[n(4)]
     pub entries_read: Option<u64>,
+    /// The settings of the stream if this command creates it. `None`: [`StreamDefaults::BUILT_IN`].
+    #[n(5)]
+    pub defaults: Option<StreamDefaults>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -41,6 +45,10 @@ pub enum GroupPosition {
 impl Apply for CreateGroup {
     type Reply = GroupCreated;
 
+    fn check(&self) -> Result<(), Refusal> {
+        self.defaults.map_or(Ok(()), StreamDefaults::check)
+    }
+
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupCreated, Stop> {
         let streams = &mut context.state.streams;
         match streams.get(&self.stream) {
@@ -51,7 +59,7 @@ impl Apply for CreateGroup {
             _ => {}
         }
         let incarnation = streams.next_incarnation();
-        let stream = streams.get_or_create(&self.stream);
+        let stream = streams.get_or_create(&self.stream, self.defaults);
         let counters = stream.entries.counters();
         let entries_read = counters.cap_entries_read(self.entries_read);
         let group = Group::new(incarnation, self.position.resolve(counters), entries_read);

@@ -1,6 +1,7 @@
 //! Commands: everything that changes the state. Each has a file with its arguments, its reply and its implementation.
 //!
-//! The table below lists them. To add a command, create its file, its `mod` line and its line in the table.
+//! The table below lists them. To add a command, create its file, its `mod` line, its line in the table and its arm in
+//! [`Command::growth`].
 
 mod ack;
 mod ack_and_delete;
@@ -367,7 +368,7 @@ impl Command {
             Command::Nack(nack) => nack.skip_released.is_some(),
             Command::OpenSession(open) => open.owner.is_some(),
             Command::Batch(batch) => batch.operations.iter().any(Command::is_newer_than_first_release),
-            _ => false,
+            command => command.has_node_settings(),
         }
     }
 
@@ -381,8 +382,38 @@ impl Command {
                 let operations = batch.operations.into_iter().map(Command::for_first_release).collect();
                 Batch { operations, ..batch }.into()
             }
-            command => command,
+            command => command.without_node_settings(),
         }
+    }
+
+    /// Whether the command has settings of the node that received it: defaults of a new stream, or a node size.
+    pub fn has_node_settings(&self) -> bool {
+        match self {
+            Command::Append(append) => {
+                append.defaults.is_some() || append.trim.is_some_and(|policy| policy.node_size.is_some())
+            }
+            Command::CreateGroup(create) => create.defaults.is_some(),
+            Command::Trim(trim) => trim.policy.node_size.is_some(),
+            Command::Batch(batch) => batch.operations.iter().any(Command::has_node_settings),
+            _ => false,
+        }
+    }
+
+    /// Removes those settings, which replicas of earlier versions would ignore.
+    pub fn without_node_settings(mut self) -> Command {
+        match &mut self {
+            Command::Append(append) => {
+                append.defaults = None;
+                append.trim.iter_mut().for_each(|policy| policy.node_size = None);
+            }
+            Command::CreateGroup(create) => create.defaults = None,
+            Command::Trim(trim) => trim.policy.node_size = None,
+            Command::Batch(batch) => {
+                batch.operations = batch.operations.drain(..).map(Command::without_node_settings).collect();
+            }
+            _ => {}
+        }
+        self
     }
 }
 

@@ -28,8 +28,9 @@ pub struct Nack {
     /// Also release entries that are not pending, if they are in the stream (FORCE). Their delivery count starts at 0.
     #[n(5)]
     pub force: bool,
-    /// Ignore entries that were already released, as Redis does, so that a repeated id is counted once. A proposal
-    /// without this field, as the first release writes it, releases them again.
+    /// Ignore entries that were already released. Only the log entries of earlier nodes have this field, and they must
+    /// be applied as they were then. Without it, as in Redis, such an entry is counted again, gets the delivery count of
+    /// this command, and becomes the last of the released entries.
     #[n(6)]
     pub skip_released: Option<bool>,
 }

@@ -96,7 +96,7 @@ mod tests {
         for (last_id, entries_added, max_deleted_id, expected) in cases {
             let mut state = State::new();
             let stream = StreamName::new("s").unwrap();
-            let entries = &mut state.streams.get_or_create(&stream).entries;
+            let entries = &mut state.streams.get_or_create(&stream, None).entries;
             for ms in [1, 2, 3, 5] {
                 entries.append(id(ms), &Fields::from_pairs([("f", "v")]).unwrap());
             }

@@ -28,7 +28,7 @@ pub(crate) fn command(
                 },
             };
             let trim = policy(args, "_", flag)?;
-            let idempotency = idempotency(args)?;
+            let (idempotency, defaults) = (idempotency(args)?, defaults(args)?);
             let mut pairs = Vec::new();
             while let Some(pair) = args.next_key() {
                 pairs.push(pair);
@@ -37,7 +37,7 @@ pub(crate) fn command(
                 pairs.push(("n", "1"));
             }
             let fields = Fields::from_pairs(pairs)?;
-            Append { id, no_create: flag("no_create"), trim, idempotency, ..append(stream, fields) }.into()
+            Append { id, no_create: flag("no_create"), trim, idempotency, defaults, ..append(stream, fields) }.into()
         }
         "delete" => DeleteEntries { stream: stream(args)?, ids: ids(args)?, references }.into(),
         "trim" => Trim { stream: stream(args)?, policy: policy(args, "", flag)?.ok_or("no threshold")? }.into(),
@@ -119,6 +119,7 @@ fn of_group(
             position: position(args)?,
             create_stream: flag("create_stream"),
             entries_read: key(args, "entries_read")?,
+            defaults: defaults(args)?,
         }
         .into(),
         "set_position" => {
@@ -255,7 +256,7 @@ pub(crate) fn pending(stream: StreamName, count: u32, args: &mut ArgumentConsume
 
 /// An append without options.
 pub(crate) fn append(stream: StreamName, fields: Fields) -> Append {
-    Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None }
+    Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None, defaults: None }
 }
 
 fn idempotency(args: &mut ArgumentConsumer<'_>) -> Result<Option<Idempotency>> {
@@ -277,8 +278,18 @@ fn policy(args: &mut ArgumentConsumer<'_>, prefix: &str, flag: &dyn Fn(&str) -> 
     let max_length = key(args, &format!("{prefix}maxlen"))?.map(TrimThreshold::MaxLength);
     let min_id = key(args, &format!("{prefix}minid"))?.map(TrimThreshold::MinId);
     let limit = key(args, &format!("{prefix}limit"))?;
+    let bytes = key(args, &format!("{prefix}node_bytes"))?.unwrap_or(0);
+    let node_size = key(args, &format!("{prefix}node_entries"))?.map(|entries| NodeSize { entries, bytes });
     let (approximate, references) = (flag("approximate"), references(flag));
-    Ok(max_length.or(min_id).map(|threshold| TrimPolicy { threshold, approximate, limit, references }))
+    Ok(max_length.or(min_id).map(|threshold| TrimPolicy { threshold, approximate, limit, references, node_size }))
+}
+
+fn defaults(args: &mut ArgumentConsumer<'_>) -> Result<Option<StreamDefaults>> {
+    let both = key(args, "_duration")?.zip(key(args, "_keys_max")?);
+    Ok(both.map(|(idempotency_duration_s, idempotency_keys_max)| StreamDefaults {
+        idempotency_duration_s,
+        idempotency_keys_max,
+    }))
 }
 
 fn retention(args: &mut ArgumentConsumer<'_>, references: References) -> Result<Option<Retention>> {

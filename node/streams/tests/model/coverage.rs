@@ -282,6 +282,7 @@ const CORNERS: &[&str] = &[
     "6 ACKED trim passed over an entry",
     "6 ACKED trim removed an entry behind one that it passed over",
     "6 DELREF trim dropped a reference",
+    "6 approximate trim ended after a node",
     "6 approximate trim removed blocks",
     "6 approximate trim removed less than an exact one would",
     "6 limit reached with DELREF or ACKED",

@@ -177,7 +177,8 @@ impl Generator {
             Kind::CreateGroup => {
                 let (position, entries_read) = (self.position(stream), self.entries_read(stream));
                 let create_stream = self.random.once_in(2);
-                CreateGroup { stream: name, group, position, create_stream, entries_read }.into()
+                CreateGroup { stream: name, group, position, create_stream, entries_read, defaults: self.defaults() }
+                    .into()
             }
             Kind::SetGroupPosition => {
                 let (position, entries_read) = (self.position(stream), self.entries_read(stream));
@@ -199,7 +200,7 @@ impl Generator {
                 mode: self.random.pick(&[NackMode::Silent, NackMode::Fail, NackMode::Fail, NackMode::Fatal]),
                 delivery_count: self.delivery_count(),
                 force: self.random.once_in(3),
-                skip_released: self.random.pick(&[None, Some(true), Some(true)]),
+                skip_released: self.random.pick(&[None, None, Some(true)]),
             }
             .into(),
             Kind::Claim => Claim {
@@ -276,7 +277,7 @@ impl Generator {
         let crowded = there.is_some_and(|there| there.entries.len() > 20);
         let trim = self.random.once_in(if crowded { 2 } else { 10 }).then(|| self.policy(there));
         let (fields, no_create) = (self.fields(), self.random.once_in(8));
-        Append { stream, id, fields, no_create, trim, idempotency }
+        Append { stream, id, fields, no_create, trim, idempotency, defaults: self.defaults() }
     }
 
     fn fields(&mut self) -> Fields {
@@ -307,7 +308,18 @@ impl Generator {
         };
         let approximate = self.random.once_in(3);
         let limit = (self.random.once_in(2) && (approximate || self.random.once_in(20))).then(|| self.random.below(6));
-        TrimPolicy { threshold, approximate, limit, references: self.references() }
+        let node_size = self.random.seldom(2, |random| NodeSize {
+            entries: random.pick(&[0, 1, 2, 3, 7, 150]),
+            bytes: random.pick(&[0, 0, 1, 100, 4096]),
+        });
+        TrimPolicy { threshold, approximate, limit, references: self.references(), node_size }
+    }
+
+    fn defaults(&mut self) -> Option<StreamDefaults> {
+        self.random.seldom(4, |random| StreamDefaults {
+            idempotency_duration_s: random.pick(&[1, 2, 86_400]),
+            idempotency_keys_max: random.pick(&[1, 2, 10_000]),
+        })
     }
 
     fn references(&mut self) -> References {

@@ -1,5 +1,5 @@
 //! Compares the state machine with a reference model (`millstream-streams-model`): a second implementation, written
-//! independently from the specification of Redis Streams.
+//! independently from the behaviour of Redis Streams.
 //!
 //! Both get the same random commands. After each command the outcomes must be equal, and so must everything that can be
 //! read of the affected streams; every few commands, everything that can be read at all. Where the state machine has a

@@ -118,8 +118,15 @@ impl Line {
             TrimThreshold::MinId(id) => self.key(&format!("{prefix}minid"), id),
         };
         line.maybe(&format!("{prefix}limit"), policy.limit)
+            .maybe(&format!("{prefix}node_entries"), policy.node_size.map(|size| size.entries))
+            .maybe(&format!("{prefix}node_bytes"), policy.node_size.map(|size| size.bytes))
             .tag(policy.approximate, "approximate")
             .references(policy.references)
+    }
+
+    fn defaults(self, defaults: Option<StreamDefaults>) -> Line {
+        self.maybe("_duration", defaults.map(|defaults| defaults.idempotency_duration_s))
+            .maybe("_keys_max", defaults.map(|defaults| defaults.idempotency_keys_max))
     }
 
     fn position(self, position: GroupPosition) -> Line {
@@ -146,7 +153,7 @@ fn quoted(word: &str) -> String {
 fn tell(text: &mut String, command: &Command) {
     let mut who = None;
     let line = match command {
-        Command::Append(Append { stream, id, fields, no_create, trim, idempotency }) => {
+        Command::Append(Append { stream, id, fields, no_create, trim, idempotency, defaults }) => {
             let mut line = Line::new("append").word(stream);
             line = match id {
                 NewId::Auto => line,
@@ -162,7 +169,7 @@ fn tell(text: &mut String, command: &Command) {
                     if value.len() > 100 { format!("{} bytes", value.len()) } else { value.escape_ascii().to_string() };
                 line = line.key(&name.escape_ascii().to_string(), value);
             }
-            line = line.tag(*no_create, "no_create");
+            line = line.defaults(*defaults).tag(*no_create, "no_create");
             match trim {
                 Some(policy) => line.policy("_", policy),
                 None => line,
@@ -174,12 +181,13 @@ fn tell(text: &mut String, command: &Command) {
         Command::Trim(Trim { stream, policy }) => Line::new("trim").word(stream).policy("", policy),
         Command::DeleteStream(DeleteStream { stream }) => Line::new("delete_stream").word(stream),
         Command::DeleteAll(DeleteAll {}) => Line::new("delete_all"),
-        Command::CreateGroup(CreateGroup { stream, group, position, create_stream, entries_read }) => {
+        Command::CreateGroup(CreateGroup { stream, group, position, create_stream, entries_read, defaults }) => {
             Line::new("create_group")
                 .word(stream)
                 .word(group)
                 .position(*position)
                 .maybe("entries_read", *entries_read)
+                .defaults(*defaults)
                 .tag(*create_stream, "create_stream")
         }
         Command::SetGroupPosition(SetGroupPosition { stream, group, position, entries_read }) => {

@@ -221,8 +221,7 @@ impl Actor {
             Op::Nack { ids, silent } => {
                 let mode = if *silent { NackMode::Silent } else { NackMode::Fail };
                 let found = client.nack(Nack::new(stream, GROUP, ids.iter().copied()).mode(mode)).await?.released;
-                let owned = self.model.owned(ids) as u64;
-                wrong_unless(stream, op, found == owned, || format!("{found} were given back, not {owned}"))?;
+                wrong_unless(stream, op, found == ids.len() as u64, || format!("{found} were released"))?;
             }
             Op::Claim { consumer, ids } => {
                 let claim = Claim::new(stream, GROUP, CONSUMERS[*consumer]).ids(ids.iter().copied());

@@ -134,9 +134,6 @@ impl Model {
             }
             Op::Ack { ids } => self.each_pending(ids, |_| None),
             Op::Nack { ids, silent } => self.each_pending(ids, |pending| {
-                if pending.owner.is_none() {
-                    return Some(pending);
-                }
                 let deliveries = pending.deliveries.saturating_sub((*silent).into());
                 Some(Pending { owner: None, deliveries })
             }),
@@ -148,13 +145,6 @@ impl Model {
                 content.entries.retain(|kept| !ids.contains(&kept.id));
             }
         }
-    }
-
-    /// Number of these entries that a consumer owns.
-    pub(crate) fn owned(&self, ids: &[EntryId]) -> usize {
-        let pending = self.content.as_ref().map(|content| &content.pending);
-        let is_owned = |id: &&EntryId| pending.and_then(|all| all.get(*id)).is_some_and(|one| one.owner.is_some());
-        ids.iter().filter(is_owned).count()
     }
 
     fn each_pending(&mut self, ids: &[EntryId], change: impl Fn(Pending) -> Option<Pending>) {

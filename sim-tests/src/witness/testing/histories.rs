@@ -56,7 +56,15 @@ pub(super) fn group() -> GroupName {
 
 pub(super) fn append(put: &Put) -> Append {
     let fields = Fields::from_pairs([(b"content", &put.content[..])]).expect("small");
-    Append { stream: stream(&put.stream), id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None }
+    Append {
+        stream: stream(&put.stream),
+        id: NewId::Auto,
+        fields,
+        no_create: false,
+        trim: None,
+        idempotency: None,
+        defaults: None,
+    }
 }
 
 impl Generator {
@@ -143,7 +151,7 @@ impl Generator {
                 (Action::Ack { group: group_name(), ids: seen }, Some(Ack { stream, group, ids: few }.into()))
             }
             4 if !few.is_empty() => {
-                let (mode, delivery_count, force, skip_released) = (NackMode::Silent, None, false, Some(true));
+                let (mode, delivery_count, force, skip_released) = (NackMode::Silent, None, false, None);
                 let command = Nack { stream, group, ids: few, mode, delivery_count, force, skip_released };
                 (Action::Nack { group: group_name(), ids: seen }, Some(command.into()))
             }
@@ -164,6 +172,7 @@ impl Generator {
                     position: GroupPosition::End,
                     create_stream: true,
                     entries_read: None,
+                    defaults: None,
                 };
                 (Action::CreateGroup { group: group_name(), after: After::Arrival }, Some(command.into()))
             }

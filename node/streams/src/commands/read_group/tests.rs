@@ -35,7 +35,8 @@ impl Shop {
         let mut shop = Shop { state: State::new(), now_ms: 100, bytes_max: 0 };
         (1..=entries).for_each(|ms| shop.append(ms));
         let (stream, group, position) = (orders(), billing(), GroupPosition::After(EntryId::MIN));
-        shop.run(CreateGroup { stream, group, position, create_stream: true, entries_read: None }).unwrap();
+        shop.run(CreateGroup { stream, group, position, create_stream: true, entries_read: None, defaults: None })
+            .unwrap();
         shop
     }
 
@@ -58,7 +59,16 @@ impl Shop {
         // Eight packed bytes.
         let fields = Fields::from_pairs([("n", b"12345".to_vec())]).unwrap();
         let id = NewId::Explicit(id(ms));
-        self.run(Append { stream: orders(), id, fields, no_create: false, trim: None, idempotency: None }).unwrap();
+        self.run(Append {
+            stream: orders(),
+            id,
+            fields,
+            no_create: false,
+            trim: None,
+            idempotency: None,
+            defaults: None,
+        })
+        .unwrap();
     }
 
     fn delete(&mut self, ms: &[u64]) {
