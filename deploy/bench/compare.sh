@@ -15,8 +15,8 @@ alone and with two replicas, Millstream with one and three nodes, and etcd and N
 client has one connection and waits for each answer. The servers take turns, because the speed of a machine varies.
 Prints the medians as Markdown.
 
-Installs the other servers from the distribution if they are missing. What cannot be installed is left out, except
-Redis. Builds Millstream first, unless MILLSTREAM_NO_BUILD=1.
+Downloads Redis 8.8 with micromamba, unless SERVERS_REDIS names a redis-server. Installs etcd and NATS from the
+distribution if they are missing, or leaves them out. Builds Millstream first, unless MILLSTREAM_NO_BUILD=1.
 
   --seconds N       duration of each measurement [2]
   --rounds N        how often each one is made [5]
@@ -335,12 +335,12 @@ TEXT
 
 # Prints the versions of the other servers.
 versions() {
-  redis-server --version | grep -o 'v=[0-9.]*' | sed 's/v=/Redis /'
+  "$SERVERS_REDIS" --version | grep -o 'v=[0-9.]*' | sed 's/v=/Redis /'
   if $etcd; then etcd --version | sed -n 's/etcd Version:/etcd/p'; fi
   if $nats; then nats-server --version | sed 's/nats-server: v/NATS /'; fi
 }
 
-[[ -n ${SERVERS_REDIS:-} ]] || servers_install redis-server redis-server
+servers_find_redis
 etcd=false
 if servers_install etcd-server etcd && servers_install etcd-client etcdctl; then etcd=true; fi
 nats=false

@@ -101,6 +101,8 @@ def view(command: list[bytes], reply: Reply) -> View:
         return pairs(reply)
     if words[:2] in ([b"XINFO", b"GROUPS"], [b"XINFO", b"CONSUMERS"]):
         return Node(reply.kind, [pairs(item) for item in reply.items])
+    if name == b"XREADGROUP" and b"CLAIM" in (word.upper() for word in command):
+        return claimed(reply)
     if name == b"HELLO":
         return pairs(reply, {b"id", b"version", b"modules"})
     if name == b"KEYS":
@@ -124,6 +126,15 @@ def rows(reply: Reply, column: int) -> View:
         cells = [Leaf("time", cell) if at == column else exact(cell) for at, cell in enumerate(row.items)]
         listed.append(Node(row.kind, cells))
     return Node(reply.kind, listed)
+
+
+def claimed(reply: Reply) -> View:
+    """A reply of XREADGROUP with CLAIM, whose entries are rows of id, fields, idle time and delivery count."""
+    if reply.items is None:
+        return exact(reply)
+    if [item.kind for item in reply.items[2:]] == [b":", b":"]:
+        return Node(reply.kind, [Leaf("time", item) if at == 2 else exact(item) for at, item in enumerate(reply.items)])
+    return Node(reply.kind, [claimed(item) for item in reply.items])
 
 
 def pairs(reply: Reply, details: set[bytes] = DETAILS) -> View:

@@ -50,7 +50,7 @@ def address(text: str) -> tuple[str, int]:
 
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
-    parser.add_argument("--redis", type=address, required=True, help="HOST:PORT of a Redis 7.0")
+    parser.add_argument("--redis", type=address, required=True, help="HOST:PORT of a Redis 8.8")
     parser.add_argument(
         "--against",
         type=lambda text: [address(one) for one in text.split(",")],

@@ -43,7 +43,15 @@ class Sequence:
         self.near = (b"{client:1}", b"{client:2}") if is_one_node else (b"{client:2}", b"{client:2}")
 
     def make(self, commands: int) -> list[Step]:
+        if self.chance.random() < 0.08:
+            return self.node_trims()
         steps: list[Step] = []
+        if self.streams.level >= (8, 6) and self.chance.random() < 0.2:
+            duration, keys = self.chance.choice((b"100", b"500", b"0")), self.chance.choice((b"1", b"2", b"x"))
+            settings = [b"stream-idmp-duration", duration, b"stream-idmp-maxsize", keys]
+            # The other connections may belong to a node that does not have these settings.
+            if self.near[0] != self.near[1]:
+                steps.append(Pipeline([Command([b"CONFIG", b"SET", *settings])]))
         if self.chance.random() < 0.5:
             steps.append(Pipeline([Command([b"HELLO", b"3"])]))
             steps.append(Pipeline([Command([b"HELLO", b"3"])], connection=1))
@@ -57,6 +65,26 @@ class Sequence:
         if self.chance.random() < 0.1:
             steps.append(self.end())
         return steps
+
+    def node_trims(self) -> list[Step]:
+        """Trims with `~` in nodes of another size. Nothing else deletes entries, and the last one always remains."""
+        size = self.chance.choice((1, 2, 7, 10, 30, 120))
+        commands = [[b"CONFIG", b"SET", b"stream-node-max-entries", b"%d" % size]]
+        last = 0
+        for _ in range(12):
+            added = self.chance.randint(1, 40)
+            commands += [[b"XADD", b"s1", b"%d" % (last + n), b"f", b"v"] for n in range(1, added + 1)]
+            last += added
+            by_id = [b"MINID", b"~", b"%d" % self.chance.randint(0, last)]
+            trim = self.chance.choice((by_id, [b"MAXLEN", b"~", b"%d" % self.chance.randint(1, last)]))
+            trim += self.streams.options((0.7, [b"LIMIT", b"%d" % self.chance.randint(0, 4 * size)]))
+            if self.streams.level >= (8, 2):
+                trim += self.streams.options((0.4, self.streams.references()))
+            last += 1
+            add = [b"XADD", b"s1", *trim, b"%d" % last, b"f", b"v"]
+            commands += [[*add[:2], *add[-3:]], [b"XTRIM", b"s1", *trim]] if self.streams.maybe(0.5) else [add]
+            commands.append([b"XLEN", b"s1"])
+        return [self.pipeline([Command(arguments) for arguments in commands])]
 
     def steps(self) -> list[Step]:
         roll = self.chance.random()

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Sends the same random commands to Debian's redis-server and to a node, and compares the replies; see usage below.
+# Sends the same random commands to Redis 8.8 and to a node, and compares the replies; see usage below.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -17,7 +17,7 @@ differences between their replies. Fails if there is one that stated.py does not
   --against HOST:PORT  compare with this server instead of a node. ITS DATA ARE DELETED (FLUSHALL)
   --nodes 3            start three nodes instead of one, and send commands to two of them
   --self-test          compare two Redis servers: no difference may be found, but each planted fault must be
-  --redis-server P     start this Redis instead of Debian's. Rules for older versions do not apply to newer ones
+  --redis-server P     start this Redis instead of 8.8, which micromamba downloads. Rules for older versions do not apply to newer ones
   --seed N, --first N, --sequences N, --commands N, --kinds N, --report FILE: see differential.py
 TEXT
 }

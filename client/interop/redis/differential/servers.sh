@@ -1,11 +1,11 @@
 # shellcheck shell=bash
-# Starts and stops the servers that the test suites compare: Debian's redis-server and nodes. Sourced by run.sh in this
-# folder and by other suites. Needs bash 4.1, coreutils, and apt-get if redis-server is missing.
+# Starts and stops the servers that the test suites compare: Redis 8.8 and nodes. Sourced by run.sh in this
+# folder and by other suites. Needs bash 4.1, coreutils, and micromamba to download Redis once.
 #
 # The caller sets SERVERS_DIR to an empty folder and calls servers_stop in its EXIT trap. Only processes that were started
 # here receive signals.
 #
-# MILLSTREAM_NODE: a node binary; without it, one is built. SERVERS_REDIS: another Redis than Debian's.
+# MILLSTREAM_NODE: a node binary; without it, one is built. SERVERS_REDIS: another redis-server.
 
 SERVERS_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../../.." && pwd)
 SERVERS_HOST=127.0.0.1
@@ -52,6 +52,26 @@ servers_install() {
   return "$status"
 }
 
+# Sets SERVERS_REDIS to the reference, which it downloads from conda-forge into the user's cache folder, and puts its
+# redis-cli into the PATH. Does nothing if SERVERS_REDIS is set.
+servers_find_redis() {
+  local version=8.8.0
+  local folder=${XDG_CACHE_HOME:-$HOME/.cache}/millstream/redis-$version
+  [[ -z ${SERVERS_REDIS:-} ]] || return 0
+  if [[ ! -f $folder/complete ]]; then
+    command -v micromamba >/dev/null ||
+      servers_fail "micromamba is missing, which downloads Redis $version. Install it, or set SERVERS_REDIS to the path of a redis-server $version" ||
+      return
+    servers_say "downloading Redis $version"
+    rm -rf "$folder"
+    micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge \
+      "redis-server=$version" </dev/null >&2 || servers_fail "Redis $version cannot be downloaded" || return
+    touch "$folder/complete"
+  fi
+  SERVERS_REDIS=$folder/bin/redis-server
+  PATH=$PATH:$folder/bin
+}
+
 # Waits until a process listens at port $1. Fails with the end of the log $3 if the process $2 ends before.
 servers_await() {
   local waited
@@ -68,10 +88,10 @@ servers_await() {
 servers_start_redis() {
   local name=$1
   shift
-  [[ -n ${SERVERS_REDIS:-} ]] || servers_install redis-server redis-server
+  servers_find_redis
   servers_pick_port
   mkdir -p "$SERVERS_DIR/$name"
-  "${SERVERS_REDIS:-redis-server}" --port "$SERVERS_PORT" --bind "$SERVERS_HOST" --save '' --dir "$SERVERS_DIR/$name" \
+  "$SERVERS_REDIS" --port "$SERVERS_PORT" --bind "$SERVERS_HOST" --save '' --dir "$SERVERS_DIR/$name" \
     "$@" </dev/null >"$SERVERS_DIR/$name.log" 2>&1 &
   SERVERS_PID=$!
   SERVERS_PIDS+=("$SERVERS_PID")

@@ -16,15 +16,17 @@ from words import STREAM_COMMANDS
 Plant = Callable[[list[bytes], Reply], Reply]
 
 CONNECTIONS = 3
+# The settings that a sequence may change on its first connection, with their initial values.
+SETTINGS = [(b"stream-node-max-entries", b"100"), (b"stream-idmp-duration", b"100"), (b"stream-idmp-maxsize", b"100")]
 
 CONTAINERS = {b"XGROUP", b"XINFO", b"CLIENT", b"COMMAND", b"OBJECT", b"CONFIG"}
 KNOWN = set(STREAM_COMMANDS) | CONTAINERS
 KNOWN |= {b"PING", b"ECHO", b"SELECT", b"HELLO", b"AUTH", b"RESET", b"QUIT", b"MULTI", b"EXEC", b"DISCARD", b"WATCH"}
 KNOWN |= {b"UNWATCH", b"DEL", b"UNLINK", b"EXISTS", b"TYPE", b"DBSIZE", b"KEYS", b"SCAN", b"FLUSHALL", b"FLUSHDB"}
-KNOWN |= {b"SET", b"GET", b"XDELEX", b"XACKDEL"}
+KNOWN |= {b"SET", b"GET"}
 SUBCOMMANDS = {b"CREATE", b"SETID", b"DESTROY", b"CREATECONSUMER", b"DELCONSUMER", b"STREAM", b"GROUPS", b"CONSUMERS"}
 SUBCOMMANDS |= {b"ENCODING", b"SETNAME", b"GETNAME", b"ID", b"INFO", b"GETKEYS", b"UNBLOCK", b"KILL"}
-SUBCOMMANDS |= {b"REPLY", b"NO-EVICT"}
+SUBCOMMANDS |= {b"REPLY", b"NO-EVICT", b"GET", b"SET"}
 
 
 def name_of(command: list[bytes]) -> str:
@@ -106,6 +108,9 @@ class Sides:
             return None
         finally:
             run.close()
+            for control in self.control:
+                for setting in SETTINGS:
+                    control[0].ask(b"CONFIG", b"SET", *setting)
 
 
 class Run:

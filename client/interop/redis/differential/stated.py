@@ -285,16 +285,22 @@ def blocks(asked: Asked) -> str | None:
     return APART if is_trim and b"~" in asked.command and asked.command[1] in asked.past.counted_anew else None
 
 
-def negative_count(asked: Asked) -> str | None:
-    """XCLAIM with a negative RETRYCOUNT, which older versions ignore."""
-    refused = b"-ERR Invalid RETRYCOUNT option argument for XCLAIM, must be >= 0\r\n"
-    if not asked.is_named(b"XCLAIM") or asked.difference.got != refused:
+def claim_after_history(asked: Asked) -> str | None:
+    """CLAIM for a stream that follows one with an id. Redis ignores it there, so other entries may be delivered."""
+    words = [word.upper() for word in asked.command]
+    if not asked.is_named(b"XREADGROUP") or b"CLAIM" not in words or b"STREAMS" not in words:
         return None
-    if isinstance(asked.expected, Node) and asked.expected.items:
-        return APART
-    # It claimed nothing, or was refused by a later check.
-    asked.got = asked.expected
-    return EXPLAINED
+    streams = words[words.index(b"STREAMS") + 1 :]
+    ids = streams[len(streams) // 2 :]
+    is_after_history = any(id_ != b">" and b">" in ids[at:] for at, id_ in enumerate(ids))
+    return APART if is_after_history and isinstance(asked.got, Node) else None
+
+
+def negative_lag(asked: Asked) -> str | None:
+    """After XSETID has lowered entries-added below entries-read."""
+    is_lag = asked.is_named(b"XINFO") and asked.difference.path.endswith("/lag")
+    is_cut = asked.difference.expected.startswith(b":-") and asked.difference.got == b":0\r\n"
+    return asked.settled() if is_lag and is_cut else None
 
 
 ABOUT_NAMES = {b"KEYS", b"SCAN", b"DBSIZE"}
@@ -339,6 +345,7 @@ def is_odd_name(word: bytes) -> bool:
 
 
 OF_GROUPS = {b"XACK", b"XACKDEL", b"XGROUP", b"XREADGROUP", b"XCLAIM", b"XAUTOCLAIM", b"XSETID"}
+OF_GROUPS |= {b"XNACK", b"XCFGSET", b"XIDMPRECORD"}
 DELETIONS = {b"DEL", b"UNLINK", b"FLUSHALL", b"FLUSHDB"}
 
 
@@ -408,9 +415,10 @@ RULES = [
     Rule("XREAD +", "XREAD `+`", (7, 4), last_entry),
     Rule("text of unbalanced lists", "XREAD `+`", (7, 4), unbalanced),
     Rule("XSETID below a deleted id", "XSETID", (7, 2), deleted_id_kept),
-    Rule("XCLAIM with a negative count", "XCLAIM RETRYCOUNT", (8, 8), negative_count),
     Rule("names of streams, groups and consumers", "names of streams, groups and consumers", NEVER, names),
     Rule("what ~ removes after deletions", "XADD MAXLEN `~`", NEVER, blocks),
+    Rule("CLAIM after a history id", "XREADGROUP CLAIM", NEVER, claim_after_history),
+    Rule("negative lag", "XINFO GROUPS entries-read, lag", NEVER, negative_lag),
     Rule("names asked for in a transaction", "MULTI, EXEC", NEVER, names_after),
     Rule("what WATCH notices", "WATCH", NEVER, watch),
     Rule("entries-read and lag after deletions", "XINFO GROUPS entries-read, lag", (8, 3), counters),

@@ -46,6 +46,10 @@ class StreamCommands:
         ]
         if level >= (8, 2):
             weighted += [(4, self.delete_ex), (4, self.ack_delete)]
+        if level >= (8, 6):
+            weighted += [(4, self.add_once), (1, self.configure), (1, self.record)]
+        if level >= (8, 8):
+            weighted += [(9, self.nack)]
         self.makers = [maker for _, maker in weighted]
         # Each sequence prefers some commands and omits others. Otherwise, commands that delete data would prevail
         # everywhere.
@@ -161,8 +165,7 @@ class StreamCommands:
         if self.maybe(0.5 if how == [b"~"] else 0.04):
             limit = self.chance.choice((b"0", b"1", b"99", b"100", b"101", b"200", b"1000"))
             words += [b"LIMIT", limit if self.maybe(0.9) else self.chance.choice(ODD_NUMBERS)]
-        # Redis 8.2 ignores `~` with these options, 8.8 does not.
-        if self.level >= (8, 2) and self.maybe(0.3) and b"~" not in words:
+        if self.level >= (8, 2) and self.maybe(0.3):
             words = self.chance.choice(([*self.references(), *words], [*words, *self.references()]))
             return words
         # Sometimes LIMIT without a threshold.
@@ -171,6 +174,35 @@ class StreamCommands:
     def add(self, key: bytes) -> list[bytes]:
         options = self.options((0.05, [b"NOMKSTREAM"]), (0.07, self.trimming()))
         return [b"XADD", key, *options, self.new_id(key), *self.fields()]
+
+    def producer(self) -> bytes:
+        return self.chance.choice((b"p1", b"p2")) if self.maybe(0.97) else b""
+
+    def idempotent_id(self) -> bytes:
+        return self.chance.choice((b"i1", b"i2", b"i3")) if self.maybe(0.97) else b""
+
+    def add_once(self, key: bytes) -> list[bytes]:
+        once = self.chance.choice(([b"IDMP", self.producer(), self.idempotent_id()], [b"IDMPAUTO", self.producer()]))
+        options = self.options((1, once), (0.05, [b"NOMKSTREAM"]), (0.03, once))
+        self.auto_last = next(self.autos)
+        self.last[key] = max(self.last.get(key, (0, 0)), (FUTURE_MS, 0))
+        return [b"XADD", key, *options, b"*" if self.maybe(0.97) else self.id(), *self.fields()]
+
+    def configure(self, key: bytes) -> list[bytes]:
+        duration = self.chance.choice((b"100", b"500", b"86400", b"86401", b"0", b"x"))
+        return [b"XCFGSET", key, *self.options((0.5, [b"IDMP-DURATION", duration]), (0.7, [b"IDMP-MAXSIZE", self.count()]))]
+
+    def record(self, key: bytes) -> list[bytes]:
+        """With a generated id: the key of an old one has expired, which Redis notices only after up to a second."""
+        entry = b"{auto:%d}" % self.chance.randint(0, max(self.auto_last, 0))
+        return [b"XIDMPRECORD", key, self.producer(), self.idempotent_id(), entry]
+
+    def nack(self, key: bytes) -> list[bytes]:
+        mode = self.chance.choice((b"SILENT", b"FAIL", b"FATAL"))
+        ids = self.ids() + self.ids()
+        block = [b"IDS", b"%d" % len(ids) if self.maybe(0.95) else self.chance.choice(ODD_NUMBERS), *ids]
+        options = self.options((0.98, block), (0.25, [b"RETRYCOUNT", self.count()]), (0.4, [b"FORCE"]))
+        return [b"XNACK", key, self.group(), mode, *options]
 
     def length(self, key: bytes) -> list[bytes]:
         return [b"XLEN", key]
@@ -245,6 +277,8 @@ class StreamCommands:
         options = self.options(
             (0.6, [b"COUNT", self.count()]), (0.1, [b"NOACK"]), (0.15, [b"BLOCK", self.wait()])
         )
+        if self.level >= (8, 4) and self.maybe(0.2):
+            options += [b"CLAIM", self.min_idle()]
         ids = self.streams(key, lambda: b">" if self.maybe(0.7) else self.chance.choice((b"0", b"0", self.id())))
         return [b"XREADGROUP", b"GROUP", self.group(), self.consumer(), *options, *ids]
 

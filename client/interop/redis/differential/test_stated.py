@@ -126,12 +126,15 @@ class Stated(unittest.TestCase):
         self.assertEqual(self.outcome("XREADGROUP GROUP g c STREAMS a b 0", before, group), "same")
         self.assertIsNone(self.outcome("XREAD STREAMS a b 0", before, group))
 
-    def test_negative_count(self) -> None:
-        refused = b"-ERR Invalid RETRYCOUNT option argument for XCLAIM, must be >= 0\r\n"
-        claim = "XCLAIM s g c 0 1-0 RETRYCOUNT -1"
-        self.assertEqual(self.outcome(claim, array(), refused), "same")
-        self.assertEqual(self.outcome(claim, array("1-0"), refused), "apart")
-        self.assertIsNone(self.outcome("XCLAIM s g c 0 1-0", array(), b"-ERR other\r\n"))
+    def test_claim_after_history(self) -> None:
+        read = "XREADGROUP GROUP g c CLAIM 0 STREAMS a b "
+        self.assertEqual(self.outcome(read + "0 >", array(1), array(2)), "apart")
+        self.assertIsNone(self.outcome(read + "> 0", array(1), array(2)))
+        self.assertIsNone(self.outcome(read + "> >", array(1), array(2)))
+
+    def test_negative_lag(self) -> None:
+        self.assertEqual(self.outcome("XINFO GROUPS s", array(array("lag", -1)), array(array("lag", 0))), "same")
+        self.assertIsNone(self.outcome("XINFO GROUPS s", array(array("lag", 1)), array(array("lag", 0))))
 
     def test_names(self) -> None:
         refused = b"-ERR a stream name must not be empty\r\n"

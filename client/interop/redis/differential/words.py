@@ -18,6 +18,11 @@ STREAM_COMMANDS = [
     b"XCLAIM",
     b"XAUTOCLAIM",
     b"XINFO",
+    b"XDELEX",
+    b"XACKDEL",
+    b"XNACK",
+    b"XCFGSET",
+    b"XIDMPRECORD",
 ]
 
 # Invalid ids, and ids that only some commands accept.
@@ -67,7 +72,7 @@ ODD_NUMBERS = [
     b"-9223372036854775808",
     b"576460752303423488",
 ]
-# Without MAXCOUNT, KEEPREF and others that Redis 7.0 does not know, but later versions do.
+# Without MAXCOUNT and MAXSIZE, which Redis 8.8 does not know.
 ODD_WORDS = [
     b"COUNT",
     b"BLOCK",
@@ -89,6 +94,11 @@ ODD_WORDS = [
     b"RETRYCOUNT",
     b"LASTID",
     b"FULL",
+    b"KEEPREF",
+    b"DELREF",
+    b"ACKED",
+    b"IDS",
+    b"CLAIM",
     b"what",
     b"s1",
     b"g1",
@@ -140,6 +150,10 @@ def bounded(arguments: list[bytes]) -> list[bytes]:
             value = safe[at + 1]
             if argument.upper() == b"BLOCK" and value.isdigit() and not 0 < int(value) <= BLOCK_MS_MAX:
                 safe[at + 1] = b"5"
+            if argument.upper() == b"CLAIM":
+                settled(safe, at + 1)
+    if name == b"XCFGSET":
+        safe = [b"100" if was.upper() == b"IDMP-DURATION" and word == b"1" else word for was, word in zip([b"", *safe], safe)]
     if name in (b"XCLAIM", b"XAUTOCLAIM"):
         settled(safe, 4)
     if name == b"XPENDING" and len(safe) > 4 and safe[3].upper() == b"IDLE":

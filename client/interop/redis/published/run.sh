@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs published test suites of other projects against a node, or against Debian's redis-server; see usage below.
+# Runs published test suites of other projects against a node, or against Redis 8.8; see usage below.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -86,12 +86,12 @@ for package in json.load(sys.stdin)["packages"]:
   cp -r "$source/tests/support" "$source/tests/test_streams.rs" "$package/tests/"
   export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$cache/published}
   cargo test --quiet --locked --manifest-path "$package/Cargo.toml" --test test_streams --no-run </dev/null >&2
-  program=redis-server
   if [[ $server == node ]]; then
     servers_build
     program=$here/redis-rs/redis-server-stand-in.sh
   else
-    servers_install redis-server redis-server
+    servers_find_redis
+    program=$SERVERS_REDIS
   fi
   mkdir "$SERVERS_DIR/tests"
   for protocol in RESP2 RESP3; do
