@@ -3,7 +3,7 @@
 test.sh has the API server and the controllers of Kubernetes, but no container runtime, so this program takes the place of the
 kubelet. Pod N listens at ADDRESSES.(N+1), for example 127.20.0.1. Arguments and variables are those of the pod's specification,
 with names of pods replaced by addresses, and paths in the container by paths in FOLDER. For each pod, FOLDER also gets a log, and
-a script that runs a command as `kubectl exec` does.
+a script that runs a command as `kubectl exec` does. FOLDER/starts lists the starts of all pods, with times in milliseconds.
 """
 
 import base64
@@ -39,13 +39,18 @@ class Pod:
         self.container = pod["spec"]["containers"][0]
         self.status = ("", "")
         mounted = folder / "secrets" / self.name
-        disk = objects.get(("PersistentVolumeClaim", f"data-{self.name}"), pod)["metadata"]["uid"]
+        self.started = time.monotonic()
         here = {
             "/usr/bin/millstream": f"{programs}/millstream",
-            "/var/lib/millstream": str(folder / "disks" / disk),
             "/etc/millstream": str(mounted),
             "0.0.0.0": self.address,
         }
+        for mount in self.container["volumeMounts"]:
+            volume = next(volume for volume in pod["spec"]["volumes"] if volume["name"] == mount["name"])
+            if claim := volume.get("persistentVolumeClaim"):
+                disk = folder / "disks" / objects["PersistentVolumeClaim", claim["claimName"]]["metadata"]["uid"]
+                disk.mkdir(parents=True, exist_ok=True)
+                here[mount["mountPath"]] = str(disk)
         variables: dict[str, str] = {}
 
         def resolve(text: str) -> str:
@@ -65,7 +70,7 @@ class Pod:
             data = secret(source["secret"]["name"])
             for item in source["secret"].get("items") or [{"key": key, "path": key} for key in data]:
                 (mounted / item["path"]).write_bytes(data[item["key"]])
-        for variable in self.container["env"]:
+        for variable in self.container.get("env", []):
             match variable:
                 case {"value": value}:
                     variables[variable["name"]] = resolve(value)
@@ -76,6 +81,8 @@ class Pod:
 
         exports = shlex.join(f"{name}={value}" for name, value in variables.items())
         (folder / f"{self.name}.sh").write_text(f'exec env -i {exports} "$@"\n')
+        with (folder / "starts").open("a") as starts:
+            starts.write(f"{int(self.started * 1000)} {self.name}\n")
         command = self.container.get("command", ["/usr/bin/millstream-node"]) + self.container["args"]
         with (folder / f"{self.name}.log").open("ab") as log:
             self.process = subprocess.Popen([resolve(word) for word in command], env=variables, stdout=log, stderr=log)
@@ -84,6 +91,8 @@ class Pod:
         """Asks as the kubelet does."""
         if "readinessProbe" not in self.container:
             return True
+        if time.monotonic() < self.started + self.container["readinessProbe"].get("initialDelaySeconds", 0):
+            return False
         probe = self.container["readinessProbe"]["httpGet"]
         port = next(port["containerPort"] for port in self.container["ports"] if port["name"] == probe["port"])
         try:
@@ -121,7 +130,9 @@ def main(programs: str, addresses: str, folder: str) -> None:
             for pod in deleted:
                 pod.process.wait()
             for uid in pods.keys() - running.keys():
-                running[uid] = Pod(pods[uid], objects, programs, addresses, Path(folder))
+                claims = [volume.get("persistentVolumeClaim") for volume in pods[uid]["spec"]["volumes"]]
+                if all(("PersistentVolumeClaim", claim["claimName"]) in objects for claim in claims if claim):
+                    running[uid] = Pod(pods[uid], objects, programs, addresses, Path(folder))
             for pod in running.values():
                 pod.report()
     finally:

@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# Tests the Helm chart with the API server and the controllers of Kubernetes: installs it, changes the number of nodes, and
-# replaces a lost disk. pods.py runs the pods as processes. Needs Linux, python3, openssl and micromamba. Only the programs that
-# it downloads remain, in the user's cache folder.
+# Tests the Helm chart with the API server and the controllers of Kubernetes: installs it, changes the number of nodes, replaces
+# a lost disk, restarts the nodes, and restores a backup. pods.py runs the pods as processes. Needs Linux, python3, openssl and
+# micromamba. Only the programs that it downloads remain, in the user's cache folder.
+#
+# MILLSTREAM_KUBERNETES: the version, 1.29 or newer. The default is the last one that ignores minReadySeconds for these pods.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -48,7 +50,8 @@ wait_for() {
   done
 }
 
-cache=${XDG_CACHE_HOME:-$HOME/.cache}/millstream/kubernetes
+version=${MILLSTREAM_KUBERNETES:-1.33}
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/millstream/kubernetes-$version
 if [[ ! -f $cache/complete ]] && ! command -v micromamba >/dev/null; then
   cluster_say "skipped: micromamba is missing, which downloads Kubernetes"
   exit 0
@@ -57,7 +60,7 @@ if [[ ! -f $cache/complete ]]; then
   cluster_say "downloading Kubernetes"
   rm -rf "$cache"
   micromamba create --yes --quiet --prefix "$cache" --override-channels --channel conda-forge \
-    etcd kubernetes-client kubernetes-helm kubernetes-server >"$work/install.log" 2>&1 || {
+    etcd "kubernetes-client=$version" kubernetes-helm "kubernetes-server=$version" >"$work/install.log" 2>&1 || {
     cluster_say "skipped: Kubernetes cannot be downloaded: $(tail -n 1 "$work/install.log")"
     exit 0
   }
@@ -112,9 +115,20 @@ nodeSelector: { disk: ssd }
 tolerations: [{ key: streams, operator: Exists }]
 priorityClassName: important
 affinity: { nodeAffinity: {} }
+networkPolicy:
+  enabled: true
+  clients: [{ podSelector: { matchLabels: { team: shop } } }]
+  monitoring: [{ namespaceSelector: { matchLabels: { team: monitoring } } }]
+backup: { existingClaim: backups }
+podSecurityContext: { runAsUser: 1000, runAsGroup: null, fsGroup: null }
+securityContext: { runAsGroup: 2000 }
 YAML
 helm lint --strict "$here/millstream" --values "$work/values.yaml" --set podMonitor.enabled=true >/dev/null
-helm template streams "$here/millstream" --values "$work/values.yaml" | kubectl apply --dry-run=server -f - >/dev/null
+helm template streams "$here/millstream" --values "$work/values.yaml" | kubectl apply --dry-run=server -f - -o json |
+  python3 "$here/test_objects.py"
+# The longest name of a release.
+helm template "$(printf 'a%.0s' {1..53})" "$here/millstream" --values "$work/values.yaml" |
+  kubectl apply --dry-run=server -f - >/dev/null
 
 # Without TLS, the command line sends a password only to these addresses: in the pods and in the job.
 (($(helm template streams "$here/millstream" | grep -c 'value: http://') == 2)) ||
@@ -127,11 +141,11 @@ millstream() { timeout 30 bash "$work/pods/streams-millstream-0.sh" "$(cluster_b
 has_nodes() {
   local status ready
   status=$(millstream cluster status)
-  ready=$(kubectl get pods -o jsonpath='{.items[*].status.conditions[?(@.type=="Ready")].status}')
+  ready=$(kubectl get pods -l app.kubernetes.io/name=millstream -o jsonpath='{.items[*].status.conditions[?(@.type=="Ready")].status}')
   printf '%s\n' "$status" "$ready"
   (($(wc -l <<<"$status") == $1)) &&
     (($(grep -cE '"role":"(leader|follower)".*"health":"serving"' <<<"$status") == $1)) &&
-    (($(grep -o True <<<"$ready" | wc -l) == $1)) && (($(kubectl get pvc -o name | wc -l) == $1))
+    (($(grep -o True <<<"$ready" | wc -l) == $1)) && (($(kubectl get pvc -o name | grep -c /data-) == $1))
 }
 
 entries=0
@@ -153,7 +167,8 @@ constants() {
   kubectl get pods streams-millstream-{0,1,2} -o jsonpath='{.items[*].metadata.uid}'
 }
 
-upgrade=(helm upgrade --install streams "$here/millstream" --set tls.existingSecret=certificate --timeout 60s --set)
+upgrade=(helm upgrade --install streams "$here/millstream" --set tls.existingSecret=certificate --timeout 60s
+  --set readinessDelaySeconds=0 --set backup.existingClaim=backups --set)
 # Whether an upgrade with a setting fails with a message.
 refuses() {
   ! "${upgrade[@]}" "$1" --dry-run=server >"$work/refusal.log" 2>&1 && grep -q "$2" "$work/refusal.log"
@@ -172,6 +187,54 @@ lose_disk() {
   wait_for is_replaced "$before"
 }
 
+# Restarts all nodes, and fails unless each has run for the delay before the next one starts.
+roll_out() {
+  local delay=4
+  : >"$work/pods/starts"
+  "${upgrade[@]}" readinessDelaySeconds=$delay
+  kubectl rollout status statefulset/streams-millstream --timeout 120s
+  awk -v delay=$delay 'NR > 1 && $1 - last < 1000 * delay { early = 1 } { last = $1 } END { exit early || NR != 3 }' \
+    "$work/pods/starts" || cluster_fail "the nodes should restart one by one: $(cat "$work/pods/starts")"
+}
+
+is_gone() { [[ -z $(kubectl get "$@" -o name) ]]; }
+
+# The steps of docs/kubernetes.md. The entry after the backup is lost.
+back_up_and_restore() {
+  kubectl create job backup --from cronjob/streams-millstream-backup-daily
+  kubectl wait --for=condition=complete --timeout 60s job/backup
+  millstream append orders after=backup
+  refuses restore.file=daily.backup "uninstall this release"
+  helm uninstall streams
+  wait_for is_gone pods -l app.kubernetes.io/name=millstream
+  refuses restore.file=daily.backup "data-streams-millstream-0 exists"
+  kubectl delete pvc -l app.kubernetes.io/name=millstream,app.kubernetes.io/instance=streams
+  "${upgrade[@]}" restore.file=daily.backup
+  kubectl wait --for=condition=complete --timeout 60s job/streams-millstream-restore
+  helm upgrade streams "$here/millstream" --reuse-values --set restore.file=
+}
+
+# Upgrades a release of the chart of commit b2219df, whose values lack the later keys. pods.py does not run its pods.
+check_earlier_release() {
+  local helm=(helm --namespace earlier) template=(kubectl --namespace earlier get statefulset -o) before
+  local contexts='jsonpath={..securityContext}'
+  "${helm[@]}" install earlier "$here/fixtures/millstream-0.2.0.tgz" --create-namespace --set replicas=4 >/dev/null
+  before=$("${template[@]}" "$contexts")
+  for values in --reuse-values --set=replicas=4; do
+    "${helm[@]}" upgrade earlier "$here/millstream" "$values" >/dev/null
+    [[ $("${template[@]}" "$contexts") == "$before" &&
+      $("${template[@]}" 'jsonpath={..spec.replicas} {..readinessProbe.initialDelaySeconds}') == "4 10" ]] ||
+      cluster_fail "an upgrade with $values should keep the settings and add the delay"
+  done
+}
+
+check_earlier_release
+kubectl create -f - <<'YAML'
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: { name: backups }
+spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
+YAML
 # Three nodes create the cluster, and two join it.
 change 5 "${upgrade[@]}" replicas=5
 before=$(constants)
@@ -182,3 +245,5 @@ refuses initialReplicas=5 "must keep its value"
 change 3 helm rollback streams 2 --timeout 60s
 [[ $(constants) == "$before" ]] || cluster_fail "a change of the number of nodes should not restart the others"
 change 3 lose_disk
+change 3 roll_out
+change 3 back_up_and_restore

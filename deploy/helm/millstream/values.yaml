@@ -23,7 +23,7 @@ tls:
   # *.streams-millstream-nodes.shop.svc.
   existingSecret: ""
 
-# Neither can change later; docs/operations.md says how to enlarge the disks.
+# Neither can change later; docs/kubernetes.md says how to enlarge the disks.
 persistence:
   size: 20Gi
   # Default: that of Kubernetes. Each write waits for an fsync on a majority of the volumes.
@@ -36,6 +36,9 @@ resources:
     memory: 1Gi
   limits:
     memory: 2Gi
+
+# A restarted node is ready no sooner than this, and only when it has caught up. A rollout stops the next node after that.
+readinessDelaySeconds: 10
 
 # Further environment variables. Each flag of millstream-node has one, such as MILLSTREAM_CHECKPOINT_LOG_BYTES.
 extraEnv: []
@@ -50,8 +53,48 @@ podMonitor:
   enabled: false
   labels: {}
 
+# Needs a network plugin that enforces policies. Only nodes may then connect to the port for nodes.
+networkPolicy:
+  enabled: false
+  # Who may connect to the ports for gRPC and Redis besides the nodes and jobs of this release, as in `from` of a NetworkPolicy.
+  # Empty: everyone.
+  clients: []
+  # The same for port 7480, with the metrics. Empty: no other pod.
+  monitoring: []
+
+backup:
+  # An existing PersistentVolumeClaim for the backups. Empty: no backups are made.
+  existingClaim: ""
+  # Each schedule is a CronJob that replaces the file NAME.backup when its new backup is complete. Names have at most 10
+  # characters. Times are those of the Kubernetes controllers, usually UTC.
+  schedules:
+    - { name: daily, schedule: "0 3 * * *" }
+    - { name: weekly, schedule: "0 5 * * 0" }
+
+# See "Restore" in docs/kubernetes.md.
+restore:
+  # A file on backup.existingClaim. While this is set, the chart has no nodes, but a job that fills the volume of the first one.
+  file: ""
+  # Leaves out the users of the backup, so that the cluster gets the administrator of the Secret.
+  withoutUsers: false
+
 podAnnotations: {}
 podLabels: {}
+
+# For nodes and jobs. null removes a key: on OpenShift, which assigns them, runAsUser, runAsGroup and fsGroup.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
 
 # The rest is part of the specification of pods.
 imagePullSecrets: []

@@ -28,13 +28,12 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ .Values.auth.existingSecret | default (include "millstream.fullname" .) }}
 {{- end }}
 
-{{- /* The specification of the nodes' pods, and of the job's, without their containers. */}}
-{{- define "millstream.podSpec" -}}
-{{ pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" | toYaml }}
-automountServiceAccountToken: false
-# Kubernetes would set variables such as MILLSTREAM_PORT, which look like settings.
-enableServiceLinks: false
-securityContext:
+{{- /*
+`helm upgrade --reuse-values` ignores values.yaml, so the templates must work without the keys that an earlier chart lacked. These
+are the values that it had in its templates.
+*/}}
+{{- define "millstream.earlierDefaults" -}}
+podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532
   runAsGroup: 65532
@@ -42,6 +41,21 @@ securityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile:
     type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end }}
+
+{{- /* The specification of the pods of nodes and jobs, without their containers. It ends with the list of volumes. */}}
+{{- define "millstream.podSpec" -}}
+{{ pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" | toYaml }}
+automountServiceAccountToken: false
+# Kubernetes would set variables such as MILLSTREAM_PORT, which look like settings.
+enableServiceLinks: false
+securityContext:
+  {{- .Values.podSecurityContext | default (include "millstream.earlierDefaults" . | fromYaml).podSecurityContext | toYaml | nindent 2 }}
 volumes:
   - name: secrets
     projected:
@@ -63,10 +77,7 @@ name: millstream
 image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities:
-    drop: [ALL]
+  {{- .Values.securityContext | default (include "millstream.earlierDefaults" . | fromYaml).securityContext | toYaml | nindent 2 }}
 {{- end }}
 
 {{- /* For `millstream`, also in the nodes' pods. A node uses the same certificate. */}}
@@ -89,4 +100,37 @@ securityContext:
 - name: MILLSTREAM_TLS_KEY
   value: /etc/millstream/tls.key
 {{- end }}
+{{- end }}
+
+{{- /* The container of a job that runs `millstream`, without its command. It ends with the list of mounts. */}}
+{{- define "millstream.clientContainer" -}}
+{{ include "millstream.container" . }}
+env:
+  - name: MILLSTREAM_ENDPOINTS
+    value: {{ if not .Values.tls.existingSecret }}http://{{ end }}{{ include "millstream.fullname" . }}.{{ .Release.Namespace }}.svc
+  {{- include "millstream.env" . | nindent 2 }}
+resources:
+  requests: { cpu: 50m, memory: 32Mi }
+  limits: { memory: 128Mi }
+volumeMounts:
+  - name: secrets
+    mountPath: /etc/millstream
+    readOnly: true
+{{- end }}
+
+{{- /* Not those of the nodes: the services would send clients to the job. */}}
+{{- define "millstream.backupLabels" -}}
+app.kubernetes.io/name: {{ .Chart.Name }}-backup
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
+{{- /* The specification of a node's volume. */}}
+{{- define "millstream.claimSpec" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.persistence.storageClass }}
+storageClassName: {{ . }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ .Values.persistence.size }}
 {{- end }}

@@ -7,6 +7,7 @@ job of the old revision, which cannot know the present number of pods, so there 
 {{- $fullname := include "millstream.fullname" . }}
 {{- $domain := include "millstream.domain" . }}
 {{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace $fullname }}
+{{- if not (.Values.restore).file }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -24,20 +25,10 @@ spec:
       {{- include "millstream.podSpec" . | nindent 6 }}
       restartPolicy: Never
       containers:
-        - {{ include "millstream.container" . | indent 10 | trim }}
+        - {{ include "millstream.clientContainer" . | indent 10 | trim }}
           command: [/usr/bin/millstream, cluster, keep, --yes]
           args:
             {{- range $ordinal := until (int .Values.replicas) }}
             - {{ $fullname }}-{{ $ordinal }}.{{ $domain }}:7421
             {{- end }}
-          env:
-            - name: MILLSTREAM_ENDPOINTS
-              value: {{ if not .Values.tls.existingSecret }}http://{{ end }}{{ $fullname }}.{{ .Release.Namespace }}.svc
-            {{- include "millstream.env" . | nindent 12 }}
-          resources:
-            requests: { cpu: 50m, memory: 32Mi }
-            limits: { memory: 128Mi }
-          volumeMounts:
-            - name: secrets
-              mountPath: /etc/millstream
-              readOnly: true
+{{- end }}

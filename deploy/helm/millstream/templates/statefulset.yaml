@@ -11,6 +11,7 @@
 {{- else if and .Release.IsInstall (lt (int .Values.replicas) (int .Values.initialReplicas)) }}
 {{- fail "replicas is less than initialReplicas: set both" }}
 {{- end }}
+{{- if not (.Values.restore).file }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -22,8 +23,6 @@ spec:
   serviceName: {{ $fullname }}-nodes
   # A node is ready only when a majority runs.
   podManagementPolicy: Parallel
-  # Lets a restarted node catch up before the next one stops.
-  minReadySeconds: 10
   # A member that was removed cannot return with its data.
   persistentVolumeClaimRetentionPolicy:
     whenScaled: Delete
@@ -32,7 +31,7 @@ spec:
     matchLabels:
       {{- include "millstream.selectorLabels" . | nindent 6 }}
   template:
-    # Everything below is the same for each number of replicas and version of the chart, since a change restarts all nodes.
+    # Everything below is the same for each number of replicas, since a change restarts all nodes.
     metadata:
       labels:
         {{- include "millstream.selectorLabels" . | nindent 8 }}
@@ -112,10 +111,12 @@ spec:
               port: http
             timeoutSeconds: 5
             failureThreshold: 6
+          # This paces a rollout: before 1.34, Kubernetes ignores minReadySeconds if the policy is Parallel.
           readinessProbe:
             httpGet:
               path: /readyz
               port: http
+            initialDelaySeconds: {{ dig "readinessDelaySeconds" 10 .Values.AsMap }}
             periodSeconds: 3
             failureThreshold: 2
           resources:
@@ -130,10 +131,5 @@ spec:
     - metadata:
         name: data
       spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.persistence.size }}
+        {{- include "millstream.claimSpec" . | nindent 8 }}
+{{- end }}

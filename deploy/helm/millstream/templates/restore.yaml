@@ -1,0 +1,68 @@
+{{- /* Creates the volume of the first node and restores a backup into it. The other nodes start empty and join that one. */}}
+{{- if (.Values.restore).file }}
+{{- $fullname := include "millstream.fullname" . }}
+{{- $backups := required "restore.file needs backup.existingClaim, the volume with that file" (.Values.backup).existingClaim }}
+{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace $fullname }}
+{{- fail "a restore creates a new cluster: uninstall this release and delete its volumes, or choose another name" }}
+{{- end }}
+{{- /* Nodes with the data of the former cluster would continue it beside the new one. */}}
+{{- range $ordinal := untilStep (ternary 0 1 .Release.IsInstall) 9 1 }}
+{{- $claim := printf "data-%s-%d" $fullname $ordinal }}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}
+{{- fail (printf "the volume %s exists, but a restore needs empty ones: delete it, or choose another name" $claim) }}
+{{- end }}
+{{- end }}
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: data-{{ $fullname }}-0
+  labels:
+    {{- include "millstream.selectorLabels" . | nindent 4 }}
+  # The StatefulSet takes it over when restore.file is no longer set.
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+spec:
+  {{- include "millstream.claimSpec" . | nindent 2 }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $fullname }}-restore
+  labels:
+    {{- include "millstream.labels" . | nindent 4 }}
+spec:
+  backoffLimit: 0
+  template:
+    spec:
+      {{- include "millstream.podSpec" . | nindent 6 }}
+        - name: data
+          persistentVolumeClaim:
+            claimName: data-{{ $fullname }}-0
+        - name: backups
+          persistentVolumeClaim:
+            claimName: {{ $backups }}
+      restartPolicy: Never
+      containers:
+        - {{ include "millstream.container" . | indent 10 | trim }}
+          args:
+            - restore
+            - {{ printf "/backups/%s" .Values.restore.file | quote }}
+            - --data-dir=/var/lib/millstream
+            - --node-id=1
+            - --peer-advertise={{ $fullname }}-0.{{ include "millstream.domain" . }}:7421
+            {{- if .Values.restore.withoutUsers }}
+            - --without-users
+            {{- end }}
+          {{- /* MILLSTREAM_ENGINE, if it is set. */}}
+          env:
+            {{- toYaml .Values.extraEnv | nindent 12 }}
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - name: data
+              mountPath: /var/lib/millstream
+            - name: backups
+              mountPath: /backups
+              readOnly: true
+{{- end }}

@@ -1,0 +1,46 @@
+"""Checks the objects that the chart creates for the values in test.sh, which sends them as JSON to stdin."""
+
+import json
+import sys
+
+objects = {(item["kind"], item["metadata"]["name"]): item["spec"] for item in json.load(sys.stdin)["items"]}
+node = objects["StatefulSet", "streams-millstream"]["template"]
+scale_down = objects["Job", "streams-millstream-scale-down"]["template"]
+backup = objects["CronJob", "streams-millstream-backup-weekly"]["jobTemplate"]["spec"]["template"]
+policy = objects["NetworkPolicy", "streams-millstream"]
+
+
+def matches(selector, labels):
+    return selector.items() <= labels.items()
+
+
+def open_ports(pod_labels=None, namespace_labels=None):
+    """The ports that the policy opens to a pod of this namespace, or to one of another namespace."""
+
+    def is_allowed(peer):
+        [(kind, selector)] = peer.items()
+        return matches(selector["matchLabels"], (pod_labels if kind == "podSelector" else namespace_labels) or {})
+
+    rules = [rule for rule in policy["ingress"] if "from" not in rule or any(map(is_allowed, rule["from"]))]
+    return sorted(port["port"] for rule in rules for port in rule["ports"])
+
+
+node_labels = node["metadata"]["labels"]
+assert matches(policy["podSelector"]["matchLabels"], node_labels)
+assert open_ports(node_labels) == [7379, 7420, 7421]
+assert open_ports({**node_labels, "app.kubernetes.io/instance": "other"}) == []
+assert open_ports({"team": "shop"}) == [7379, 7420]
+assert open_ports(namespace_labels={"team": "monitoring"}) == [7480]
+for job in (scale_down, backup):
+    assert open_ports(job["metadata"]["labels"]) == [7379, 7420]
+    assert not matches(objects["Service", "streams-millstream"]["selector"], job["metadata"]["labels"])
+
+for pod in (node, scale_down, backup):
+    assert pod["spec"]["securityContext"] == {
+        "runAsNonRoot": True,
+        "runAsUser": 1000,
+        "fsGroupChangePolicy": "OnRootMismatch",
+        "seccompProfile": {"type": "RuntimeDefault"},
+    }
+    context = pod["spec"]["containers"][0]["securityContext"]
+    assert context["runAsGroup"] == 2000 and context["readOnlyRootFilesystem"], context
