@@ -1,0 +1,90 @@
+"""Compares verbs, flags, arguments and environment variables with a baseline: `programs.py BASELINE PROGRAM...`.
+
+The source is the output of --help, so a flag or verb that is kept under its old name needs a visible alias.
+"""
+
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import baseline
+
+# Verbs that --help does not list.
+HIDDEN = ["man-pages"]
+# The first line of a flag or of a positional argument.
+PARAMETER = re.compile(r"^(?:  (?:(-\w), |    )(--[\w-]+)(\S*(?: [<\[]\S+)*)|  ([<\[]\S+))", re.MULTILINE)
+REQUIRES = ": requires "
+
+
+def help_of(program: Path, verbs: list[str]) -> str | None:
+    """The long help of a verb; None if there is no such verb."""
+    done = subprocess.run([program, *verbs, "--help"], capture_output=True, text=True, timeout=60, env={}, check=False)
+    return done.stdout if done.returncode == 0 else None
+
+
+def listed(label: str, text: str) -> list[str]:
+    """The words of a list such as `[aliases: a, b]`."""
+    return [word for words in re.findall(rf"\[{label}: ([^\]]+)\]", text) for word in words.split(", ")]
+
+
+def parameters(text: str) -> Iterator[str]:
+    """The facts about the flags and positional arguments in a help text."""
+    found = list(PARAMETER.finditer(text))
+    position = 0
+    for match, end in zip(found, [*(match.start() for match in found[1:]), len(text)], strict=True):
+        short, flag, value, argument = match.groups()
+        body = text[match.end() : end]
+        if argument:
+            position += 1
+            names = [f"argument {position}"]
+        else:
+            names = [name for name in (flag, short, *listed("alias(?:es)?", body)) if name]
+        choices = listed("possible values", body) + re.findall(r"^ {10}- ([\w-]+)(?::|$)", body, re.MULTILINE)
+        for name in names:
+            if argument or not value.startswith(" <"):
+                yield name
+            if value:
+                yield f"{name} VALUE"
+            if (argument or value).endswith("..."):
+                yield f"{name} repeated"
+            yield from (f"{name} = {choice}" for choice in choices)
+            yield from (f"{name} from {variable}" for variable in re.findall(r"\[env: (\w+)", body))
+
+
+def required(text: str) -> list[str]:
+    """The flags and positional arguments that the usage line shows outside of brackets."""
+    usage = re.sub(r"\[[^\]]*\]|<COMMAND>", "", text.partition("Usage: ")[2].partition("\n")[0])
+    flags: list[str] = re.findall(r" (--[\w-]+)", usage)
+    arguments = re.findall(r"<\S+", re.sub(r" --[\w-]+( <\S+)?", "", usage))
+    return flags + [f"argument {position + 1}" for position in range(len(arguments))]
+
+
+def facts(program: Path, verbs: list[str]) -> Iterator[str]:
+    """The facts about a verb and the verbs below it."""
+    text = help_of(program, verbs)
+    if text is None:
+        return
+    name = " ".join([program.name, *verbs])
+    yield name
+    yield from (f"{name}: {fact}" for fact in parameters(text))
+    yield from (f"{name}{REQUIRES}{parameter}" for parameter in required(text))
+    # Some variables have no flag.
+    yield from (f"{program.name}: variable {found}" for found in re.findall(r"\b(?:MILLSTREAM_\w+|NO_COLOR)\b", text))
+    commands = text.partition("\nCommands:\n")[2].partition("\n\n")[0]
+    below = re.findall(r"^  ([\w-]+)", commands, re.MULTILINE) + listed("alias(?:es)?", commands)
+    for verb in below + ([] if verbs else HIDDEN):
+        if verb != "help":
+            yield from facts(program, [*verbs, verb])
+
+
+def breaks(before: set[str], now: set[str]) -> list[str]:
+    """What was removed, and what an earlier verb requires in addition."""
+    added = [fact for fact in sorted(now - before) if REQUIRES in fact and fact.partition(REQUIRES)[0] in before]
+    offered = {fact for fact in before if REQUIRES not in fact}
+    return baseline.removed(offered, now) + [f"new: {fact}" for fact in added]
+
+
+if __name__ == "__main__":
+    sys.exit(baseline.main(lambda programs: {fact for path in programs for fact in facts(path.absolute(), [])}, breaks))
