@@ -214,7 +214,9 @@ impl Fs for RealFs {
         }
         // SAFETY: the call has succeeded, so it has initialized `found`.
         let found = unsafe { found.assume_init() };
-        Ok(found.f_bavail.saturating_mul(found.f_frsize))
+        #[allow(clippy::useless_conversion, reason = "the number of blocks has 32 bits on macOS")]
+        let blocks = u64::from(found.f_bavail);
+        Ok(blocks.saturating_mul(found.f_frsize))
     }
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
         let file = std::fs::OpenOptions::new().create(true).truncate(false).write(true).mode(FILE_MODE).open(path)?;
