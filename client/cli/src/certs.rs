@@ -40,8 +40,8 @@ pub(crate) struct Certs {
     /// Names of clients that need certificates: DIR/client-NAME.pem
     #[arg(long, value_delimiter = ',', value_name = "NAME")]
     clients: Vec<String>,
-    /// Days for which the certificates are valid
-    #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3_650))]
+    /// Days for which the certificates are valid, such as 90 or 90d
+    #[arg(long, default_value_t = 365, value_parser = crate::parse::days)]
     days: u32,
 }
 

@@ -183,6 +183,15 @@ pub(crate) fn milliseconds(text: &str) -> Result<Duration, String> {
     time.ok_or_else(|| format!("expected milliseconds, or a time {UNITS}"))
 }
 
+/// Whole days, from 1 to 3,650. A plain number is days.
+pub(crate) fn days(text: &str) -> Result<u32, String> {
+    const DAY_MS: u64 = 86_400_000;
+    let time = split_time(text).and_then(|(number, unit_ms)| whole(number, unit_ms.unwrap_or(DAY_MS)));
+    let ms = time.map(|time| time.as_millis()).filter(|ms| ms.is_multiple_of(DAY_MS.into()));
+    let days = ms.and_then(|ms| u32::try_from(ms / u128::from(DAY_MS)).ok()).filter(|days| (1..=3_650).contains(days));
+    days.ok_or_else(|| "expected whole days from 1 to 3650, such as 90 or 90d".to_owned())
+}
+
 /// A whole number and a unit. A plain number is refused, because a wrong unit would delete entries.
 pub(crate) fn age(text: &str) -> Result<Duration, String> {
     let time = split_time(text).and_then(|(number, unit_ms)| whole(number, unit_ms?));
@@ -336,6 +345,8 @@ mod tests {
 
     #[test]
     fn times() {
+        assert_eq!(["90", "90d", "48h"].map(days), [90, 90, 2].map(Ok));
+        assert!(["0", "3651", "36h", "1.5d"].iter().all(|text| days(text).is_err()));
         for (text, ms) in
             [("500ms", 500), ("2", 2000), ("1.5s", 1500), ("1m", 60_000), ("2min", 120_000), ("1h", 3_600_000)]
         {
