@@ -1,7 +1,7 @@
 //! Detects that no endpoint is reachable, and why.
 //!
 //! The library retries a call until its deadline. While no endpoint has ever answered, that is useful for a node that is just
-//! starting, but not for long; and it is useless if the port or the settings for TLS are wrong.
+//! starting, but useless if the port or the settings for TLS are wrong.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -15,8 +15,6 @@ use crate::error::CliError;
 use crate::first_byte::FirstByte;
 use crate::port::{self, Protocol};
 
-/// The longest wait for a node that starts. A longer `--timeout` is meant for slow calls, and should not hide a wrong address.
-const START_WAIT_MAX: Duration = Duration::from_secs(30);
 /// Time between two checks while no endpoint has answered.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -95,7 +93,7 @@ impl Reach {
         Self {
             connector,
             endpoints: endpoints.iter().map(address).collect(),
-            wait_end: Instant::now() + timeout.min(START_WAIT_MAX),
+            wait_end: Instant::now() + timeout,
             state: Arc::default(),
         }
     }
@@ -211,7 +209,7 @@ mod tests {
     async fn all_endpoints_must_have_failed_and_none_have_answered() {
         let one_failed = reach(Duration::ZERO);
         fail(&one_failed, "a:1", ErrorKind::ConnectionRefused);
-        assert!(timeout(START_WAIT_MAX, one_failed.give_up()).await.is_err());
+        assert!(timeout(HOUR, one_failed.give_up()).await.is_err());
         fail(&one_failed, "b:1", ErrorKind::ConnectionRefused);
         assert_eq!(
             one_failed.give_up().await.to_string(),
@@ -230,7 +228,7 @@ mod tests {
     async fn the_wait_for_a_node_that_starts_is_limited() {
         for (call_timeout, kind, wait) in [
             (Duration::from_secs(10), ErrorKind::ConnectionRefused, Duration::from_secs(10)),
-            (HOUR, ErrorKind::ConnectionRefused, START_WAIT_MAX),
+            (HOUR, ErrorKind::ConnectionRefused, HOUR),
             (HOUR, ErrorKind::InvalidInput, Duration::ZERO),
         ] {
             let (start, reach) = (Instant::now(), reach(call_timeout));
