@@ -8,7 +8,7 @@ use millstream_node::replica::Unhealthy;
 use millstream_node::world::RpcKind;
 
 use crate::resp_support::{Redis, with_resp};
-use crate::support::{Cluster, image, peer, run, wipe};
+use crate::support::{Cluster, client_address, image, peer, run, wipe};
 
 /// Runs `millstream-node` with a verb on a data directory.
 fn tool(data_dir: &Path, arguments: &[&str]) -> Output {
@@ -64,7 +64,8 @@ fn a_cluster_starts_without_one_member_and_reports_if_that_one_has_another_clust
     for (id, others) in [(1, vec![3]), (2, vec![3]), (3, vec![1, 2])] {
         let expected = Err(Unhealthy::OtherClusters(others.clone()));
         cluster.eventually("a report of two clusters", || (health(&cluster, id) == expected).then_some(()));
-        assert_eq!(cluster.status(id).members_of_other_clusters, others);
+        let report = run(cluster.client([id]).status_report(&client_address(id))).expect("answered");
+        assert_eq!(report.members_of_other_clusters, others);
     }
 
     cluster.kill(3);

@@ -202,7 +202,7 @@ fn status(status: replica::Status) -> (pb::GetStatusResponse, pb::StatusExtensio
         scrub,
         removed,
         feature_level,
-        members_of_other_clusters: _,
+        members_of_other_clusters,
     } = status;
     let role = match role {
         Role::Leader => pb::NodeRole::Leader,
@@ -236,5 +236,7 @@ fn status(status: replica::Status) -> (pb::GetStatusResponse, pb::StatusExtensio
         removed,
         feature_level,
     };
-    (status, pb::StatusExtension::default())
+    let mut extension = pb::StatusExtension::default();
+    extension.members_of_other_clusters = members_of_other_clusters;
+    (status, extension)
 }

@@ -34,13 +34,6 @@ pub(crate) async fn form_cluster(replica: &Replica) -> Result<(), StartError> {
         tracing::info!(peer_address = shared.config.peer_advertise, "waiting to be added to a cluster");
         return Ok(());
     }
-    if !members.contains_key(&shared.node_id()) {
-        return Err(StartError::Config(format!(
-            "node {} is not among the initial members: name it in --initial-members with its peer address, or start it \
-             with --join and add it to a running cluster",
-            shared.node_id()
-        )));
-    }
     if members.keys().next() != Some(&shared.node_id()) {
         return Ok(());
     }
