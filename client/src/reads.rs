@@ -174,6 +174,19 @@ impl Client {
     /// Returns entries of several streams, with one item for each in the order of the request. After a wait without
     /// result, all are empty.
     pub async fn read(&self, read: Read) -> Result<Vec<StreamEntries>, Error> {
-        self.send(read.0).await
+        let mut request = read.0;
+        let is_new = |stream: &pb::ReadPosition| stream.position == Some(pb::read_position::Position::NewEntries(true));
+        // A wait can fail and be repeated at another node. That attempt must start at the same ids, or it would miss the
+        // entries that were appended in between.
+        if request.wait.is_some_and(|wait| wait != Default::default()) && request.streams.iter().any(is_new) {
+            let now = self.send(pb::ReadRequest { wait: None, ..request.clone() }).await?;
+            if now.iter().any(|found| !found.entries.is_empty()) {
+                return Ok(now);
+            }
+            for (stream, found) in request.streams.iter_mut().zip(now).filter(|(stream, _)| is_new(stream)) {
+                stream.position = Some(pb::read_position::Position::After(to_id(found.next_after)));
+            }
+        }
+        self.send(request).await
     }
 }

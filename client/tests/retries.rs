@@ -263,7 +263,7 @@ async fn a_wait_extends_the_deadline_and_is_not_waited_twice() {
     let client = cluster.client(&["a:1"]).with_deadline(Duration::from_secs(2));
     cluster.script("a:1", "read", [Step::Hang]);
     let started = Instant::now();
-    let read = || Read::new().new_entries("orders").wait(Duration::from_secs(30));
+    let read = || Read::new().after("orders", EntryId::MIN).wait(Duration::from_secs(30));
     assert_eq!(client.read(read()).await, Err(Error::Deadline));
     assert_eq!(started.elapsed().as_secs(), 32);
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millstream_client::Append;
+use millstream_client::{Append, Read};
 use millstream_node::config::Config;
 use millstream_proto::v1 as pb;
 
@@ -122,6 +122,23 @@ fn blocked_reads_end_on_a_node_that_is_cut_off() {
     });
     let error = grpc.join().expect("no panic").expect_err("it ends");
     assert_eq!((error.code(), facts(&error).0.as_str()), (tonic::Code::Unavailable, "NO_LEADER"));
+}
+
+#[test]
+fn a_reader_of_new_entries_misses_none_when_its_wait_is_repeated() {
+    let cluster = Cluster::start(3, waiting(Duration::from_secs(1)));
+    let reader = cluster.client([cluster.leader()]);
+    let read = Read::new().new_entries("events").wait(Duration::from_secs(30));
+    let reader = std::thread::spawn(move || run(reader.read(read)));
+    let waits_at = |id: &u64| cluster.server(*id).replica().watch().places_taken() == 1;
+    let at = cluster.eventually("a reader", || (1..=3).find(waits_at));
+    let others: Vec<u64> = (1..=3).filter(|id| *id != at).collect();
+    others.iter().for_each(|other| cluster.cut(&[at, *other]));
+    let id = run(cluster.client(others).append(Append::to("events").field("a", "b"))).expect("appended").id;
+    cluster.eventually("the end of the wait", || (!waits_at(&at)).then_some(()));
+    cluster.heal();
+    let found = reader.join().expect("no panic").expect("read");
+    assert_eq!(found[0].entries.iter().map(|entry| entry.id).collect::<Vec<_>>(), [id]);
 }
 
 #[test]
