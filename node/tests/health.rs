@@ -3,24 +3,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::support::{Cluster, client_address, run};
-use hyper_util::rt::TokioIo;
+use crate::support::{Cluster, channel, run};
 use millstream_client::{Append, ErrorReason};
 use millstream_node::replica::{Role, Unhealthy};
 use millstream_node::world::RpcKind;
-use tonic::transport::Endpoint;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 
 /// The result of a health check: 1 is SERVING, 2 is NOT_SERVING.
 fn health(cluster: &Cluster, node: u64, service: &str) -> i32 {
-    let (network, address) = (cluster.network.clone(), client_address(node));
     run(async {
-        let endpoint = Endpoint::try_from(format!("http://{address}")).expect("an address");
-        let channel = endpoint.connect_with_connector_lazy(tower::service_fn(move |_: http::Uri| {
-            let connected = network.connect(&address);
-            async move { connected.map(TokioIo::new) }
-        }));
+        let channel = channel(cluster.network.clone(), node);
         let check = HealthCheckRequest { service: service.into() };
         HealthClient::new(channel).check(check).await.expect("answered").into_inner().status
     })

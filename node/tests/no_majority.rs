@@ -5,10 +5,11 @@ use std::time::Duration;
 use millstream_client::{Append, Read};
 use millstream_node::config::Config;
 use millstream_proto::v1 as pb;
+use millstream_proto::v1::stream_service_client::StreamServiceClient;
 
-use crate::api_support::{Clients, facts, id, seconds};
+use crate::api_support::{facts, id, seconds};
 use crate::resp_support::{Redis, blocked, request, with_resp};
-use crate::support::{Cluster, client_address, run};
+use crate::support::{Cluster, channel, run};
 
 const CLUSTERDOWN: &str = "-CLUSTERDOWN no leader was found in time; nothing was done";
 
@@ -105,7 +106,7 @@ fn blocked_reads_end_on_a_node_that_is_cut_off() {
     let streams = vec![pb::ReadPosition { stream: "events".into(), position }];
     let read = pb::ReadRequest { streams, wait: seconds(3_600), ..Default::default() };
     let grpc = std::thread::spawn(move || {
-        run(async { Clients::connect(&network, &client_address(alone)).streams.read(read).await })
+        run(async { StreamServiceClient::new(channel(network, alone)).read(read).await })
     });
     let watch = cluster.server(alone).replica().watch();
     cluster.eventually("two readers", || (watch.places_taken() == 2).then_some(()));

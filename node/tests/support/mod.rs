@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use hyper_util::rt::TokioIo;
 use millstream_client::{Client, ClientOptions};
 use millstream_node::config::Config;
 use millstream_node::replica::Status;
@@ -19,6 +20,7 @@ use millstream_node::world::{
     Abort, BoxedIo, Connect, Fs, Incoming, Net, OnAnswer, OnRequest, ProcessAbort, RpcKind, RpcTap, World,
 };
 use tokio::sync::mpsc;
+use tonic::transport::{Channel, Endpoint};
 
 /// A test fails if it waits longer for any event.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -334,6 +336,16 @@ impl Drop for Cluster {
 
 pub(crate) fn client_address(id: u64) -> String {
     format!("n{id}:7420")
+}
+
+/// A channel to the client port of a node, for calls without the client library. Needs a runtime.
+pub(crate) fn channel(network: Arc<Network>, id: u64) -> Channel {
+    let address = client_address(id);
+    let endpoint = Endpoint::try_from(format!("http://{address}")).expect("an address");
+    endpoint.connect_with_connector_lazy(tower::service_fn(move |_: http::Uri| {
+        let connected = network.connect(&address);
+        async move { connected.map(TokioIo::new) }
+    }))
 }
 
 pub(crate) fn peer(id: u64) -> String {
