@@ -14,6 +14,7 @@ mod compare;
 mod conformance;
 mod corruption;
 mod disk_full;
+mod earlier_data;
 mod encrypted;
 mod health;
 mod http;

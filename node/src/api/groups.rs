@@ -52,6 +52,7 @@ impl Call for pb::CreateGroupRequest {
             position: group_position(self.position)?,
             create_stream: self.create_stream,
             entries_read: self.entries_read,
+            defaults: None,
         };
         Ok(create.into())
     }
@@ -234,7 +235,7 @@ impl Call for pb::NackRequest {
             },
             delivery_count: self.delivery_count,
             force: self.force,
-            skip_released: Some(true),
+            skip_released: None,
         };
         Ok(nack.into())
     }

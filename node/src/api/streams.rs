@@ -57,6 +57,7 @@ impl Call for pb::AppendRequest {
             no_create: self.no_create,
             trim: self.trim.map(|policy| trim_policy("trim", policy)).transpose()?,
             idempotency: self.idempotency.map(idempotency).transpose()?,
+            defaults: None,
         };
         Ok(append.into())
     }

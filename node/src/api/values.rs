@@ -182,7 +182,7 @@ pub(super) fn trim_policy(field: &str, policy: pb::TrimPolicy) -> Result<TrimPol
         return Err(ApiError::invalid(format!("{field}.limit"), "only possible with approximate precision"));
     }
     let references = references(&format!("{field}.references"), policy.references)?;
-    Ok(TrimPolicy { threshold, approximate, limit: policy.limit, references })
+    Ok(TrimPolicy { threshold, approximate, limit: policy.limit, references, node_size: None })
 }
 
 /// The ids of a call, `min` to [`IDS_MAX`] of them.

@@ -63,7 +63,8 @@ fn unknown(request: &[Bytes]) -> ErrorReply {
         let Some(left) = SHOWN_BYTES.checked_sub(shown.len()).filter(|left| 0 < *left) else { break };
         shown.push_str(&format!("'{}' ", shortened(argument, left)));
     }
-    ErrorReply::err(format!("unknown command '{}', with args beginning with: {shown}", shortened(name, SHOWN_BYTES)))
+    let with = if arguments.is_empty() { "" } else { ", with args beginning with: " };
+    ErrorReply::err(format!("unknown command '{}'{with}{shown}", shortened(name, SHOWN_BYTES)))
 }
 
 /// At most so many bytes, without line ends, which would end the reply.
@@ -125,6 +126,6 @@ mod tests {
             found(&["GETX", "a", "b\r\nc"]),
             err("unknown command 'GETX', with args beginning with: 'a' 'b  c' ")
         );
-        assert_eq!(found(&["nope"]), err("unknown command 'nope', with args beginning with: "));
+        assert_eq!(found(&["nope"]), err("unknown command 'nope'"));
     }
 }
