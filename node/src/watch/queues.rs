@@ -29,6 +29,8 @@ pub(super) struct Queue {
     undecided: BTreeSet<u64>,
     /// Wait until no ticket before them is undecided.
     waiting_for_turn: BTreeSet<u64>,
+    /// The group was moved back since the last append, so there may be entries for all waiters.
+    has_backlog: bool,
 }
 
 #[derive(Debug)]
@@ -58,7 +60,7 @@ impl Queue {
     }
 
     fn remove(&mut self, ticket: u64) {
-        let Self { all, asleep, asleep_claiming, undecided, waiting_for_turn } = self;
+        let Self { all, asleep, asleep_claiming, undecided, waiting_for_turn, has_backlog: _ } = self;
         for tickets in [all, asleep, asleep_claiming, undecided, waiting_for_turn] {
             tickets.remove(&ticket);
         }
@@ -133,11 +135,21 @@ impl Queues {
         self.queues.get_mut(stream)?.get_mut(group)
     }
 
-    /// Wakes as many waiters of each group as there are new entries.
+    /// Wakes as many waiters of each group as there are new entries, or all if the group was moved back.
     pub(super) fn appended(&mut self, stream: &StreamName, entries: u64) {
-        let queues = self.queues.get(stream).into_iter().flat_map(BTreeMap::values);
-        let next: Vec<u64> = queues.flat_map(|queue| first(&queue.asleep, entries)).collect();
+        let mut next = Vec::new();
+        for queue in self.queues.get_mut(stream).into_iter().flat_map(BTreeMap::values_mut) {
+            let count = if std::mem::take(&mut queue.has_backlog) { u64::MAX } else { entries };
+            next.extend(first(&queue.asleep, count));
+        }
         next.into_iter().for_each(|ticket| self.wake(ticket));
+    }
+
+    /// As in Redis, the waiters get the earlier entries only with the next append.
+    pub(super) fn moved_back(&mut self, stream: &StreamName, group: &GroupName) {
+        if let Some(queue) = self.queue(stream, group) {
+            queue.has_backlog = true;
+        }
     }
 
     /// Wakes waiters that claim: no others can get released entries.

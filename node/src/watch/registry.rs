@@ -48,6 +48,7 @@ impl Watch {
                 Change::Released { stream, group, entries } => waiting.queues.released(stream, group, *entries),
                 Change::StreamDeleted { stream } => waiting.queues.deleted(stream, None),
                 Change::GroupDeleted { stream, group } => waiting.queues.deleted(stream, Some(group)),
+                Change::GroupMovedBack { stream, group } => waiting.queues.moved_back(stream, group),
                 Change::AllDeleted => waiting.queues.all_deleted(),
             }
         }

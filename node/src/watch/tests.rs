@@ -174,6 +174,22 @@ fn those_who_wait_for_what_is_gone_are_told() {
 }
 
 #[test]
+fn the_first_append_after_a_group_was_moved_back_wakes_all_its_waiters() {
+    let watch = Watch::new(10);
+    let mut waiters = ["billing", "billing", "audit", "audit"].map(|group| queue(&watch, group, &["orders"]));
+    watch.notify(&[Change::GroupMovedBack { stream: stream("orders"), group: group("billing") }]);
+    assert_eq!(waiters.each_ref().map(is_woken), [false; 4]);
+    watch.notify(&appended("orders", 1));
+    assert_eq!(waiters.each_ref().map(is_woken), [true, true, true, false]);
+    for waiter in &mut waiters {
+        waiter.begin_look();
+        waiter.end_look();
+    }
+    watch.notify(&appended("orders", 1));
+    assert_eq!(waiters.each_ref().map(is_woken), [true, false, true, false]);
+}
+
+#[test]
 fn what_was_given_back_wakes_those_who_claim() {
     let watch = Watch::new(10);
     let plain = queue(&watch, "billing", &["orders"]);

@@ -60,6 +60,11 @@ pub enum Change {
         stream: StreamName,
         group: GroupName,
     },
+    /// The position of a group was lowered, so it may have entries to deliver that are not new.
+    GroupMovedBack {
+        stream: StreamName,
+        group: GroupName,
+    },
 }
 
 /// The addresses of a node.

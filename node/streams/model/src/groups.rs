@@ -129,6 +129,9 @@ impl Model {
             (group.last_id, group.entries_read) = (last_id, entries_read);
             stream.last_change_index = index;
         }
+        if backwards {
+            self.changes.push(Change::GroupMovedBack { stream: name.clone(), group: group_name.clone() });
+        }
         self.corners.reach_if(backwards, "4.9 group moved backwards");
         Ok(GroupPositionSet {})
     }

@@ -2,6 +2,7 @@ use minicbor::{Decode, Encode};
 
 use super::{Apply, Context, GroupPosition, Stop};
 use crate::names::{GroupName, StreamName};
+use crate::state::Change;
 use crate::streams::group_not_found;
 
 /// Moves a group's position forwards or backwards (XGROUP SETID). Pending entries are unchanged.
@@ -30,6 +31,9 @@ impl Apply for SetGroupPosition {
             stream.with_group(&self.group).ok_or_else(|| group_not_found(&self.stream, &self.group))?;
         let counters = entries.counters();
         let position = (self.position.resolve(counters), counters.cap_entries_read(self.entries_read));
+        if position.0 < group.last_id() {
+            context.changes.push(Change::GroupMovedBack { stream: self.stream.clone(), group: self.group.clone() });
+        }
         if position != (group.last_id(), group.entries_read()) {
             group.set_position(position.0, position.1);
             stream.touch(context.index);
