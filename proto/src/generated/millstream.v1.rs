@@ -3118,7 +3118,7 @@ pub struct NackResponse {
     /// The answering node and the log index of its state.
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<ResponseHeader>,
-    /// Number of released entries. Entries that had already been released are not counted.
+    /// Number of released entries. An entry that was already released, or is named twice, is counted each time.
     #[prost(uint64, tag = "2")]
     pub released: u64,
     /// The position of the command in the log.
