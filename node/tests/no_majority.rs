@@ -105,9 +105,8 @@ fn blocked_reads_end_on_a_node_that_is_cut_off() {
     let position = Some(pb::read_position::Position::After(id(0, 0)));
     let streams = vec![pb::ReadPosition { stream: "events".into(), position }];
     let read = pb::ReadRequest { streams, wait: seconds(3_600), ..Default::default() };
-    let grpc = std::thread::spawn(move || {
-        run(async { StreamServiceClient::new(channel(network, alone)).read(read).await })
-    });
+    let grpc =
+        std::thread::spawn(move || run(async { StreamServiceClient::new(channel(network, alone)).read(read).await }));
     let watch = cluster.server(alone).replica().watch();
     cluster.eventually("two readers", || (watch.places_taken() == 2).then_some(()));
     run(async {

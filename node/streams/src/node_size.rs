@@ -37,9 +37,9 @@ pub(crate) struct Nodes {
 impl Nodes {
     /// The nodes of a stream with `length` entries of `bytes` together, to which `entries_added` were ever appended.
     pub(crate) fn new(size: NodeSize, length: u64, bytes: u64, entries_added: u64) -> Nodes {
-        let limit = |limit: u32| if limit == 0 { u64::MAX } else { limit.into() };
+        let entries_within = |limit: u32, each: u64| if limit == 0 { u64::MAX } else { u64::from(limit) / each };
         let entry_bytes = (bytes / length.max(1)).max(1);
-        let full = limit(size.entries).min(limit(size.bytes) / entry_bytes).max(1);
+        let full = entries_within(size.entries, 1).min(entries_within(size.bytes, entry_bytes)).max(1);
         Nodes { length, full, oldest: full - entries_added.saturating_sub(length) % full }
     }
 
@@ -73,6 +73,7 @@ mod tests {
             (100, 1, 50, 50, 25, 25),
             (0, 0, 50, 60, 49, 0),
             (0, 0, 50, 60, u64::MAX, 50),
+            (0, 0, 50, u64::MAX / 20 + 49, 49, 0),
         ] {
             let nodes = Nodes::new(NodeSize { entries, bytes }, length, 20 * length, added);
             assert_eq!(nodes.round_down(max), expected, "{nodes:?} {max}");
