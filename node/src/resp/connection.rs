@@ -29,6 +29,7 @@ use super::server::Server;
 use super::wire::Wire;
 use crate::access::{Caller, Denied};
 use crate::config::RespOptions;
+use crate::replica::{Freshness, Unavailable};
 use crate::service::{self, Answered, Error};
 use crate::world::BoxedIo;
 
@@ -539,6 +540,25 @@ impl Connection {
             }
             Err(error) => all.iter().map(|_| encode::failed(&error)).collect(),
         }
+    }
+
+    /// Prepares a wait for the cluster: sends the finished replies, and returns the time for [`Deadline::note`]. Fails if
+    /// the deadline has passed or the connection is broken; the request must not be executed then.
+    pub(super) async fn begin_wait(&mut self) -> service::Result<Instant> {
+        self.deadline.check()?;
+        if self.wire.has_unsent() && self.wire.send_some().await.is_err() {
+            self.closing = true;
+            return Err(Unavailable::NotReady.into());
+        }
+        Ok(Instant::now())
+    }
+
+    /// Waits until the state of this node is as new as every acknowledged write.
+    pub(super) async fn barrier(&mut self) -> service::Result<()> {
+        let began = self.begin_wait().await?;
+        let result = self.server.service.barrier(Freshness::Linearizable).await;
+        self.deadline.note(&result, began, self.server.options.wait);
+        result
     }
 
     /// Executes a command on the leader. A refusal is an outcome.

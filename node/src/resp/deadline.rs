@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::connection::Connection;
-use crate::replica::{Freshness, Unavailable};
+use crate::replica::Unavailable;
 use crate::service::{self, Error};
 
 /// The deadline of the requests that a connection has received.
@@ -26,6 +25,11 @@ impl Deadline {
         self.passed.is_some()
     }
 
+    /// Fails if the deadline has passed.
+    pub(super) fn check(&self) -> Result<(), Unavailable> {
+        self.passed.clone().map_or(Ok(()), Err)
+    }
+
     /// Notes the result of a wait that `began` then and could last `wait`.
     pub(super) fn note<T>(&mut self, result: &service::Result<T>, began: Instant, wait: Duration) {
         // An overloaded node gives up after half of the time. Earlier errors have not used up the deadline.
@@ -38,28 +42,5 @@ impl Deadline {
                 _ => Unavailable::NoLeader,
             });
         }
-    }
-}
-
-impl Connection {
-    /// Prepares a wait for the cluster: sends the finished replies, and returns the time for [`Deadline::note`]. Fails if
-    /// the deadline has passed or the connection is broken; the request must not be executed then.
-    pub(super) async fn begin_wait(&mut self) -> service::Result<Instant> {
-        if let Some(unavailable) = &self.deadline.passed {
-            return Err(unavailable.clone().into());
-        }
-        if self.wire.has_unsent() && self.wire.send_some().await.is_err() {
-            self.closing = true;
-            return Err(Unavailable::NotReady.into());
-        }
-        Ok(Instant::now())
-    }
-
-    /// Waits until the state of this node is as new as every acknowledged write.
-    pub(super) async fn barrier(&mut self) -> service::Result<()> {
-        let began = self.begin_wait().await?;
-        let result = self.server.service.barrier(Freshness::Linearizable).await;
-        self.deadline.note(&result, began, self.server.options.wait);
-        result
     }
 }
