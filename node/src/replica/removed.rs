@@ -40,6 +40,7 @@ pub(crate) fn detect_removal(replica: &Replica) {
                 || (2 <= alone && ask(&replica, &mut asked).await);
             if removed {
                 shared.removal.set_known();
+                replica.mark("removal_noticed");
                 // No member votes for this node. If its own log does not show the removal, it would request votes for
                 // ever.
                 replica.inner.raft.runtime_config().elect(false);

@@ -69,7 +69,7 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 35] = [
+pub const MARKS: [(&str, &str); 36] = [
     ("asked_again", "a command with an unknown outcome was sent again, and answered"),
     ("back_pressure", "apply waited for a checkpoint"),
     ("bodies_held", "a checkpoint left obsolete blocks to garbage collection, as a snapshot was being copied"),
@@ -98,6 +98,7 @@ pub const MARKS: [(&str, &str); 35] = [
     ("overloaded", "a proposal was refused with OVERLOADED"),
     ("permission_renewed", "a permission was checked again, as the users had changed"),
     ("readdressed", "a member's peer address was changed"),
+    ("removal_noticed", "a node learned that it was removed from its cluster"),
     ("replication_paused", "the leader collected entries for a follower that commits did not wait for"),
     ("retention_due", "the leader proposed to enforce retention"),
     ("segment_recycled", "an old segment's file became a new one"),

@@ -85,9 +85,9 @@ fn remove_the_leader(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.leave(&leader);
     other_leader(cluster, &leader)?;
     work_goes_on(cluster)?;
-    cluster.run_until("the removed node notices its removal", secs(60), |cluster| {
-        let mut statuses = cluster.statuses().into_iter();
-        statuses.any(|(name, status)| name == leader && status.is_some_and(|status| status.removed))
+    cluster.run_until("the removed node notices its removal and closes its client port", secs(60), |cluster| {
+        let is_closed = cluster.statuses().into_iter().any(|(name, status)| name == leader && status.is_none());
+        is_closed && 0 < mark(cluster, &leader, "removal_noticed")
     })?;
     cluster.phase("the new leader is killed");
     let leader = a_leader(cluster)?;
