@@ -10,7 +10,7 @@ use redis_protocol::resp2::types::BytesFrame;
 
 // The parser is private to the RESP server, so this program includes its file.
 #[allow(dead_code, reason = "only the parser is used")]
-#[path = "../src/resp/request.rs"]
+#[path = "../src/resp/protocol/request.rs"]
 mod request;
 
 use request::{Bounds, Parser};

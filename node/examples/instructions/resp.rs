@@ -8,10 +8,10 @@ use crate::{OPERATIONS, counted};
 
 // Both are private to the RESP server, so this program includes their files.
 #[allow(dead_code, reason = "only the encoder is used")]
-#[path = "../../src/resp/reply.rs"]
+#[path = "../../src/resp/protocol/reply.rs"]
 mod reply;
 #[allow(dead_code, reason = "only the parser is used")]
-#[path = "../../src/resp/request.rs"]
+#[path = "../../src/resp/protocol/request.rs"]
 mod request;
 
 use reply::{Reply, Version};

@@ -1,48 +1,20 @@
 //! The RESP server: clients of Redis Streams, unchanged.
 //!
-//! [`request`] parses a request, [`dispatch`] finds its command in the [`table`], whose row has the parser of the arguments and
-//! the encoder of the reply. The result is a [`call`], which a [`connection`] executes through [`crate::service`]. Any node
-//! accepts any command. The state of a connection (MULTI, WATCH, names) is known only to the node that holds it.
+//! Any node accepts any command. The state of a connection (MULTI, WATCH, names) is known only to the node that holds it.
 //!
-//! - [`streams`], [`keys`]: the commands on streams, and on keys, all of which are streams.
-//! - [`transactions`]: MULTI and WATCH, which become one entry of the log.
-//! - [`waiting`]: XREAD and XREADGROUP, which may wait.
-//! - [`deadline`]: how long the requests of a pipeline wait for the cluster.
-//! - [`parts`]: requests that need several commands of the state machine.
-//! - [`local`], [`commands`], [`syntax`], [`info`], [`settings`]: commands about the connection and the node.
-//! - [`stream_settings`]: the parameters of CONFIG SET that become part of commands.
-//! - [`clients`], [`client_commands`]: the connected clients, and CLIENT.
-//! - [`acl`]: users and their permissions.
+//! - [`protocol`] parses requests and encodes replies.
+//! - [`commands`] has the parser and the encoder of each command.
+//! - [`connection`] executes the requests of one client through [`crate::service`].
+//! - [`local`] executes the commands about the connection, the node and the users.
+//! - [`server`] has what all connections share.
 //!
 //! There are no types other than streams, no scripts and no subscriptions.
 
-mod acl;
-mod arguments;
-mod call;
-mod client_commands;
-mod clients;
 mod commands;
 mod connection;
-mod deadline;
-mod dispatch;
-mod encode;
-mod info;
-mod keys;
 mod local;
-mod pages;
-mod parts;
-mod reply;
-mod request;
+mod protocol;
 mod server;
-mod settings;
-mod slow_log;
-mod stream_settings;
-mod streams;
-mod syntax;
-mod table;
-mod transactions;
-mod waiting;
-mod wire;
 
 use std::time::Duration;
 

@@ -1,0 +1,251 @@
+//! XPENDING, XCLAIM, XAUTOCLAIM, XNACK.
+
+use millstream_streams::limits::COUNT_MAX;
+use millstream_streams::{
+    Answer, AutoClaim, Claim, Command, DeliveryTime, EntryId, GroupName, Nack, NackMode, Outcome, PendingQuery, Query,
+    Refusal, Reply as Done, StreamName,
+};
+
+use crate::resp::commands::arguments::{self, Arguments, ErrorReply, Parsed, interval_end, interval_start, strict_id};
+use crate::resp::commands::call::{Call, Encoder};
+use crate::resp::commands::encode::{self, Payloads, integer};
+use crate::resp::protocol::reply::Reply;
+
+/// Redis's default of XAUTOCLAIM.
+const AUTO_CLAIM_COUNT: u32 = 100;
+
+pub(crate) fn xpending(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
+    let (name, group_name) = (arguments.next()?, arguments.next()?);
+    if arguments.len() == 0 {
+        let (stream, group) = named(name, group_name)?;
+        return Ok(Call::command(Query::PendingSummary { stream, group }, encode));
+    }
+    if arguments.len() < 3 || 6 < arguments.len() {
+        return Err(ErrorReply::syntax());
+    }
+    let mut min_idle_ms = 0;
+    if arguments.take_word("IDLE") {
+        min_idle_ms = at_least_zero(arguments.integer()?);
+        if arguments.len() < 3 {
+            return Err(ErrorReply::syntax());
+        }
+    }
+    let (start, end) = (arguments.next()?, arguments.next()?);
+    let count = arguments.integer()?;
+    let (start, end) = (interval_start(start)?, interval_end(end)?);
+    let consumer = if 0 < arguments.len() { Some(arguments.consumer()?) } else { None };
+    let (stream, group) = named(name, group_name)?;
+    if count <= 0 {
+        let missing = encode::no_group(&stream, &group);
+        return Ok(Call::presence(stream, Some(group), missing, Reply::Array(Vec::new())));
+    }
+    let count = u32::try_from(count).unwrap_or(u32::MAX);
+    let query = PendingQuery { stream, group, start, end, count, consumer, min_idle_ms };
+    Ok(Call::command(Query::Pending(query), encode))
+}
+
+/// A summary, or a row for each entry.
+pub(crate) fn xpending_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Reply {
+    match outcome {
+        Ok(Done::Answer(Answer::PendingSummary(summary))) => {
+            let consumers = summary.consumers.iter().map(|row| {
+                // The count is a string, as in Redis.
+                Reply::Array(vec![encode::text(row.consumer.as_str()), Reply::text(row.count.to_string())])
+            });
+            let consumers: Vec<_> = consumers.collect();
+            Reply::Array(vec![
+                integer(summary.count),
+                summary.min_id.map_or(Reply::Null, encode::id),
+                summary.max_id.map_or(Reply::Null, encode::id),
+                if summary.count == 0 { Reply::NullArray } else { Reply::Array(consumers) },
+            ])
+        }
+        Ok(Done::Answer(Answer::Pending(page))) => {
+            let rows = page.entries.iter().map(|row| {
+                let consumer = row.consumer.as_ref().map_or("", |consumer| consumer.as_str());
+                let idle = row.idle_ms.map_or(Reply::Integer(-1), integer);
+                Reply::Array(vec![encode::id(row.id), encode::text(consumer), idle, integer(row.delivery_count)])
+            });
+            Reply::Array(rows.collect())
+        }
+        Ok(_) => encode::mismatched(),
+        Err(refusal) => encode::refused(refusal),
+    }
+}
+
+pub(crate) fn xclaim(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
+    let (name, group_name) = (arguments.next()?, arguments.next()?);
+    let (stream, group) = named(name, group_name)?;
+    Ok(match claim(arguments, &stream, &group) {
+        Ok(claim) => Call::command(claim, encode),
+        Err(error) => if_group_exists(stream, group, error),
+    })
+}
+
+/// The claimed entries, or their ids with JUSTID.
+pub(crate) fn xclaim_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Reply {
+    match (command, outcome) {
+        (Command::Claim(claim), Ok(Done::Claimed(claimed))) => claimed_entries(&claimed.ids, claim.ids_only, payloads),
+        (_, Ok(_)) => encode::mismatched(),
+        (_, Err(refusal)) => encode::refused(refusal),
+    }
+}
+
+fn claimed_entries(ids: &[EntryId], ids_only: bool, payloads: &mut Payloads) -> Reply {
+    match ids_only {
+        true => Reply::Array(ids.iter().copied().map(encode::id).collect()),
+        false => encode::entries(ids, payloads),
+    }
+}
+
+fn claim(arguments: &mut Arguments<'_>, stream: &StreamName, group: &GroupName) -> Parsed<Claim> {
+    let consumer = arguments.consumer()?;
+    let min_idle = arguments.integer_or("Invalid min-idle-time argument for XCLAIM")?;
+    let mut ids = Vec::new();
+    // All arguments up to the first that is no id.
+    while let Some(id) = arguments.peek().and_then(|id| strict_id(id, 0).ok()) {
+        ids.push(id);
+        arguments.next()?;
+    }
+    let mut claim = Claim {
+        stream: stream.clone(),
+        group: group.clone(),
+        consumer,
+        min_idle_ms: at_least_zero(min_idle),
+        ids,
+        delivery_time: DeliveryTime::Now,
+        delivery_count: None,
+        force: false,
+        ids_only: false,
+        last_id: None,
+    };
+    while let Some(word) = arguments.peek() {
+        if arguments.take_word("FORCE") {
+            claim.force = true;
+        } else if arguments.take_word("JUSTID") {
+            claim.ids_only = true;
+        } else if arguments.take_option("IDLE", 1) {
+            let idle = arguments.integer_or("Invalid IDLE option argument for XCLAIM")?;
+            claim.delivery_time = u64::try_from(idle).map_or(DeliveryTime::Now, DeliveryTime::IdleMs);
+        } else if arguments.take_option("TIME", 1) {
+            let time = arguments.integer_or("Invalid TIME option argument for XCLAIM")?;
+            claim.delivery_time = u64::try_from(time).map_or(DeliveryTime::Now, DeliveryTime::UnixMs);
+        } else if arguments.take_option("RETRYCOUNT", 1) {
+            let count = arguments.integer_or("Invalid RETRYCOUNT option argument for XCLAIM")?;
+            // Redis ignores a negative count.
+            claim.delivery_count = u64::try_from(count).ok();
+        } else if arguments.take_option("LASTID", 1) {
+            claim.last_id = Some(arguments.strict_id()?);
+        } else {
+            let word = String::from_utf8_lossy(word);
+            return Err(ErrorReply::err(format!("Unrecognized XCLAIM option '{word}'")));
+        }
+    }
+    Ok(claim)
+}
+
+pub(crate) fn xautoclaim(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
+    let (name, group_name) = (arguments.next()?, arguments.next()?);
+    let consumer = arguments.consumer()?;
+    let min_idle = arguments.integer_or("Invalid min-idle-time argument for XAUTOCLAIM")?;
+    let start = interval_start(arguments.next()?)?;
+    let (mut count, mut ids_only) = (AUTO_CLAIM_COUNT, false);
+    while 0 < arguments.len() {
+        if arguments.take_option("COUNT", 1) {
+            const POSITIVE: &str = "COUNT must be > 0";
+            let wanted = arguments.integer_or(POSITIVE)?;
+            if !(1..=i64::MAX / 16).contains(&wanted) {
+                return Err(ErrorReply::err(POSITIVE));
+            }
+            count = u32::try_from(wanted).unwrap_or(u32::MAX).min(COUNT_MAX);
+        } else if arguments.take_word("JUSTID") {
+            ids_only = true;
+        } else {
+            return Err(ErrorReply::syntax());
+        }
+    }
+    let (stream, group) = named(name, group_name)?;
+    let min_idle_ms = at_least_zero(min_idle);
+    let command = AutoClaim { stream, group, consumer, min_idle_ms, start, count, ids_only };
+    Ok(Call::command(command, encode))
+}
+
+/// A cursor, the claimed entries, and the ids of those that have been deleted.
+pub(crate) fn xautoclaim_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Reply {
+    match (command, outcome) {
+        (Command::AutoClaim(claim), Ok(Done::AutoClaimed(claimed))) => Reply::Array(vec![
+            encode::id(claimed.cursor),
+            claimed_entries(&claimed.ids, claim.ids_only, payloads),
+            Reply::Array(claimed.deleted.iter().copied().map(encode::id).collect()),
+        ]),
+        (_, Ok(_)) => encode::mismatched(),
+        (_, Err(refusal)) => encode::refused(refusal),
+    }
+}
+
+pub(crate) fn xnack(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
+    let (name, group_name) = (arguments.next()?, arguments.next()?);
+    let (stream, group) = named(name, group_name)?;
+    Ok(match nack(arguments, &stream, &group) {
+        Ok(nack) => Call::command(nack, encode),
+        Err(error) => if_group_exists(stream, group, error),
+    })
+}
+
+/// The number of released entries.
+pub(crate) fn xnack_reply(command: &Command, outcome: &Outcome, _: &mut Payloads) -> Reply {
+    match (command, outcome) {
+        (_, Ok(Done::Nacked(nacked))) => integer(nacked.released),
+        (_, Ok(_)) => encode::mismatched(),
+        (Command::Nack(nack), Err(Refusal::StreamNotFound { stream })) => encode::no_group(stream, &nack.group),
+        (_, Err(refusal)) => encode::refused(refusal),
+    }
+}
+
+fn nack(arguments: &mut Arguments<'_>, stream: &StreamName, group: &GroupName) -> Parsed<Nack> {
+    let modes = [("SILENT", NackMode::Silent), ("FAIL", NackMode::Fail), ("FATAL", NackMode::Fatal)];
+    let mode = modes.into_iter().find(|(word, _)| arguments.take_word(word)).map(|(_, mode)| mode);
+    let mode = mode.ok_or_else(|| ErrorReply::err("mode must be SILENT, FAIL, or FATAL"))?;
+    let (mut ids, mut delivery_count, mut force) = (None, None, false);
+    while let Some(word) = arguments.peek() {
+        if arguments.take_option("IDS", 1) {
+            const POSITIVE: &str = "numids must be a positive integer";
+            let count = arguments.integer_or(POSITIVE)?;
+            let count = usize::try_from(count).ok().filter(|count| (1..=i32::MAX as usize).contains(count));
+            let count = count.ok_or_else(|| ErrorReply::err(POSITIVE))?;
+            let given = arguments.rest().get(..count);
+            let given = given.ok_or_else(|| ErrorReply::err("number of IDs doesn't match numids"))?;
+            ids = Some(given);
+            for _ in given {
+                arguments.next()?;
+            }
+        } else if arguments.take_option("RETRYCOUNT", 1) {
+            let negative = |_| ErrorReply::err("Invalid RETRYCOUNT value, must be >= 0");
+            delivery_count = Some(u64::try_from(arguments.integer()?).map_err(negative)?);
+        } else if arguments.take_word("FORCE") {
+            force = true;
+        } else {
+            let word = String::from_utf8_lossy(word);
+            return Err(ErrorReply::err(format!("Unrecognized XNACK option '{word}'")));
+        }
+    }
+    let ids = ids.ok_or_else(|| ErrorReply::err("syntax error, expected IDS keyword"))?;
+    // Redis checks the ids after the options.
+    let ids = ids.iter().map(|id| strict_id(id, 0)).collect::<Parsed<_>>()?;
+    Ok(Nack { stream: stream.clone(), group: group.clone(), ids, mode, delivery_count, force, skip_released: None })
+}
+
+fn named(stream: &[u8], group: &[u8]) -> Parsed<(StreamName, GroupName)> {
+    Ok((arguments::stream(stream)?, arguments::group(group)?))
+}
+
+/// An error in the arguments, which Redis checks only after it has found the group.
+fn if_group_exists(stream: StreamName, group: GroupName, ErrorReply(text): ErrorReply) -> Call {
+    let missing = encode::no_group(&stream, &group);
+    Call::presence(stream, Some(group), missing, Reply::Error(text))
+}
+
+/// Redis takes times below 0 for 0.
+fn at_least_zero(number: i64) -> u64 {
+    u64::try_from(number).unwrap_or(0)
+}

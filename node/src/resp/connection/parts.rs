@@ -1,0 +1,298 @@
+//! Requests that need several commands of the state machine, one after the other.
+//!
+//! A command has limits, so that one entry of the log does not delay the others for long. Redis has none, so clients do not
+//! know of them: XREAD continues page by page, and XREADGROUP, XACK and the like with further entries of the log. Between
+//! those, commands of other clients may be executed, which Redis rules out. Within MULTI the limits apply.
+
+use std::collections::VecDeque;
+use std::future::Future;
+use std::ops::ControlFlow;
+
+use millstream_streams::limits::{COUNT_MAX, GROUP_READ_STREAMS_MAX};
+use millstream_streams::{
+    Answer, Claim, Claimed, Command, Delivered, Delivery, Entry, EntryId, Found, GroupRead, GroupReadFrom, RangeQuery,
+    ReadGroup, ReadStreams, Refusal, Reply as Done, State, StreamRead,
+};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::Connection;
+use crate::access::Caller;
+use crate::network::Committed;
+use crate::replica::Freshness;
+use crate::resp::commands::call::Operation;
+use crate::resp::commands::encode;
+use crate::resp::commands::streams::reads;
+use crate::resp::protocol::reply::{Reply, Written};
+use crate::resp::server::Server;
+use crate::service::{self, Answered, Error};
+
+/// What an XREAD may still return, of all its streams together.
+struct Budget {
+    entries: u64,
+    /// Packed bytes of entries. The first entry is returned whatever its size.
+    bytes: u64,
+    started: bool,
+}
+
+impl Budget {
+    fn admit(&mut self, entry: &Entry) -> bool {
+        let bytes = entry.fields.packed_len() as u64;
+        if self.entries == 0 || (self.started && self.bytes < bytes) {
+            (self.entries, self.started) = (0, true);
+            return false;
+        }
+        (self.entries, self.bytes, self.started) = (self.entries - 1, self.bytes.saturating_sub(bytes), true);
+        true
+    }
+}
+
+/// The deliveries of a group read for each of its streams, with the entries.
+#[derive(Debug, Default)]
+pub(crate) struct Gathered {
+    streams: Vec<(Delivery, Vec<Option<Entry>>)>,
+    /// A command reached its limit of bytes, and left entries out.
+    more: bool,
+    bytes: usize,
+}
+
+impl Gathered {
+    /// Adds the result of a command for the next `streams` streams.
+    fn add(&mut self, streams: usize, committed: Option<Committed>) -> service::Result<()> {
+        let Some(committed) = committed else {
+            self.streams.extend((0..streams).map(|_| Default::default()));
+            return Ok(());
+        };
+        let Done::Delivered(delivered) = committed.outcome? else {
+            return Err(Error::Internal("the reply does not fit the command"));
+        };
+        self.more |= delivered.more;
+        let mut entries = committed.entries.into_iter();
+        for delivery in delivered.streams {
+            let own: Vec<_> = entries.by_ref().take(delivery.ids.len()).collect();
+            self.bytes += own.iter().flatten().map(|entry| entry.fields.packed_len()).sum::<usize>();
+            self.streams.push((delivery, own));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.streams.iter().all(|(delivery, _)| delivery.ids.is_empty())
+    }
+
+    pub(crate) fn reply(self, read: &ReadGroup) -> Reply {
+        let (streams, entries): (Vec<_>, Vec<_>) = self.streams.into_iter().unzip();
+        let entries: Vec<_> = entries.into_iter().flatten().collect();
+        reads::deliveries(read, &Delivered { streams, more: self.more }, &mut entries.into_iter())
+    }
+}
+
+impl Connection {
+    /// The reply to an XREAD, which reads on where a page had fewer entries than the client wants: `count` of each stream, or
+    /// all. What does not fit into the reply is left for the next call of the client.
+    pub(crate) async fn rest_of_read(&mut self, read: &ReadStreams, count: Option<u64>, found: Answered) -> Reply {
+        let Answer::Read(pages) = found.answer else { return encode::mismatched() };
+        let mut entries = found.entries.into_iter();
+        let no_limit = |max: u64| if max == 0 { u64::MAX } else { max };
+        let mut budget =
+            Budget { entries: no_limit(read.total_max.into()), bytes: no_limit(read.bytes_max), started: false };
+        let (server, client, held) = (self.server.clone(), self.client.clone(), self.held());
+        let reply_bytes_max = server.options.reply_bytes_max;
+        let (mut streams, mut held_before, mut len_before) = (Vec::new(), 0, 0);
+        for (StreamRead { stream, .. }, Found { ids, next_after, more }) in read.streams.iter().zip(pages) {
+            let entries: Vec<_> = entries.by_ref().take(ids.len()).collect();
+            let mut written = Written::new(self.version);
+            let mut take = |entries: &[Entry]| {
+                for entry in entries {
+                    if reply_bytes_max < len_before + written.len() || !budget.admit(entry) {
+                        budget.entries = 0;
+                        return ControlFlow::Break(());
+                    }
+                    written.push(&encode::entry(entry));
+                }
+                server.clients.hold(&client, held + held_before + written.held());
+                ControlFlow::Continue(())
+            };
+            let left = count.map(|count| count.saturating_sub(entries.len() as u64));
+            let goes_on = take(&entries).is_continue() && more && left != Some(0);
+            if let Some(start) = next_after.next().filter(|_| goes_on) {
+                let query =
+                    RangeQuery { stream: stream.clone(), start, end: EntryId::MAX, reverse: false, count: COUNT_MAX };
+                if let Err(error) = server.service.scan(query, left, take).await {
+                    return encode::failed(&error);
+                }
+            }
+            if 0 < written.len() {
+                (held_before, len_before) = (held_before + written.held(), len_before + written.len());
+                streams.push((Reply::text(stream.as_str()), Reply::Written(written)));
+            }
+        }
+        if streams.is_empty() { Reply::NullArray } else { Reply::Pairs(streams) }
+    }
+
+    /// Continues a group read that wants `count` entries of each stream, more than one command delivers. Without a count, or
+    /// with other limits, one command is enough.
+    pub(crate) async fn rest_of_group_read(&mut self, read: &ReadGroup, count: Option<u64>, gathered: &mut Gathered) {
+        let is_bounded = read.total_max != 0 || read.bytes_max != 0 || read.claim_min_idle_ms.is_some();
+        let Some(count) = count.filter(|_| !is_bounded) else { return };
+        let server = self.server.clone();
+        for (n, GroupRead { stream, from }) in read.streams.iter().enumerate() {
+            let mut asked = read.count;
+            let mut got = gathered.streams.get(n).map_or(0, |(delivery, _)| delivery.ids.len());
+            // There may be more entries only if the command reached a limit.
+            let mut more = gathered.more;
+            while more || got == asked as usize {
+                let Some((delivery, _)) = gathered.streams.get(n) else { return };
+                let left = count.saturating_sub(delivery.ids.len() as u64);
+                if left == 0 || server.options.reply_bytes_max <= gathered.bytes {
+                    break;
+                }
+                let from = match (from, delivery.ids.last()) {
+                    (GroupReadFrom::PendingAfter(_), Some(last)) => GroupReadFrom::PendingAfter(*last),
+                    (from, _) => *from,
+                };
+                asked = u32::try_from(left).unwrap_or(u32::MAX).min(COUNT_MAX);
+                let streams = vec![GroupRead { stream: stream.clone(), from }];
+                let next = ReadGroup { streams, count: asked, ..read.clone() };
+                let Ok(caller) = &self.caller else { return };
+                let reading =
+                    server.service.read_group(None, caller, next, Instant::now(), std::future::pending(), &|| {});
+                let mut found = Gathered::default();
+                // After an error, the reply has the entries that were delivered before.
+                let Ok(Some(committed)) = reading.await else { return };
+                self.last_write = self.last_write.max(committed.log_index);
+                if found.add(1, Some(committed)).is_err() {
+                    return;
+                }
+                (more, gathered.bytes) = (found.more, gathered.bytes + found.bytes);
+                let (Some((new, entries)), Some((old, all))) = (found.streams.pop(), gathered.streams.get_mut(n))
+                else {
+                    return;
+                };
+                got = new.ids.len();
+                if got == 0 {
+                    break;
+                }
+                old.ids.extend(new.ids);
+                all.extend(entries);
+            }
+        }
+    }
+
+    /// Executes an operation as several entries of the log: it names too many ids for one, or claims more entries than one
+    /// returns.
+    pub(crate) async fn write_parts(&mut self, mut operation: Operation) -> Reply {
+        let mut left = VecDeque::from(std::mem::take(&mut operation.commands));
+        let (mut commands, mut results) = (Vec::new(), Vec::new());
+        let mut bytes = 0;
+        while let Some(command) = left.pop_front() {
+            match self.execute(&command).await {
+                Ok((outcome, entries)) => {
+                    bytes += entries.iter().flatten().map(|entry| entry.fields.packed_len()).sum::<usize>();
+                    if self.server.options.reply_bytes_max <= bytes {
+                        // The other entries are not claimed.
+                        left.clear();
+                    } else if let (Command::Claim(claim), Ok(Done::Claimed(claimed))) = (&command, &outcome) {
+                        rest_of_claim(claim, claimed).into_iter().for_each(|rest| left.push_front(rest.into()));
+                    }
+                    results.push((outcome, entries));
+                    commands.push(command);
+                }
+                Err(error) if results.is_empty() => return encode::failed(&error),
+                Err(_) => return Reply::Error("UNKNOWN the first of the ids were done, perhaps all of them".into()),
+            }
+        }
+        operation.commands = commands;
+        operation.reply(results)
+    }
+}
+
+/// The rest of a claim whose answer was full.
+fn rest_of_claim(claim: &Claim, claimed: &Claimed) -> Option<Claim> {
+    let last = claimed.ids.last().filter(|_| claimed.more)?;
+    let looked_at = claim.ids.iter().rposition(|id| id == last)?;
+    let ids = claim.ids.get(looked_at + 1..).filter(|ids| !ids.is_empty())?.to_vec();
+    Some(Claim { ids, ..claim.clone() })
+}
+
+/// Delivers entries of a group, from any number of streams. See [`Service::read_group`](crate::service::Service::read_group).
+pub(crate) async fn read_group(
+    server: &Server,
+    caller: &Caller,
+    read: &ReadGroup,
+    deadline: Instant,
+    cancel: impl Future<Output = ()>,
+    on_blocked: &(dyn Fn() + Sync),
+    last_write: &mut u64,
+) -> service::Result<Gathered> {
+    let service = &server.service;
+    let mut gathered = Gathered::default();
+    let mut add = |gathered: &mut Gathered, streams: usize, committed: Option<Committed>| {
+        *last_write = (*last_write).max(committed.as_ref().map_or(0, |committed| committed.log_index));
+        gathered.add(streams, committed)
+    };
+    if read.streams.len() <= GROUP_READ_STREAMS_MAX {
+        let done = service.read_group(None, caller, read.clone(), deadline, cancel, on_blocked).await?;
+        add(&mut gathered, read.streams.len(), done)?;
+        return Ok(gathered);
+    }
+    // A missing group is an error for the whole read.
+    service.barrier(Freshness::Linearizable).await?;
+    service.replica.with_state(|state| check_groups(state, read))?;
+    let part = |streams: &[GroupRead]| ReadGroup { streams: streams.to_vec(), ..read.clone() };
+    let parts: Vec<ReadGroup> = read.streams.chunks(GROUP_READ_STREAMS_MAX).map(part).collect();
+    for part in &parts {
+        let done = service.read_group(None, caller, part.clone(), Instant::now(), std::future::pending(), &|| {}).await;
+        match done {
+            Ok(done) => add(&mut gathered, part.streams.len(), done)?,
+            // Entries that were delivered before an error are returned.
+            Err(_) if !gathered.is_empty() => add(&mut gathered, part.streams.len(), None)?,
+            Err(error) => return Err(error),
+        }
+    }
+    let only_new = read.streams.iter().all(|read| read.from == GroupReadFrom::New);
+    if !gathered.is_empty() || !only_new || deadline <= Instant::now() {
+        return Ok(gathered);
+    }
+
+    // Each part waits in the queues of its streams. When one of them has entries, the others are cancelled, and return what
+    // they have delivered meanwhile.
+    let (over, is_over) = watch::channel(false);
+    let waiting = parts.iter().map(|part| {
+        let (over, mut is_over) = (&over, is_over.clone());
+        let cancel = async move {
+            // The sender lives longer than this future.
+            let _ = is_over.wait_for(|over| *over).await;
+        };
+        async move {
+            let done = service.read_group(None, caller, part.clone(), deadline, cancel, on_blocked).await;
+            over.send_replace(true);
+            done
+        }
+    });
+    let mut waiting = std::pin::pin!(futures::future::join_all(waiting));
+    let all = tokio::select! {
+        biased;
+        all = &mut waiting => all,
+        () = cancel => {
+            over.send_replace(true);
+            waiting.await
+        }
+    };
+    let (mut gathered, mut failure) = (Gathered::default(), None);
+    for (part, done) in parts.iter().zip(all) {
+        let done = done.unwrap_or_else(|error| {
+            failure.get_or_insert(error);
+            None
+        });
+        add(&mut gathered, part.streams.len(), done)?;
+    }
+    match failure {
+        Some(error) if gathered.is_empty() => Err(error),
+        _ => Ok(gathered),
+    }
+}
+
+fn check_groups(state: &State, read: &ReadGroup) -> Result<(), Refusal> {
+    read.streams.iter().try_for_each(|GroupRead { stream, .. }| state.group_has_new(stream, &read.group).map(drop))
+}

@@ -1,0 +1,233 @@
+//! MULTI, EXEC, DISCARD, WATCH, UNWATCH: the queued commands become one entry of the log, which is applied only if the watched
+//! streams have not changed.
+//!
+//! Commands that the node answers by itself, such as PING, are not part of the entry; their replies stand in order.
+
+use bytes::Bytes;
+use millstream_streams::limits::{BATCH_GUARDS_MAX, BATCH_OPERATIONS_MAX};
+use millstream_streams::{Command, Guard, Refusal, Reply as Done, State};
+
+use super::{ARGUMENT_BYTES, Connection, Multi};
+use crate::resp::commands::arguments::{ErrorReply, is_word};
+use crate::resp::commands::call::{self, Call, Executed, Operation};
+use crate::resp::commands::dispatch::Found;
+use crate::resp::commands::encode;
+use crate::resp::commands::keys;
+use crate::resp::protocol::reply::Reply;
+
+/// The maximum size of the queued commands, in bytes.
+const QUEUED_BYTES_MAX: usize = 8 << 20;
+/// Memory of a queued command beside its arguments, in bytes.
+const QUEUED_BYTES: usize = 128;
+/// Smaller arguments are copied: otherwise each would keep the whole buffer of its request in memory.
+const SHARED_BYTES_MIN: usize = 64 << 10;
+
+/// A queued command.
+enum Slot {
+    Ready(Reply),
+    Execute(Operation),
+    Local(Found, Vec<Bytes>),
+}
+
+impl Connection {
+    pub(crate) fn begin_multi(&mut self) -> Reply {
+        if self.multi.is_some() {
+            return Reply::Error("ERR MULTI calls can not be nested".into());
+        }
+        self.multi = Some(Multi::default());
+        self.publish_facts();
+        Reply::OK
+    }
+
+    /// Queues a command. Its arguments are parsed by EXEC.
+    pub(crate) fn queue(&mut self, found: Found, request: Vec<Bytes>) -> Reply {
+        let Some(multi) = &mut self.multi else { return Reply::OK };
+        if multi.is_broken {
+            // One error is enough, and EXEC will refuse the transaction. Clients need much longer for an error than for a
+            // reply.
+            return Reply::Simple("QUEUED");
+        }
+        let bytes = QUEUED_BYTES + request.iter().map(|argument| argument.len() + ARGUMENT_BYTES).sum::<usize>();
+        // Each command on streams is at least one operation of the batch.
+        let operations = multi.operations + usize::from(found.command.group == "stream");
+        if BATCH_OPERATIONS_MAX < operations {
+            multi.is_broken = true;
+            let text =
+                format!("ERR a transaction may have {BATCH_OPERATIONS_MAX} commands on streams at most in Millstream");
+            return Reply::Error(text);
+        }
+        if QUEUED_BYTES_MAX < multi.bytes + bytes {
+            multi.is_broken = true;
+            return Reply::Error(format!("ERR a transaction may have {QUEUED_BYTES_MAX} bytes at most"));
+        }
+        (multi.bytes, multi.operations) = (multi.bytes + bytes, operations);
+        let own = |argument: Bytes| match argument.len() {
+            ..SHARED_BYTES_MIN => Bytes::copy_from_slice(&argument),
+            _ => argument,
+        };
+        multi.queued.push((found, request.into_iter().map(own).collect()));
+        self.weigh();
+        self.publish_facts();
+        Reply::Simple("QUEUED")
+    }
+
+    /// The error for an unknown command or a wrong number of arguments. Within MULTI, EXEC will then refuse the transaction; an
+    /// invalid EXEC discards it at once.
+    pub(crate) fn not_a_request(&mut self, request: &[Bytes], error: String) -> String {
+        if request.first().is_some_and(|name| is_word(name, "EXEC")) {
+            self.multi = None;
+            self.unwatch();
+            let why = error.strip_prefix("ERR ").unwrap_or(&error);
+            return format!("EXECABORT Transaction discarded because of: {why}");
+        }
+        if let Some(multi) = &mut self.multi {
+            multi.is_broken = true;
+        }
+        error
+    }
+
+    pub(crate) fn discard(&mut self) -> Reply {
+        if self.multi.take().is_none() {
+            return Reply::Error("ERR DISCARD without MULTI".into());
+        }
+        self.unwatch();
+        Reply::OK
+    }
+
+    pub(crate) fn unwatch(&mut self) -> Reply {
+        self.watched.clear();
+        self.publish_facts();
+        Reply::OK
+    }
+
+    /// WATCH: notes the last change of each of these streams.
+    pub(crate) async fn watch(&mut self, names: &[Bytes]) -> Reply {
+        if self.multi.is_some() {
+            return Reply::Error("ERR WATCH inside MULTI is not allowed".into());
+        }
+        if BATCH_GUARDS_MAX < self.watched.len() + names.len() {
+            return Reply::Error(format!("ERR at most {BATCH_GUARDS_MAX} keys can be watched in Millstream"));
+        }
+        if let Err(error) = self.barrier().await {
+            return encode::failed(&error);
+        }
+        let watched = &mut self.watched;
+        self.server.service.replica.with_state(|state| {
+            for stream in keys::names(names) {
+                let of = |guard: &Guard| match guard {
+                    Guard::Unchanged { stream, .. } | Guard::Absent { stream } => stream.clone(),
+                };
+                // A stream that is watched already keeps its first index.
+                if watched.iter().all(|guard| of(guard) != stream) {
+                    watched.push(match state.last_change_index(&stream) {
+                        Some(last_change_index) => Guard::Unchanged { stream, last_change_index },
+                        None => Guard::Absent { stream },
+                    });
+                }
+            }
+        });
+        self.publish_facts();
+        Reply::OK
+    }
+
+    pub(crate) async fn exec(&mut self) -> Reply {
+        let Some(multi) = self.multi.take() else { return Reply::Error("ERR EXEC without MULTI".into()) };
+        let guards = std::mem::take(&mut self.watched);
+        self.current_bytes = multi.bytes;
+        self.publish_facts();
+        if multi.is_broken {
+            return Reply::Error("EXECABORT Transaction discarded because of previous errors.".into());
+        }
+        if multi.queued.iter().any(|(found, request)| self.permit(*found, request).is_err()) {
+            self.update_caller().await;
+        }
+        let slots: Vec<Slot> = multi.queued.into_iter().map(|(found, request)| self.slot(found, request)).collect();
+        let operation = |slot: &Slot| match slot {
+            Slot::Execute(operation) => Some(operation.clone()),
+            Slot::Ready(_) | Slot::Local(..) => None,
+        };
+        let all: Vec<Operation> = slots.iter().filter_map(operation).collect();
+        let results = match self.execute_together(&all, guards).await {
+            Ok(results) => results,
+            Err(reply) => return reply,
+        };
+        let mut results = results.into_iter();
+        // The replies of the state machine have a limit of their own.
+        let mut bytes_left = self.server.options.reply_bytes_max;
+        let mut replies = Vec::with_capacity(slots.len());
+        for slot in slots {
+            replies.push(match slot {
+                Slot::Ready(reply) => reply,
+                Slot::Execute(operation) => {
+                    let executed = results.by_ref().take(operation.commands.len()).collect();
+                    operation.reply_in_transaction(executed)
+                }
+                Slot::Local(..) if bytes_left == 0 => {
+                    Reply::Error("ERR the replies before this one are too large for a transaction in Millstream".into())
+                }
+                Slot::Local(found, request) => {
+                    let reply = Box::pin(self.execute_local(found, &request, false)).await.unwrap_or(Reply::Null);
+                    bytes_left = bytes_left.saturating_sub(reply.bytes());
+                    self.current_bytes += reply.bytes();
+                    self.weigh();
+                    reply
+                }
+            });
+        }
+        Reply::Array(replies)
+    }
+
+    fn slot(&self, found: Found, request: Vec<Bytes>) -> Slot {
+        if let Err(why) = self.permit(found, &request) {
+            return Slot::Ready(Reply::Error(format!(
+                "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is \
+                 no longer allowed for the following reason: {why}"
+            )));
+        }
+        match self.parse(found, &request).map(|call| call.within_multi(found.row().encode)) {
+            Ok(Call::Reply(reply)) => Slot::Ready(reply),
+            Ok(Call::Execute(operation)) => Slot::Execute(operation),
+            Ok(_) => Slot::Local(found, request),
+            Err(ErrorReply(text)) => Slot::Ready(Reply::Error(text)),
+        }
+    }
+
+    /// Executes all operations as one entry of the log if the guards hold. The error is the reply to EXEC.
+    async fn execute_together(&mut self, all: &[Operation], guards: Vec<Guard>) -> Result<Vec<Executed>, Reply> {
+        if call::commands(all).next().is_none() {
+            return match self.guards_hold(&guards).await? {
+                true => Ok(Vec::new()),
+                false => Err(Reply::NullArray),
+            };
+        }
+        let command = Command::from(call::batch(all, guards));
+        match self.execute(&command).await {
+            Ok((Ok(Done::Batched(batched)), entries)) => Ok(call::split_batch(all, batched.results, entries)),
+            Ok((Err(Refusal::GuardFailed { .. }), _)) => Err(Reply::NullArray),
+            Ok((Err(refusal), _)) => Err(Reply::Error(format!("EXECABORT Transaction discarded: {refusal}"))),
+            Ok(_) => Err(Reply::Error("ERR the reply does not fit the command".into())),
+            Err(error) => Err(encode::failed(&error)),
+        }
+    }
+
+    async fn guards_hold(&mut self, guards: &[Guard]) -> Result<bool, Reply> {
+        if guards.is_empty() {
+            return Ok(true);
+        }
+        self.barrier().await.map_err(|error| encode::failed(&error))?;
+        let holds = |state: &State, guard: &Guard| match guard {
+            Guard::Unchanged { stream, last_change_index } => {
+                state.last_change_index(stream) == Some(*last_change_index)
+            }
+            Guard::Absent { stream } => state.last_change_index(stream).is_none(),
+        };
+        Ok(self.server.service.replica.with_state(|state| guards.iter().all(|guard| holds(state, guard))))
+    }
+
+    /// Updates what CLIENT LIST shows of this connection.
+    pub(crate) fn publish_facts(&self) {
+        let queued = self.multi.as_ref().map(|multi| multi.queued.len());
+        let (watching, version) = (self.watched.len(), self.version);
+        self.client.facts(|facts| (facts.queued, facts.watching, facts.version) = (queued, watching, version));
+    }
+}

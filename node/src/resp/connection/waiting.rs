@@ -1,0 +1,171 @@
+//! XREAD and XREADGROUP, which may wait: for entries, the timeout, CLIENT UNBLOCK, or the end of the connection.
+
+use std::future::Future;
+use std::sync::OnceLock;
+use std::task::Poll;
+use std::time::Duration;
+
+use millstream_streams::{ReadGroup, ReadStreams, Refusal};
+use tokio::time::Instant;
+
+use super::Connection;
+use super::parts;
+use crate::replica::Freshness;
+use crate::resp::commands::call::Wait;
+use crate::resp::commands::encode;
+use crate::resp::commands::streams::reads;
+use crate::resp::protocol::reply::Reply;
+use crate::resp::server::clients::{Blocked, Unblock};
+use crate::service::Error;
+
+/// BLOCK 0: ten years.
+const FOREVER: Duration = Duration::from_secs(10 * 365 * 86_400);
+
+fn deadline(wait: Wait) -> Instant {
+    let now = Instant::now();
+    let most = now + FOREVER;
+    match wait {
+        Wait::Forever => most,
+        Wait::For(wait) => now.checked_add(wait).map_or(most, |end| end.min(most)),
+    }
+}
+
+/// The reply after CLIENT UNBLOCK ERROR.
+fn unblocked() -> Reply {
+    Reply::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".into())
+}
+
+impl Connection {
+    /// XREAD. `None`: the client has disconnected.
+    pub(crate) async fn read(&mut self, read: ReadStreams, count: Option<u64>, wait: Option<Wait>) -> Option<Reply> {
+        if let Err(refusal) = millstream_streams::Command::from(millstream_streams::Query::Read(read.clone())).check() {
+            return Some(Reply::Error(format!("ERR {refusal}")));
+        }
+        let began = match self.begin_wait().await {
+            Ok(began) => began,
+            Err(error) => return Some(encode::failed(&error)),
+        };
+        let server = self.server.clone();
+        let service = &server.service;
+        let deadline = wait.map(deadline);
+        let client = self.client.clone();
+        // The client counts as blocked only once its position is fixed: others may rely on that.
+        let blocked: OnceLock<Blocked<'_>> = OnceLock::new();
+        let on_blocked = || {
+            blocked.get_or_init(|| Blocked::new(&server.clients, &client));
+        };
+        let bytes_max = service.limits.response_bytes_max;
+        let reading = service.read(Freshness::Linearizable, read.clone(), bytes_max, deadline, on_blocked);
+        let cancel = async {
+            loop {
+                client.unblocked.notified().await;
+                // Not if it was meant for an earlier wait.
+                if let Some(how) = blocked.get().and_then(Blocked::ended) {
+                    return how;
+                }
+            }
+        };
+        let found = tokio::select! {
+            biased;
+            found = self.while_there(reading) => found?,
+            how = cancel => match how {
+                Unblock::Error => return Some(unblocked()),
+                Unblock::Timeout => return Some(Reply::NullArray),
+            }
+        };
+        // It no longer waits.
+        drop(blocked);
+        self.deadline.note(&found, began, server.options.wait);
+        Some(match found {
+            Ok(found) => self.rest_of_read(&read, count, found).await,
+            Err(error) => encode::failed(&error),
+        })
+    }
+
+    /// XREADGROUP. `None`: the client has disconnected; entries of a delivery in progress stay pending, as in Redis.
+    pub(crate) async fn read_group(
+        &mut self,
+        read: ReadGroup,
+        count: Option<u64>,
+        wait: Option<Wait>,
+    ) -> Option<Reply> {
+        let began = match self.begin_wait().await {
+            Ok(began) => began,
+            Err(error) => return Some(encode::failed(&error)),
+        };
+        let (server, client) = (self.server.clone(), self.client.clone());
+        let blocked: OnceLock<Blocked<'_>> = OnceLock::new();
+        let on_blocked = || {
+            blocked.get_or_init(|| Blocked::new(&server.clients, &client));
+        };
+        let cancel = async {
+            loop {
+                client.unblocked.notified().await;
+                // Not if it was meant for an earlier wait.
+                if blocked.get().and_then(Blocked::ended).is_some() {
+                    return;
+                }
+            }
+        };
+        let deadline = wait.map_or_else(Instant::now, deadline);
+        let mut last_write = self.last_write;
+        let caller = match &self.caller {
+            Ok(caller) => caller.clone(),
+            Err(why) => return Some(encode::failed(&Error::Denied(why.clone()))),
+        };
+        let reading = parts::read_group(&server, &caller, &read, deadline, cancel, &on_blocked, &mut last_write);
+        let done = self.while_there(reading).await?;
+        self.last_write = last_write;
+        self.deadline.note(&done, began, server.options.wait);
+        let ended = blocked.get().and_then(Blocked::ended);
+        // It no longer waits.
+        drop(blocked);
+        Some(match done {
+            Ok(gathered) if gathered.is_empty() && ended == Some(Unblock::Error) => unblocked(),
+            Ok(mut gathered) => {
+                self.rest_of_group_read(&read, count, &mut gathered).await;
+                gathered.reply(&read)
+            }
+            Err(Error::Refused(Refusal::GroupNotFound { stream, .. } | Refusal::StreamNotFound { stream })) => {
+                reads::no_group(&stream, &read.group)
+            }
+            Err(error) => encode::failed(&error),
+        })
+    }
+
+    /// Runs `work`, and drops it if the client disconnects while it waits. Meanwhile the connection sends earlier replies and
+    /// keeps what the client sends, up to a limit. A client that has only closed its sending side still gets its reply.
+    pub(crate) async fn while_there<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        let client = self.client.clone();
+        let is_blocked = || client.facts(|facts| facts.blocked);
+        let ahead_max = self.server.options.argument_bytes_max;
+        let mut work = std::pin::pin!(work);
+        let mut input_ended = false;
+        loop {
+            // A blocked connection reads all input, as it would not notice the end of the connection otherwise.
+            let has_room = self.wire.has_room() || is_blocked();
+            if ahead_max < self.wire.ahead() {
+                tracing::debug!(client = client.id, "a blocked client has sent too much, and is disconnected");
+                break;
+            }
+            // Whether the work is blocked is known only after it has been polled.
+            let working = std::future::poll_fn(|cx| match work.as_mut().poll(cx) {
+                Poll::Ready(done) => Poll::Ready(Some(done)),
+                Poll::Pending if (input_ended || !has_room) && is_blocked() => Poll::Ready(None),
+                Poll::Pending => Poll::Pending,
+            });
+            tokio::select! {
+                biased;
+                done = working => match done {
+                    Some(done) => return Some(done),
+                    None if input_ended => break,
+                    None => {}
+                },
+                more = self.wire.exchange(has_room && !input_ended) => input_ended |= !more.unwrap_or(false),
+            }
+            self.weigh();
+        }
+        self.closing = true;
+        None
+    }
+}

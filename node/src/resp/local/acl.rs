@@ -1,0 +1,313 @@
+//! Users: AUTH, the permission for each request, and ACL.
+
+use bytes::Bytes;
+use millstream_streams::{ChangeUsers, DEFAULT_USER, User};
+
+use crate::access::{self, ACTIONS, Account, CATEGORIES, Denied, RefusedBecause, Users};
+use crate::resp::commands::arguments::{Arguments, ErrorReply, Parsed, is_word};
+use crate::resp::commands::describe;
+use crate::resp::commands::dispatch::{self, Found};
+use crate::resp::commands::encode;
+use crate::resp::connection::Connection;
+use crate::resp::protocol::reply::Reply;
+use crate::service;
+
+/// The maximum length of a generated password in bits, and the default.
+const PASSWORD_BITS_MAX: i64 = 4_096;
+const PASSWORD_BITS: i64 = 256;
+/// Entries that ACL LOG returns by default.
+const LOG_COUNT: i64 = 10;
+
+/// Whether a user may execute a request.
+fn check(account: &Account, found: Found, request: &[Bytes]) -> Result<(), Denied> {
+    // An action that is missing in the table is not permitted.
+    let action = access::find(found.command.name, found.subcommand.map(|row| row.name)).unwrap_or(usize::MAX);
+    // The command itself reports keys that it cannot find.
+    let keys = describe::keys_of(found, request).unwrap_or_default();
+    account.check_request(action, request.get(1).map(|first| &**first), keys.into_iter().map(|key| &**key))
+}
+
+impl Connection {
+    /// Takes changes of the users into account.
+    pub(crate) fn refresh_caller(&mut self) {
+        let service = &self.server.service;
+        if service.replica.users_changed_at() == self.users_at {
+            return;
+        }
+        let users = service.replica.users();
+        self.users_at = users.changed_at;
+        self.caller = match &self.caller {
+            Ok(caller) if !caller.is_anonymous => Ok(caller.refreshed(&users)),
+            _ => service.anonymous(),
+        };
+        self.publish_user();
+    }
+
+    /// Whether the users must be updated before the current request is refused.
+    pub(crate) fn may_be_outdated(&self, why: &Denied) -> bool {
+        self.wire.has_new_input && self.server.service.access.depends_on_users(why)
+    }
+
+    /// Takes all changes of the users into account that were acknowledged before the current request arrived.
+    pub(crate) async fn update_caller(&mut self) {
+        // Requests that arrived together share one update.
+        if std::mem::take(&mut self.wire.has_new_input) {
+            self.server.service.update_users().await;
+        }
+        self.refresh_caller();
+    }
+
+    /// Whether the user may execute a request.
+    pub(crate) fn permit(&self, found: Found, request: &[Bytes]) -> Result<(), Denied> {
+        if self.caller.as_ref().is_ok_and(access::Caller::is_unrestricted) || found.row().has("no_auth") {
+            return Ok(());
+        }
+        let caller = self.caller.as_ref().map_err(Clone::clone)?;
+        check(&caller.account, found, request)
+    }
+
+    /// Whether the user may still read what it has asked for: the state that was read may be newer than the permission.
+    pub(crate) fn still_permits(&mut self, found: Found, request: &[Bytes]) -> Result<(), Denied> {
+        if self.server.service.replica.users_changed_at() == self.users_at || !found.row().has("readonly") {
+            return Ok(());
+        }
+        self.refresh_caller();
+        self.permit(found, request)
+    }
+
+    /// Adds a refusal to the log, and returns the error for it.
+    pub(crate) fn refuse(&self, why: &Denied, found: Found, user: Option<&str>) -> String {
+        let own = self.caller.as_ref().map_or(DEFAULT_USER, |caller| caller.name());
+        let in_multi = self.multi.is_some();
+        self.server.service.access.log.add(why, user.unwrap_or(own), found.command.name, in_multi, self.client.line());
+        encode::denied(why)
+    }
+
+    /// AUTH: `[user] password`.
+    pub(crate) async fn auth(&mut self, found: Found, arguments: &[Bytes]) -> Parsed<Reply> {
+        if arguments.len() == 1 && self.default_has_no_password() {
+            self.update_caller().await;
+        }
+        let (user, password) = match arguments {
+            [_] if self.default_has_no_password() => {
+                return Err(ErrorReply::err(
+                    "AUTH <password> called without any password configured for the default user. Are you sure your \
+                     configuration is correct?",
+                ));
+            }
+            [password] => (DEFAULT_USER.into(), password),
+            [user, password] => (String::from_utf8_lossy(user), password),
+            _ => return Err(ErrorReply::syntax()),
+        };
+        let address = self.client.peer_ip();
+        match self.server.service.log_in(address, &user, password).await {
+            Ok(caller) => {
+                (self.users_at, self.caller) = (caller.users_at, Ok(caller));
+                self.publish_user();
+                Ok(Reply::OK)
+            }
+            Err(why) => Err(ErrorReply(self.refuse(&why, found, Some(&user)))),
+        }
+    }
+
+    fn default_has_no_password(&self) -> bool {
+        let users = self.server.service.replica.users();
+        !self.server.service.access.lacks_users(&users)
+            && users.get(DEFAULT_USER).is_some_and(|default| default.user.no_password)
+    }
+
+    /// Updates the user as other connections see it. If it was deleted, the connection ends after the current reply.
+    pub(crate) fn publish_user(&mut self) {
+        self.client.facts(|facts| facts.caller = self.caller.as_ref().ok().cloned());
+        // After the facts, so that either this or `Clients::close_deleted` notices a deletion during a login.
+        let users = self.server.service.replica.users();
+        self.closing |= self.caller.as_ref().is_ok_and(|caller| caller.is_deleted(&users));
+    }
+
+    pub(crate) async fn acl(&mut self, subcommand: &str, left: &mut Arguments<'_>) -> Parsed<Reply> {
+        if ["users", "list", "getuser", "dryrun"].contains(&subcommand) {
+            self.update_caller().await;
+            // The update may have withdrawn the permission.
+            let action = access::find("acl", Some(subcommand)).unwrap_or(usize::MAX);
+            let caller = self.caller.as_ref().map_err(Clone::clone);
+            caller
+                .and_then(|caller| caller.account.check_action(action))
+                .map_err(|why| ErrorReply(encode::denied(&why)))?;
+        }
+        let users = self.server.service.replica.users();
+        match subcommand {
+            "whoami" => Ok(Reply::text(self.caller.as_ref().map_or(DEFAULT_USER, |caller| caller.name()))),
+            "users" => Ok(Reply::Array(users.all().map(|account| Reply::text(&*account.user.name)).collect())),
+            "list" => {
+                Ok(Reply::Array(users.all().map(|account| Reply::text(access::user_text(&account.user))).collect()))
+            }
+            "getuser" => {
+                let name = String::from_utf8_lossy(left.next()?);
+                Ok(users.get(&name).map_or(Reply::Null, |account| described(&account.user)))
+            }
+            "setuser" => self.set_user(left).await,
+            "deluser" => self.delete_users(left).await,
+            "cat" => categories(left),
+            "dryrun" => dry_run(&users, left),
+            "genpass" => self.generate_password(left),
+            "log" => self.denied_log(left),
+            other => Err(ErrorReply::err(format!("unknown subcommand '{other}'. Try ACL HELP."))),
+        }
+    }
+
+    async fn set_user(&mut self, left: &mut Arguments<'_>) -> Parsed<Reply> {
+        let name = text(left.next()?)?;
+        if name.contains([' ', '\0']) {
+            return Err(ErrorReply::err("Usernames can't contain spaces or null characters"));
+        }
+        let rules = left.rest().iter().map(text).collect::<Parsed<Vec<_>>>()?;
+        let change = |users: &Users| {
+            let user = users.changed(name, &rules).map_err(|(_, error)| ErrorReply::err(error.to_string()))?;
+            Ok(ChangeUsers { set: vec![user], delete: Vec::new() })
+        };
+        self.change_users(change).await.map(|_| Reply::OK)
+    }
+
+    async fn delete_users(&mut self, left: &mut Arguments<'_>) -> Parsed<Reply> {
+        let mut names = left.rest().iter().map(|name| text(name).map(str::to_owned)).collect::<Parsed<Vec<_>>>()?;
+        if names.iter().any(|name| name == DEFAULT_USER) {
+            return Err(ErrorReply::err("The 'default' user cannot be removed"));
+        }
+        names.sort_unstable();
+        names.dedup();
+        let is_own = self.caller.as_ref().is_ok_and(|caller| names.iter().any(|name| name == caller.name()));
+        self.client.facts(|facts| facts.deletes_own_user |= is_own);
+        let deleted = self.change_users(|_| Ok(ChangeUsers { set: Vec::new(), delete: names.clone() })).await;
+        if is_own && deleted.is_ok() {
+            self.closing = true;
+        } else if is_own {
+            self.client.facts(|facts| facts.deletes_own_user = false);
+            // A deletion whose outcome is unknown may have been applied meanwhile.
+            self.publish_user();
+        }
+        deleted.map(encode::integer)
+    }
+
+    /// Returns the number of deleted users.
+    async fn change_users(&mut self, change: impl Fn(&Users) -> Parsed<ChangeUsers>) -> Parsed<u64> {
+        let caller = self.caller.clone().map_err(|why| ErrorReply(encode::denied(&why)))?;
+        let changed = self.server.service.change_users(&caller, change).await?;
+        // The next request on this connection may need the new permissions.
+        self.refresh_caller();
+        Ok(changed.deleted)
+    }
+
+    fn generate_password(&self, left: &mut Arguments<'_>) -> Parsed<Reply> {
+        let bits = if 0 < left.len() { left.integer()? } else { PASSWORD_BITS };
+        let digits = match usize::try_from(bits) {
+            Ok(bits @ 1..) if bits as i64 <= PASSWORD_BITS_MAX => bits.div_ceil(4),
+            _ => {
+                return Err(ErrorReply::err(format!(
+                    "ACL GENPASS argument must be the number of bits for the output password, a positive number up to \
+                     {PASSWORD_BITS_MAX}"
+                )));
+            }
+        };
+        let random = &self.server.world.random;
+        let mut password: String = (0..digits.div_ceil(16)).map(|_| format!("{:016x}", random.next_u64())).collect();
+        password.truncate(digits);
+        Ok(Reply::text(password))
+    }
+
+    /// ACL LOG: `[count | RESET]`.
+    fn denied_log(&self, left: &mut Arguments<'_>) -> Parsed<Reply> {
+        let log = &self.server.service.access.log;
+        if left.take_word("RESET") {
+            log.clear();
+            return Ok(Reply::OK);
+        }
+        let count = if 0 < left.len() { left.integer()? } else { LOG_COUNT };
+        let now_ms = self.server.world.clock.wall_ms();
+        let ms_ago = |at: tokio::time::Instant| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let unix_ms = |at| encode::integer(now_ms.saturating_sub(ms_ago(at)));
+        let entry = |entry: access::Refused| {
+            encode::map(vec![
+                ("count", encode::integer(entry.count)),
+                (
+                    "reason",
+                    encode::text(match entry.because {
+                        RefusedBecause::Auth => "auth",
+                        RefusedBecause::Command => "command",
+                        RefusedBecause::Key => "key",
+                    }),
+                ),
+                ("context", encode::text(if entry.in_multi { "multi" } else { "toplevel" })),
+                ("object", Reply::text(entry.object)),
+                ("username", Reply::text(entry.user)),
+                ("age-seconds", Reply::text(format!("{:.3}", entry.created.elapsed().as_secs_f64()))),
+                ("client-info", Reply::text(entry.client)),
+                ("entry-id", encode::integer(entry.number)),
+                ("timestamp-created", unix_ms(entry.created)),
+                ("timestamp-last-updated", unix_ms(entry.updated)),
+            ])
+        };
+        let newest = log.newest(usize::try_from(count).unwrap_or_default());
+        Ok(Reply::Array(newest.into_iter().map(entry).collect()))
+    }
+}
+
+impl From<service::Error> for ErrorReply {
+    fn from(error: service::Error) -> Self {
+        match encode::failed(&error) {
+            Reply::Error(text) => Self(text),
+            _ => Self::err("unknown"),
+        }
+    }
+}
+
+/// Names and rules are text. Redis takes any bytes.
+fn text(argument: &Bytes) -> Parsed<&str> {
+    std::str::from_utf8(argument).map_err(|_| ErrorReply::err("names and rules of users must be UTF-8 in Millstream"))
+}
+
+/// ACL GETUSER.
+fn described(user: &User) -> Reply {
+    let flags = [(if user.enabled { "on" } else { "off" }, true), ("nopass", user.no_password)];
+    let flags = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| encode::text(flag));
+    let passwords = user.passwords.iter().map(|hash| Reply::text(access::hex(hash)));
+    encode::map(vec![
+        ("flags", Reply::Set(flags.collect())),
+        ("passwords", Reply::Array(passwords.collect())),
+        ("commands", encode::text(&user.commands)),
+        ("keys", Reply::text(access::patterns_text(user))),
+        ("channels", encode::text("")),
+        ("selectors", Reply::Array(Vec::new())),
+    ])
+}
+
+/// ACL CAT: `[category]`.
+fn categories(left: &mut Arguments<'_>) -> Parsed<Reply> {
+    if left.len() == 0 {
+        return Ok(Reply::Array(CATEGORIES.iter().map(|name| encode::text(name)).collect()));
+    }
+    let wanted = left.next()?;
+    if !CATEGORIES.iter().any(|name| is_word(wanted, name)) {
+        return Err(ErrorReply::err(format!("Unknown category '{}'", String::from_utf8_lossy(wanted))));
+    }
+    let is_in = |action: &&access::Action| action.categories().any(|name| is_word(wanted, name));
+    Ok(Reply::Array(ACTIONS.iter().filter(is_in).map(|action| encode::text(action.name)).collect()))
+}
+
+/// ACL DRYRUN: `username command [arg ...]`.
+fn dry_run(users: &Users, left: &mut Arguments<'_>) -> Parsed<Reply> {
+    let name = String::from_utf8_lossy(left.next()?);
+    let account = users.get(&name).ok_or_else(|| ErrorReply::err(format!("User '{name}' not found")))?;
+    let request = left.rest();
+    let command = request.first().map(|name| String::from_utf8_lossy(name)).unwrap_or_default();
+    let found = dispatch::find(request).map_err(|ErrorReply(text)| match text.starts_with("ERR unknown command") {
+        true => ErrorReply::err(format!("Command '{command}' not found")),
+        false => ErrorReply(text),
+    })?;
+    Ok(match check(account, found, request) {
+        Ok(()) => Reply::OK,
+        Err(Denied::Stream { stream, .. }) => {
+            Reply::text(format!("User {name} has no permissions to access the '{stream}' key"))
+        }
+        Err(why) => Reply::text(encode::denied(&why).trim_start_matches("NOPERM ")),
+    })
+}

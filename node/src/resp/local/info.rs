@@ -1,0 +1,154 @@
+//! INFO, with the fields that Redis clients and dashboards read.
+
+use std::fmt::Write;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+
+use crate::metrics::resident_bytes;
+use crate::replica::{Leadership, Role};
+use crate::resp::commands::arguments::is_word;
+use crate::resp::server::Server;
+
+/// The version of Redis whose stream commands are supported.
+pub(crate) const REDIS_VERSION: &str = "8.10.0";
+
+type Section = (&'static str, fn(&Server) -> String);
+
+const SECTIONS: [Section; 8] = [
+    ("Server", server),
+    ("Clients", clients),
+    ("Memory", memory),
+    ("Persistence", persistence),
+    ("Stats", stats),
+    ("Replication", replication),
+    ("Cluster", cluster),
+    ("Keyspace", keyspace),
+];
+
+/// The requested sections; by default all.
+pub(crate) fn info(server: &Server, asked: &[Bytes], refused_connections: u64) -> String {
+    let all = ["ALL", "EVERYTHING", "DEFAULT"];
+    let wants_all = asked.is_empty() || asked.iter().any(|name| all.iter().any(|word| is_word(name, word)));
+    let mut text = String::new();
+    for (name, section) in SECTIONS {
+        if wants_all || asked.iter().any(|asked| is_word(asked, name)) {
+            if !text.is_empty() {
+                text.push_str("\r\n");
+            }
+            let _ = write!(text, "# {name}\r\n{}", section(server));
+            if name == "Stats" {
+                let _ = write!(text, "rejected_connections:{refused_connections}\r\n");
+            }
+        }
+    }
+    text
+}
+
+fn lines(facts: &[(&str, String)]) -> String {
+    facts.iter().map(|(name, value)| format!("{name}:{value}\r\n")).collect()
+}
+
+fn server(server: &Server) -> String {
+    let uptime = server.since.elapsed().as_secs();
+    let port = server.options.listen.as_deref().and_then(|address| address.rsplit(':').next()).unwrap_or("0");
+    lines(&[
+        ("redis_version", REDIS_VERSION.into()),
+        ("redis_mode", "standalone".into()),
+        ("millstream_version", env!("CARGO_PKG_VERSION").into()),
+        ("os", std::env::consts::OS.into()),
+        ("arch_bits", usize::BITS.to_string()),
+        ("process_id", std::process::id().to_string()),
+        ("run_id", server.run_id.clone()),
+        ("tcp_port", port.into()),
+        ("uptime_in_seconds", uptime.to_string()),
+        ("uptime_in_days", (uptime / 86_400).to_string()),
+    ])
+}
+
+fn clients(server: &Server) -> String {
+    lines(&[
+        ("connected_clients", server.clients.count().to_string()),
+        ("maxclients", server.options.connections_max.to_string()),
+        ("blocked_clients", server.clients.blocked().to_string()),
+    ])
+}
+
+fn memory(server: &Server) -> String {
+    let used = resident_bytes();
+    lines(&[
+        ("used_memory", used.to_string()),
+        ("used_memory_rss", used.to_string()),
+        ("mem_clients_normal", server.clients.held().to_string()),
+        ("maxmemory", "0".into()),
+        ("maxmemory_policy", "noeviction".into()),
+    ])
+}
+
+fn persistence(server: &Server) -> String {
+    let status = server.service.replica.status();
+    lines(&[
+        ("loading", "0".into()),
+        ("aof_enabled", "1".into()),
+        ("aof_last_write_status", "ok".into()),
+        ("millstream_last_log_index", status.last_log_index.to_string()),
+        ("millstream_durable_index", status.durable_index.to_string()),
+        ("millstream_applied_index", status.applied_index.to_string()),
+        ("millstream_checkpoint_index", status.checkpoint_index.to_string()),
+    ])
+}
+
+fn stats(server: &Server) -> String {
+    lines(&[
+        ("total_connections_received", server.connections_received().to_string()),
+        ("total_commands_processed", server.commands.load(Ordering::Relaxed).to_string()),
+        ("total_error_replies", server.errors.load(Ordering::Relaxed).to_string()),
+    ])
+}
+
+/// Every node accepts every command, so each reports the role `master`.
+fn replication(server: &Server) -> String {
+    let status = server.service.replica.status();
+    let others = status.members.iter().filter(|member| member.node_id != status.node_id);
+    let role = match status.role {
+        Role::Leader => "leader",
+        Role::Follower => "follower",
+        Role::Candidate => "candidate",
+        Role::Learner => "learner",
+        Role::LeaderWithoutQuorum => "leader_without_quorum",
+    };
+    let leader = match server.service.replica.leadership() {
+        Leadership::Leader { .. } => status.node_id,
+        Leadership::Follower { leader } => leader.node_id,
+        Leadership::NoLeader => 0,
+    };
+    let facts = [
+        ("role", "master".to_owned()),
+        ("connected_slaves", others.clone().count().to_string()),
+        ("master_repl_offset", status.applied_index.to_string()),
+        ("millstream_node_id", status.node_id.to_string()),
+        ("millstream_role", role.to_owned()),
+        ("millstream_leader_id", leader.to_string()),
+        ("millstream_term", status.term.to_string()),
+    ];
+    let nodes: Vec<String> = others
+        .map(|member| {
+            let stored = member.matched_index.map_or_else(|| "?".to_owned(), |index| index.to_string());
+            format!("id={},address={},voter={},stored={stored}", member.node_id, member.client_address, member.voter)
+        })
+        .collect();
+    // Numbered like Redis's replicas, so that each key is unique.
+    let numbered = nodes.into_iter().enumerate().map(|(n, node)| format!("millstream_member{n}:{node}\r\n"));
+    lines(&facts) + &numbered.collect::<String>()
+}
+
+fn cluster(_: &Server) -> String {
+    lines(&[("cluster_enabled", "0".into())])
+}
+
+fn keyspace(server: &Server) -> String {
+    match server.service.replica.with_state(millstream_streams::State::stream_count) {
+        0 => String::new(),
+        streams => lines(&[("db0", format!("keys={streams},expires=0,avg_ttl=0"))]),
+    }
+}

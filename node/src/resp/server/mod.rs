@@ -1,0 +1,104 @@
+//! What all connections of the RESP server share.
+
+pub(super) mod clients;
+mod settings;
+mod slow_log;
+mod stream_settings;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use self::clients::{Client, Clients};
+use self::settings::Settings;
+use self::slow_log::SlowLog;
+use crate::config::RespOptions;
+use crate::resp::commands::keys::Scans;
+use crate::service::Service;
+use crate::world::{World, spawn};
+
+/// The RESP server of a node.
+pub(crate) struct Server {
+    pub(crate) world: World,
+    pub(crate) options: RespOptions,
+    pub(crate) service: Service,
+    pub(crate) clients: Arc<Clients>,
+    pub(crate) settings: Settings,
+    pub(crate) scans: Scans,
+    pub(crate) since: Instant,
+    /// Identifies this run of the node: 40 hexadecimal digits, as in Redis.
+    pub(crate) run_id: String,
+    pub(crate) commands: AtomicU64,
+    pub(crate) errors: AtomicU64,
+    pub(crate) refused_connections: AtomicU64,
+    /// The number of connections up to the last reset of the statistics.
+    connections_before: AtomicU64,
+    pub(crate) slow_log: SlowLog,
+}
+
+impl Server {
+    pub(crate) fn new(service: Service, world: World, options: RespOptions, keepalive: Option<Duration>) -> Arc<Self> {
+        let keepalive = keepalive.unwrap_or_default().as_secs();
+        let mut id = [0; 20];
+        id.chunks_mut(8).for_each(|part| {
+            let drawn = world.random.next_u64().to_le_bytes();
+            part.iter_mut().zip(drawn).for_each(|(to, from)| *to = from);
+        });
+        let clients = Arc::new(Clients::of(service.replica.position().node_id, options.clients_bytes_max));
+        close_deleted_users(&service, clients.clone());
+        Arc::new(Self {
+            settings: Settings::new(&options, world.logging.clone()).with("tcp-keepalive", keepalive.to_string()),
+            clients,
+            service,
+            scans: Scans::default(),
+            since: Instant::now(),
+            run_id: id.iter().map(|byte| format!("{byte:02x}")).collect(),
+            commands: AtomicU64::new(0),
+            errors: AtomicU64::new(0),
+            refused_connections: AtomicU64::new(0),
+            connections_before: AtomicU64::new(0),
+            slow_log: SlowLog::default(),
+            world,
+            options,
+        })
+    }
+
+    /// The number of connections since the last reset of the statistics.
+    pub(crate) fn connections_received(&self) -> u64 {
+        self.clients.ever().saturating_sub(self.connections_before.load(Ordering::Relaxed))
+    }
+
+    /// Sets the counters of INFO stats to 0.
+    pub(crate) fn reset_statistics(&self) {
+        for counter in [&self.commands, &self.errors, &self.refused_connections] {
+            counter.store(0, Ordering::Relaxed);
+        }
+        self.connections_before.store(self.clients.ever(), Ordering::Relaxed);
+    }
+
+    /// Warns of an HTTP request: a web page may try to execute commands.
+    pub(crate) fn warn_of_http(&self, client: &Client) {
+        tracing::warn!(
+            client = client.address(),
+            "an HTTP request arrived at the port for clients of Redis, and its connection was closed; if no program was \
+             meant to send it, a web page in somebody's browser may be trying to change data"
+        );
+    }
+
+    pub(crate) fn count(&self, counter: &AtomicU64) {
+        counter.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// Closes the connections of each user that is deleted, until the replica is dropped.
+fn close_deleted_users(service: &Service, clients: Arc<Clients>) {
+    let mut changes = service.replica.watch_users();
+    spawn(async move {
+        while changes.changed().await.is_ok() {
+            let users = changes.borrow_and_update().clone();
+            clients.close_deleted(&users);
+        }
+    });
+}
