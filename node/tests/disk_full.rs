@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use crate::resp_support::{Redis, with_resp};
 use crate::support::{Cluster, run};
 use crate::wal_support::{Disk, entries, log_id, segments, small, world};
 use millstream_client::{
@@ -232,6 +233,26 @@ fn a_single_node_refuses_growth_and_serves_the_rest() {
         disk.set_free(PLENTY);
         until_served(&client).await;
         assert!(cluster.status(1).nodes_without_room.is_empty());
+    });
+}
+
+#[test]
+fn a_refused_append_does_not_stop_the_deletions_of_its_pipeline() {
+    let disk = Quota::new(PLENTY);
+    let adjust = |config: &mut millstream_node::config::Config| {
+        with_resp(config);
+        config.log.reserve_bytes = RESERVE;
+    };
+    let cluster = Cluster::start_on(1, adjust, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
+    let client = cluster.client([1]);
+    run(async {
+        prepare(&client).await;
+        disk.set_free(RESERVE - 1);
+        until_refused(&client).await;
+        let lines = ["DEL other", "XADD s * a b", "XTRIM s MAXLEN 7 LIMIT", "XLEN other", "XADD s * a b", "DEL s"];
+        let replies = Redis::connect(&cluster, 1).ask_all(&lines).await;
+        let codes: Vec<_> = replies.iter().filter_map(|reply| reply.split(' ').next()).collect();
+        assert_eq!(codes, [":1", "-OOM", "-ERR", ":0", "-OOM", ":1"]);
     });
 }
 

@@ -37,6 +37,7 @@ mod resp_cluster;
 mod resp_connection;
 mod resp_fuzz;
 mod resp_multi;
+mod resp_pipelines;
 mod resp_support;
 mod resp_waits;
 mod sentences;

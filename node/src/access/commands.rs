@@ -34,6 +34,7 @@ pub(super) fn check_needs<E>(
             ("acl", Some(if only_deletes { "deluser" } else { "setuser" }), Vec::new())
         }
         Command::Query(query) => of_query(query),
+        Command::Pipeline(pipeline) => return pipeline.requests.iter().try_for_each(|it| check_needs(it, check)),
         Command::Batch(batch) => {
             batch.operations.iter().try_for_each(|operation| check_needs(operation, check))?;
             if batch.guards.is_empty() {
@@ -59,6 +60,7 @@ fn of_query(query: &Query) -> (&'static str, Option<&'static str>, Vec<&StreamNa
         Query::Range(query) => ("xrange", None, vec![&query.stream]),
         Query::Read(read) => ("xread", None, read.streams.iter().map(|read| &read.stream).collect()),
         Query::Stream(stream) | Query::Details { stream, .. } => ("xinfo", Some("stream"), vec![stream]),
+        Query::Length(stream) => ("xlen", None, vec![stream]),
         Query::PendingSummary { stream, .. } => ("xpending", None, vec![stream]),
         Query::Pending(query) => ("xpending", None, vec![&query.stream]),
         Query::Groups { stream, .. } => ("xinfo", Some("groups"), vec![stream]),

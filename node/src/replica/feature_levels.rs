@@ -2,23 +2,31 @@
 //!
 //! Each node sends the level that its program supports in every envelope. The level of the cluster is the lowest of its
 //! members. The leader writes nothing to the log that a member of this level could not read, or would apply differently:
-//! it omits the fields of commands that are newer, and refuses changes of the users.
+//! it omits the fields of commands that are newer, and refuses commands that are newer.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use millstream_streams::Command;
+use millstream_streams::{Command, Refusal};
 
 use crate::types::NodeId;
 
 /// The level of this version. The first release has 0, since it did not send any.
-pub(crate) const FEATURE_LEVEL: u32 = WITH_NODE_SETTINGS;
+pub(crate) const FEATURE_LEVEL: u32 = WITH_PIPELINES;
 /// The first level with owners of sessions, and with releases that skip released entries.
 const WITH_ALL_FIELDS: u32 = 1;
 /// The first level with users.
 pub(super) const WITH_USERS: u32 = 2;
 /// The first level whose commands can have settings of the node that received them.
 const WITH_NODE_SETTINGS: u32 = 3;
+/// The first level with pipelines and queries for a length in the log, and with the call Confirm.
+pub(super) const WITH_PIPELINES: u32 = 4;
+
+/// The refusal of a command that [needs pipelines](Command::needs_pipelines) while a member may run a version without them.
+pub(crate) fn without_pipelines() -> Refusal {
+    let problem = "a member did not answer yet, or runs a version without pipelines".to_owned();
+    Refusal::InvalidArgument { field: "pipeline".to_owned(), problem }
+}
 
 /// The command without the fields that a member would ignore; `None` if it has no such fields. `level` returns the level of the
 /// cluster, and is not called for most commands.

@@ -13,7 +13,7 @@ use tokio::sync::{Semaphore, watch};
 
 use super::checkpoint::blocks::Cached;
 use super::disk::pressure;
-use super::feature_levels::{WITH_USERS, without_newer_fields};
+use super::feature_levels::{WITH_PIPELINES, WITH_USERS, without_newer_fields, without_pipelines};
 use super::integrity::scrub;
 use super::leadership::{View, is_alone, leadership_of, not_written};
 use super::outcome::{Committed, Freshness, Leadership, Unavailable};
@@ -26,7 +26,7 @@ use crate::access::Users;
 use crate::config::Config;
 use crate::metrics::Recorded;
 use crate::network::Peers;
-use crate::types::Proposal;
+use crate::types::{NodeId, Proposal};
 use crate::watch::Watch;
 
 /// How long a command waits to be proposed if its caller sets no timeout: 2 s. Clients usually wait longer for an
@@ -106,6 +106,9 @@ impl Replica {
         if matches!(command, Command::ChangeUsers(_)) && self.feature_level() < WITH_USERS {
             return Ok(Committed::refused(without_users()));
         }
+        if command.needs_pipelines() && self.feature_level() < WITH_PIPELINES {
+            return Ok(Committed::refused(without_pipelines()));
+        }
         let older = without_newer_fields(command, || self.feature_level());
         let proposal =
             Proposal(encode_proposal(at_ms, request, older.as_ref().unwrap_or(command), bytes_max, users_at));
@@ -147,6 +150,12 @@ impl Replica {
             true => Err(without_users()),
             false => Ok(()),
         }
+    }
+
+    /// Refuses to send a command that needs pipelines to a leader that could not read it.
+    pub(crate) fn check_leader_can_read(&self, leader: NodeId, command: &Command) -> Result<(), Refusal> {
+        let level = || self.inner.shared.feature_levels.lowest([leader].into_iter());
+        if command.needs_pipelines() && level() < WITH_PIPELINES { Err(without_pipelines()) } else { Ok(()) }
     }
 
     /// The feature level of the cluster, as known to the leader.

@@ -50,6 +50,7 @@ mod transfer;
 mod users;
 
 pub(crate) use admission::SMALL_BYTES_MAX;
+pub(crate) use feature_levels::without_pipelines;
 pub use handle::Replica;
 pub use health::Unhealthy;
 pub use integrity::digests::Comparison;

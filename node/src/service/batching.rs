@@ -1,11 +1,14 @@
-//! Small appends and acknowledgements that Redis clients send at the same time share a log entry, like those of one pipeline.
+//! Small writes that Redis clients send at the same time share a log entry, like those of one pipeline.
 //!
-//! They become one [`Batch`], which needs one request id, one call to the leader and one pass through openraft. Each client gets
-//! the outcome that its command would have had alone. No command waits for a timer or for a commit here.
+//! They need one request id, one call to the leader and one pass through openraft. Each client gets the outcome that its command
+//! would have had alone. No command waits for a timer or for a commit here.
+//!
+//! gRPC calls share commits but no entries. Their receipts contain the log index, and a guard with that index must fail after
+//! any later change of the stream.
 
 use futures::FutureExt;
 use futures::future::join_all;
-use millstream_streams::{Batch, BatchMode, Command, References, Reply};
+use millstream_streams::Command;
 use tokio::sync::oneshot;
 
 use super::batch_queue::Queued;
@@ -17,14 +20,14 @@ use crate::world::spawn;
 impl Service {
     /// [`execute`](Self::execute) without a request id, perhaps in one log entry with the commands of other callers.
     pub(crate) async fn execute_batched(&self, caller: &Caller, command: &Command) -> Result<Committed> {
+        let measured = self.measure(command.name());
         // Boxed, so that the future of a command in a batch stays small.
-        let alone = || self.execute(None, caller, command).boxed();
-        let Some(bytes) = bytes_in_batch(command) else { return alone().await };
+        let alone = || self.execute_alone(caller, command).boxed();
+        let Some(bytes) = bytes_in_batch(command) else { return measured.end(alone().await) };
         let in_progress = self.batch_queue.begin();
         if in_progress.is_alone {
-            return alone().await;
+            return measured.end(alone().await);
         }
-        let measured = self.measure(command.name());
         let (result, outcome) = oneshot::channel();
         if self.batch_queue.push(Queued { caller: caller.clone(), command: command.clone(), bytes, result }) {
             // In a task, because the other commands must continue if this caller is cancelled.
@@ -53,36 +56,27 @@ impl Service {
     }
 
     /// Returns the result of each command.
-    async fn execute_all(&self, caller: &Caller, operations: Vec<Command>) -> Vec<Result<Committed>> {
-        let count = operations.len();
-        if let [command] = &operations[..] {
-            return vec![self.execute_permitted(None, caller, command).await];
-        }
-        self.replica.mark("commands_batched");
-        let command = Batch { operations, guards: Vec::new(), mode: BatchMode::ContinueOnError }.into();
-        match (self.execute_permitted(None, caller, &command).await, &command) {
-            (Ok(Committed { log_index, term, outcome: Ok(Reply::Batched(batched)), .. }), _) => {
-                let committed = |reply| Committed { log_index, term, outcome: Ok(reply), entries: Vec::new() };
-                batched.results.into_iter().map(|outcome| Ok(committed(outcome?))).collect()
+    async fn execute_all(&self, caller: &Caller, commands: Vec<Command>) -> Vec<Result<Committed>> {
+        let mut results = Vec::with_capacity(commands.len());
+        if 1 < commands.len() {
+            self.replica.mark("commands_batched");
+            match self.execute_together(caller, commands.clone()).await {
+                Ok(applied) => {
+                    results.extend(applied.into_iter().map(|it| Ok(Committed { outcome: Ok(it.outcome?), ..it })))
+                }
+                // Nothing was applied, and the cause may concern only some of the commands.
+                Err(Error::Denied(_) | Error::Refused(_)) => {}
+                Err(error) => return vec![Err(error); commands.len()],
             }
-            // The user has just lost a permission, and nothing was applied. Some of the commands may not need it.
-            (Err(Error::Denied(_)), Command::Batch(batch)) => {
-                join_all(batch.operations.iter().map(|each| self.execute_permitted(None, caller, each).boxed())).await
-            }
-            (Err(error), _) => vec![Err(error); count],
-            (Ok(_), _) => vec![Err(Error::Internal("the reply does not fit the command")); count],
         }
+        let rest = commands.iter().skip(results.len()).map(|command| self.execute_alone(caller, command).boxed());
+        results.extend(join_all(rest).await);
+        results
     }
 }
 
 /// `None` if the command must have an entry of its own.
 fn bytes_in_batch(command: &Command) -> Option<usize> {
-    let is_independent = match command {
-        // Other trims take long, or use up a limit that holds for the whole batch.
-        Command::Append(append) => append.trim.is_none_or(|trim| trim.references == References::Keep),
-        Command::Ack(_) => true,
-        _ => false,
-    };
-    let bytes = (is_independent && command.check().is_ok()).then(|| command.byte_len_in_batch());
+    let bytes = command.check().is_ok().then(|| command.byte_len_in_batch());
     bytes.filter(|bytes| *bytes <= SMALL_BYTES_MAX / 2)
 }

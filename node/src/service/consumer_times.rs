@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use millstream_streams::{
-    Answer, Command, ConsumerName, GroupName, Outcome, Query, ReadGroup, Reply, State, StreamName,
+    Answer, Batch, Batched, Command, ConsumerName, GroupName, Outcome, Pipeline, Pipelined, Query, ReadGroup, Reply,
+    State, StreamName,
 };
 
 use super::Service;
@@ -37,16 +38,6 @@ pub(super) fn note(state: &State, call: &ReadGroup, now_ms: u64) {
     }
 }
 
-/// The queries about consumers in a batch, with their positions.
-pub(super) fn queries(command: &Command) -> Vec<(usize, Query)> {
-    let Command::Batch(batch) = command else { return Vec::new() };
-    let query = |(n, operation): (usize, &Command)| match operation {
-        Command::Query(query @ (Query::Consumers { .. } | Query::Details { .. })) => Some((n, query.clone())),
-        _ => None,
-    };
-    batch.operations.iter().enumerate().filter_map(query).collect()
-}
-
 impl Service {
     /// Corrects the idle times in an answer, if it is about consumers.
     pub(super) async fn update_idle_times(&self, query: &Query, answer: &mut Answer) {
@@ -61,13 +52,19 @@ impl Service {
         }
     }
 
-    /// Does the same in the reply of a batch that this node executed as the leader.
-    pub(super) fn update_batch(&self, queries: &[(usize, Query)], reply: &mut Reply) {
-        let Reply::Batched(batched) = reply else { return };
-        for (n, query) in queries {
-            if let Some(Ok(Reply::Answer(answer))) = batched.results.get_mut(*n) {
+    /// Does the same in the reply of a batch or a pipeline that this node executed as the leader.
+    pub(super) fn update_reply(&self, command: &Command, reply: &mut Reply) {
+        match (command, reply) {
+            (Command::Batch(Batch { operations: commands, .. }), Reply::Batched(Batched { results }))
+            | (Command::Pipeline(Pipeline { requests: commands }), Reply::Pipelined(Pipelined { results })) => {
+                for (command, result) in commands.iter().zip(results) {
+                    result.iter_mut().for_each(|reply| self.update_reply(command, reply));
+                }
+            }
+            (Command::Query(query @ (Query::Consumers { .. } | Query::Details { .. })), Reply::Answer(answer)) => {
                 self.correct(&self.local_reads().unwrap_or(Reads::Unknown), query, answer);
             }
+            _ => {}
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use millstream_streams::{Command, Query, RequestId};
 use tokio::time::Instant;
 
-use super::{Answered, Error, Result, Service, consumer_times};
+use super::{Answered, Error, Result, Service};
 use crate::network::{
     ChangeOutcome, CommandCalls, Committed, Execute, Executed, MemberChange, MembershipError, Stored,
 };
@@ -67,10 +67,9 @@ impl Service {
         users_at: u64,
         queue_timeout: Option<Duration>,
     ) -> Result<Committed> {
-        let queries = consumer_times::queries(command);
         let mut committed = self.replica.propose_within(request, command, users_at, queue_timeout).await?;
         if let Ok(reply) = &mut committed.outcome {
-            self.update_batch(&queries, reply);
+            self.update_reply(command, reply);
         }
         Ok(committed)
     }

@@ -16,15 +16,15 @@ const QUERIES: [&str; 8] =
 
 /// The names of everything that clients can call.
 pub(crate) fn operations() -> impl Iterator<Item = &'static str> {
-    // A query has a name of its own.
-    Command::NAMES.iter().copied().filter(|name| *name != "query").chain(QUERIES)
+    // A query has a name of its own, and a pipeline counts as a batch.
+    Command::NAMES.iter().copied().filter(|name| !["query", "pipeline"].contains(name)).chain(QUERIES)
 }
 
 pub(crate) fn name_of(query: &Query) -> &'static str {
     match query {
         Query::Range(_) => "range",
         Query::Read(_) => "read",
-        Query::Stream(_) => "get_stream",
+        Query::Stream(_) | Query::Length(_) => "get_stream",
         Query::Details { .. } => "inspect_stream",
         Query::PendingSummary { .. } => "pending_summary",
         Query::Pending(_) => "pending",

@@ -6,7 +6,7 @@
 //! - [`Service::query`], [`Service::scan`] and [`Service::read`] answer from the state of this node, after a read barrier.
 //! - [`leader`] executes commands that followers send, and [`read_group`] is its part for group reads: a read that finds
 //!   nothing is not written to the log.
-//! - [`batching`] lets concurrent commands of Redis clients share a log entry.
+//! - [`pipeline`] executes independent commands as one log entry, and [`batching`] collects those of concurrent Redis clients.
 //! - [`users`] authenticates callers and changes the users.
 //! - [`membership`] changes the members, on the leader or through it.
 //! - [`measure`] counts the calls.
@@ -18,6 +18,7 @@ mod consumer_times;
 mod leader;
 mod measure;
 mod membership;
+mod pipeline;
 mod query;
 mod read;
 mod read_group;
@@ -161,6 +162,12 @@ impl Service {
     /// Waits until the state of this node is as fresh as asked.
     pub(crate) async fn barrier(&self, freshness: Freshness) -> Result<()> {
         self.barrier_within(freshness, self.timeouts.leader).await
+    }
+
+    /// Waits until this node has applied a committed entry, as long as it would wait for a leader.
+    pub(crate) async fn applied(&self, index: u64) -> Result<()> {
+        let applied = self.replica.read_barrier(Freshness::Local { min_applied_index: index });
+        Ok(tokio::time::timeout(self.timeouts.leader, applied).await.unwrap_or(Err(Unavailable::NotReady))?)
     }
 
     /// Waits until the state of this node is as fresh as asked, and at most `timeout` for a leader.

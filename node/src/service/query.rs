@@ -91,7 +91,9 @@ impl Service {
 }
 
 fn run(replica: &Replica, blocks: &dyn Blocks, query: &Query, bytes_max: usize) -> Result<Answered> {
-    let (now_ms, bytes_max) = (replica.now_ms(), bytes_max as u64);
+    // The clock takes longer to read than a length.
+    let now_ms = if matches!(query, Query::Length(_)) { 0 } else { replica.now_ms() };
+    let bytes_max = bytes_max as u64;
     // The lock is released before blocks are read: a read from disk must not delay the log.
     let plan = replica.with_state(|state| state.plan_query(query, now_ms, bytes_max))?;
     let (answer, entries) = plan.run(blocks, bytes_max)?;

@@ -15,7 +15,7 @@ use super::sessions::{LEASE_MAX, Lease, Sessions};
 use super::{Error, Result, Service, remote_calls_max};
 use crate::access::Caller;
 use crate::network::{Committed, Execute, PeerError};
-use crate::replica::{Leadership, Unavailable};
+use crate::replica::{Leadership, Unavailable, without_pipelines};
 
 /// The shortest and the longest pause before a command is sent again. A change of leaders ends the pause.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -342,6 +342,8 @@ impl Service {
             Leadership::Leader { .. } => self.execute_here(execute, on_blocked).await,
             Leadership::NoLeader => Err(Unavailable::NoLeader),
             Leadership::Follower { leader } => {
+                let readable = self.replica.check_leader_can_read(leader.node_id, execute.command);
+                readable.map_err(|refusal| Failed::Final(refusal.into()))?;
                 let Ok(_permit) = self.remote_calls.try_acquire() else {
                     let limit = remote_calls_max(&self.limits) as u64;
                     return Err(Failed::NotProposed(Unavailable::Overloaded { limit }));
@@ -418,7 +420,8 @@ fn leaves_outcome_open(refusal: &Refusal, command: &Command) -> bool {
         Refusal::SessionNotFound { .. } | Refusal::SequenceOutOfWindow { .. } => true,
         // Leaders that know different feature levels encode the command differently, so it looks like another one.
         Refusal::SequenceReused { .. } => command.is_newer_than_first_release(),
-        _ => false,
+        // An earlier leader may have known that all members have pipelines.
+        refusal => *refusal == without_pipelines(),
     }
 }
 

@@ -69,9 +69,10 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 36] = [
+pub const MARKS: [(&str, &str); 38] = [
     ("asked_again", "a command with an unknown outcome was sent again, and answered"),
     ("back_pressure", "apply waited for a checkpoint"),
+    ("blocks_read_ahead", "blocks were loaded on another thread before a group read or a claim was applied"),
     ("bodies_held", "a checkpoint left obsolete blocks to garbage collection, as a snapshot was being copied"),
     ("checkpoint_refused", "a checkpoint was due, but the disk was full or the state was corrupt"),
     ("checkpoint_written", "a checkpoint was written"),
@@ -97,6 +98,7 @@ pub const MARKS: [(&str, &str); 36] = [
     ("other_cluster_found", "a member turned out to belong to another cluster"),
     ("overloaded", "a proposal was refused with OVERLOADED"),
     ("permission_renewed", "a permission was checked again, as the users had changed"),
+    ("pipeline_applied", "reads and writes of any kind shared a log entry"),
     ("readdressed", "a member's peer address was changed"),
     ("removal_noticed", "a node learned that it was removed from its cluster"),
     ("replication_paused", "the leader collected entries for a follower that commits did not wait for"),

@@ -26,6 +26,16 @@ pub(crate) struct Budget {
     is_cut: bool,
 }
 
+/// What a command has used of its budget.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Used {
+    pub(crate) looks: u64,
+    /// 0 if there is no limit.
+    pub(crate) bytes: u64,
+    /// An entry or a row did not fit.
+    pub(crate) has_reached_bytes_max: bool,
+}
+
 #[derive(Debug, Clone, Copy)]
 struct Level {
     /// `None`: no limit.
@@ -79,6 +89,17 @@ impl Budget {
     pub(crate) fn settle(&mut self, spent: &Budget) {
         self.shared = spent.shared;
         self.looks_left = spent.looks_left;
+    }
+
+    /// What was used since this budget was `full`.
+    pub(crate) fn used_of(&self, full: &Budget) -> Used {
+        let bytes = full.bytes_left().unwrap_or(0).saturating_sub(self.bytes_left().unwrap_or(0));
+        Used { looks: full.looks_left.saturating_sub(self.looks_left), bytes, has_reached_bytes_max: self.shared.full }
+    }
+
+    /// The bytes that a command or a whole batch can still return; `None`: no limit.
+    pub(crate) fn bytes_left(&self) -> Option<u64> {
+        self.shared.bytes_left
     }
 
     /// Counts a look and returns true, unless the limit is reached.

@@ -54,6 +54,9 @@ pub const BATCH_IDS_MAX: u64 = 100_000;
 /// Entries, groups, consumers and pending entries that one command, or one whole batch, examines: limits the time for
 /// which it blocks the log, whatever its arguments are.
 pub const LOOKS_MAX: u64 = 100_000;
+/// A request of a pipeline is large if it examines so many entries, groups, consumers and pending entries. Less than
+/// [`COUNT_MAX`] and [`PLAN_BLOCKS_MAX`], so that every request that reaches one of those is large.
+pub const PIPELINE_LARGE_LOOKS: u64 = 1_000;
 /// Streams in one enforcement of retention.
 pub const RETENTION_STREAMS_MAX: usize = 1_000;
 /// Entries that one enforcement of retention deletes from all its streams together: limits the time for which it blocks
@@ -104,5 +107,6 @@ const APPEND_OVERHEAD_BYTES_MAX: usize = 2 * FIELDS_MAX * 5 + NAME_BYTES_MAX + 2
 
 const _: () =
     assert!(ENTRY_BYTES_MAX + APPEND_OVERHEAD_BYTES_MAX <= COMMAND_BYTES_MAX, "the largest entry fits into a command");
+const _: () = assert!(PIPELINE_LARGE_LOOKS <= PLAN_BLOCKS_MAX as u64 && PIPELINE_LARGE_LOOKS <= COUNT_MAX as u64);
 const _: () = assert!(BLOCK_ENTRIES <= u128::BITS as usize, "deleted entries of a block are bits of a u128");
 const _: () = assert!(SESSION_WINDOW.is_multiple_of(SESSION_PAGE_REPLIES), "a window is a whole number of pages");

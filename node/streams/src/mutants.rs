@@ -184,6 +184,12 @@ table! {
     RespLostMeansNothing: "errors tell the truth", ["resp_commands_without_answer"];
     /// The RESP server reads without asking the leader for a read index.
     RespReadsAlone: "questions are answered as by the model", ["resp_follower_isolated_then_power_loss"];
+    /// A connection relies on its read barrier for requests that arrive later.
+    BarrierReusedTooLong: "reads follow the order", ["resp_pipelines_under_faults"];
+    /// A read of a pipeline is answered before the writes that precede it are executed.
+    ReadOvertakesWrite: "pipelines keep their order", ["resp_pipelines_under_faults"];
+    /// The leader counts every answer as a confirmation, whoever the follower has voted for.
+    AnyVoteConfirms: "reads follow the order", ["pause_longer_than_a_lease_then_a_read", "answers_delayed_across_an_election"];
     /// After a change of the users, a command is repeated without another look at the permissions.
     PermissionNotRenewed: "commands were permitted", ["permissions_change_under_load"];
     /// Clients whose commands share a log entry get each other's outcomes.

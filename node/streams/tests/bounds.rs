@@ -1,7 +1,7 @@
 //! The cost of a command is limited, whatever its arguments are.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
-use millstream_streams::limits::{APPEND_SCAN_MAX, LOOKS_MAX, RETENTION_ENTRIES_MAX};
+use millstream_streams::limits::{APPEND_SCAN_MAX, LOOKS_MAX, PIPELINE_LARGE_LOOKS, RETENTION_ENTRIES_MAX};
 use millstream_streams::*;
 
 struct Log {
@@ -67,6 +67,40 @@ fn found(result: &Outcome) -> (usize, bool) {
     match result {
         Ok(Reply::Answer(Answer::Entries { ids, more })) => (ids.len(), *more),
         other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_pipeline_ends_at_a_large_request_and_at_the_limits_of_one_command() {
+    let mut log = Log::with(2_000);
+    let mut applied = |requests: Vec<Command>| match log.run(Pipeline { requests }) {
+        Reply::Pipelined(pipelined) => pipelined.results,
+        other => panic!("{other:?}"),
+    };
+    let (add, large) = (Command::from(append(None)), PIPELINE_LARGE_LOOKS as u32);
+    assert_eq!(applied(vec![add.clone(), range(large - 1), add.clone()]).len(), 3);
+    assert_eq!(applied(vec![add.clone(), range(large), add.clone()]).len(), 1, "it ends before a large query");
+    assert_eq!(applied(vec![range(large), add.clone()]).len(), 1, "the first request is always applied");
+    let batch = Batch { operations: vec![range(large)], guards: Vec::new(), mode: BatchMode::ContinueOnError };
+    assert_eq!(applied(vec![add.clone(), batch.into(), add]).len(), 2, "it ends after other large requests");
+    let results = applied(vec![range(999); 200]);
+    assert_eq!(results.len() as u64, LOOKS_MAX.div_ceil(999));
+    assert!(results.iter().all(|result| found(result) == (999, true)), "each request has its own limits");
+    assert_eq!(applied(vec![Query::Length(orders()).into()]), [Ok(Answer::Length(2_004).into())]);
+}
+
+#[test]
+fn only_batches_can_be_nested_and_only_in_a_pipeline() {
+    let batch = |operation: Command| -> Command {
+        Batch { operations: vec![operation], guards: Vec::new(), mode: BatchMode::ContinueOnError }.into()
+    };
+    let pipeline = |request: Command| -> Command { Pipeline { requests: vec![request] }.into() };
+    let decodes = |command: Command| {
+        Proposal::decode(&Proposal { at_ms: 0, request: None, command, bytes_max: 0, users_at: 0 }.encode()).is_ok()
+    };
+    assert!(decodes(pipeline(batch(range(1)))));
+    for nested in [pipeline(pipeline(range(1))), batch(pipeline(range(1))), pipeline(batch(batch(range(1))))] {
+        assert!(!decodes(nested));
     }
 }
 

@@ -177,6 +177,45 @@ fn version_4_is_read_for_ever() {
     assert_eq!(last, [Trimmed { trimmed: 4 }.into(), released(1), released(2)]);
 }
 
+/// This version has pipelines, and queries for the length of a stream.
+#[test]
+fn version_5_is_read_for_ever() {
+    let now = || Fixture::of(&story_of_pipelines());
+    let fixture = fixture("version-5", now);
+    check(&fixture, &story_of_pipelines());
+    assert_eq!(fixture, now());
+    let results = |bytes: &Vec<u8>| match decode_outcome(bytes).unwrap() {
+        Ok(Reply::Pipelined(pipelined)) => pipelined.results,
+        other => panic!("{other:?}"),
+    };
+    let results: Vec<_> = fixture.outcomes.iter().map(results).collect();
+    assert_eq!(results.iter().map(Vec::len).collect::<Vec<_>>(), [4, 1, 1]);
+    assert_eq!(results[0][0], Err(Refusal::StreamNotFound { stream: stream("orders") }));
+    assert_eq!(results[0][3], Ok(Answer::Length(3).into()));
+}
+
+/// A complete pipeline, one that ends before a large query, and one that ends after it.
+fn story_of_pipelines() -> Vec<Proposal> {
+    let (add, length) = (Command::from(append("orders", NewId::Auto)), Command::from(Query::Length(stream("orders"))));
+    let batch = Batch { operations: vec![add.clone(); 2], guards: Vec::new(), mode: BatchMode::ContinueOnError };
+    let (start, end) = (EntryId::MIN, EntryId::MAX);
+    let range =
+        Command::from(Query::Range(RangeQuery { stream: stream("orders"), start, end, reverse: false, count: 9 }));
+    let pipelines = [
+        vec![length.clone(), add.clone(), batch.into(), length],
+        vec![add.clone(), range.clone(), add.clone()],
+        vec![range, add],
+    ];
+    let proposal = |requests| Proposal {
+        at_ms: 1_000,
+        request: None,
+        command: Pipeline { requests }.into(),
+        bytes_max: 10,
+        users_at: 0,
+    };
+    pipelines.into_iter().map(proposal).collect()
+}
+
 fn story_of_settings() -> Vec<Proposal> {
     let (orders, billing) = (stream("orders"), group("billing"));
     let defaults = Some(StreamDefaults { idempotency_duration_s: 7, idempotency_keys_max: 3 });
@@ -215,13 +254,14 @@ fn story_of_settings() -> Vec<Proposal> {
 /// The fixtures contain every command, reply, refusal and kind of row.
 #[test]
 fn the_stories_are_complete() {
-    let (story, of_users) = (story(), story_of_users());
-    let commands: BTreeSet<_> = story.iter().chain(&of_users).map(|proposal| proposal.command.name()).collect();
+    let (story, of_users, of_pipelines) = (story(), story_of_users(), story_of_pipelines());
+    let commands: BTreeSet<_> =
+        story.iter().chain(&of_users).chain(&of_pipelines).map(|proposal| proposal.command.name()).collect();
     assert_eq!(commands, Command::NAMES.iter().copied().collect());
 
     let (fixture, of_users) = (Fixture::of(&story), Fixture::of(&of_users));
     let (mut replies, mut refusals) = (BTreeSet::new(), BTreeSet::new());
-    for bytes in fixture.outcomes.iter().chain(&of_users.outcomes) {
+    for bytes in fixture.outcomes.iter().chain(&of_users.outcomes).chain(&Fixture::of(&of_pipelines).outcomes) {
         // After the version byte: [0, [number, ..]] or [1, [number, ..]].
         let mut d = Decoder::new(&bytes[1..]);
         d.array().unwrap();

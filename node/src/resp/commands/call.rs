@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use millstream_streams::limits::GROUP_READ_STREAMS_MAX;
 use millstream_streams::{
-    Answer, Batch, BatchMode, Command, Entry, GroupName, Growth, Guard, Outcome, Query, RangeQuery, ReadGroup,
-    ReadStreams, Reply as Done, StreamName,
+    Answer, Batch, BatchMode, Command, Entry, GroupName, Guard, Outcome, Query, RangeQuery, ReadGroup, ReadStreams,
+    Reply as Done, StreamName,
 };
 
 use super::arguments::{Arguments, Parsed};
@@ -45,6 +46,18 @@ pub(crate) enum Call {
     },
     /// A command about the connection, or about the node that holds it.
     Local,
+}
+
+/// What a request does with the streams, which determines its part in a pipeline.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    /// It needs a read barrier, or a place between the writes of an entry of the log.
+    Read,
+    /// It may share an entry of the log with the requests before and after it.
+    Write,
+    /// It begins after all earlier requests and ends before the next one: it may block, is too large for one entry, or is about
+    /// the connection or the node.
+    Exclusive,
 }
 
 /// How long a read may wait.
@@ -104,7 +117,7 @@ impl Call {
     pub(crate) fn all_present(wanted: Vec<Wanted>, present: Reply) -> Self {
         let query = |Wanted { stream, group, .. }: &Wanted| match group.clone() {
             Some(group) => Query::PendingSummary { stream: stream.clone(), group },
-            None => Query::Stream(stream.clone()),
+            None => Query::Length(stream.clone()),
         };
         let commands = wanted.iter().map(query).map(Command::from).collect();
         let missing = wanted.into_iter().map(|wanted| wanted.missing).collect();
@@ -113,8 +126,32 @@ impl Call {
 
     /// Counts the streams that exist.
     pub(crate) fn existing(streams: Vec<StreamName>) -> Self {
-        let commands = streams.into_iter().map(|stream| Query::Stream(stream).into()).collect();
+        if streams.is_empty() {
+            return Self::Reply(Reply::Integer(0));
+        }
+        let commands = streams.into_iter().map(|stream| Query::Length(stream).into()).collect();
         Self::Execute(Operation { commands, encode: Encode::Existing, is_split: false })
+    }
+
+    pub(crate) fn access(&self) -> Access {
+        match self {
+            Self::Execute(operation) if operation.is_read_only() => Access::Read,
+            Self::Execute(operation) if !operation.is_split => Access::Write,
+            Self::Range { .. } | Self::Read { wait: None, .. } => Access::Read,
+            Self::ReadGroup { read, wait: None, .. } if read.streams.len() <= GROUP_READ_STREAMS_MAX => Access::Write,
+            _ => Access::Exclusive,
+        }
+    }
+
+    /// What stands for it in a shared entry of the log; `None` if it does not concern the streams.
+    pub(crate) fn to_command(&self) -> Option<Command> {
+        match self {
+            Self::Execute(operation) => Some(operation.to_command()),
+            Self::Range { query, .. } => Some(Query::Range(query.clone()).into()),
+            Self::Read { read, .. } => Some(Query::Read(read.clone()).into()),
+            Self::ReadGroup { read, .. } => Some(read.clone().into()),
+            Self::Reply(_) | Self::Local => None,
+        }
     }
 
     /// The same within MULTI, where nothing waits and everything is in one entry of the log.
@@ -144,26 +181,23 @@ impl Operation {
         self.commands.iter().all(|command| matches!(command, Command::Query(_)))
     }
 
-    /// Whether it may share an entry of the log with others of its pipeline: its reply is small, and it is executed quickly.
-    /// The limits of a batch hold for all its commands together.
-    pub(crate) fn can_share(&self) -> bool {
-        let is_small = |command: &Command| {
-            matches!(
-                command,
-                Command::Append(_)
-                    | Command::Ack(_)
-                    | Command::AckAndDelete(_)
-                    | Command::DeleteEntries(_)
-                    | Command::CreateGroup(_)
-                    | Command::CreateConsumer(_)
-            )
-        };
-        !self.is_split && self.commands.iter().all(is_small)
+    /// The only command, or all of them as a batch.
+    pub(crate) fn to_command(&self) -> Command {
+        match &self.commands[..] {
+            [command] => first_page(command),
+            commands => batch(commands.iter(), Vec::new()),
+        }
     }
 
-    /// How much it may enlarge the state.
-    pub(crate) fn growth(&self) -> Growth {
-        self.commands.iter().map(Command::growth).max().unwrap_or_default()
+    /// The reply, from the outcome of [`to_command`](Self::to_command).
+    pub(crate) fn reply_to_command(self, executed: Executed) -> Reply {
+        let results = match executed {
+            executed if self.commands.len() == 1 => vec![executed],
+            (Ok(Done::Batched(batched)), entries) => split_batch(self.commands.iter(), batched.results, entries),
+            (Ok(_), _) => return encode::mismatched(),
+            (Err(refusal), _) => return encode::refused(&refusal),
+        };
+        self.reply(results)
     }
 
     /// Whether the reply depends only on what exists.
@@ -237,22 +271,22 @@ fn joined(before: Reply, next: Reply) -> Reply {
     }
 }
 
-pub(crate) fn commands(operations: &[Operation]) -> impl Iterator<Item = &Command> {
-    operations.iter().flat_map(|operation| &operation.commands)
-}
-
-/// The operations as one entry of the log. As in EXEC, a command that is refused does not affect the others.
-pub(crate) fn batch(operations: &[Operation], guards: Vec<Guard>) -> Batch {
-    let command = |command: &Command| match command {
+/// The command within the limits of the state machine.
+fn first_page(command: &Command) -> Command {
+    match command {
         Command::Query(query) => pages::first(query.clone()).into(),
         command => command.clone(),
-    };
-    Batch { operations: commands(operations).map(command).collect(), guards, mode: BatchMode::ContinueOnError }
+    }
+}
+
+/// The commands as one. As in EXEC, a command that is refused does not affect the others.
+pub(crate) fn batch<'a>(commands: impl Iterator<Item = &'a Command>, guards: Vec<Guard>) -> Command {
+    Batch { operations: commands.map(first_page).collect(), guards, mode: BatchMode::ContinueOnError }.into()
 }
 
 /// The outcome of each command of a batch, with its entries.
-pub(crate) fn split_batch(
-    operations: &[Operation],
+pub(crate) fn split_batch<'a>(
+    commands: impl Iterator<Item = &'a Command>,
     outcomes: Vec<Outcome>,
     entries: Vec<Option<Entry>>,
 ) -> Vec<Executed> {
@@ -261,5 +295,5 @@ pub(crate) fn split_batch(
         let count = outcome.as_ref().map_or(0, |reply| command.payloads(reply));
         (outcome, entries.by_ref().take(count).collect())
     };
-    commands(operations).zip(outcomes).map(executed).collect()
+    commands.zip(outcomes).map(executed).collect()
 }

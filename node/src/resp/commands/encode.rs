@@ -7,7 +7,7 @@ use millstream_streams::{
 use crate::access::Denied;
 use crate::metrics;
 use crate::replica::Unavailable;
-use crate::resp::protocol::reply::Reply;
+use crate::resp::protocol::reply::{Reply, Written};
 use crate::service::Error;
 
 /// The entries that an outcome names, in its order; `None`: no longer in the stream.
@@ -62,6 +62,11 @@ pub(crate) fn entries(ids: &[EntryId], payloads: &mut Payloads) -> Reply {
 
 pub(crate) fn entry(found: &Entry) -> Reply {
     Reply::Array(vec![id(found.id), fields(found)])
+}
+
+/// Adds an entry to a long reply. The same as [`entry`], without building its parts first.
+pub(crate) fn push_entry(written: &mut Written, found: &Entry) {
+    written.push_entry((found.id.ms, found.id.seq), found.fields.len(), found.fields.iter());
 }
 
 pub(crate) fn fields(found: &Entry) -> Reply {

@@ -73,7 +73,8 @@ impl CommandSpec {
 
 /// The command of this name, in any case.
 pub(crate) fn find(name: &[u8]) -> Option<&'static CommandSpec> {
-    TABLE.iter().find(|described| name.eq_ignore_ascii_case(described.name.as_bytes()))
+    let found = TABLE.binary_search_by(|row| row.name.bytes().cmp(name.iter().map(u8::to_ascii_lowercase)));
+    TABLE.get(found.ok()?)
 }
 
 const NO_KEY: (i64, i64, i64) = (0, 0, 0);

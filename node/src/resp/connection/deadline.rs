@@ -14,24 +14,24 @@ use crate::service::{self, Error};
 
 /// The deadline of the requests that a connection has received.
 #[derive(Debug, Default)]
-pub(crate) struct Deadline {
+pub(super) struct Deadline {
     /// The error for further requests, once the deadline has passed.
     passed: Option<Unavailable>,
 }
 
 impl Deadline {
     /// Whether further requests are refused.
-    pub(crate) fn has_passed(&self) -> bool {
+    pub(super) fn has_passed(&self) -> bool {
         self.passed.is_some()
     }
 
     /// Fails if the deadline has passed.
-    pub(crate) fn check(&self) -> Result<(), Unavailable> {
+    pub(super) fn check(&self) -> Result<(), Unavailable> {
         self.passed.clone().map_or(Ok(()), Err)
     }
 
     /// Notes the result of a wait that `began` then and could last `wait`.
-    pub(crate) fn note<T>(&mut self, result: &service::Result<T>, began: Instant, wait: Duration) {
+    pub(super) fn note<T>(&mut self, result: &service::Result<T>, began: Instant, wait: Duration) {
         // An overloaded node gives up after half of the time. Earlier errors have not used up the deadline.
         if let Err(Error::Unavailable(unavailable)) = result
             && wait / 2 <= began.elapsed()

@@ -20,7 +20,7 @@ use super::Connection;
 use crate::access::Caller;
 use crate::network::Committed;
 use crate::replica::Freshness;
-use crate::resp::commands::call::Operation;
+use crate::resp::commands::call::{Executed, Operation};
 use crate::resp::commands::encode;
 use crate::resp::commands::streams::reads;
 use crate::resp::protocol::reply::{Reply, Written};
@@ -101,14 +101,14 @@ impl Connection {
         let (mut streams, mut held_before, mut len_before) = (Vec::new(), 0, 0);
         for (StreamRead { stream, .. }, Found { ids, next_after, more }) in read.streams.iter().zip(pages) {
             let entries: Vec<_> = entries.by_ref().take(ids.len()).collect();
-            let mut written = Written::new(self.version);
+            let mut written = Written::default();
             let mut take = |entries: &[Entry]| {
                 for entry in entries {
                     if reply_bytes_max < len_before + written.len() || !budget.admit(entry) {
                         budget.entries = 0;
                         return ControlFlow::Break(());
                     }
-                    written.push(&encode::entry(entry));
+                    encode::push_entry(&mut written, entry);
                 }
                 server.clients.hold(&client, held + held_before + written.held());
                 ControlFlow::Continue(())
@@ -128,6 +128,21 @@ impl Connection {
             }
         }
         if streams.is_empty() { Reply::NullArray } else { Reply::Pairs(streams) }
+    }
+
+    /// The reply to a group read whose first command was applied in a shared entry.
+    pub(super) async fn reply_to_group_read(
+        &mut self,
+        read: &ReadGroup,
+        count: Option<u64>,
+        first: Committed,
+    ) -> Reply {
+        let mut gathered = Gathered::default();
+        if let Err(error) = gathered.add(read.streams.len(), Some(first)) {
+            return failed_group_read(read, &error);
+        }
+        self.rest_of_group_read(read, count, &mut gathered).await;
+        gathered.reply(read)
     }
 
     /// Continues a group read that wants `count` entries of each stream, more than one command delivers. Without a count, or
@@ -154,12 +169,13 @@ impl Connection {
                 asked = u32::try_from(left).unwrap_or(u32::MAX).min(COUNT_MAX);
                 let streams = vec![GroupRead { stream: stream.clone(), from }];
                 let next = ReadGroup { streams, count: asked, ..read.clone() };
+                self.barrier = None;
                 let Ok(caller) = &self.caller else { return };
                 let reading =
                     server.service.read_group(None, caller, next, Instant::now(), std::future::pending(), &|| {});
                 let mut found = Gathered::default();
                 // After an error, the reply has the entries that were delivered before.
-                let Ok(Some(committed)) = reading.await else { return };
+                let Ok(Some(committed)) = Box::pin(reading).await else { return };
                 self.last_write = self.last_write.max(committed.log_index);
                 if found.add(1, Some(committed)).is_err() {
                     return;
@@ -180,13 +196,17 @@ impl Connection {
     }
 
     /// Executes an operation as several entries of the log: it names too many ids for one, or claims more entries than one
-    /// returns.
-    pub(crate) async fn write_parts(&mut self, mut operation: Operation) -> Reply {
+    /// returns. `first` is the outcome of its first command, if that was applied in a shared entry.
+    pub(super) async fn write_parts(&mut self, mut operation: Operation, mut first: Option<Executed>) -> Reply {
         let mut left = VecDeque::from(std::mem::take(&mut operation.commands));
         let (mut commands, mut results) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         while let Some(command) = left.pop_front() {
-            match self.execute(&command).await {
+            let executed = match first.take() {
+                Some(executed) => Ok(executed),
+                None => Box::pin(self.write(&command)).await,
+            };
+            match executed {
                 Ok((outcome, entries)) => {
                     bytes += entries.iter().flatten().map(|entry| entry.fields.packed_len()).sum::<usize>();
                     if self.server.options.reply_bytes_max <= bytes {
@@ -204,6 +224,16 @@ impl Connection {
         }
         operation.commands = commands;
         operation.reply(results)
+    }
+}
+
+/// The reply to a group read that has failed or was refused.
+pub(super) fn failed_group_read(read: &ReadGroup, error: &Error) -> Reply {
+    match error {
+        Error::Refused(Refusal::GroupNotFound { stream, .. } | Refusal::StreamNotFound { stream }) => {
+            reads::no_group(stream, &read.group)
+        }
+        error => encode::failed(error),
     }
 }
 

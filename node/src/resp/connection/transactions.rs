@@ -9,7 +9,7 @@ use millstream_streams::{Command, Guard, Refusal, Reply as Done, State};
 
 use super::{ARGUMENT_BYTES, Connection, Multi};
 use crate::resp::commands::arguments::{ErrorReply, is_word};
-use crate::resp::commands::call::{self, Call, Executed, Operation};
+use crate::resp::commands::call::{self, Access, Call, Executed, Operation};
 use crate::resp::commands::dispatch::Found;
 use crate::resp::commands::encode;
 use crate::resp::commands::keys;
@@ -27,6 +27,33 @@ enum Slot {
     Ready(Reply),
     Execute(Operation),
     Local(Found, Vec<Bytes>),
+}
+
+/// The commands of a transaction after EXEC has checked and parsed them.
+pub(super) struct Transaction {
+    slots: Vec<Slot>,
+    guards: Vec<Guard>,
+    /// Approximate memory of the commands.
+    pub(super) bytes: usize,
+}
+
+impl Transaction {
+    pub(super) fn commands(&self) -> impl Iterator<Item = &Command> {
+        self.slots.iter().flat_map(|slot| match slot {
+            Slot::Execute(operation) => &operation.commands[..],
+            Slot::Ready(_) | Slot::Local(..) => &[],
+        })
+    }
+
+    /// Commands that the node answers by itself are executed after the entry, so no later request may be part of it.
+    pub(super) fn access(&self) -> Access {
+        let has_local = self.slots.iter().any(|slot| matches!(slot, Slot::Local(..)));
+        if has_local || self.commands().next().is_none() { Access::Exclusive } else { Access::Write }
+    }
+
+    pub(super) fn to_command(&self) -> Command {
+        call::batch(self.commands(), self.guards.clone())
+    }
 }
 
 impl Connection {
@@ -130,27 +157,63 @@ impl Connection {
         Reply::OK
     }
 
+    /// EXEC, if the users must be updated first.
     pub(crate) async fn exec(&mut self) -> Reply {
-        let Some(multi) = self.multi.take() else { return Reply::Error("ERR EXEC without MULTI".into()) };
+        self.update_caller().await;
+        match self.end_multi() {
+            Ok(transaction) => self.execute_transaction(transaction).await,
+            Err(reply) => reply,
+        }
+    }
+
+    /// Whether the user may still execute all queued commands.
+    pub(super) fn permits_queued(&self) -> bool {
+        let mut queued = self.multi.iter().flat_map(|multi| &multi.queued);
+        queued.all(|(found, request)| self.permit(*found, request).is_ok())
+    }
+
+    /// Checks and parses the queued commands. The error is the reply to EXEC.
+    pub(super) fn end_multi(&mut self) -> Result<Transaction, Reply> {
+        let multi = self.multi.take().ok_or_else(|| Reply::Error("ERR EXEC without MULTI".into()))?;
         let guards = std::mem::take(&mut self.watched);
-        self.current_bytes = multi.bytes;
         self.publish_facts();
         if multi.is_broken {
-            return Reply::Error("EXECABORT Transaction discarded because of previous errors.".into());
+            return Err(Reply::Error("EXECABORT Transaction discarded because of previous errors.".into()));
         }
-        if multi.queued.iter().any(|(found, request)| self.permit(*found, request).is_err()) {
-            self.update_caller().await;
+        let slots = multi.queued.into_iter().map(|(found, request)| self.slot(found, request)).collect();
+        Ok(Transaction { slots, guards, bytes: multi.bytes })
+    }
+
+    /// Executes a transaction if its guards hold, and returns the reply to EXEC.
+    pub(super) async fn execute_transaction(&mut self, transaction: Transaction) -> Reply {
+        if transaction.commands().next().is_some() {
+            return match self.write(&transaction.to_command()).await {
+                Ok(executed) => self.reply_to_transaction(transaction, executed).await,
+                Err(error) => encode::failed(&error),
+            };
         }
-        let slots: Vec<Slot> = multi.queued.into_iter().map(|(found, request)| self.slot(found, request)).collect();
-        let operation = |slot: &Slot| match slot {
-            Slot::Execute(operation) => Some(operation.clone()),
-            Slot::Ready(_) | Slot::Local(..) => None,
-        };
-        let all: Vec<Operation> = slots.iter().filter_map(operation).collect();
-        let results = match self.execute_together(&all, guards).await {
-            Ok(results) => results,
-            Err(reply) => return reply,
-        };
+        match self.guards_hold(&transaction.guards).await {
+            Ok(true) => self.reply_to_slots(transaction.slots, Vec::new()).await,
+            Ok(false) => Reply::NullArray,
+            Err(reply) => reply,
+        }
+    }
+
+    /// The reply to EXEC, from the outcome of the transaction's batch.
+    pub(super) async fn reply_to_transaction(&mut self, transaction: Transaction, executed: Executed) -> Reply {
+        match executed {
+            (Ok(Done::Batched(batched)), entries) => {
+                let results = call::split_batch(transaction.commands(), batched.results, entries);
+                self.reply_to_slots(transaction.slots, results).await
+            }
+            (Err(Refusal::GuardFailed { .. }), _) => Reply::NullArray,
+            (Err(refusal), _) => Reply::Error(format!("EXECABORT Transaction discarded: {refusal}")),
+            (Ok(_), _) => encode::mismatched(),
+        }
+    }
+
+    /// Executes the commands that the node answers by itself, and returns all replies in order.
+    async fn reply_to_slots(&mut self, slots: Vec<Slot>, results: Vec<Executed>) -> Reply {
         let mut results = results.into_iter();
         // The replies of the state machine have a limit of their own.
         let mut bytes_left = self.server.options.reply_bytes_max;
@@ -189,24 +252,6 @@ impl Connection {
             Ok(Call::Execute(operation)) => Slot::Execute(operation),
             Ok(_) => Slot::Local(found, request),
             Err(ErrorReply(text)) => Slot::Ready(Reply::Error(text)),
-        }
-    }
-
-    /// Executes all operations as one entry of the log if the guards hold. The error is the reply to EXEC.
-    async fn execute_together(&mut self, all: &[Operation], guards: Vec<Guard>) -> Result<Vec<Executed>, Reply> {
-        if call::commands(all).next().is_none() {
-            return match self.guards_hold(&guards).await? {
-                true => Ok(Vec::new()),
-                false => Err(Reply::NullArray),
-            };
-        }
-        let command = Command::from(call::batch(all, guards));
-        match self.execute(&command).await {
-            Ok((Ok(Done::Batched(batched)), entries)) => Ok(call::split_batch(all, batched.results, entries)),
-            Ok((Err(Refusal::GuardFailed { .. }), _)) => Err(Reply::NullArray),
-            Ok((Err(refusal), _)) => Err(Reply::Error(format!("EXECABORT Transaction discarded: {refusal}"))),
-            Ok(_) => Err(Reply::Error("ERR the reply does not fit the command".into())),
-            Err(error) => Err(encode::failed(&error)),
         }
     }
 

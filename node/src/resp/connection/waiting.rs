@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::task::Poll;
 use std::time::Duration;
 
-use millstream_streams::{ReadGroup, ReadStreams, Refusal};
+use millstream_streams::{ReadGroup, ReadStreams};
 use tokio::time::Instant;
 
 use super::Connection;
@@ -13,7 +13,6 @@ use super::parts;
 use crate::replica::Freshness;
 use crate::resp::commands::call::Wait;
 use crate::resp::commands::encode;
-use crate::resp::commands::streams::reads;
 use crate::resp::protocol::reply::Reply;
 use crate::resp::server::clients::{Blocked, Unblock};
 use crate::service::Error;
@@ -36,8 +35,8 @@ fn unblocked() -> Reply {
 }
 
 impl Connection {
-    /// XREAD. `None`: the client has disconnected.
-    pub(crate) async fn read(&mut self, read: ReadStreams, count: Option<u64>, wait: Option<Wait>) -> Option<Reply> {
+    /// XREAD with BLOCK. `None`: the client has disconnected.
+    pub(super) async fn wait_and_read(&mut self, read: ReadStreams, count: Option<u64>, wait: Wait) -> Option<Reply> {
         if let Err(refusal) = millstream_streams::Command::from(millstream_streams::Query::Read(read.clone())).check() {
             return Some(Reply::Error(format!("ERR {refusal}")));
         }
@@ -47,7 +46,7 @@ impl Connection {
         };
         let server = self.server.clone();
         let service = &server.service;
-        let deadline = wait.map(deadline);
+        let deadline = Some(deadline(wait));
         let client = self.client.clone();
         // The client counts as blocked only once its position is fixed: others may rely on that.
         let blocked: OnceLock<Blocked<'_>> = OnceLock::new();
@@ -89,7 +88,7 @@ impl Connection {
         count: Option<u64>,
         wait: Option<Wait>,
     ) -> Option<Reply> {
-        let began = match self.begin_wait().await {
+        let began = match self.begin_write().await {
             Ok(began) => began,
             Err(error) => return Some(encode::failed(&error)),
         };
@@ -126,10 +125,7 @@ impl Connection {
                 self.rest_of_group_read(&read, count, &mut gathered).await;
                 gathered.reply(&read)
             }
-            Err(Error::Refused(Refusal::GroupNotFound { stream, .. } | Refusal::StreamNotFound { stream })) => {
-                reads::no_group(&stream, &read.group)
-            }
-            Err(error) => encode::failed(&error),
+            Err(error) => parts::failed_group_read(&read, &error),
         })
     }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use millstream_streams::{ChangeUsers, DEFAULT_USER, User};
 
-use crate::access::{self, ACTIONS, Account, CATEGORIES, Denied, RefusedBecause, Users};
+use crate::access::{self, ACTIONS, Account, CATEGORIES, Caller, Denied, RefusedBecause, Users};
 use crate::resp::commands::arguments::{Arguments, ErrorReply, Parsed, is_word};
 use crate::resp::commands::describe;
 use crate::resp::commands::dispatch::{self, Found};
@@ -35,12 +35,16 @@ impl Connection {
             return;
         }
         let users = service.replica.users();
-        self.users_at = users.changed_at;
-        self.caller = match &self.caller {
-            Ok(caller) if !caller.is_anonymous => Ok(caller.refreshed(&users)),
-            _ => service.anonymous(),
-        };
+        (self.users_at, self.caller) = (users.changed_at, self.caller_among(&users));
         self.publish_user();
+    }
+
+    /// The user of this connection with the permissions that it has among `users`.
+    fn caller_among(&self, users: &Users) -> Result<Caller, Denied> {
+        match &self.caller {
+            Ok(caller) if !caller.is_anonymous => Ok(caller.refreshed(users)),
+            _ => self.server.service.anonymous(),
+        }
     }
 
     /// Whether the users must be updated before the current request is refused.
@@ -59,7 +63,7 @@ impl Connection {
 
     /// Whether the user may execute a request.
     pub(crate) fn permit(&self, found: Found, request: &[Bytes]) -> Result<(), Denied> {
-        if self.caller.as_ref().is_ok_and(access::Caller::is_unrestricted) || found.row().has("no_auth") {
+        if self.caller.as_ref().is_ok_and(Caller::is_unrestricted) || found.row().has("no_auth") {
             return Ok(());
         }
         let caller = self.caller.as_ref().map_err(Clone::clone)?;
@@ -67,12 +71,12 @@ impl Connection {
     }
 
     /// Whether the user may still read what it has asked for: the state that was read may be newer than the permission.
-    pub(crate) fn still_permits(&mut self, found: Found, request: &[Bytes]) -> Result<(), Denied> {
+    pub(crate) fn still_permits(&self, found: Found, request: &[Bytes]) -> Result<(), Denied> {
         if self.server.service.replica.users_changed_at() == self.users_at || !found.row().has("readonly") {
             return Ok(());
         }
-        self.refresh_caller();
-        self.permit(found, request)
+        // The connection keeps its caller: the writes that wait in its pipeline were checked with that.
+        check(&self.caller_among(&self.server.service.replica.users())?.account, found, request)
     }
 
     /// Adds a refusal to the log, and returns the error for it.

@@ -27,23 +27,36 @@ const LOOK_AGAIN: Duration = Duration::from_millis(10);
 const LOOK_AGAIN_MAX: Duration = Duration::from_millis(250);
 
 impl Connection {
+    /// Executes a command that neither depends on earlier requests of a pipeline nor affects them; `None` for other commands.
+    pub(crate) fn answer_at_once(&mut self, found: Found, request: &[Bytes]) -> Option<Reply> {
+        let arguments = request.get(1..).unwrap_or_default();
+        let mut left = Arguments::new(arguments);
+        let answered = match found.command.name {
+            "multi" => Ok(self.begin_multi()),
+            "discard" => Ok(self.discard()),
+            "unwatch" => Ok(self.unwatch()),
+            "ping" => ping(arguments),
+            "echo" => left.next().map(|text| Reply::Bulk(text.clone())),
+            "select" => select(&mut left),
+            _ => return None,
+        };
+        Some(answered.unwrap_or_else(|ErrorReply(text)| Reply::Error(text)))
+    }
+
     /// `None`: the command has no reply. Within a transaction nothing waits.
     pub(crate) async fn execute_local(&mut self, found: Found, request: &[Bytes], may_wait: bool) -> Option<Reply> {
+        if let Some(reply) = self.answer_at_once(found, request) {
+            return Some(reply);
+        }
         let behind = 1 + usize::from(found.subcommand.is_some());
         let arguments = request.get(behind..).unwrap_or_default();
         let mut left = Arguments::new(arguments);
         let answered = match (found.command.name, found.subcommand.map(|row| row.name)) {
-            ("multi", _) => Ok(self.begin_multi()),
             ("exec", _) => Ok(self.exec().await),
-            ("discard", _) => Ok(self.discard()),
             ("watch", _) => Ok(self.watch(arguments).await),
-            ("unwatch", _) => Ok(self.unwatch()),
-            ("ping", _) => ping(arguments),
-            ("echo", _) => left.next().map(|text| Reply::Bulk(text.clone())),
             ("hello", _) => Box::pin(self.hello(found, &mut left)).await,
             ("auth", _) => Box::pin(self.auth(found, arguments)).await,
             ("acl", Some(subcommand)) => Box::pin(self.acl(subcommand, &mut left)).await,
-            ("select", _) => select(&mut left),
             ("quit", _) => {
                 self.closing = true;
                 Ok(Reply::OK)

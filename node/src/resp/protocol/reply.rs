@@ -40,23 +40,39 @@ pub(crate) enum Reply {
     Written(Written),
 }
 
-/// An array whose items are encoded one by one, for long replies: small items take several times their size as [`Reply`]
-/// values.
-#[derive(Debug, Clone, PartialEq)]
+/// An array of stream entries that are encoded one by one, for long replies: small entries take several times their size as
+/// [`Reply`] values. Both versions of the protocol encode them alike.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Written {
-    version: Version,
     items: usize,
     bytes: BytesMut,
 }
 
 impl Written {
-    pub(crate) fn new(version: Version) -> Self {
-        Self { version, items: 0, bytes: BytesMut::new() }
+    /// Adds a stream entry: the two parts of its id, and `count` pairs of a name and a value.
+    pub(crate) fn push_entry<'a>(
+        &mut self,
+        id: (u64, u64),
+        count: usize,
+        fields: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+    ) {
+        let (out, mut ms, mut seq) = (&mut self.bytes, itoa::Buffer::new(), itoa::Buffer::new());
+        let (ms, seq) = (ms.format(id.0).as_bytes(), seq.format(id.1).as_bytes());
+        out.extend_from_slice(b"*2\r\n");
+        put_number(out, b'$', (ms.len() + 1 + seq.len()) as i64);
+        out.extend_from_slice(ms);
+        put_line(out, b'-', seq);
+        put_number(out, b'*', 2 * count as i64);
+        for (name, value) in fields {
+            put_bulk(out, b'$', name);
+            put_bulk(out, b'$', value);
+        }
+        self.items += 1;
     }
 
-    pub(crate) fn push(&mut self, item: &Reply) {
-        item.encode(self.version, &mut self.bytes);
-        self.items += 1;
+    /// Makes room for so many more bytes.
+    pub(crate) fn reserve(&mut self, bytes: usize) {
+        self.bytes.reserve(bytes);
     }
 
     /// Bytes of all items.
@@ -109,7 +125,7 @@ impl Reply {
             Self::Null => out.extend_from_slice(b"$-1\r\n"),
             Self::NullArray => out.extend_from_slice(b"*-1\r\n"),
             Self::Array(items) => put_all(out, b'*', items, version),
-            Self::Written(Written { items, bytes, .. }) => {
+            Self::Written(Written { items, bytes }) => {
                 put_number(out, b'*', *items as i64);
                 out.extend_from_slice(bytes);
             }
@@ -147,7 +163,12 @@ fn put_line(out: &mut BytesMut, kind: u8, line: &[u8]) {
 }
 
 fn put_number(out: &mut BytesMut, kind: u8, number: i64) {
-    put_line(out, kind, itoa::Buffer::new().format(number).as_bytes());
+    // Most numbers are lengths of one or two digits, and one copy of a constant size is much faster than three others.
+    match u8::try_from(number) {
+        Ok(digit @ 0..10) => out.extend_from_slice(&[kind, b'0' + digit, b'\r', b'\n']),
+        Ok(small @ 10..100) => out.extend_from_slice(&[kind, b'0' + small / 10, b'0' + small % 10, b'\r', b'\n']),
+        _ => put_line(out, kind, itoa::Buffer::new().format(number).as_bytes()),
+    }
 }
 
 fn put_bulk(out: &mut BytesMut, kind: u8, bytes: &[u8]) {
@@ -180,12 +201,20 @@ mod tests {
     }
 
     #[test]
+    fn written_entries_are_arrays_of_an_id_and_fields() {
+        let mut written = Written::default();
+        written.push_entry((17, 0), 1, [(&b"f"[..], &b"value"[..])].into_iter());
+        assert_eq!(encoded(&Reply::Written(written), Version::Three), "*1 *2 $4 17-0 *2 $1 f $5 value");
+    }
+
+    #[test]
     fn both_versions() {
         let pair = || vec![(Reply::text("a"), Reply::Integer(-7))];
         for (reply, two, three) in [
             (Reply::OK, "+OK", "+OK"),
             (Reply::Error("ERR a\r\nb".into()), "-ERR a  b", "-ERR a  b"),
             (Reply::Integer(i64::MIN), ":-9223372036854775808", ":-9223372036854775808"),
+            (Reply::Array([9, 10, 99, 100].map(Reply::Integer).into()), "*4 :9 :10 :99 :100", "*4 :9 :10 :99 :100"),
             (Reply::Line("a\nb".into()), "+a b", "+a b"),
             (Reply::text(""), "$0", "$0"),
             (Reply::Verbatim("hi".into()), "$2 hi", "=6 txt:hi"),

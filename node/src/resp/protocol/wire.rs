@@ -42,6 +42,8 @@ pub(crate) struct Wire {
     input: BytesMut,
     /// Set by each attempt to read. The connection clears it when it updates the users for the requests in the buffer.
     pub(crate) has_new_input: bool,
+    /// How often input has arrived.
+    arrivals: u64,
     /// Replies to send, the oldest first, without those in `output`.
     waiting: VecDeque<BytesMut>,
     /// Bytes in `waiting`.
@@ -72,6 +74,7 @@ impl Wire {
             parser: Parser::new(bounds),
             input: BytesMut::new(),
             has_new_input: false,
+            arrivals: 0,
             waiting: VecDeque::new(),
             waiting_held: 0,
             output: BytesMut::new(),
@@ -118,6 +121,12 @@ impl Wire {
     /// lengths.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         self.has_new_input = true;
+        let bytes = ready!(self.poll_socket(cx))?;
+        self.arrivals += u64::from(0 < bytes);
+        Poll::Ready(Ok(bytes))
+    }
+
+    fn poll_socket(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         if READ_MIN <= self.input.len() {
             self.input.reserve(READ_MAX);
             return pin!(self.io.read_buf(&mut self.input)).poll(cx);
@@ -134,11 +143,21 @@ impl Wire {
     pub(crate) async fn read_some(&mut self) -> io::Result<bool> {
         // Lets other tasks run, and renews the budget of this one: without it, a socket reports no input.
         tokio::task::yield_now().await;
+        self.read_now().await
+    }
+
+    /// The same without letting other tasks run, so it may overlook input.
+    pub(crate) async fn read_now(&mut self) -> io::Result<bool> {
         let read = |cx: &mut Context<'_>| match self.poll_read(cx) {
             Poll::Pending => Poll::Ready(Ok(false)),
             Poll::Ready(read) => Poll::Ready(read.map(|bytes| 0 < bytes)),
         };
         std::future::poll_fn(read).await
+    }
+
+    /// How often input has arrived. While the number stays the same, every complete request in the buffer was there before.
+    pub(crate) fn arrivals(&self) -> u64 {
+        self.arrivals
     }
 
     /// Whether the input ends with a complete request, and all requests have been taken.

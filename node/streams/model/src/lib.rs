@@ -19,6 +19,7 @@ mod cluster;
 mod groups;
 mod idempotency;
 mod lag;
+mod pipeline;
 mod queries;
 mod state;
 mod step;

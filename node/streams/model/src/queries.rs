@@ -32,6 +32,7 @@ impl Model {
                 let ends = stream.entries.first().into_iter().chain(stream.entries.last());
                 Answer::Stream { info, ids: admitted(ends, &mut budget) }
             }
+            Query::Length(name) => Answer::Length(self.stream(name)?.length()),
             Query::Details { stream: name, count } => {
                 let details = Box::new(self.details_within(name, *count, &mut budget)?);
                 self.corners.reach_if(details.truncated, "bytes: details did not fit");

@@ -88,6 +88,7 @@ impl Model {
             Command::Claim(command) => self.claim(index, command)?.into(),
             Command::AutoClaim(command) => self.auto_claim(index, command)?.into(),
             Command::Batch(command) => self.batch(index, command, observed)?.into(),
+            Command::Pipeline(command) => self.pipeline(index, command, observed)?.into(),
             Command::Query(query) => self.query(query)?.into(),
             Command::OpenSession(_)
             | Command::CloseSession(_)
@@ -145,9 +146,10 @@ pub(crate) fn is_same_refusal(expected: &Refusal, observed: &Refusal) -> bool {
 
 fn is_same_reply(expected: &Reply, observed: &Reply) -> bool {
     match (expected, observed) {
-        (Reply::Batched(expected), Reply::Batched(observed)) => {
-            expected.results.len() == observed.results.len()
-                && expected.results.iter().zip(&observed.results).all(|pair| match pair {
+        (Reply::Batched(Batched { results: expected }), Reply::Batched(Batched { results: observed }))
+        | (Reply::Pipelined(Pipelined { results: expected }), Reply::Pipelined(Pipelined { results: observed })) => {
+            expected.len() == observed.len()
+                && expected.iter().zip(observed).all(|pair| match pair {
                     (Ok(expected), Ok(observed)) => is_same_reply(expected, observed),
                     (Err(expected), Err(observed)) => is_same_refusal(expected, observed),
                     _ => false,
@@ -251,6 +253,11 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
                 }
             }
         }
+        Command::Pipeline(Pipeline { requests }) => {
+            require(!requests.is_empty(), invalid());
+            require(requests.len() <= BATCH_OPERATIONS_MAX, too_large(BATCH_OPERATIONS_MAX as u64));
+            require(requests.iter().all(|it| matches!(it, Command::Batch(_)) || may_be_in_batch(it)), invalid());
+        }
         Command::Query(query) => {
             if let Query::Read(ReadStreams { streams, count, total_max, .. }) = query {
                 require(*total_max == 0 || count <= total_max, invalid());
@@ -273,7 +280,7 @@ fn count_of(query: &Query) -> u32 {
         | Query::Pending(PendingQuery { count, .. })
         | Query::Groups { count, .. }
         | Query::Consumers { count, .. } => *count,
-        Query::Stream(_) | Query::PendingSummary { .. } => 0,
+        Query::Stream(_) | Query::Length(_) | Query::PendingSummary { .. } => 0,
     }
 }
 
@@ -287,6 +294,7 @@ fn may_be_in_batch(command: &Command) -> bool {
     !matches!(
         command,
         Command::Batch(_)
+            | Command::Pipeline(_)
             | Command::EnforceRetention(_)
             | Command::OpenSession(_)
             | Command::CloseSession(_)

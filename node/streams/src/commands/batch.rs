@@ -1,6 +1,6 @@
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decode, Decoder, Encode};
+use minicbor::{Decode, Encode};
 
+use super::nesting::{decode_operation_results, decode_operations};
 use super::{Apply, Command, Context, Stop};
 use crate::block::BlockError;
 use crate::digest::Summary;
@@ -64,7 +64,7 @@ pub enum Guard {
 pub struct Batched {
     /// The outcome of each operation, in the same order. All are replies in mode [`BatchMode::AllOrNothing`].
     #[n(0)]
-    #[cbor(decode_with = "decode_results")]
+    #[cbor(decode_with = "decode_operation_results")]
     pub results: Vec<Outcome>,
 }
 
@@ -116,9 +116,14 @@ impl Apply for Batch {
     }
 
     fn delivered<'a>(&'a self, reply: &'a Batched) -> Vec<(&'a StreamName, &'a [EntryId])> {
-        let done = self.operations.iter().zip(&reply.results);
-        done.filter_map(|(operation, result)| Some(operation.delivered(result.as_ref().ok()?))).flatten().collect()
+        delivered(&self.operations, &reply.results)
     }
+}
+
+/// The returned entries of several commands, in their order.
+pub(super) fn delivered<'a>(commands: &'a [Command], results: &'a [Outcome]) -> Vec<(&'a StreamName, &'a [EntryId])> {
+    let done = commands.iter().zip(results);
+    done.filter_map(|(command, result)| Some(command.delivered(result.as_ref().ok()?))).flatten().collect()
 }
 
 impl Batch {
@@ -160,10 +165,11 @@ impl Guard {
     }
 }
 
-fn may_stand_in_batch(operation: &Command) -> bool {
+pub(super) fn may_stand_in_batch(operation: &Command) -> bool {
     !matches!(
         operation,
         Command::Batch(_)
+            | Command::Pipeline(_)
             | Command::OpenSession(_)
             | Command::CloseSession(_)
             | Command::CreateCluster(_)
@@ -171,46 +177,4 @@ fn may_stand_in_batch(operation: &Command) -> bool {
             | Command::EnforceRetention(_)
             | Command::ChangeUsers(_)
     )
-}
-
-/// The number of a batch among commands and replies.
-const BATCH: u32 = 24;
-
-/// The capacity for so many elements. Bounded, because the number may be damaged.
-fn capacity(count: u64) -> usize {
-    count.min(BATCH_OPERATIONS_MAX as u64) as usize
-}
-
-/// Refuses nested batches: decoding is recursive, and damaged bytes could nest without limit.
-fn decode_operations<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Vec<Command>, DecodeError> {
-    let count = d.array()?.ok_or_else(|| DecodeError::message("array of unknown length"))?;
-    let mut operations = Vec::with_capacity(capacity(count));
-    for _ in 0..count {
-        refuse_nested(d.clone())?;
-        operations.push(d.decode_with(context)?);
-    }
-    Ok(operations)
-}
-
-/// Refuses nested batches for the same reason.
-fn decode_results<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Vec<Outcome>, DecodeError> {
-    let count = d.array()?.ok_or_else(|| DecodeError::message("array of unknown length"))?;
-    let mut results = Vec::with_capacity(capacity(count));
-    for _ in 0..count {
-        let mut inner = d.clone();
-        inner.array()?;
-        if inner.u32()? == 0 {
-            refuse_nested(inner)?;
-        }
-        results.push(d.decode_with(context)?);
-    }
-    Ok(results)
-}
-
-fn refuse_nested(mut d: Decoder<'_>) -> Result<(), DecodeError> {
-    d.array()?;
-    if d.u32()? == BATCH {
-        return Err(DecodeError::message("nested batches"));
-    }
-    Ok(())
 }

@@ -22,7 +22,9 @@ mod delete_group;
 mod delete_stream;
 mod enforce_retention;
 mod nack;
+mod nesting;
 mod open_session;
+mod pipeline;
 mod query;
 mod read_group;
 mod record_idempotency;
@@ -110,7 +112,7 @@ impl Context<'_> {
         };
         // The payloads of a batch were collected after each operation, since the next one could delete the entries.
         if let Some(payloads) = &mut self.payloads
-            && !matches!(command, Command::Batch(_))
+            && !matches!(command, Command::Batch(_) | Command::Pipeline(_))
         {
             self.state.collect_payloads(command, &reply, self.blocks, payloads)?;
         }
@@ -273,6 +275,8 @@ commands! {
     25 query Query => 25 Answer;
     /// Create, replace and delete users (ACL SETUSER, ACL DELUSER).
     26 change_users ChangeUsers => 26 UsersChanged;
+    /// Apply independent requests, each with its own limits.
+    27 pipeline Pipeline => 27 Pipelined;
 }
 
 /// How much a command can enlarge the state, besides the record of its outcome.
@@ -315,15 +319,29 @@ impl Command {
             | Command::EnforceRetention(_)
             | Command::ChangeUsers(_)
             | Command::Query(_) => Growth::None,
-            Command::Batch(batch) => batch.operations.iter().map(Command::growth).max().unwrap_or_default(),
+            Command::Batch(_) | Command::Pipeline(_) => {
+                self.operations().map(Command::growth).max().unwrap_or_default()
+            }
         }
+    }
+
+    /// The operations of a batch or of all requests of a pipeline. For other commands, the command itself.
+    pub fn operations(&self) -> impl Iterator<Item = &Command> {
+        let requests = match self {
+            Command::Pipeline(pipeline) => &pipeline.requests[..],
+            command => std::slice::from_ref(command),
+        };
+        requests.iter().flat_map(|request| match request {
+            Command::Batch(batch) => &batch.operations[..],
+            request => std::slice::from_ref(request),
+        })
     }
 
     /// Approximate size in the log in bytes: entries and ids, without names.
     pub fn byte_len(&self) -> usize {
         match self {
             Command::Append(append) => append.fields.byte_len(),
-            Command::Batch(batch) => batch.operations.iter().map(Command::byte_len_in_batch).sum(),
+            Command::Batch(_) | Command::Pipeline(_) => self.operations().map(Command::byte_len_in_batch).sum(),
             _ => usize::try_from(self.ids()).unwrap_or(usize::MAX).saturating_mul(size_of::<EntryId>()),
         }
     }
@@ -360,6 +378,12 @@ impl Command {
                 | Command::RegisterNode(_)
                 | Command::EnforceRetention(_)
         )
+    }
+
+    /// Whether only versions with pipelines can decode the command.
+    pub fn needs_pipelines(&self) -> bool {
+        let is_length = |operation: &Command| matches!(operation, Command::Query(Query::Length(_)));
+        matches!(self, Command::Pipeline(_)) || self.operations().any(is_length)
     }
 
     /// Whether the command has fields that the first release ignores.

@@ -27,7 +27,7 @@ pub enum Query {
     /// The entries after given ids (XREAD); does not wait. Answered with [`Answer::Read`].
     #[n(1)]
     Read(#[n(0)] ReadStreams),
-    /// A stream (XLEN, XINFO STREAM). Answered with [`Answer::Stream`].
+    /// A stream (XINFO STREAM). Answered with [`Answer::Stream`].
     #[n(2)]
     Stream(#[n(0)] StreamName),
     /// A stream with its groups, consumers and pending entries (XINFO STREAM FULL). Answered with [`Answer::Details`].
@@ -76,6 +76,10 @@ pub enum Query {
         #[n(3)]
         count: u32,
     },
+    /// The number of entries of a stream (XLEN, EXISTS); reads no entry. Answered with [`Answer::Length`], or with
+    /// [`Answer::Stream`] if a node has replaced it by [`Query::Stream`] for members of earlier versions.
+    #[n(8)]
+    Length(#[n(0)] StreamName),
 }
 
 /// The entries of several streams after given ids (XREAD).
@@ -172,6 +176,8 @@ pub enum Answer {
         #[n(1)]
         more: bool,
     },
+    #[n(8)]
+    Length(#[n(0)] u64),
 }
 
 /// What a read returns of one stream.
@@ -215,7 +221,7 @@ impl Apply for Query {
     fn delivered<'a>(&'a self, answer: &'a Answer) -> Vec<(&'a StreamName, &'a [EntryId])> {
         match (self, answer) {
             (Query::Range(RangeQuery { stream, .. }), Answer::Entries { ids, .. })
-            | (Query::Stream(stream), Answer::Stream { ids, .. })
+            | (Query::Stream(stream) | Query::Length(stream), Answer::Stream { ids, .. })
             | (Query::Details { stream, .. }, Answer::Details { ids, .. }) => vec![(stream, ids)],
             (Query::Read(read), Answer::Read(found)) => read
                 .streams
@@ -238,7 +244,7 @@ impl Query {
             | Query::Pending(PendingQuery { count, .. })
             | Query::Groups { count, .. }
             | Query::Consumers { count, .. } => *count,
-            Query::Stream(_) | Query::PendingSummary { .. } => 1,
+            Query::Stream(_) | Query::Length(_) | Query::PendingSummary { .. } => 1,
         }
     }
 
@@ -316,7 +322,11 @@ impl QueryPlan {
                     read(plan, ids)?;
                 }
             }
-            Answer::PendingSummary(_) | Answer::Pending(_) | Answer::Groups { .. } | Answer::Consumers { .. } => {}
+            Answer::Length(_)
+            | Answer::PendingSummary(_)
+            | Answer::Pending(_)
+            | Answer::Groups { .. }
+            | Answer::Consumers { .. } => {}
         }
         Ok(self.answer)
     }
@@ -371,6 +381,7 @@ impl State {
                 let info = Box::new(self.stream_info(stream)?);
                 (Answer::Stream { info, ids }, vec![all(stream, false, 1), all(stream, true, 1)])
             }
+            Query::Length(stream) => (Answer::Length(self.streams.find(stream)?.entries.counters().length), Vec::new()),
             Query::Details { stream, count } => {
                 let details = Box::new(self.stream_details_within(stream, *count, budget)?);
                 (Answer::Details { details, ids }, vec![all(stream, false, *count)])

@@ -1,4 +1,4 @@
-//! XLEN, XINFO STREAM, and the list of streams.
+//! XINFO STREAM, and the list of streams.
 
 use minicbor::{Decode, Encode};
 

@@ -217,6 +217,7 @@ fn query(args: &mut ArgumentConsumer<'_>, flag: &dyn Fn(&str) -> bool) -> Result
     Ok(match what {
         "range" => Query::Range(range(stream, count, args, flag("reverse"))?),
         "info" => Query::Stream(stream),
+        "length" => Query::Length(stream),
         "details" => Query::Details { stream, count },
         "groups" => Query::Groups { stream, after: args.take_key("after").map(GroupName::new).transpose()?, count },
         "pending_summary" => Query::PendingSummary { stream, group: GroupName::new(pos(args, "group")?)? },

@@ -88,6 +88,7 @@ fn reply(reply: &Reply) -> String {
             format!("trimmed {trimmed} entries, forgot {expired} keys")
         }
         Reply::Batched(_) => "batch".to_owned(),
+        Reply::Pipelined(_) => "pipeline".to_owned(),
         Reply::Answer(answer) => self::answer(answer),
     }
 }
@@ -101,6 +102,7 @@ fn answer(answer: &Answer) -> String {
                 .map(|found| format!("{} to {}{}", self::ids(&found.ids), found.next_after, and_more(found.more)));
             format!("read {}", found.collect::<Vec<_>>().join(" and "))
         }
+        Answer::Length(length) => format!("{length} entries"),
         Answer::Stream { info, .. } => format!("stream of {} entries, last id {}", info.length, info.last_id),
         Answer::Details { details, ids } => {
             format!("stream of {} groups, entries {}", details.groups.len(), self::ids(ids))

@@ -149,6 +149,7 @@ impl Generator {
     fn command(&mut self, model: &Model) -> Command {
         let kind = self.random.weighted(KINDS);
         match kind {
+            Kind::Batch if self.random.once_in(4) => self.pipeline(model).into(),
             Kind::Batch => self.batch(model).into(),
             kind => self.simple(kind, model),
         }
@@ -479,6 +480,7 @@ impl Generator {
                 let (total_max, bytes_max) = (self.total_max(count), self.bytes_max());
                 Query::Read(ReadStreams { streams, count, total_max, bytes_max })
             }
+            2 if self.random.once_in(3) => Query::Length(stream),
             2 => Query::Stream(stream),
             3 => Query::Details { stream, count },
             4 => Query::PendingSummary { stream, group },
@@ -500,6 +502,16 @@ impl Generator {
                 Query::Consumers { stream, group, after, count }
             }
         }
+    }
+
+    fn pipeline(&mut self, model: &Model) -> Pipeline {
+        let count = if self.random.once_in(30) { 0 } else { self.random.between(1, 7) };
+        let request = |_| match self.random.weighted(KINDS) {
+            Kind::Batch => self.batch(model).into(),
+            Kind::Append if self.random.once_in(2) => self.simple(Kind::Query, model),
+            kind => self.simple(kind, model),
+        };
+        Pipeline { requests: (0..count).map(request).collect() }
     }
 
     fn batch(&mut self, model: &Model) -> Batch {
@@ -580,7 +592,7 @@ impl Generator {
 
     /// Mostly no limit, otherwise one that a few entries or rows reach.
     fn answer_bytes_max(&mut self, command: &Command) -> u64 {
-        let often = if matches!(command, Command::Batch(_) | Command::Query(_)) { 2 } else { 5 };
+        let often = if matches!(command, Command::Batch(_) | Command::Pipeline(_) | Command::Query(_)) { 2 } else { 5 };
         if !self.random.once_in(often) {
             0
         } else if self.random.once_in(2) {

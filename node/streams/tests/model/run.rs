@@ -67,7 +67,9 @@ impl Pair {
         if let Command::Query(query) = command {
             compare::without_log(query, &applied, &self.core, &self.store, proposal.bytes_max)?;
         }
-        if self.index % COMPARE_ALL_EVERY < 2 || matches!(command, Command::Batch(_) | Command::DeleteAll(_)) {
+        if self.index % COMPARE_ALL_EVERY < 2
+            || matches!(command, Command::Batch(_) | Command::Pipeline(_) | Command::DeleteAll(_))
+        {
             return compare::all(&self.model, &self.core, &self.store);
         }
         for stream in streams_of(command) {

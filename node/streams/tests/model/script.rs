@@ -322,6 +322,10 @@ fn tell(text: &mut String, command: &Command) {
             }
             line.tag(*mode == BatchMode::ContinueOnError, "continue")
         }
+        Command::Pipeline(Pipeline { requests }) => {
+            writeln!(text, "# The next {} requests were one pipeline.", requests.len()).unwrap();
+            return requests.iter().for_each(|request| tell(text, request));
+        }
         Command::Query(query) => ask(query),
         // The model does not generate other commands.
         other => Line::new(other.name()),
@@ -350,6 +354,7 @@ fn ask(query: &Query) -> Line {
             line.key("_count", count).unless_zero("_total", (*total_max).into()).unless_zero("_bytes_max", *bytes_max)
         }
         Query::Stream(stream) => line.word("info").word(stream),
+        Query::Length(stream) => line.word("length").word(stream),
         Query::Details { stream, count } => line.word("details").word(stream).key("count", count),
         Query::PendingSummary { stream, group } => line.word("pending_summary").word(stream).word(group),
         Query::Pending(PendingQuery { stream, group, start, end, count, consumer, min_idle_ms }) => line

@@ -77,6 +77,9 @@ fn simpler(event: &Event) -> Vec<Vec<Event>> {
         vec![vec![Event::Propose(Proposal { bytes_max: 0, ..proposal.clone() })]]
     };
     let again = |command: Command| Event::Propose(Proposal { command, ..proposal.clone() });
+    if let Command::Pipeline(pipeline) = &proposal.command {
+        ways.push(pipeline.requests.iter().cloned().map(again).collect());
+    }
     if let Command::Batch(batch) = &proposal.command {
         let unbatched = batch.operations.iter().cloned().map(again).collect();
         ways.push(unbatched);

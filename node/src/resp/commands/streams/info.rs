@@ -15,11 +15,13 @@ use crate::resp::protocol::reply::Reply;
 const DETAILS_COUNT: u32 = 10;
 
 pub(crate) fn xlen(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    Ok(Call::command(Query::Stream(arguments.stream()?), encode))
+    Ok(Call::command(Query::Length(arguments.stream()?), encode))
 }
 
 pub(crate) fn xlen_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Reply {
     match outcome {
+        Ok(Done::Answer(Answer::Length(length))) => integer(*length),
+        // Within MULTI, while a member runs a version without the query for the length.
         Ok(Done::Answer(Answer::Stream { info, .. })) => integer(info.length),
         Ok(_) => encode::mismatched(),
         Err(Refusal::StreamNotFound { .. }) => Reply::Integer(0),

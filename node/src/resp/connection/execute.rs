@@ -1,0 +1,93 @@
+//! Executes one request by itself, or completes one that was applied in a shared entry of the log.
+
+use std::io;
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::Connection;
+use super::pipeline::{Request, Work};
+use crate::replica::Committed;
+use crate::resp::commands::call::Call;
+use crate::resp::commands::dispatch::Found;
+use crate::resp::commands::encode;
+use crate::resp::protocol::reply::Reply;
+
+impl Connection {
+    /// Executes a request and replies to it. All earlier requests have their replies.
+    pub(super) async fn execute_alone(&mut self, request: Request) -> io::Result<()> {
+        let Request { found, arguments, work } = request;
+        // Reads that share a barrier wait for nothing, so other connections would not get their turn otherwise.
+        tokio::task::consume_budget().await;
+        if may_block(found, &work) {
+            // The replies to earlier requests must not wait for it.
+            self.wire.send_some().await?;
+        }
+        let began = is_timed(found, &work).then(Instant::now);
+        let reply = match work {
+            Work::Call(Call::Reply(reply)) => Some(reply),
+            Work::Call(Call::Execute(operation)) if operation.is_read_only() => Some(self.query(operation).await),
+            Work::Call(Call::Execute(operation)) => Some(self.write_operation(operation).await),
+            Work::Call(Call::Range { query, count }) => Some(self.range(query, count).await),
+            Work::Call(Call::Read { read, count, wait: None }) => Some(self.read(read, count).await),
+            // Rare branches are boxed: the future of every request would otherwise be as large as theirs.
+            Work::Call(Call::Read { read, count, wait: Some(wait) }) => {
+                Box::pin(self.wait_and_read(read, count, wait)).await
+            }
+            Work::Call(Call::ReadGroup { read, count, wait }) => Box::pin(self.read_group(read, count, wait)).await,
+            Work::Call(Call::Local) => Box::pin(self.execute_local(found, &arguments, true)).await,
+            Work::Transaction(transaction) => Some(Box::pin(self.execute_transaction(transaction)).await),
+        };
+        began.into_iter().for_each(|began| self.note_if_slow(&arguments, began));
+        let reply = match self.still_permits(found, &arguments) {
+            Ok(()) => reply,
+            Err(why) => reply.map(|_| Reply::Error(self.refuse(&why, found, None))),
+        };
+        match reply {
+            Some(reply) => self.send(&reply).await,
+            None => Ok(()),
+        }
+    }
+
+    /// The reply to a request that was applied in a shared entry. If the request needs further commands, the entry has ended
+    /// after it, and this executes them.
+    pub(super) async fn reply_to_shared(&mut self, request: Request, committed: Committed) -> Reply {
+        match request.work {
+            Work::Transaction(transaction) => {
+                Box::pin(self.reply_to_transaction(transaction, (committed.outcome, committed.entries))).await
+            }
+            Work::Call(Call::ReadGroup { read, count, .. }) => self.reply_to_group_read(&read, count, committed).await,
+            Work::Call(call) => match call.within_multi(request.found.row().encode) {
+                Call::Execute(operation) if operation.takes_several() => {
+                    self.write_parts(operation, Some((committed.outcome, committed.entries))).await
+                }
+                Call::Execute(operation) => operation.reply_to_command((committed.outcome, committed.entries)),
+                _ => encode::mismatched(),
+            },
+        }
+    }
+
+    /// Adds a request that began then to the slow log if it took long.
+    pub(super) fn note_if_slow(&self, request: &[Bytes], began: Instant) {
+        let (server, time) = (&self.server, began.elapsed());
+        if let Some(entries_max) = server.settings.slow_entries_max(time) {
+            let at = server.world.clock.wall_ms() / 1_000;
+            server.slow_log.add(request, time, at, &self.client, entries_max);
+        }
+    }
+}
+
+/// Whether a request may wait for entries or for followers.
+fn may_block(found: Found, work: &Work) -> bool {
+    match work {
+        Work::Call(Call::Read { wait, .. } | Call::ReadGroup { wait, .. }) => wait.is_some(),
+        Work::Call(Call::Local) => found.command.has("blocking"),
+        _ => false,
+    }
+}
+
+/// Whether a request belongs into the slow log if it takes long: not if it may block, nor if it may contain a password.
+fn is_timed(found: Found, work: &Work) -> bool {
+    let may_have_password = || found.command.group == "connection" || ["acl", "config"].contains(&found.command.name);
+    !(may_block(found, work) || matches!(work, Work::Call(Call::Local)) && may_have_password())
+}

@@ -1,0 +1,165 @@
+//! Answers reads from the state of this node.
+//!
+//! A read must reflect every write that was acknowledged before the client sent it. So one barrier serves all requests that
+//! had arrived when it began, and no later one.
+
+use std::ops::ControlFlow;
+
+use millstream_streams::{Command, Entry, Query, RangeQuery, ReadStreams, Reply as Done, State};
+
+use super::{Barrier, Connection};
+use crate::replica::Freshness;
+use crate::resp::commands::call::{Executed, Operation};
+use crate::resp::commands::{encode, pages};
+use crate::resp::protocol::reply::{Reply, Written};
+use crate::service::{self, Answered, Error};
+
+/// The usual bytes of an entry in a reply, beside its fields.
+const ENTRY_BYTES: usize = 48;
+
+impl Connection {
+    /// Waits until the state of this node contains the writes of this connection, and every write that was acknowledged before
+    /// the current request arrived.
+    pub(crate) async fn barrier(&mut self) -> service::Result<()> {
+        let arrivals = self.wire.arrivals();
+        let is_current = |it: &Barrier| it.arrivals == arrivals || millstream_streams::mutant!(BarrierReusedTooLong);
+        let written = match self.barrier.filter(is_current) {
+            Some(Barrier { unapplied: None, .. }) => return Ok(()),
+            barrier => barrier.and_then(|barrier| barrier.unapplied),
+        };
+        if written.is_none_or(|index| self.server.service.replica.with_state(State::applied_index) < index) {
+            let began = self.begin_wait().await?;
+            let result = match written {
+                Some(index) => Box::pin(self.server.service.applied(index)).await,
+                None => self.server.service.barrier(Freshness::Linearizable).await,
+            };
+            self.deadline.note(&result, began, self.server.options.wait);
+            result?;
+        }
+        self.barrier = Some(Barrier { arrivals, unapplied: None });
+        Ok(())
+    }
+
+    /// Answers the queries of a request.
+    pub(super) async fn query(&mut self, operation: Operation) -> Reply {
+        let measured = self.server.service.measure(operation.commands.first().map_or("", name_of));
+        let reply = match self.barrier().await {
+            Ok(()) => self.answer_all(operation).await,
+            Err(error) => encode::failed(&error),
+        };
+        measured.end_with(encode::end_of(&reply));
+        reply
+    }
+
+    /// XRANGE, XREVRANGE.
+    pub(super) async fn range(&mut self, query: RangeQuery, count: Option<u64>) -> Reply {
+        let measured = self.server.service.measure("range");
+        let reply = match self.barrier().await {
+            Ok(()) => self.scan_range(query, count).await,
+            Err(error) => encode::failed(&error),
+        };
+        measured.end_with(encode::end_of(&reply));
+        reply
+    }
+
+    /// XREAD without BLOCK.
+    pub(super) async fn read(&mut self, read: ReadStreams, count: Option<u64>) -> Reply {
+        let query = Query::Read(read.clone());
+        if let Err(refusal) = Command::from(query.clone()).check() {
+            return encode::refused(&refusal);
+        }
+        let measured = self.server.service.measure("read");
+        let found = match self.barrier().await {
+            Ok(()) => self.server.service.answer(&query, self.server.service.limits.response_bytes_max).await,
+            Err(error) => Err(error),
+        };
+        let reply = match found {
+            Ok(found) => self.rest_of_read(&read, count, found).await,
+            Err(error) => encode::failed(&error),
+        };
+        measured.end_with(encode::end_of(&reply));
+        reply
+    }
+
+    async fn answer_all(&mut self, operation: Operation) -> Reply {
+        if operation.is_about_presence() {
+            let exists = |state: &State| operation.commands.iter().map(|command| exists(state, command)).collect();
+            let exists = self.server.service.replica.with_state(exists);
+            return operation.reply_to_presence(exists);
+        }
+        let mut results = Vec::with_capacity(operation.commands.len());
+        for command in &operation.commands {
+            let Command::Query(query) = command else { continue };
+            results.push(match self.all_pages(query).await {
+                Ok(result) => result,
+                Err(reply) => return reply,
+            });
+        }
+        operation.reply(results)
+    }
+
+    /// Answers a query with all its rows, page by page. The error is the reply.
+    async fn all_pages(&mut self, query: &Query) -> Result<Executed, Reply> {
+        let mut result = self.page(&pages::first(query.clone())).await.map_err(|error| encode::failed(&error))?;
+        let bytes_max = self.server.options.reply_bytes_max;
+        let Ok(Done::Answer(all)) = &mut result.0 else { return Ok(result) };
+        let (mut left, mut bytes) = (pages::rest(query, all), 0);
+        while let Some(query) = left {
+            // A long list must not keep other tasks of this thread waiting.
+            tokio::task::yield_now().await;
+            let next = self.page(&pages::first(query.clone())).await.map_err(|error| encode::failed(&error))?;
+            // The stream or the group was deleted meanwhile.
+            let (Ok(Done::Answer(next)), _) = next else { break };
+            left = pages::rest(&query, &next);
+            bytes += pages::extend(all, next);
+            if bytes_max < bytes {
+                return Err(Reply::Error(format!("ERR the reply would have more than {bytes_max} bytes; use COUNT")));
+            }
+        }
+        Ok(result)
+    }
+
+    async fn page(&mut self, query: &Query) -> service::Result<Executed> {
+        match self.server.service.answer(query, self.server.options.reply_bytes_max).await {
+            Ok(Answered { answer, entries }) => Ok((Ok(Done::Answer(answer)), entries.into_iter().map(Some).collect())),
+            Err(Error::Refused(refusal)) => Ok((Err(refusal), Vec::new())),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn scan_range(&mut self, query: RangeQuery, count: Option<u64>) -> Reply {
+        let bytes_max = self.server.options.reply_bytes_max;
+        let (server, client, held) = (&self.server, &self.client, self.held());
+        let mut written = Written::default();
+        let take = |entries: &[Entry]| {
+            written.reserve(entries.iter().map(|entry| ENTRY_BYTES + entry.fields.packed_len()).sum());
+            entries.iter().for_each(|entry| encode::push_entry(&mut written, entry));
+            server.clients.hold(client, held + written.held());
+            if bytes_max < written.len() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+        match server.service.scan(query, count, take).await {
+            Ok(ControlFlow::Continue(())) => Reply::Written(written),
+            Ok(ControlFlow::Break(())) => {
+                Reply::Error(format!("ERR the reply would have more than {bytes_max} bytes; use COUNT"))
+            }
+            Err(error) => encode::failed(&error),
+        }
+    }
+}
+
+/// The name of a query in metrics.
+fn name_of(command: &Command) -> &'static str {
+    match command {
+        Command::Query(query) => service::name_of(query),
+        command => command.name(),
+    }
+}
+
+/// Whether the stream, or the group, of a query exists.
+fn exists(state: &State, command: &Command) -> bool {
+    match command {
+        Command::Query(Query::Length(stream)) => state.last_change_index(stream).is_some(),
+        Command::Query(Query::PendingSummary { stream, group }) => state.group_has_new(stream, group).is_ok(),
+        _ => false,
+    }
+}

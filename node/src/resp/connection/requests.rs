@@ -1,0 +1,148 @@
+//! Takes the requests from the input of a connection, checks their permission, and parses them.
+
+use std::io;
+
+use bytes::Bytes;
+use millstream_streams::Command;
+use tokio::time::Instant;
+
+use super::pipeline::{Pipeline, Request, Work};
+use super::{Connection, bounds};
+use crate::resp::commands::arguments::{ErrorReply, is_word};
+use crate::resp::commands::call::Call;
+use crate::resp::commands::dispatch::{self, Found};
+use crate::resp::commands::encode;
+use crate::resp::protocol::reply::Reply;
+use crate::resp::protocol::request::ProtocolError;
+
+/// What remains to be done for a request.
+enum Next {
+    Reply(Reply),
+    Execute(Request),
+    /// The users that this node knows do not permit it, but they may be out of date.
+    CheckAgain(Vec<Bytes>),
+}
+
+impl Connection {
+    /// Executes all complete requests in the input, and adds their replies to the output.
+    pub(super) async fn all_that_arrived(&mut self) -> io::Result<()> {
+        let mut pipeline = Pipeline::default();
+        let mut again = None;
+        while !self.closing {
+            let next = match again.take() {
+                None => self.wire.next(bounds(&self.server.options, self.caller.is_ok())).inspect(|request| {
+                    if request.is_some() {
+                        self.server.count(&self.server.commands);
+                    }
+                }),
+                request => Ok(request),
+            };
+            match next {
+                Ok(Some(request)) => match self.begin(request, &pipeline) {
+                    Next::CheckAgain(request) => {
+                        self.finish(&mut pipeline).await?;
+                        self.wire.send_some().await?;
+                        self.update_caller().await;
+                        again = Some(request);
+                    }
+                    Next::Reply(reply) => self.submit_reply(&mut pipeline, reply).await?,
+                    Next::Execute(request) => self.submit(&mut pipeline, request).await?,
+                },
+                Ok(None) if pipeline.has_several() && self.read_rest().await => self.weigh(),
+                Ok(None) => break,
+                Err(ProtocolError::TooLarge { name }) => {
+                    self.server.count(&self.server.commands);
+                    let text = self.too_large(&name);
+                    let text = self.not_a_request(&[name], text);
+                    self.submit_reply(&mut pipeline, Reply::Error(text)).await?;
+                }
+                Err(error @ ProtocolError::Http) => {
+                    self.server.warn_of_http(&self.client);
+                    // Closed at once, before any line of the request is executed.
+                    return Err(io::Error::new(io::ErrorKind::InvalidData, error));
+                }
+                Err(error) => {
+                    self.finish(&mut pipeline).await?;
+                    self.reply(&Reply::Error(format!("ERR Protocol error: {error}")));
+                    self.closing = true;
+                }
+            }
+        }
+        self.finish(&mut pipeline).await
+    }
+
+    /// Adds input that is in the socket already, so that it can share the commit. Returns whether there was some.
+    async fn read_rest(&mut self) -> bool {
+        // After an error, the requests that have arrived are still executed.
+        !self.server.clients.is_stopping() && self.wire.read_now().await.unwrap_or(false)
+    }
+
+    /// The error for a request whose arguments are too large.
+    fn too_large(&self, name: &[u8]) -> String {
+        if let Err(why) = &self.caller {
+            return encode::denied(why);
+        }
+        match is_word(name, "XADD") {
+            true => format!("ERR an entry may have {} bytes at most", self.server.service.limits.entry_bytes_max),
+            false => {
+                let bytes_max = self.server.options.argument_bytes_max;
+                format!("ERR the arguments of a request may have {bytes_max} bytes together in Millstream")
+            }
+        }
+    }
+
+    /// Checks and parses a request. Answers it if that does not depend on the requests before it.
+    fn begin(&mut self, arguments: Vec<Bytes>, pipeline: &Pipeline) -> Next {
+        let found = match dispatch::find(&arguments) {
+            Ok(found) => found,
+            Err(ErrorReply(text)) => return Next::Reply(Reply::Error(self.not_a_request(&arguments, text))),
+        };
+        let names = (found.command.name, found.subcommand.map(|subcommand| subcommand.name));
+        self.client.facts(|facts| (facts.command, facts.last_used) = (names, Some(Instant::now())));
+        if pipeline.is_empty() {
+            // Requests that share an entry of the log also share a permission as of one change of the users.
+            self.refresh_caller();
+        }
+        if let Err(why) = self.permit(found, &arguments) {
+            if self.may_be_outdated(&why) {
+                return Next::CheckAgain(arguments);
+            }
+            let text = self.refuse(&why, found, None);
+            return Next::Reply(Reply::Error(self.not_a_request(&arguments, text)));
+        }
+        if self.multi.is_some() && !found.command.ends_multi() {
+            return Next::Reply(self.queue(found, arguments));
+        }
+        let work = match self.parse(found, &arguments) {
+            Err(ErrorReply(text)) => return Next::Reply(Reply::Error(text)),
+            Ok(Call::Reply(reply)) => return Next::Reply(reply),
+            Ok(Call::Local) if found.command.name == "exec" && self.permits_queued() => match self.end_multi() {
+                Ok(transaction) => Work::Transaction(transaction),
+                Err(reply) => return Next::Reply(reply),
+            },
+            Ok(Call::Local) => match self.answer_at_once(found, &arguments) {
+                Some(reply) => return Next::Reply(reply),
+                None => Work::Call(Call::Local),
+            },
+            Ok(call) => Work::Call(call),
+        };
+        Next::Execute(Request { found, arguments, work })
+    }
+
+    /// Parses a request and applies the settings of this node.
+    pub(super) fn parse(&self, found: Found, request: &[Bytes]) -> Result<Call, ErrorReply> {
+        let mut call = dispatch::parse(found, request)?;
+        if let Call::Execute(operation) = &mut call {
+            let settings = self.server.settings.of_streams();
+            operation.commands.iter_mut().for_each(|command| settings.copy_into(command));
+        }
+        let bytes_max = self.server.service.limits.entry_bytes_max;
+        if let Call::Execute(operation) = &call
+            && let Some(Command::Append(append)) = operation.commands.first()
+            && bytes_max < append.fields.byte_len()
+        {
+            return Err(ErrorReply::err(format!("an entry may have {bytes_max} bytes at most")));
+        }
+        Ok(call)
+    }
+}

@@ -1,0 +1,69 @@
+//! Executes the commands of a connection on the leader.
+
+use millstream_streams::Command;
+use tokio::time::Instant;
+
+use super::{Barrier, Connection};
+use crate::replica::Committed;
+use crate::resp::commands::call::{Executed, Operation};
+use crate::resp::commands::encode;
+use crate::resp::protocol::reply::Reply;
+use crate::service::{self, Error};
+
+impl Connection {
+    /// Executes the commands of one request, and returns its reply.
+    pub(super) async fn write_operation(&mut self, operation: Operation) -> Reply {
+        if operation.takes_several() {
+            return Box::pin(self.write_parts(operation, None)).await;
+        }
+        let executed = match &operation.commands[..] {
+            [command] => self.write(command).await,
+            _ => Box::pin(self.write(&operation.to_command())).await,
+        };
+        match executed {
+            Ok(executed) => operation.reply_to_command(executed),
+            Err(error) => encode::failed(&error),
+        }
+    }
+
+    /// Executes a command. A refusal is an outcome.
+    pub(super) async fn write(&mut self, command: &Command) -> service::Result<Executed> {
+        let (began, arrivals) = (self.begin_write().await?, self.wire.arrivals());
+        let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
+        let result = self.server.service.execute_batched(caller, command).await;
+        self.deadline.note(&result, began, self.server.options.wait);
+        match result {
+            Ok(committed) => {
+                self.end_write(arrivals, committed.log_index);
+                Ok((committed.outcome, committed.entries))
+            }
+            Err(Error::Refused(refusal)) => Ok((Err(refusal), Vec::new())),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Executes the commands of several requests. See [`Service::execute_pipeline`](service::Service::execute_pipeline).
+    pub(super) async fn write_pipeline(&mut self, commands: Vec<Command>) -> service::Result<Vec<Committed>> {
+        let (began, arrivals) = (self.begin_write().await?, self.wire.arrivals());
+        let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
+        let result = Box::pin(self.server.service.execute_pipeline(caller, commands)).await;
+        self.deadline.note(&result, began, self.server.options.wait);
+        let applied = result?;
+        applied.iter().take(1).for_each(|first| self.end_write(arrivals, first.log_index));
+        Ok(applied)
+    }
+
+    /// As [`begin_wait`](Self::begin_wait), for a command. Even a refusal shows the state of the leader, so later reads must
+    /// not rely on an earlier barrier.
+    pub(super) async fn begin_write(&mut self) -> service::Result<Instant> {
+        self.barrier = None;
+        self.begin_wait().await
+    }
+
+    /// Notes an entry that was proposed after `arrivals` reads of input. It follows every write that was acknowledged before
+    /// that input arrived, so it serves as a barrier.
+    fn end_write(&mut self, arrivals: u64, log_index: u64) {
+        self.last_write = self.last_write.max(log_index);
+        self.barrier = (0 < log_index).then_some(Barrier { arrivals, unapplied: Some(log_index) });
+    }
+}

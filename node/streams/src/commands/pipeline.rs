@@ -1,0 +1,88 @@
+use minicbor::{Decode, Encode};
+
+use super::nesting::{decode_request_results, decode_requests};
+use super::{Apply, Command, Context, Stop, batch};
+use crate::digest::Summary;
+use crate::entry_id::EntryId;
+use crate::error::{Outcome, Refusal};
+use crate::limits::{BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, LOOKS_MAX, PIPELINE_LARGE_LOOKS};
+use crate::names::StreamName;
+
+/// Applies independent requests as one log entry. Each has the limits and the outcome that it would have in an entry of
+/// its own.
+///
+/// A pipeline may end early, and the caller proposes the other requests again. It ends when its requests together have
+/// reached the limits of one command. It also ends at a large request, whose reply may be incomplete, so that the
+/// caller can complete it before the next request is applied: before that request if it is a query and not the first,
+/// and otherwise after it. A request is large if it reaches the limit in bytes, or examines
+/// [`PIPELINE_LARGE_LOOKS`](crate::limits::PIPELINE_LARGE_LOOKS) objects.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Pipeline {
+    /// At least one request: a batch, or an operation that may stand in a batch. Together they have at most as many
+    /// operations and ids as one batch.
+    #[n(0)]
+    #[cbor(decode_with = "decode_requests")]
+    pub requests: Vec<Command>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Pipelined {
+    /// The outcomes of the first requests, at least one. The other requests were not applied.
+    #[n(0)]
+    #[cbor(decode_with = "decode_request_results")]
+    pub results: Vec<Outcome>,
+}
+
+impl Apply for Pipeline {
+    type Reply = Pipelined;
+
+    fn check(&self) -> Result<(), Refusal> {
+        if self.requests.is_empty() {
+            return Err(Refusal::invalid("requests", "at least one request is needed"));
+        }
+        let is_allowed = |request: &Command| matches!(request, Command::Batch(_)) || batch::may_stand_in_batch(request);
+        if let Some(request) = self.requests.iter().find(|request| !is_allowed(request)) {
+            return Err(Refusal::invalid("requests", format!("{} cannot stand in a pipeline", request.name())));
+        }
+        let operations: usize = self.requests.iter().map(|request| request.operations().count()).sum();
+        Refusal::check_limit("requests", operations.max(self.requests.len()) as u64, BATCH_OPERATIONS_MAX as u64)?;
+        Refusal::check_limit("requests.ids", self.ids(), BATCH_IDS_MAX)
+    }
+
+    fn ids(&self) -> u64 {
+        self.requests.iter().map(Command::ids).sum()
+    }
+
+    fn summarize(&self, reply: &Pipelined, summary: &mut Summary) {
+        for (request, result) in self.requests.iter().zip(&reply.results) {
+            summary.outcome(request, result);
+        }
+    }
+
+    fn apply(&self, context: &mut Context<'_>) -> Result<Pipelined, Stop> {
+        let full_budget = context.budget;
+        let (mut looks, mut bytes) = (0, 0);
+        let mut results = Vec::with_capacity(self.requests.len());
+        for request in &self.requests {
+            let payloads = context.payloads.as_ref().map_or(0, |payloads| payloads.len());
+            context.budget = full_budget;
+            let outcome = context.run(request)?;
+            let used = context.budget.used_of(&full_budget);
+            let is_large = used.has_reached_bytes_max || PIPELINE_LARGE_LOOKS <= used.looks;
+            if is_large && matches!(request, Command::Query(_)) && !results.is_empty() {
+                context.payloads.iter_mut().for_each(|collected| collected.truncate(payloads));
+                break;
+            }
+            results.push(outcome);
+            (looks, bytes) = (looks + used.looks, bytes + used.bytes);
+            if is_large || LOOKS_MAX <= looks || full_budget.bytes_left().is_some_and(|bytes_max| bytes_max <= bytes) {
+                break;
+            }
+        }
+        Ok(Pipelined { results })
+    }
+
+    fn delivered<'a>(&'a self, reply: &'a Pipelined) -> Vec<(&'a StreamName, &'a [EntryId])> {
+        batch::delivered(&self.requests, &reply.results)
+    }
+}
