@@ -4,10 +4,11 @@ use std::io;
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
-use millstream_streams::{Applied, ApplyError, Change, Reply};
+use millstream_streams::{Applied, ApplyError, Change, Decoded, Reply};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 
+use super::checkpoint::blocks::Cached;
 use super::integrity::digests;
 use super::shared::Machine;
 use super::snapshot::install::{self, CheckpointSnapshot, SnapshotData};
@@ -24,8 +25,29 @@ pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 pub(crate) struct StateMachine(pub(crate) Arc<Subsystems>);
 
 impl StateMachine {
-    /// Applies one entry. With `serve`, a client of this node waits for the result.
-    fn apply_entry(&self, machine: &mut Machine, entry: LogEntry, serve: bool) -> Result<Option<Applied>, ApplyError> {
+    /// Loads the blocks that group reads and claims need on another thread, because connections and heartbeats need this one.
+    async fn read_ahead(&self, proposals: &[Option<Result<Decoded, ApplyError>>]) {
+        let proposals = || proposals.iter().flatten().flatten().map(Decoded::proposal);
+        let now_ms = proposals().map(|proposal| proposal.at_ms).max().unwrap_or_default();
+        let ahead = self.0.machine().state.read_ahead(proposals().map(|proposal| &proposal.command), now_ms);
+        let bytes_max = self.0.config.limits.response_bytes_max;
+        if ahead.run(&Cached(&self.0.blocks), bytes_max).is_ok() {
+            return;
+        }
+        self.0.world.probe.mark("blocks_read_ahead");
+        let blocks = self.0.blocks.clone();
+        // A command that needs a block reports it if it cannot be read.
+        let _ = Box::pin(self.0.world.blocking(move || Ok(ahead.run(&*blocks, bytes_max)))).await;
+    }
+
+    /// Applies one entry; `decoded` is its proposal. With `serve`, a client of this node waits for the result.
+    fn apply_entry(
+        &self,
+        machine: &mut Machine,
+        entry: LogEntry,
+        decoded: Option<Result<Decoded, ApplyError>>,
+        serve: bool,
+    ) -> Result<Option<Applied>, ApplyError> {
         let (index, term) = (entry.log_id.index, entry.log_id.leader_id.term);
         let probe = &*self.0.world.probe;
         let applied = match entry.payload {
@@ -34,7 +56,8 @@ impl StateMachine {
                 None
             }
             LogPayload::Normal(proposal) => {
-                let applied = machine.state.apply(index, &proposal.0, &*self.0.blocks, serve)?;
+                let decoded = decoded.unwrap_or_else(|| Decoded::new(&proposal.0))?;
+                let applied = machine.state.apply_decoded(index, decoded, &*self.0.blocks, serve)?;
                 probe.applied(index, term, &proposal.0, Some(&applied.outcome), applied.repeated);
                 Some(applied)
             }
@@ -49,6 +72,14 @@ impl StateMachine {
             self.0.digests.record_state(&self.0.data, machine);
         }
         Ok(applied)
+    }
+}
+
+/// The proposal of an entry, if it has one.
+fn decode(entry: &LogEntry) -> Option<Result<Decoded, ApplyError>> {
+    match &entry.payload {
+        LogPayload::Normal(proposal) => Some(Decoded::new(&proposal.0)),
+        LogPayload::Blank | LogPayload::Membership(_) => None,
     }
 }
 
@@ -81,12 +112,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let mut changes: Vec<Change> = Vec::new();
             let mut identities_changed = false;
             self.0.checkpoints.backpressure.wait(&self.0).await;
+            let decoded: Vec<_> = chunk.iter().map(|item| decode(&item.as_ref().ok()?.0)).collect();
+            self.read_ahead(&decoded).await;
             let applied_index = {
                 let mut machine = self.0.machine_mut();
-                for item in chunk {
+                for (item, decoded) in chunk.into_iter().zip(decoded) {
                     let (entry, responder) = item?;
                     let mut applied = self
-                        .apply_entry(&mut machine, entry, responder.is_some())
+                        .apply_entry(&mut machine, entry, decoded, responder.is_some())
                         .inspect_err(|error| self.0.failure.apply_failed(error))
                         .map_err(|error| io::Error::other(format!("an entry could not be applied: {error}")))?;
                     if let Some(applied) = &mut applied {

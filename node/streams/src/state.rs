@@ -20,6 +20,27 @@ use crate::session::{Admission, Sessions};
 use crate::streams::Streams;
 use crate::users::{UserRecord, Users};
 
+/// A proposal with its bytes, for a caller that examines the command before it is applied.
+#[derive(Debug, Clone)]
+pub struct Decoded {
+    bytes: Bytes,
+    proposal: Proposal,
+    /// A hash of the command.
+    fingerprint: u64,
+}
+
+impl Decoded {
+    /// Fails if the bytes are damaged, or of a later version.
+    pub fn new(bytes: &Bytes) -> Result<Decoded, ApplyError> {
+        let (proposal, fingerprint) = codec::decode_proposal(bytes)?;
+        Ok(Decoded { bytes: bytes.clone(), proposal, fingerprint })
+    }
+
+    pub fn proposal(&self) -> &Proposal {
+        &self.proposal
+    }
+}
+
 /// The result of applying a proposal.
 #[derive(Debug, Clone)]
 pub struct Applied {
@@ -149,8 +170,19 @@ impl State {
         blocks: &dyn Blocks,
         serve: bool,
     ) -> Result<Applied, ApplyError> {
-        let (Proposal { at_ms, request, command, bytes_max, users_at }, fingerprint) =
-            codec::decode_proposal(proposal)?;
+        self.apply_decoded(index, Decoded::new(proposal)?, blocks, serve)
+    }
+
+    /// The same as [`State::apply`], for a proposal that is decoded already.
+    pub fn apply_decoded(
+        &mut self,
+        index: u64,
+        decoded: Decoded,
+        blocks: &dyn Blocks,
+        serve: bool,
+    ) -> Result<Applied, ApplyError> {
+        let Decoded { bytes, proposal: Proposal { at_ms, request, command, bytes_max, users_at }, fingerprint } =
+            decoded;
         debug_assert!(self.meta.applied < index);
         let at_ms = at_ms + u64::from(serve && crate::mutant!(NodeLocalTime));
         self.meta.clock_ms = if crate::mutant!(ClockGoesBack) { at_ms } else { self.meta.clock_ms.max(at_ms) };
@@ -192,10 +224,10 @@ impl State {
 
         let mut summary = Summary::new();
         summary.outcome(&command, &outcome);
-        self.meta.digest = digest::chain(self.meta.digest, index, proposal, &summary);
+        self.meta.digest = digest::chain(self.meta.digest, index, &bytes, &summary);
         self.meta.applied = index;
         self.dirty_meta = true;
-        self.dirty_bytes += (proposal.len() + summary.len()) as u64 + DIRTY_OVERHEAD;
+        self.dirty_bytes += (bytes.len() + summary.len()) as u64 + DIRTY_OVERHEAD;
 
         Ok(Applied { index, outcome, repeated, entries, changes })
     }
