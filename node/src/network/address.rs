@@ -39,7 +39,7 @@ impl Peers {
         let absent = |cause: String| AddressError::Absent(format!("node {node_id} is not at {address}: {cause}"));
         // A separate channel: the existing ones must stay in use.
         let link = Link::new(&self.world, address, &self.options).map_err(|error| absent(error.to_string()))?;
-        let request = pb::ReadIndexRequest { envelope: Some(self.context.envelope(node_id)) };
+        let request = pb::ReadIndexRequest { envelope: Some(self.context.envelope(node_id)), vote: None };
         let status = match tokio::time::timeout(self.options.call_timeout, link.client().read_index(request)).await {
             Ok(Ok(answer)) => {
                 let checked = self.context.check(answer.get_ref().envelope.as_ref(), Some(node_id));

@@ -9,7 +9,7 @@ use openraft::raft::{
 use super::digest::StateDigest;
 use super::join::{JoinOutcome, JoinRequest};
 use super::snapshot::{Reception, SnapshotBytes, SnapshotOffer, SnapshotSink};
-use crate::types::{LogId, NodeId, SnapshotMeta, TypeConfig, Vote};
+use crate::types::{LeaderId, LogId, NodeId, SnapshotMeta, TypeConfig, Vote};
 
 /// Handles the requests that [`raft_service`](super::raft_service) has decoded. An `Err` is a failure of this node (its
 /// Raft has stopped, its disk is full): the caller treats the node as unreachable and tries again later.
@@ -60,8 +60,19 @@ pub trait RaftCalls: Send + Sync + 'static {
     fn snapshot_progress(&self) -> u64;
 
     /// A log entry that covers every command acknowledged before the call. Only the leader can answer. It refuses a
-    /// node that was removed from the cluster, because that node will never apply the entry.
-    async fn read_index(&self, node_id: NodeId, incarnation: u64) -> Result<LogId, ReadIndexRefused>;
+    /// node that was removed from the cluster, because that node will never apply the entry. `vote` is the last vote of
+    /// the caller.
+    async fn read_index(
+        &self,
+        node_id: NodeId,
+        incarnation: u64,
+        vote: Option<LeaderId>,
+    ) -> Result<LogId, ReadIndexRefused>;
+
+    /// Resolves when this node begins to stop. Streams that would otherwise stay open end then.
+    fn stopping(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
 
     /// Records the incarnation and the addresses of a member.
     async fn register(

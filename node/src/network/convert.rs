@@ -31,7 +31,7 @@ macro_rules! enveloped {
 
 enveloped! {
     AppendResponse, VoteResponse, PreVoteResponse, TransferLeaderResponse, ReadIndexResponse,
-    RegisterResponse, StreamAppendResponse, CompareDigestResponse, ExecuteResponse, StoredResponse,
+    RegisterResponse, StreamAppendResponse, CompareDigestResponse, ExecuteResponse, StoredResponse, ConfirmResponse,
 }
 
 pub(super) fn append_to_pb(request: AppendEntriesRequest<TypeConfig>) -> pb::AppendEntries {

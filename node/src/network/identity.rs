@@ -33,6 +33,11 @@ pub trait PeerContext: Send + Sync + 'static {
         false
     }
 
+    /// The last vote that this node has begun to save. No other node has learned of a later one.
+    fn vote(&self) -> Option<LeaderId> {
+        None
+    }
+
     /// The value of [`Stamp::round`] for an AppendEntries that is sent now.
     fn round(&self) -> u64 {
         0

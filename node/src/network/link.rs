@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::transport::{self, Endpoint, Uri};
 
+use super::confirm::IdleStream;
 use super::error::PeerError;
 use super::options::NetworkOptions;
 use crate::world::World;
@@ -68,6 +69,7 @@ pub(super) struct Link {
     pub(super) address: String,
     client: RaftServiceClient<Channel>,
     heard: Mutex<Instant>,
+    pub(super) confirmations: IdleStream,
 }
 
 impl Link {
@@ -92,7 +94,12 @@ impl Link {
         let client = RaftServiceClient::new(Channel(channel))
             .max_decoding_message_size(options.message_bytes_max)
             .max_encoding_message_size(options.message_bytes_max);
-        Ok(Self { address: address.to_owned(), client, heard: Mutex::new(Instant::now()) })
+        Ok(Self {
+            address: address.to_owned(),
+            client,
+            heard: Mutex::new(Instant::now()),
+            confirmations: IdleStream::default(),
+        })
     }
 
     pub(super) fn client(&self) -> RaftServiceClient<Channel> {

@@ -19,6 +19,7 @@
 mod address;
 mod calls;
 mod commands;
+mod confirm;
 mod convert;
 mod digest;
 mod error;

@@ -21,8 +21,8 @@ use super::link::{Channel, Lane, Link};
 use super::options::NetworkOptions;
 use super::outages::Outages;
 use super::throttle::Throttle;
-use crate::types::wire::log_id_from_pb;
-use crate::types::{LogId, NodeId, Vote};
+use crate::types::wire::{leader_id_from_pb, leader_id_to_pb, log_id_from_pb};
+use crate::types::{LeaderId, LogId, NodeId, Vote};
 use crate::world::{OnAnswer, OnRequest, RpcKind, World, spawn};
 
 /// The node to call.
@@ -89,7 +89,8 @@ impl Peers {
     /// is not the leader.
     pub async fn read_index(&self, to: NodeId, address: &str) -> Result<LogId, PeerError> {
         let target = Target { id: to, address: address.to_owned() };
-        let request = pb::ReadIndexRequest { envelope: Some(self.context.envelope(to)) };
+        let vote = self.context.vote().as_ref().map(leader_id_to_pb);
+        let request = pb::ReadIndexRequest { envelope: Some(self.context.envelope(to)), vote };
         let answer = self
             .call(&target, RpcKind::ReadIndex, self.options.call_timeout, request, |mut client, request| async move {
                 client.read_index(request).await
@@ -102,6 +103,20 @@ impl Peers {
                 leader => format!("node {to} is not the leader; node {leader} is"),
             })),
         }
+    }
+
+    /// The last vote of a member, at some time during this call; `None` if it has never voted.
+    pub async fn vote_of(&self, member: NodeId, address: &str) -> Result<Option<LeaderId>, PeerError> {
+        let target = Target { id: member, address: address.to_owned() };
+        let link = self.link(&target, Lane::Control)?;
+        let request = pb::ConfirmRequest { envelope: Some(self.context.envelope(member)) };
+        let call = |mut client: RaftServiceClient<Channel>, request| {
+            let link = link.clone();
+            let open = move |requests| async move { client.confirm(requests).await };
+            async move { link.confirmations.call(request, open).await }
+        };
+        let answer = self.call(&target, RpcKind::Heartbeat, self.options.call_timeout, request, call).await?;
+        Ok(answer.vote.map(leader_id_from_pb))
     }
 
     /// Asks a node whether it belongs to a cluster, for a caller that belongs to none. This uses a pre-vote, which changes

@@ -36,7 +36,7 @@ use super::options::NetworkOptions;
 use super::receive_snapshot::Receiver;
 use super::snapshot::SnapshotOffer;
 use super::throttle::Throttle;
-use crate::types::wire::{WireError, log_id_to_pb, snapshot_meta_from_pb};
+use crate::types::wire::{WireError, leader_id_from_pb, leader_id_to_pb, log_id_to_pb, snapshot_meta_from_pb};
 use crate::types::{NodeId, TypeConfig};
 use crate::world::{World, spawn};
 
@@ -269,15 +269,30 @@ impl RaftService for RaftApi {
         &self,
         request: Request<pb::ReadIndexRequest>,
     ) -> Result<Response<pb::ReadIndexResponse>, Status> {
-        let envelope = request.into_inner().envelope;
+        let pb::ReadIndexRequest { envelope, vote } = request.into_inner();
         let from = self.0.admit(envelope.as_ref(), None)?;
         let incarnation = envelope.map_or(0, |envelope| envelope.from_incarnation);
-        let (read_log_id, leader_id) = match self.0.calls.read_index(from, incarnation).await {
-            Ok(log_id) => (Some(log_id_to_pb(&log_id)), 0),
-            Err(ReadIndexRefused::NotLeader { leader_id }) => (None, leader_id.unwrap_or(0)),
-            Err(ReadIndexRefused::Unavailable(reason)) => return Err(Status::aborted(reason)),
-        };
+        let (read_log_id, leader_id) =
+            match self.0.calls.read_index(from, incarnation, vote.map(leader_id_from_pb)).await {
+                Ok(log_id) => (Some(log_id_to_pb(&log_id)), 0),
+                Err(ReadIndexRefused::NotLeader { leader_id }) => (None, leader_id.unwrap_or(0)),
+                Err(ReadIndexRefused::Unavailable(reason)) => return Err(Status::aborted(reason)),
+            };
         Ok(Response::new(pb::ReadIndexResponse { envelope: self.0.sign(from), read_log_id, leader_id }))
+    }
+
+    type ConfirmStream = BoxStream<'static, Result<pb::ConfirmResponse, Status>>;
+
+    async fn confirm(
+        &self,
+        request: Request<Streaming<pb::ConfirmRequest>>,
+    ) -> Result<Response<Self::ConfirmStream>, Status> {
+        let api = self.0.clone();
+        let answers = request.into_inner().take_until(api.calls.stopping()).map(move |request| {
+            let from = api.admit(request?.envelope.as_ref(), None)?;
+            Ok(pb::ConfirmResponse { envelope: api.sign(from), vote: api.context.vote().as_ref().map(leader_id_to_pb) })
+        });
+        Ok(Response::new(Box::pin(answers)))
     }
 
     async fn register(&self, request: Request<pb::RegisterRequest>) -> Result<Response<pb::RegisterResponse>, Status> {

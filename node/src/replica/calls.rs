@@ -21,7 +21,7 @@ use crate::network::{
     JoinOutcome, JoinRequest, RaftCalls, ReadIndexRefused, Reception, RegisterOutcome, SnapshotBytes, SnapshotOffer,
     SnapshotSink, StateDigest,
 };
-use crate::types::{LogEntry, LogId, LogPayload, NodeId, SnapshotMeta, TypeConfig, Vote};
+use crate::types::{LeaderId, LogEntry, LogId, LogPayload, NodeId, SnapshotMeta, TypeConfig, Vote};
 
 /// The error for entries that this node rejects.
 const FULL: &str = "the disk of this node is full";
@@ -159,16 +159,28 @@ impl RaftCalls for Calls {
         self.0.inner.shared.outgoing.progress()
     }
 
-    async fn read_index(&self, node_id: NodeId, incarnation: u64) -> Result<LogId, ReadIndexRefused> {
+    async fn read_index(
+        &self,
+        node_id: NodeId,
+        incarnation: u64,
+        vote: Option<LeaderId>,
+    ) -> Result<LogId, ReadIndexRefused> {
         if self.0.inner.shared.has_removed(node_id, incarnation) {
             return Err(ReadIndexRefused::Unavailable(format!("node {node_id} was removed from the cluster")));
         }
-        match read::as_leader(&self.0.inner.shared, &self.0.inner.raft).await {
+        let Inner { shared, raft, peers, .. } = &*self.0.inner;
+        match read::as_leader(shared, raft, peers, vote.map(|vote| (node_id, vote))).await {
             Ok(log_id) => Ok(log_id),
             Err(Unavailable::NotLeader(leader)) => Err(ReadIndexRefused::NotLeader { leader_id: Some(leader.node_id) }),
             Err(Unavailable::NoLeader) => Err(ReadIndexRefused::NotLeader { leader_id: None }),
             Err(other) => Err(ReadIndexRefused::Unavailable(format!("{other:?}"))),
         }
+    }
+
+    fn stopping(&self) -> BoxFuture<'static, ()> {
+        let mut ready = self.0.inner.ready.subscribe();
+        // An error means that the replica was dropped.
+        Box::pin(async move { drop(ready.wait_for(|ready| !ready).await) })
     }
 
     async fn register(

@@ -7,7 +7,7 @@
 //! say in them that it has lost the majority.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -22,6 +22,8 @@ use crate::types::{LogId, NodeId, TypeConfig};
 #[derive(Default)]
 pub(crate) struct Contact {
     pub(crate) acknowledgements: Acknowledgements,
+    /// The position among the voters of the one that is asked first to confirm a read.
+    pub(super) first_asked: AtomicUsize,
     /// This node was elected and has lost the majority. Every envelope says so to the others.
     lost_quorum: AtomicBool,
     /// The term in which this node has asked another to take over; 0 if it has not. openraft accepts no proposals from

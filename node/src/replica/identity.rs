@@ -8,7 +8,7 @@ use millstream_proto::internal::v1 as pb;
 use super::feature_levels::FEATURE_LEVEL;
 use super::subsystems::Subsystems;
 use crate::network::{IdentityError, PeerContext, Stamp};
-use crate::types::NodeId;
+use crate::types::{LeaderId, NodeId};
 
 /// The id of the only Raft group.
 pub(crate) const GROUP: u32 = 0;
@@ -33,6 +33,10 @@ impl PeerContext for Identity {
 
     fn is_committed(&self, index: u64) -> bool {
         self.0.log.committed().is_some_and(|committed| index <= committed.index)
+    }
+
+    fn vote(&self) -> Option<LeaderId> {
+        self.0.log.vote().map(|vote| vote.leader_id)
     }
 
     fn round(&self) -> u64 {

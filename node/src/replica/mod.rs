@@ -17,6 +17,7 @@ mod admission;
 mod bootstrap;
 mod calls;
 mod checkpoint;
+mod confirmation;
 mod contact;
 mod disk;
 mod feature_levels;

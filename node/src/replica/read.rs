@@ -1,10 +1,11 @@
 //! Linearizable reads with ReadIndex.
 //!
 //! A read may be answered from a state that reflects every command acknowledged before it arrived. The leader
-//! determines the index of that state with one round of heartbeats; a follower asks the leader. Reads that arrive
-//! during a round share the next one.
+//! determines the index of that state, and confirms that it still leads; a follower asks the leader. Reads that arrive
+//! meanwhile share the next confirmation.
 //!
-//! openraft provides the index and sends the heartbeats. Its confirmation alone is not sufficient: the read also waits
+//! The leader first asks just enough voters for a majority: see [`confirmation`]. If they do not
+//! answer soon, openraft sends heartbeats to all. Its confirmation alone is not sufficient: the read also waits
 //! for [`Acknowledgements`](super::acknowledgements::Acknowledgements) of requests that were sent after it began.
 
 use std::sync::Arc;
@@ -15,17 +16,22 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::sync::{mpsc, oneshot};
 
+use super::confirmation;
 use super::leadership::{is_alone, leadership_of, not_leader, peer_address};
 use super::outcome::{Leadership, Unavailable};
 use super::shared::Shared;
 use super::state_machine::Raft;
 use super::subsystems::Subsystems;
 use crate::network::{PeerError, Peers};
-use crate::types::LogId;
+use crate::types::{LeaderId, LogId, NodeId};
 use crate::world::spawn;
 
 /// Reads that may wait for an index at the same time. Further ones fail as overloaded.
 const WAITING_MAX: usize = 16_384;
+
+/// How long the leader waits for the voters that it has asked, before it sends heartbeats to all. A voter that has failed
+/// delays one read by this time.
+const HEARTBEATS_AFTER: Duration = Duration::from_millis(5);
 
 /// Gets the index that the state must have applied before it answers a read.
 type Waiting = oneshot::Sender<Result<u64, Unavailable>>;
@@ -62,7 +68,7 @@ impl ReadIndex {
 
 async fn current(shared: &Subsystems, raft: &Raft, peers: &Peers) -> Result<u64, Unavailable> {
     match leadership_of(shared, raft) {
-        Leadership::Leader { .. } => as_leader(shared, raft).await.map(|id| id.index),
+        Leadership::Leader { .. } => as_leader(shared, raft, peers, None).await.map(|id| id.index),
         Leadership::NoLeader => Err(Unavailable::NoLeader),
         Leadership::Follower { .. } if millstream_streams::mutant!(FollowerReadsAlone) => Ok(*shared.applied.borrow()),
         Leadership::Follower { leader } => {
@@ -80,8 +86,34 @@ async fn current(shared: &Subsystems, raft: &Raft, peers: &Peers) -> Result<u64,
     }
 }
 
-/// The read index, if this node leads.
-pub(crate) async fn as_leader(shared: &Subsystems, raft: &Raft) -> Result<LogId, Unavailable> {
+/// The read index, if this node leads. `known` is the vote of the member that asks, as of a time after its reads began.
+pub(crate) async fn as_leader(
+    shared: &Subsystems,
+    raft: &Raft,
+    peers: &Peers,
+    known: Option<(NodeId, LeaderId)>,
+) -> Result<LogId, Unavailable> {
+    let heartbeats = || async {
+        let index = by_heartbeats(shared, raft).await;
+        confirmation::ask_others_next(shared);
+        index
+    };
+    if millstream_streams::mutant!(OldAnswersConfirm) {
+        return Box::pin(heartbeats()).await;
+    }
+    let mut asking = std::pin::pin!(confirmation::read_index(shared, raft, peers, known));
+    match tokio::time::timeout(HEARTBEATS_AFTER, &mut asking).await {
+        Ok(Some(index)) => Ok(index),
+        Ok(None) => Box::pin(heartbeats()).await,
+        Err(_) => tokio::select! {
+            biased;
+            Some(index) = asking => Ok(index),
+            index = Box::pin(heartbeats()) => index,
+        },
+    }
+}
+
+async fn by_heartbeats(shared: &Subsystems, raft: &Raft) -> Result<LogId, Unavailable> {
     let time = Duration::from_millis(2 * shared.config.raft.election_ms_max);
     match tokio::time::timeout(time, confirmed_index(shared, raft)).await {
         Ok(index) => index,
@@ -95,9 +127,7 @@ pub(crate) async fn as_leader(shared: &Subsystems, raft: &Raft) -> Result<LogId,
 async fn confirmed_index(shared: &Subsystems, raft: &Raft) -> Result<LogId, Unavailable> {
     let acknowledgements = &shared.contact.acknowledgements;
     let round = acknowledgements.begin_round();
-    let lease = millstream_streams::mutant!(LeaseReads);
-    let policy = if lease { ReadPolicy::LeaseRead } else { ReadPolicy::ReadIndex };
-    let index = match raft.get_read_log_id(policy).await {
+    let index = match raft.get_read_log_id(ReadPolicy::ReadIndex).await {
         Ok((read, _applied)) => *read.log_id(),
         Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
             return Err(not_leader(shared, &forward));
@@ -105,7 +135,7 @@ async fn confirmed_index(shared: &Subsystems, raft: &Raft) -> Result<LogId, Unav
         Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => return Err(Unavailable::NoLeader),
         Err(RaftError::Fatal(_)) => return Err(Unavailable::Stopped),
     };
-    if lease || millstream_streams::mutant!(OldAnswersConfirm) {
+    if millstream_streams::mutant!(OldAnswersConfirm) {
         return Ok(index);
     }
     // The index is at least that of the leader's first entry, so it names the term that must be confirmed.

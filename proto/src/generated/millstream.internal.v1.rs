@@ -462,6 +462,9 @@ pub struct ReadIndexRequest {
     /// Sender and receiver.
     #[prost(message, optional, tag = "1")]
     pub envelope: ::core::option::Option<Envelope>,
+    /// The sender's last vote, as of a time after its reads began. If it is for the receiver, it counts as a confirmation.
+    #[prost(message, optional, tag = "2")]
+    pub vote: ::core::option::Option<LeaderId>,
 }
 /// Response of ReadIndex.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -476,6 +479,23 @@ pub struct ReadIndexResponse {
     /// If this node is not the leader: the id of the leader it knows; 0 if none.
     #[prost(uint64, tag = "3")]
     pub leader_id: u64,
+}
+/// Request of Confirm.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConfirmRequest {
+    /// Sender and receiver.
+    #[prost(message, optional, tag = "1")]
+    pub envelope: ::core::option::Option<Envelope>,
+}
+/// Response of Confirm.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConfirmResponse {
+    /// Sender and receiver.
+    #[prost(message, optional, tag = "1")]
+    pub envelope: ::core::option::Option<Envelope>,
+    /// The sender's last vote, as of a time after the request arrived. Absent: it has never voted.
+    #[prost(message, optional, tag = "2")]
+    pub vote: ::core::option::Option<LeaderId>,
 }
 /// Request of Register.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1176,6 +1196,34 @@ pub mod raft_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Sent by the leader to confirm a read: asks for the receiver's last vote. Each request has one response. Nodes below
+        /// feature level 4 lack it.
+        pub async fn confirm(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::ConfirmRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ConfirmResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.internal.v1.RaftService/Confirm",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.internal.v1.RaftService", "Confirm"),
+                );
+            self.inner.streaming(req, path, codec).await
+        }
         /// Announces the sender's incarnation and addresses. Every receiver checks the envelope; only the leader records the
         /// data.
         pub async fn register(
@@ -1458,6 +1506,18 @@ pub mod raft_service_server {
             tonic::Response<super::ReadIndexResponse>,
             tonic::Status,
         >;
+        /// Server streaming response type for the Confirm method.
+        type ConfirmStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ConfirmResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Sent by the leader to confirm a read: asks for the receiver's last vote. Each request has one response. Nodes below
+        /// feature level 4 lack it.
+        async fn confirm(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::ConfirmRequest>>,
+        ) -> std::result::Result<tonic::Response<Self::ConfirmStream>, tonic::Status>;
         /// Announces the sender's incarnation and addresses. Every receiver checks the envelope; only the leader records the
         /// data.
         async fn register(
@@ -1953,6 +2013,54 @@ pub mod raft_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.internal.v1.RaftService/Confirm" => {
+                    #[allow(non_camel_case_types)]
+                    struct ConfirmSvc<T: RaftService>(pub Arc<T>);
+                    impl<
+                        T: RaftService,
+                    > tonic::server::StreamingService<super::ConfirmRequest>
+                    for ConfirmSvc<T> {
+                        type Response = super::ConfirmResponse;
+                        type ResponseStream = T::ConfirmStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::ConfirmRequest>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RaftService>::confirm(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ConfirmSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -81,6 +81,11 @@ impl LogStore {
         self.log.bounds().purged
     }
 
+    /// The last vote, which may not be on stable storage yet.
+    pub fn vote(&self) -> Option<Vote> {
+        self.log.vote()
+    }
+
     /// Whether the log holds a different entry at this index.
     pub fn contradicts(&self, log_id: &LogId) -> bool {
         self.log.contradicts(log_id)
