@@ -373,7 +373,7 @@ mod tests {
                     fault.kinds.retain(|kind| !RESP_KINDS.contains(kind));
                 }
             }
-            plan.load.resp_one_in = 0;
+            (plan.load.resp_one_in, plan.load.pipeliners) = (0, 0);
             assert_eq!(plan.load, load);
             let words = |steps: &[Step]| serde_json::to_string(steps).expect("plain data");
             assert_eq!(words(&plan.steps), words(&drawn), "seed {seed}");

@@ -19,6 +19,9 @@ pub use outcome::{Outcome, Pending, Placed, Removed};
 use crate::trace::Trace;
 use line::Short;
 
+/// The requests of a pipeline have a client name of their own: that of the client, this sign, and a number.
+pub const PIPELINE_SIGN: char = '|';
+
 /// An entry's id. A separate type, since checkers share no code with the server.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Id {
@@ -65,7 +68,8 @@ pub struct Response {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Call {
-    /// A client makes one call at a time, but may abandon a call and make the next one.
+    /// A client makes one call at a time, but may abandon a call and make the next one. See also
+    /// [`PIPELINE_SIGN`].
     pub client: String,
     /// Its number in the history.
     pub made: u64,

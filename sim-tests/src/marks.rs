@@ -53,6 +53,7 @@ pub const EXPECTED: &[&str] = &[
     "resp_outcome_unknown",
     "asked_again",
     "commands_batched",
+    "pipeline_applied",
     "promise_nothing_changed",
     "entry_taken_over",
     "write_lost",

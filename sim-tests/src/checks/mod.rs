@@ -23,6 +23,7 @@ mod nothing_is_invented;
 mod order_is_kept;
 mod owners_take_turns;
 mod pending_lists_agree;
+mod pipelines_keep_their_order;
 mod reads_follow_the_order;
 mod refusals_have_a_cause;
 mod removed_entries_are_gone;
@@ -97,12 +98,13 @@ impl std::fmt::Display for Violation {
 
 type Check = fn(&Evidence, &Ledger<'_>) -> Result<(), String>;
 
-const CHECKS: [(&str, Check); 21] = [
+const CHECKS: [(&str, Check); 22] = [
     ("acknowledged appends stay", acknowledged_appends_stay::check),
     ("nothing is invented", nothing_is_invented::check),
     ("errors tell the truth", errors_tell_the_truth::check),
     ("refusals have a cause", refusals_have_a_cause::check),
     ("order is kept", order_is_kept::check),
+    ("pipelines keep their order", pipelines_keep_their_order::check),
     ("reads follow the order", reads_follow_the_order::check),
     ("a search agrees", search::check),
     ("descriptions fit", descriptions_fit::check),

@@ -32,6 +32,9 @@ pub(super) const LATE_READS_AFTER_A_CHANGE: Scenario =
 pub(super) const LATE_READS_WITHOUT_TRAFFIC: Scenario =
     Scenario { name: "resp_late_reads_while_little_happens", setup: little_traffic, run: late_reads_without_traffic };
 
+pub(super) const PIPELINES_UNDER_FAULTS: Scenario =
+    Scenario { name: "resp_pipelines_under_faults", setup: pipelining, run: pipelines_under_faults };
+
 /// Clients abandon no calls and have no short deadlines, so that unknown outcomes are caused by nodes.
 fn resp_clients(setup: &mut Setup) {
     coarse(setup);
@@ -45,6 +48,11 @@ fn resp_clients(setup: &mut Setup) {
 fn patient(setup: &mut Setup) {
     resp_clients(setup);
     setup.load.producers = 10;
+}
+
+fn pipelining(setup: &mut Setup) {
+    resp_clients(setup);
+    (setup.load.producers, setup.load.pipeliners) = (1, 5);
 }
 
 /// Few appends and many consumers, so that group reads block.
@@ -322,5 +330,31 @@ fn late_reads_without_traffic(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.rpc().clear();
     require("repeated group reads", 100 < rpc_faults(cluster, "rpc request replayed"), cluster)?;
     require("repeated commands", 100 < marks(cluster, "asked_again"), cluster)?;
+    ends_well(cluster)
+}
+
+/// Clients send pipelines of reads and writes to all nodes, while answers are lost, a follower is isolated, and leaders are
+/// killed.
+fn pipelines_under_faults(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    for effect in [RpcEffect::DropAnswer, RpcEffect::Replay { min_ms: 200, max_ms: 3_000 }] {
+        cluster.phase(&format!("pipelines of followers: {effect:?}"));
+        cluster.rpc().inject(RpcFault { from: None, to: None, kinds: vec![RpcKind::Execute], one_in: 4, effect });
+        cluster.run_for(secs(3))?;
+        let leader = a_leader(cluster)?;
+        cycle(cluster, std::slice::from_ref(&leader), Life::Dead, secs(2))?;
+        cluster.rpc().clear();
+        cluster.run_for(secs(3))?;
+        let leader = a_leader(cluster)?;
+        let follower = any_other(cluster, &leader);
+        cluster.phase(&format!("{follower} is isolated with its clients"));
+        cut_from_nodes(cluster, &follower);
+        cluster.run_for(secs(2))?;
+        heal(cluster);
+        cluster.run_for(secs(2))?;
+        work_goes_on(cluster)?;
+    }
+    require("pipelines in the log", 50 < marks(cluster, "pipeline_applied"), cluster)?;
+    require("requests answered from the session's record", 5 < repeats(cluster), cluster)?;
     ends_well(cluster)
 }

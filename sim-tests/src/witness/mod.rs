@@ -212,7 +212,7 @@ fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(
     let acknowledged = order::acknowledged(calls, requests.as_ref().ok());
     let not_beyond = requests.as_ref().map(|requests| order::not_beyond(calls, requests)).unwrap_or_default();
     let mut queries = Queries::new(calls, &acknowledged, &not_beyond, log.last().unwrap_or_default());
-    let mut replay = replay::replay(log, states, &mut |index, cluster| queries.ask(index, cluster));
+    let mut replay = replay::replay(log, states, &mut |index, cluster, entry| queries.ask(index, cluster, entry));
     replay.queries = queries.checked;
     let mut problems = Vec::new();
     let mut found = |property, problem: Option<String>| problems.extend(problem.map(|problem| (property, problem)));

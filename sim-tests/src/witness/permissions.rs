@@ -9,11 +9,7 @@ use super::replay::Replayed;
 
 /// `cluster` is the model after the command, which does not change users itself if it appends.
 pub(super) fn check(index: u64, cluster: &Cluster, replayed: &Replayed) -> Result<(), String> {
-    let appends = match &replayed.command {
-        Command::Append(_) => true,
-        Command::Batch(batch) => batch.operations.iter().any(|operation| matches!(operation, Command::Append(_))),
-        _ => false,
-    };
+    let appends = replayed.command.operations().any(|operation| matches!(operation, Command::Append(_)));
     let default = cluster.users.get(DEFAULT_USER);
     let may_append = default.is_none_or(|user| user.commands.split(' ').all(|rule| rule != "-xadd"));
     if appends && !may_append && replayed.done == Done::Now && replayed.outcome.is_ok() {

@@ -2,15 +2,18 @@
 //!
 //! A range over gRPC returns the index of its state, and a description returns the stream's last change. Both are
 //! compared with the model at that index. Other responses must agree with the model at some index in a range: from what
-//! was acknowledged before the query to what was sent after its response.
+//! was acknowledged before the query to what was sent after its response. A query between the writes of
+//! a pipeline is part of an entry in that range, whose outcome the replay has compared with the model.
 
 use std::collections::BTreeMap;
 
-use millstream_streams::{EntryId, GroupName, PendingQuery, StreamName};
+use millstream_streams::{Answer, Command, EntryId, GroupName, PendingQuery, Reply, StreamName};
 use millstream_streams_model::{Cluster, Stream};
 
-use super::canonical::{content, seen_id};
+use super::canonical::{content, seen_id, seen_ids};
 use super::order::{Acknowledged, least_index};
+use super::replay::Replayed;
+use super::responses::parts;
 use crate::history::{Action, After, Call, Entry, Fresh, Id, Outcome, Pending};
 
 /// The queries that remain to be compared.
@@ -66,7 +69,7 @@ impl<'a> Queries<'a> {
     }
 
     /// Compares the pending queries with the model after the entry at `index`.
-    pub(super) fn ask(&mut self, index: u64, cluster: &Cluster) -> Result<(), String> {
+    pub(super) fn ask(&mut self, index: u64, cluster: &Cluster, entry: Option<&Replayed>) -> Result<(), String> {
         while let Some(first) = self.waiting.first_entry()
             && *first.key() <= index
         {
@@ -75,7 +78,7 @@ impl<'a> Queries<'a> {
         let mut problem = None;
         let checked = &mut self.checked;
         self.open.retain_mut(|query| {
-            if query.fits(cluster) {
+            if query.fits(cluster) || entry.is_some_and(|entry| is_answered_in(query.call, entry)) {
                 *checked += 1;
                 return false;
             }
@@ -125,6 +128,22 @@ impl Query<'_> {
             "the model has another result at every index from {from} to {to}: {call:?}; at {index} the stream has {known:?}"
         )
     }
+}
+
+/// Whether an entry of the log contains the range of a call, with the ids that the call received.
+fn is_answered_in(call: &Call, entry: &Replayed) -> bool {
+    let (Action::Range { stream, reverse, count, .. }, Some(Outcome::Read { entries, .. })) =
+        (&call.action, call.outcome())
+    else {
+        return false;
+    };
+    parts(&entry.command, &entry.outcome).any(|part| match part {
+        (Command::Query(millstream_streams::Query::Range(range)), Ok(Reply::Answer(Answer::Entries { ids, .. }))) => {
+            (range.stream.as_str(), range.reverse, u64::from(range.count)) == (stream, *reverse, *count)
+                && seen_ids(ids).into_iter().eq(entries.iter().map(|entry| entry.id))
+        }
+        _ => false,
+    })
 }
 
 fn stream_of(action: &Action) -> Option<&str> {

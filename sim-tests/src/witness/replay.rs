@@ -28,8 +28,8 @@ pub struct Replayed {
 /// The commands of a log, by index.
 pub type Commands = BTreeMap<u64, Replayed>;
 
-/// Called with the model after each entry.
-pub(super) type Ask<'a> = dyn FnMut(u64, &Cluster) -> Result<(), String> + 'a;
+/// Called with the model after each entry, and with the entry's command.
+pub(super) type Ask<'a> = dyn FnMut(u64, &Cluster, Option<&Replayed>) -> Result<(), String> + 'a;
 
 /// The result of a replay.
 #[derive(Debug, Default)]
@@ -95,7 +95,7 @@ pub(super) fn replay(log: &Committed, states: &States, ask: &mut Ask<'_>) -> Rep
             }
         }
         if replay.responses.is_none() {
-            replay.responses = ask(index, &cluster).err();
+            replay.responses = ask(index, &cluster, replay.commands.get(&index)).err();
         }
     }
     replay

@@ -45,16 +45,24 @@ fn is_effect(replayed: &Replayed) -> bool {
     }
 }
 
-/// The operation at a position of a batch, with its outcome. Without a position, the whole command.
+/// The commands of a batch or a pipeline with their outcomes; without the requests that a pipeline has not applied.
+pub(super) fn parts<'a>(command: &'a Command, outcome: &'a Came) -> impl Iterator<Item = (&'a Command, &'a Came)> {
+    let (commands, results) = match (command, outcome) {
+        (Command::Batch(batch), Ok(Reply::Batched(batched))) => (&batch.operations[..], &batched.results[..]),
+        (Command::Pipeline(pipeline), Ok(Reply::Pipelined(done))) => (&pipeline.requests[..], &done.results[..]),
+        _ => (&[][..], &[][..]),
+    };
+    commands.iter().zip(results)
+}
+
+/// The command at a position of a batch or a pipeline, with its outcome. Without a position, the whole command.
 fn part(replayed: &Replayed, position: Option<usize>) -> Option<Cow<'_, Replayed>> {
-    let (Some(position), Command::Batch(batch)) = (position, &replayed.command) else {
-        return Some(Cow::Borrowed(replayed));
+    let Some(position) = position else { return Some(Cow::Borrowed(replayed)) };
+    let (command, outcome) = match &replayed.outcome {
+        Ok(_) => parts(&replayed.command, &replayed.outcome).nth(position)?,
+        refused => (replayed.command.operations().nth(position)?, refused),
     };
-    let outcome = match &replayed.outcome {
-        Ok(Reply::Batched(batched)) => batched.results.get(position)?.clone(),
-        other => other.clone(),
-    };
-    let command = batch.operations.get(position)?.clone();
+    let (command, outcome) = (command.clone(), outcome.clone());
     Some(Cow::Owned(Replayed { command, outcome, payloads: Vec::new(), ..*replayed }))
 }
 
@@ -88,6 +96,12 @@ impl Requests {
                 {
                     (0..operations.len()).map(Some).collect()
                 }
+                // Queries are compared with the model instead.
+                Command::Pipeline(_) => parts(&replayed.command, &replayed.outcome)
+                    .enumerate()
+                    .filter(|(_, (request, _))| !matches!(request, Command::Query(_)))
+                    .map(|(position, _)| Some(position))
+                    .collect(),
                 _ => vec![None],
             };
             for position in positions {
@@ -311,13 +325,10 @@ pub(super) fn once(commands: &Commands) -> Result<(), String> {
         }
     };
     for (index, replayed) in commands.iter().filter(|(_, replayed)| replayed.done == Done::Now) {
-        match (&replayed.command, &replayed.outcome) {
-            (Command::Batch(batch), Ok(Reply::Batched(batched))) => {
-                for (operation, result) in batch.operations.iter().zip(&batched.results) {
-                    place(*index, operation, result)?;
-                }
-            }
-            (command, outcome) => place(*index, command, outcome)?,
+        let mut left = vec![(&replayed.command, &replayed.outcome)];
+        while let Some((command, outcome)) = left.pop() {
+            place(*index, command, outcome)?;
+            left.extend(parts(command, outcome));
         }
     }
     Ok(())

@@ -38,6 +38,8 @@ pub struct Load {
     pub deleters: u64,
     /// Clients that create, move and delete groups, each on its own stream.
     pub changers: u64,
+    /// RESP clients that send pipelines. They need `resp_one_in`.
+    pub pipeliners: u64,
     /// Longest pause between two calls of a client, in milliseconds.
     pub pause_max_ms: u64,
     /// Minimum idle time of claims, in milliseconds.
@@ -76,6 +78,7 @@ impl Default for Load {
             trimmers: 1,
             deleters: 1,
             changers: 1,
+            pipeliners: 0,
             pause_max_ms: 100,
             idle_min_ms: 1_500,
             large_one_in: 60,
@@ -116,6 +119,7 @@ impl Load {
             trimmers,
             deleters,
             changers,
+            pipeliners: 0,
             // All clients together make 100 to 400 calls a second.
             pause_max_ms: clients * (4 + rng.below(10)),
             idle_min_ms: [300, 1_000, 1_500, 3_000][rng.below(4) as usize],
@@ -128,10 +132,11 @@ impl Load {
         }
     }
 
-    /// In half of the plans, between a quarter and all of the clients use RESP. `rng` is a separate stream, so that
+    /// In half of the plans, between a quarter and all of the clients use RESP, and up to two more send pipelines. `rng` is a separate stream, so that
     /// other draws do not change.
     pub fn draw_resp(&mut self, rng: &mut Rng) {
         self.resp_one_in = if rng.one_in(2) { 0 } else { 1 + rng.below(4) };
+        self.pipeliners = if self.resp_one_in == 0 { 0 } else { rng.fork("pipeliners").below(3) };
     }
 
     pub(super) fn pause_max(&self) -> Duration {

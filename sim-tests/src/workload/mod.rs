@@ -14,6 +14,7 @@ mod keyed;
 mod load;
 mod observer;
 mod perform;
+mod pipeliners;
 mod producers;
 mod readers;
 pub(crate) mod resp;
@@ -47,6 +48,7 @@ const KEYED: &str = "keyed";
 const TRIMMED: &str = "trimmed";
 const DELETED: &str = "deleted";
 const IMPATIENT: &str = "impatient";
+const PIPELINED: &str = "pipelined";
 /// Smallest number of initial nodes.
 const NODES_MIN: usize = 3;
 
@@ -195,6 +197,9 @@ impl Workload {
         for number in 1..=self.load.changers {
             workers.spawn(changers::run(Worker::new(&self, &format!("change{number}"), true)?, number));
         }
+        for number in 1..=self.load.pipeliners {
+            workers.spawn(pipeliners::run(Worker::over_resp(&self, &format!("pipe{number}"))?));
+        }
         for group in 1..=self.load.groups {
             for number in 1..=self.load.consumers {
                 let name = format!("c{group}-{number}");
@@ -235,7 +240,8 @@ impl Workload {
         let small = (1..=self.load.small_streams).map(small);
         let changed = (1..=self.load.changers).map(changed);
         let impatient = (0 < self.load.impatient).then(|| IMPATIENT.to_owned());
-        named.into_iter().chain(small).chain(changed).chain(impatient).collect()
+        let pipelined = (0 < self.load.pipeliners).then(|| PIPELINED.to_owned());
+        named.into_iter().chain(small).chain(changed).chain(impatient).chain(pipelined).collect()
     }
 
     fn enter(&self, stage: Stage) {

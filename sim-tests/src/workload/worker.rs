@@ -13,7 +13,7 @@ use super::perform::{failed, perform};
 use super::resp::RespClient;
 use super::{Stage, Workload};
 use crate::entropy::Rng;
-use crate::history::{Action, Outcome, Put};
+use crate::history::{Action, Outcome, PIPELINE_SIGN, Put};
 
 /// Deadline of calls, and the short deadline of some clients.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -65,6 +65,14 @@ impl Worker {
         Ok(worker)
     }
 
+    /// A client that always uses RESP.
+    pub(super) fn over_resp(workload: &Workload, name: &str) -> Result<Self, Error> {
+        let mut worker = Self::new(workload, name, false)?;
+        let Workload { net, endpoints, marks, .. } = workload;
+        worker.resp = Some(RespClient::new(net.clone(), endpoints, worker.rng.fork("resp"), DEADLINE, marks.clone()));
+        Ok(worker)
+    }
+
     /// Starts as a new client, as after a restart of its process.
     pub(super) fn restart(&mut self) -> Result<(), Error> {
         self.lives += 1;
@@ -80,9 +88,7 @@ impl Worker {
 
     /// Makes a call and records it. Sometimes abandons it before the response.
     pub(super) async fn call(&mut self, action: Action) -> CallResult {
-        while self.workload.is_suspended.load(Ordering::Relaxed) {
-            tokio::time::sleep(HASTE).await;
-        }
+        self.until_resumed().await;
         let leaves = self.workload.load.leave_one_in;
         let leaves = self.stage() == Stage::Work && 0 < leaves && self.rng.one_in(leaves);
         let leaves_after = Duration::from_millis(self.rng.below(LEAVE_MAX_MS));
@@ -109,6 +115,24 @@ impl Worker {
         };
         self.workload.history.answered(call, index, outcome.clone());
         CallResult { outcome, index }
+    }
+
+    /// Sends actions that RESP supports as one pipeline, and records each as a call.
+    pub(super) async fn pipeline(&mut self, actions: Vec<Action>) {
+        self.until_resumed().await;
+        let Some(resp) = &mut self.resp else { return };
+        self.serial += 1;
+        let (history, name) = (&self.workload.history, format!("{}{PIPELINE_SIGN}{}", self.name, self.serial));
+        let calls: Vec<_> = actions.iter().map(|action| history.made(&name, action.clone())).collect();
+        for (call, outcome) in calls.into_iter().zip(resp.perform_all(&actions).await) {
+            history.answered(call, None, outcome);
+        }
+    }
+
+    async fn until_resumed(&mut self) {
+        while self.workload.is_suspended.load(Ordering::Relaxed) {
+            tokio::time::sleep(HASTE).await;
+        }
     }
 
     /// An entry for `stream` with unique content.

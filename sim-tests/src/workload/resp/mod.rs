@@ -73,21 +73,39 @@ impl RespClient {
 
     /// Makes one attempt. Dropping the future closes the connection.
     pub(super) async fn perform(&mut self, action: &Action) -> Outcome {
+        let outcome = self.perform_all(std::slice::from_ref(action)).await.pop();
+        outcome.unwrap_or_else(|| commands::invalid("no outcome"))
+    }
+
+    /// The same for several actions, which are sent as a pipeline. Returns an outcome for each.
+    pub(super) async fn perform_all(&mut self, actions: &[Action]) -> Vec<Outcome> {
         if self.rng.one_in(MOVE_ONE_IN) {
             self.next_node();
         }
         let connection = self.connection.take();
         let deadline = Instant::now() + self.timeout;
-        let outcome = match self.ask(connection, deadline, &commands::requests(action)).await {
-            Ok(reply) => commands::outcome(action, reply),
-            Err(Lost::NotSent(problem)) => Outcome::NothingChanged { reason: String::new(), text: problem },
-            Err(Lost::OutcomeUnknown(problem)) => Outcome::Unknown(problem),
-            Err(Lost::Invalid(what)) => commands::invalid(&what),
-        };
-        if !action.is_query() && !outcome.had_no_effect() && self.rng.one_in(WAIT_ONE_IN) {
+        let (requests, mut replies) = (actions.iter().map(commands::requests).collect::<Vec<_>>(), Vec::new());
+        let lost = self.ask(connection, deadline, &requests, &mut replies).await.err().map(|lost| match lost {
+            Lost::NotSent(problem) => Outcome::NothingChanged { reason: String::new(), text: problem },
+            Lost::OutcomeUnknown(problem) => Outcome::Unknown(problem),
+            Lost::Invalid(what) => commands::invalid(&what),
+        });
+        let answered = actions.iter().zip(replies).map(|(action, reply)| commands::outcome(action, reply));
+        let outcomes: Vec<_> = answered.chain(lost.into_iter().cycle()).take(actions.len()).collect();
+        let may_have_written = |(action, outcome): (&Action, &Outcome)| !action.is_query() && !outcome.had_no_effect();
+        if actions.iter().zip(&outcomes).any(may_have_written) && self.rng.one_in(WAIT_ONE_IN) {
             self.wait(deadline).await;
         }
-        let reason = match &outcome {
+        let cannot_serve = outcomes.iter().filter(|outcome| !self.mark(outcome)).count();
+        if self.connection.is_none() || 0 < cannot_serve {
+            self.next_node();
+        }
+        outcomes
+    }
+
+    /// Counts an outcome. Returns false if it says that the node cannot serve.
+    fn mark(&self, outcome: &Outcome) -> bool {
+        let reason = match outcome {
             Outcome::NothingChanged { reason, .. } => reason.as_str(),
             Outcome::Unknown(_) => "UNKNOWN",
             _ => "",
@@ -101,10 +119,7 @@ impl RespClient {
             _ if outcome.had_no_effect() => "resp_refused",
             _ => "resp_answered",
         });
-        if self.connection.is_none() || ["NO_LEADER", "NOT_READY"].contains(&reason) {
-            self.next_node();
-        }
-        outcome
+        !["NO_LEADER", "NOT_READY"].contains(&reason)
     }
 
     /// Sends WAIT. Every acknowledged write is on a majority, but the leader may know of no follower that has it yet,
@@ -114,9 +129,11 @@ impl RespClient {
         if connection.is_none() {
             return;
         }
-        match self.ask(connection, deadline, &[Request::of("WAIT 1 200")]).await {
-            Ok(Reply::Integer(1..)) => self.marks.mark("resp_wait_confirmed"),
-            Ok(Reply::Integer(0)) => self.marks.mark("resp_wait_in_vain"),
+        let mut replies = Vec::new();
+        let asked = self.ask(connection, deadline, &[vec![Request::of("WAIT 1 200")]], &mut replies).await;
+        match asked.ok().and(replies.pop()) {
+            Some(Reply::Integer(1..)) => self.marks.mark("resp_wait_confirmed"),
+            Some(Reply::Integer(0)) => self.marks.mark("resp_wait_in_vain"),
             _ => self.marks.mark("resp_wait_failed"),
         }
     }
@@ -126,13 +143,15 @@ impl RespClient {
         self.at = (self.at + 1) % self.addresses.len().max(1);
     }
 
-    /// Sends all requests at once and waits for the last reply. Keeps the connection only if that arrived.
+    /// Sends the requests of all actions at once, and adds the last reply of each action to `replies`. Keeps the connection
+    /// only if all have arrived.
     async fn ask(
         &mut self,
         connection: Option<Connection>,
         deadline: Instant,
-        requests: &[Request],
-    ) -> Result<Reply, Lost> {
+        requests: &[Vec<Request>],
+        replies: &mut Vec<Reply>,
+    ) -> Result<(), Lost> {
         let connection = connection.map(Connection::if_open).transpose()?.flatten();
         let mut connection = match connection {
             Some(connection) => connection,
@@ -143,10 +162,10 @@ impl RespClient {
                 Connection { stream, input: Vec::new() }
             }
         };
-        let exchange = tokio::time::timeout_at(deadline, connection.exchange(requests)).await;
-        let reply = exchange.unwrap_or_else(|_| Err(Lost::OutcomeUnknown("no reply in time".into())))?;
+        let exchange = tokio::time::timeout_at(deadline, connection.exchange(requests, replies)).await;
+        exchange.unwrap_or_else(|_| Err(Lost::OutcomeUnknown("no reply in time".into())))?;
         self.connection = Some(connection);
-        Ok(reply)
+        Ok(())
     }
 }
 
@@ -165,12 +184,12 @@ impl Connection {
         Lost::Invalid(format!("nobody has asked for {}", String::from_utf8_lossy(&self.input)))
     }
 
-    async fn exchange(&mut self, requests: &[Request]) -> Result<Reply, Lost> {
+    async fn exchange(&mut self, requests: &[Vec<Request>], replies: &mut Vec<Reply>) -> Result<(), Lost> {
         let words = |error: std::io::Error| Lost::OutcomeUnknown(error.to_string());
         let mut out = Vec::new();
-        requests.iter().for_each(|request| request.encode(&mut out));
+        requests.iter().flatten().for_each(|request| request.encode(&mut out));
         self.stream.write_all(&out).await.map_err(words)?;
-        let (mut left, mut refusal) = (requests.len(), None);
+        let (mut left, mut refusal) = (requests.first().map_or(0, Vec::len), None);
         loop {
             while let Some((reply, length)) = wire::decode(&self.input).map_err(Lost::Invalid)? {
                 self.input.drain(..length);
@@ -178,9 +197,13 @@ impl Connection {
                 match reply {
                     // The first refused command of a transaction is the reason why EXEC fails.
                     Reply::Error(text) if 0 < left => refusal = refusal.or(Some(text)),
-                    _ if left == 0 && !self.input.is_empty() => return Err(self.unexpected()),
-                    reply if left == 0 => return Ok(refusal.map_or(reply, Reply::Error)),
-                    _ => {}
+                    _ if 0 < left => {}
+                    _ if replies.len() + 1 == requests.len() && !self.input.is_empty() => return Err(self.unexpected()),
+                    reply => {
+                        replies.push(refusal.take().map_or(reply, Reply::Error));
+                        let Some(next) = requests.get(replies.len()) else { return Ok(()) };
+                        left = next.len();
+                    }
                 }
             }
             if self.stream.read_buf(&mut self.input).await.map_err(words)? == 0 {
