@@ -8,27 +8,30 @@ source "$here/../../client/interop/redis/differential/servers.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--limit SECONDS] [--dir DIR]
+Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--limit SECONDS] [--dir DIR] [--only-mixed]
 
 Measures appends of 100 bytes with 1, 16 and 256 clients, all on this machine: Redis with `appendfsync always`,
 alone and with two replicas, Millstream with one and three nodes, and etcd and NATS JetStream with three nodes. Each
 client has one connection and waits for each answer. The servers take turns, because the speed of a machine varies.
-Prints the medians as Markdown.
+Then measures reads and mixed pipelines on Redis, and at the leader and a follower of three nodes. Prints the medians
+as Markdown.
 
 Downloads Redis 8.8 with micromamba, unless SERVERS_REDIS names a redis-server. Installs etcd and NATS from the
 distribution if they are missing, or leaves them out. Builds Millstream first, unless MILLSTREAM_NO_BUILD=1.
 
   --seconds N       duration of each measurement [2]
   --rounds N        how often each one is made [5]
-  --limit SECONDS   time limit of all measurements together, without installation and build [900]
+  --limit SECONDS   time limit of all measurements together, without installation and build [1800]
   --dir DIR         where the servers keep their data, in a new directory that is removed at the end [TMPDIR or /tmp].
                     It should be on a disk, since the time to sync matters
+  --only-mixed      measures only the reads and mixed pipelines
 TEXT
 }
 
 seconds=2
 rounds=5
-limit=900
+limit=1800
+only_mixed=false
 parent=${TMPDIR:-/tmp}
 while (($# > 0)); do
   case $1 in
@@ -42,6 +45,7 @@ while (($# > 0)); do
       parent=$2
       shift
       ;;
+    --only-mixed) only_mixed=true ;;
     -h | --help)
       usage
       exit 0
@@ -198,11 +202,17 @@ find_leader() {
 }
 
 start_three_nodes() {
+  local port
   servers_start_nodes three 3
   endpoints=$(printf ",$SERVERS_HOST:%d" "${SERVERS_CLIENT_PORTS[@]}")
   endpoints=${endpoints#,}
   find_leader
   add_server three 3 xadd "$leader"
+  # The same nodes, called at a follower. Not in `servers`, which all get the appends.
+  for port in "${SERVERS_RESP_PORTS[@]}"; do
+    [[ $SERVERS_HOST:$port == "$leader" ]] || address[follower]=$SERVERS_HOST:$port
+  done
+  pids[follower]=${pids[three]} protocol[follower]=xadd
 }
 
 start_etcd() {
@@ -333,6 +343,49 @@ three,grpc-append,256:Millstream, 3 nodes, gRPC
 TEXT
 }
 
+# The reads and mixed pipelines: workload, clients, description.
+mixed_loads() {
+  cat <<'TEXT'
+xlen-100:1:XLEN, pipeline of 100
+xadd-xack:1:1,000 pairs of XADD and XACK in a pipeline
+del:1:30,000 DEL in a pipeline
+del-missing:1:the same for keys that do not exist
+xadd-xlen:1:1,000 pairs of XADD and XLEN
+xadd-xtrim:1:1,000 pairs of XADD and XTRIM
+multi:1:1,000 MULTI blocks of XADD and XACK
+claim:1:1,000 pairs of XREADGROUP and XCLAIM
+xlen:1:XLEN, no pipeline
+xrange:16:XRANGE of 100 entries, 16 clients
+xadd:256:XADD, 256 clients
+TEXT
+}
+
+measure_mixed() {
+  local workload clients
+  while IFS=: read -r workload clients _; do
+    take_turns "$clients" {redis,three,follower}":$workload"
+  done < <(mixed_loads)
+}
+
+# Prints the CPU time of measurement $1. That of `del` would include the creation of its streams, which its rate leaves out.
+mixed_cpu() {
+  if [[ $1 == *,del,* ]]; then printf '–'; else awk "BEGIN { printf \"%.1f\", ${cpu[$1]} }"; fi
+}
+
+print_mixed() {
+  local workload clients name key server
+  printf '\nReads and mixed pipelines: commands/s, ratio of three nodes to Redis, and CPU time of all servers per command:\n\n'
+  printf '| load | Redis | CPU µs | at the leader | CPU µs | at a follower | CPU µs |\n|---|--:|--:|--:|--:|--:|--:|\n'
+  while IFS=: read -r workload clients name; do
+    key=$workload,$clients
+    printf '| %s | %d | %s |' "$name" "${rate[redis,$key]}" "$(mixed_cpu "redis,$key")"
+    for server in three follower; do
+      printf ' %s | %s |' "$(ratio "${rate[$server,$key]}" "${rate[redis,$key]}")" "$(mixed_cpu "$server,$key")"
+    done
+    printf '\n'
+  done < <(mixed_loads)
+}
+
 # Prints the versions of the other servers.
 versions() {
   "$SERVERS_REDIS" --version | grep -o 'v=[0-9.]*' | sed 's/v=/Redis /'
@@ -340,35 +393,45 @@ versions() {
   if $nats; then nats-server --version | sed 's/nats-server: v/NATS /'; fi
 }
 
+measure_appends() {
+  start_redis_replicas
+  start_one_node
+  if $etcd; then start_etcd; else servers_say "etcd cannot be installed and is left out"; fi
+  if $nats; then start_nats; else servers_say "NATS cannot be installed and is left out"; fi
+  take_turns 1 "${servers[@]/%/:append}"
+  take_turns 16 "${servers[@]/%/:append}"
+  take_turns 256 "${servers[@]/%/:append}" three:grpc-append
+  take_turns 16 {redis,three}:group
+  take_turns 16 {redis,one,three}:pipeline
+  take_turns 16 {redis,replicas}:batch three:grpc-batch
+}
+
+print_appends() {
+  printf '\nAppends with (1), (16) and (256) clients, median latency, and CPU time of all servers per append:\n\n'
+  print_rates
+  printf '\n'
+  print_ratios
+  printf '\nBatches of 100 entries from 16 clients, and CPU time per entry:\n\n'
+  print_batches
+  printf '\nCPU time per append with 256 clients, in µs:\n\n'
+  print_costs
+}
+
 servers_find_redis
 etcd=false
-if servers_install etcd-server etcd && servers_install etcd-client etcdctl; then etcd=true; fi
+if ! $only_mixed && servers_install etcd-server etcd && servers_install etcd-client etcdctl; then etcd=true; fi
 nats=false
-if servers_install nats-server nats-server; then nats=true; fi
+if ! $only_mixed && servers_install nats-server nats-server; then nats=true; fi
 build
 
 SECONDS=0
 start_redis
-start_redis_replicas
-start_one_node
 start_three_nodes
-if $etcd; then start_etcd; else servers_say "etcd cannot be installed and is left out"; fi
-if $nats; then start_nats; else servers_say "NATS cannot be installed and is left out"; fi
-take_turns 1 "${servers[@]/%/:append}"
-take_turns 16 "${servers[@]/%/:append}"
-take_turns 256 "${servers[@]/%/:append}" three:grpc-append
-take_turns 16 {redis,three}:group
-take_turns 16 {redis,one,three}:pipeline
-take_turns 16 {redis,replicas}:batch three:grpc-batch
+$only_mixed || measure_appends
+measure_mixed
 for name in rate p50 cpu kernel client; do keep_medians "$name"; done
 
-printf '\nAppends with (1), (16) and (256) clients, median latency, and CPU time of all servers per append:\n\n'
-print_rates
-printf '\n'
-print_ratios
-printf '\nBatches of 100 entries from 16 clients, and CPU time per entry:\n\n'
-print_batches
-printf '\nCPU time per append with 256 clients, in µs:\n\n'
-print_costs
+$only_mixed || print_appends
+print_mixed
 printf '\nMedians of %d rounds of %d s, %d cores for servers and clients, load %s; %s.\n' "$rounds" "$seconds" "$(nproc)" \
   "$(cut -d ' ' -f 2 /proc/loadavg)" "$(versions | paste -sd, | sed 's/,/, /g')"

@@ -27,12 +27,14 @@ pub(crate) struct Put {
     sent: u64,
 }
 
-impl Peer for Put {
-    async fn connect(address: &str, client: usize) -> Result<Self> {
+impl Put {
+    pub(crate) async fn connect(address: &str, client: usize) -> Result<Self> {
         let channel = Endpoint::from_shared(format!("http://{address}"))?.tcp_nodelay(true).connect().await?;
         Ok(Self { grpc: Grpc::new(channel), client, sent: 0 })
     }
+}
 
+impl Peer for Put {
     async fn call(&mut self) -> Result<()> {
         self.sent += 1;
         let put = PutRequest { key: format!("{}/{}", self.client, self.sent).into(), value: VALUE.to_vec() };

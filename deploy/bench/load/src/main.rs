@@ -5,6 +5,7 @@
 //! on one thread, so that they take little CPU time from the servers.
 
 mod etcd;
+mod mixed;
 mod nats;
 mod resp;
 
@@ -25,9 +26,15 @@ const VALUE: [u8; 100] = [b'x'; 100];
 /// A connection of one client.
 trait Peer: Sized + 'static {
     /// Commands sent by each call.
-    const COMMANDS: u64 = 1;
+    fn commands(&self) -> u64 {
+        1
+    }
 
-    async fn connect(address: &str, client: usize) -> Result<Self>;
+    /// Runs before each call. Its time does not count, so only loads with one client may use it.
+    async fn prepare(&mut self) -> Result<()> {
+        Ok(())
+    }
+
     async fn call(&mut self) -> Result<()>;
 }
 
@@ -56,42 +63,62 @@ fn run(args: &[String]) -> Result<String> {
     let (clients, duration) = (clients.parse()?, Duration::from_secs(seconds.parse()?));
     local.block_on(&runtime, async {
         match peer.as_str() {
-            "xadd" => measure::<resp::Append>(address, clients, duration).await,
-            "xadd-wait" => measure::<resp::AppendAndWait>(address, clients, duration).await,
-            "batch" => measure::<resp::Pipeline<100>>(address, clients, duration).await,
-            "pipeline" => measure::<resp::Pipeline<16>>(address, clients, duration).await,
-            "group" => measure::<resp::Group>(address, clients, duration).await,
-            "etcd" => measure::<etcd::Put>(address, clients, duration).await,
-            "nats" => measure::<nats::Publish>(address, clients, duration).await,
-            _ => Err("the peers are xadd, xadd-wait, batch, pipeline, group, etcd, nats and nats-create".into()),
+            "xadd" => measure(clients, duration, |n| resp::Append::connect(address, n)).await,
+            "xadd-wait" => measure(clients, duration, |n| resp::AppendAndWait::connect(address, n)).await,
+            "batch" => measure(clients, duration, |n| resp::Pipeline::<100>::connect(address, n)).await,
+            "pipeline" => measure(clients, duration, |n| resp::Pipeline::<16>::connect(address, n)).await,
+            "group" => measure(clients, duration, |n| resp::Group::connect(address, n)).await,
+            "etcd" => measure(clients, duration, |n| etcd::Put::connect(address, n)).await,
+            "nats" => measure(clients, duration, |n| nats::Publish::connect(address, n)).await,
+            name if mixed::NAMES.contains(&name) => {
+                measure(clients, duration, |n| mixed::Mixed::connect(name, address, n)).await
+            }
+            _ => {
+                let mixed = mixed::NAMES.join(", ");
+                Err(format!(
+                    "the peers are xadd, xadd-wait, batch, pipeline, group, {mixed}, etcd, nats and nats-create"
+                )
+                .into())
+            }
         }
     })
 }
 
-async fn measure<P: Peer>(address: &str, clients: usize, duration: Duration) -> Result<String> {
+/// `connect` gets the number of a client.
+async fn measure<P: Peer, F>(clients: usize, duration: Duration, connect: impl Fn(usize) -> F) -> Result<String>
+where
+    F: Future<Output = Result<P>>,
+{
     let mut peers = Vec::new();
     for client in 0..clients {
-        peers.push(P::connect(address, client).await?);
+        peers.push(connect(client).await?);
     }
+    let commands = peers.first().map_or(1, P::commands);
     let latencies = Rc::new(RefCell::new(Histogram::<u64>::new(3)?));
     let started = Instant::now();
     let callers: Vec<_> = peers
         .into_iter()
         .map(|peer| tokio::task::spawn_local(call_until(peer, started + duration, latencies.clone())))
         .collect();
+    let mut preparing = Duration::ZERO;
     for caller in callers {
-        caller.await??;
+        preparing = preparing.max(caller.await??);
     }
-    let (seconds, latencies) = (started.elapsed().as_secs_f64(), latencies.borrow());
-    Ok(format!("{:.0} {}", (latencies.len() * P::COMMANDS) as f64 / seconds, latencies.value_at_quantile(0.5)))
+    let (seconds, latencies) = (started.elapsed().saturating_sub(preparing).as_secs_f64(), latencies.borrow());
+    Ok(format!("{:.0} {}", (latencies.len() * commands) as f64 / seconds, latencies.value_at_quantile(0.5)))
 }
 
-async fn call_until<P: Peer>(mut peer: P, end: Instant, latencies: Rc<RefCell<Histogram<u64>>>) -> Result<()> {
-    while let started = Instant::now()
-        && started < end
+/// Returns the time that was spent on preparations.
+async fn call_until<P: Peer>(mut peer: P, end: Instant, latencies: Rc<RefCell<Histogram<u64>>>) -> Result<Duration> {
+    let mut preparing = Duration::ZERO;
+    while let before = Instant::now()
+        && before < end
     {
+        peer.prepare().await?;
+        let started = Instant::now();
+        preparing += started - before;
         peer.call().await?;
         latencies.borrow_mut().record(started.elapsed().as_micros() as u64)?;
     }
-    Ok(())
+    Ok(preparing)
 }

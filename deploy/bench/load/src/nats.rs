@@ -13,8 +13,8 @@ pub(crate) struct Publish {
     request: Vec<u8>,
 }
 
-impl Peer for Publish {
-    async fn connect(address: &str, client: usize) -> Result<Self> {
+impl Publish {
+    pub(crate) async fn connect(address: &str, client: usize) -> Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         let inbox = format!("_INBOX.bench.{client}");
@@ -24,7 +24,9 @@ impl Peer for Publish {
         publish.stream.get_mut().write_all(hello.as_bytes()).await?;
         Ok(publish)
     }
+}
 
+impl Peer for Publish {
     async fn call(&mut self) -> Result<()> {
         self.stream.get_mut().write_all(&self.request).await?;
         let answer = self.answer().await?;

@@ -10,13 +10,35 @@ const GROUP_ENTRIES: usize = 100_000;
 /// Entries that are appended together before the measurement.
 const FILL_ENTRIES: usize = 1000;
 
-struct Connection(BufReader<TcpStream>);
+pub(crate) struct Connection(BufReader<TcpStream>);
 
 impl Connection {
-    async fn open(address: &str) -> Result<Self> {
+    pub(crate) async fn open(address: &str) -> Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        Ok(Self(BufReader::new(stream)))
+        Ok(Self(BufReader::with_capacity(64 << 10, stream)))
+    }
+
+    /// Sends a pipeline and then skips its `count` replies. Fails if one is an error. Allocates nothing for a reply, so that
+    /// the client does not limit fast loads.
+    pub(crate) async fn exchange(&mut self, requests: &[u8], count: u64) -> Result<()> {
+        self.0.get_mut().write_all(requests).await?;
+        let (mut missing, mut line) = (i64::try_from(count)?, Vec::new());
+        while 0 < missing {
+            missing -= 1;
+            line.clear();
+            self.0.read_until(b'\n', &mut line).await?;
+            let (kind, rest) = line.trim_ascii_end().split_first().ok_or("the server closed the connection")?;
+            let length = || -> Result<i64> { Ok(std::str::from_utf8(rest)?.parse()?) };
+            match kind {
+                b'*' => missing += length()?.max(0),
+                // No value of these loads contains a line end, so a string is one more line.
+                b'$' if 0 <= length()? => _ = self.0.read_until(b'\n', &mut line).await?,
+                b'-' => return Err(String::from_utf8_lossy(rest).into()),
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     async fn call(&mut self, request: &[u8]) -> Result<Vec<String>> {
@@ -49,7 +71,7 @@ impl Connection {
     }
 }
 
-fn request(words: &[&[u8]]) -> Vec<u8> {
+pub(crate) fn request(words: &[&[u8]]) -> Vec<u8> {
     let mut request = format!("*{}\r\n", words.len()).into_bytes();
     for word in words {
         request.extend(format!("${}\r\n", word.len()).bytes());
@@ -59,7 +81,7 @@ fn request(words: &[&[u8]]) -> Vec<u8> {
     request
 }
 
-fn xadd(stream: &str) -> Vec<u8> {
+pub(crate) fn xadd(stream: &str) -> Vec<u8> {
     request(&[b"XADD", stream.as_bytes(), b"*", b"field", &VALUE])
 }
 
@@ -69,11 +91,13 @@ pub(crate) struct Append {
     request: Vec<u8>,
 }
 
-impl Peer for Append {
-    async fn connect(address: &str, _: usize) -> Result<Self> {
+impl Append {
+    pub(crate) async fn connect(address: &str, _: usize) -> Result<Self> {
         Ok(Self { connection: Connection::open(address).await?, request: xadd("bench") })
     }
+}
 
+impl Peer for Append {
     async fn call(&mut self) -> Result<()> {
         self.connection.call(&self.request).await.map(drop)
     }
@@ -82,13 +106,15 @@ impl Peer for Append {
 /// XADD, sent together with a WAIT for one replica.
 pub(crate) struct AppendAndWait(Append);
 
-impl Peer for AppendAndWait {
-    async fn connect(address: &str, client: usize) -> Result<Self> {
+impl AppendAndWait {
+    pub(crate) async fn connect(address: &str, client: usize) -> Result<Self> {
         let mut append = Append::connect(address, client).await?;
         append.request.extend(request(&[b"WAIT", b"1", b"0"]));
         Ok(Self(append))
     }
+}
 
+impl Peer for AppendAndWait {
     async fn call(&mut self) -> Result<()> {
         self.0.call().await?;
         self.0.connection.reply().await.map(drop)
@@ -98,18 +124,22 @@ impl Peer for AppendAndWait {
 /// XADD of `N` entries, sent together.
 pub(crate) struct Pipeline<const N: u64>(Append);
 
-impl<const N: u64> Peer for Pipeline<N> {
-    const COMMANDS: u64 = N;
-
-    async fn connect(address: &str, client: usize) -> Result<Self> {
+impl<const N: u64> Pipeline<N> {
+    pub(crate) async fn connect(address: &str, client: usize) -> Result<Self> {
         let mut append = Append::connect(address, client).await?;
-        append.request = append.request.repeat(Self::COMMANDS as usize);
+        append.request = append.request.repeat(N as usize);
         Ok(Self(append))
+    }
+}
+
+impl<const N: u64> Peer for Pipeline<N> {
+    fn commands(&self) -> u64 {
+        N
     }
 
     async fn call(&mut self) -> Result<()> {
         self.0.call().await?;
-        for _ in 1..Self::COMMANDS {
+        for _ in 1..N {
             self.0.connection.reply().await?;
         }
         Ok(())
@@ -122,9 +152,9 @@ pub(crate) struct Group {
     read: Vec<u8>,
 }
 
-impl Peer for Group {
+impl Group {
     /// The first client creates the stream and the group.
-    async fn connect(address: &str, client: usize) -> Result<Self> {
+    pub(crate) async fn connect(address: &str, client: usize) -> Result<Self> {
         let mut connection = Connection::open(address).await?;
         if client == 0 {
             connection.call(&request(&[b"DEL", b"bench-group"])).await?;
@@ -142,7 +172,9 @@ impl Peer for Group {
             [b"XREADGROUP", b"GROUP", b"group", consumer.as_bytes(), b"COUNT", b"10", b"STREAMS", b"bench-group", b">"];
         Ok(Self { connection, read: request(&read) })
     }
+}
 
+impl Peer for Group {
     async fn call(&mut self) -> Result<()> {
         let mut reply = self.connection.call(&self.read).await?;
         if reply.is_empty() {
