@@ -198,7 +198,11 @@ impl Streams {
         streams
     }
 
-    fn keep_deleted(&mut self, streams: BTreeMap<u64, Box<Stream>>) {
+    fn keep_deleted(&mut self, mut streams: BTreeMap<u64, Box<Stream>>) {
+        // The current freeze takes a single stream now, so that it need not search all deletions for it.
+        if streams.len() == 1 {
+            streams.values_mut().for_each(|stream| self.changes.take(stream));
+        }
         if let Some(journal) = &mut self.changes.journal {
             journal.undo.push(StreamsUndo::Deleted);
         }
@@ -308,9 +312,10 @@ impl Streams {
     /// See [`crate::State::continue_freeze`].
     pub(crate) fn continue_freeze(&mut self, streams_max: usize) -> Option<Frozen> {
         let from = self.changes.awaiting.len().saturating_sub(streams_max);
+        let mut deleted_together: Vec<_> = self.gone.iter_mut().filter(|gone| 1 < gone.len()).collect();
         for number in self.changes.awaiting.split_off(from) {
             // A stream that was deleted during the freeze is as it was when the freeze started, or was taken before.
-            let deleted = self.gone.iter_mut().find_map(|gone| gone.get_mut(&number));
+            let deleted = deleted_together.iter_mut().find_map(|gone| gone.get_mut(&number));
             if let Some(stream) = self.streams.get_mut(&number).or(deleted) {
                 self.changes.take(stream);
             }
