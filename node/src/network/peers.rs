@@ -115,7 +115,7 @@ impl Peers {
             let open = move |requests| async move { client.confirm(requests).await };
             async move { link.confirmations.call(request, open).await }
         };
-        let answer = self.call(&target, RpcKind::Heartbeat, self.options.call_timeout, request, call).await?;
+        let answer = self.call(&target, RpcKind::ReadIndex, self.options.call_timeout, request, call).await?;
         Ok(answer.vote.map(leader_id_from_pb))
     }
 

@@ -19,7 +19,7 @@ pub enum RpcKind {
     Transfer,
     /// A chunk of a snapshot for a follower. A loss has the same effect as for [`RpcKind::Append`].
     SnapshotPart,
-    /// A follower asks for a read index.
+    /// A follower asks for a read index, or the leader asks a follower to confirm one.
     ReadIndex,
     /// A node registers its incarnation and addresses.
     Register,

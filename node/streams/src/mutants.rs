@@ -189,7 +189,7 @@ table! {
     /// A read of a pipeline is answered before the writes that precede it are executed.
     ReadOvertakesWrite: "pipelines keep their order", ["resp_pipelines_under_faults"];
     /// The leader counts every answer as a confirmation, whoever the follower has voted for.
-    AnyVoteConfirms: "reads follow the order", ["pause_longer_than_a_lease_then_a_read", "answers_delayed_across_an_election"];
+    AnyVoteConfirms: "real time is kept", ["confirmations_after_an_election"];
     /// After a change of the users, a command is repeated without another look at the permissions.
     PermissionNotRenewed: "commands were permitted", ["permissions_change_under_load"];
     /// Clients whose commands share a log entry get each other's outcomes.

@@ -6,13 +6,47 @@ use super::Scenario;
 use super::tools::*;
 use crate::cluster::{Cluster, Failure, failure};
 use crate::disk::{Area, DiskFault};
-use crate::rpc::{RpcEffect, RpcFault};
+use crate::rpc::{KINDS, RpcEffect, RpcFault};
 use crate::workload::Order;
 
 pub(super) const ANSWERS_DELAYED_ACROSS_AN_ELECTION: Scenario =
     Scenario { name: "answers_delayed_across_an_election", setup: coarse, run: answers_delayed_across_an_election };
 pub(super) const SLOW_DISKS_ON_ALL_FOLLOWERS: Scenario =
     Scenario { name: "slow_disks_on_all_followers", setup: coarse, run: slow_disks_on_all_followers };
+pub(super) const CONFIRMATIONS_AFTER_AN_ELECTION: Scenario =
+    Scenario { name: "confirmations_after_an_election", setup: coarse, run: confirmations_after_an_election };
+
+/// The followers elect another leader before the old one misses their answers. Only its requests to confirm a read reach
+/// them, and their answers name the new leader.
+fn confirmations_after_an_election(cluster: &mut Cluster) -> Result<(), Failure> {
+    let leader = boot(cluster)?;
+    let id = cluster.id(&leader);
+    cluster.phase("the leader's time stops, and only its confirmations arrive; for all others seconds pass");
+    let other_kinds = KINDS.into_iter().filter(|kind| *kind != RpcKind::ReadIndex).collect();
+    for (from, to, kinds) in [(Some(id), None, other_kinds), (None, Some(id), Vec::new())] {
+        cluster.rpc().inject(RpcFault { from, to, kinds, one_in: 1, effect: RpcEffect::DropRequest });
+    }
+    cluster.run_for(ms(50))?;
+    let followers = others(cluster, &[&leader]);
+    // One after the other, so that they do not split the vote.
+    for follower in &followers {
+        cluster.leap(follower, secs(3));
+        cluster.run_for(ms(50))?;
+    }
+    for _ in 0..12 {
+        for follower in &followers {
+            cluster.order(Order::AppendAt { endpoint: cluster.endpoint(follower) });
+        }
+        cluster.order(Order::ReadAt { endpoint: cluster.endpoint(&leader) });
+        cluster.run_for(ms(50))?;
+    }
+    let leaders = cluster.statuses().into_iter().filter_map(|(_, status)| status);
+    let leaders = leaders.filter(|status| status.role() == millstream_client::NodeRole::Leader).count();
+    require("a leader that has not noticed its successor", leaders == 2, cluster)?;
+    cluster.rpc().clear();
+    cluster.run_for(secs(2))?;
+    ends_well(cluster)
+}
 
 /// Both followers accept two entries, and their answers are delayed in order until another leader has acknowledged a
 /// write. The first answer lets the old leader commit, so it sends a request that announces the commit. That request is
