@@ -1,4 +1,4 @@
-//! Pipelines over RESP: they share entries of the log, and each request has the reply that it would have had alone.
+//! Pipelines over RESP: they share log entries, and each request has the reply that it would have had alone.
 
 use futures::future::join_all;
 

@@ -55,7 +55,7 @@ impl Health {
         text.extend(problems.iter().map(|problem| format!("\n  {problem}")));
         let json = json!({ "health": name, "leader_id": leader_id, "members": members, "problems": problems });
         let printed = out.result(text, json).and_then(|()| out.flush());
-        // The verdict counts even if nobody reads the output.
+        // The verdict counts even if the output is not read.
         if exit_code == 0 { Ok(printed?) } else { Err(CliError::Unhealthy { exit_code }) }
     }
 

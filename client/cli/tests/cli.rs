@@ -192,7 +192,7 @@ async fn an_import_stops_at_what_is_in_doubt() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unreachable_server_is_reported_after_the_timeout() {
-    // Nothing listens on port 1 of the loopback address. `tail` alone would retry for ever.
+    // Nothing listens on port 1 of the loopback address. `tail` alone would retry without end.
     for args in [&["append", "orders", "a=b"][..], &["tail", "orders"], &["backup", "-"], &["cluster", "remove", "2"]] {
         let args = &[args, &["--timeout", "1s"]].concat();
         let (code, stdout, stderr) = millstream("127.0.0.1:1, http://127.0.0.1:1/", args);

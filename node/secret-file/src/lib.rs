@@ -1,6 +1,6 @@
 //! The content of files with passwords, secrets and keys, as both programs understand it.
 //!
-//! Editors and shells add bytes that nobody sees. Taken as part of a password, they would only cause "wrong password" later.
+//! Editors and shells add invisible bytes. Taken as part of a password, they would only cause "wrong password" later.
 //! So a byte-order mark and a final line end are skipped, and other invisible differences are errors. No error contains a part
 //! of the content.
 

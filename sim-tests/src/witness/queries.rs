@@ -130,7 +130,7 @@ impl Query<'_> {
     }
 }
 
-/// Whether an entry of the log contains the range of a call, with the ids that the call received.
+/// Whether a log entry contains the range of a call, with the ids that the call received.
 fn is_answered_in(call: &Call, entry: &Replayed) -> bool {
     let (Action::Range { stream, reverse, count, .. }, Some(Outcome::Read { entries, .. })) =
         (&call.action, call.outcome())

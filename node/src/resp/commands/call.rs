@@ -51,9 +51,9 @@ pub(crate) enum Call {
 /// What a request does with the streams, which determines its part in a pipeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Access {
-    /// It needs a read barrier, or a place between the writes of an entry of the log.
+    /// It needs a read barrier, or a place between the writes of a log entry.
     Read,
-    /// It may share an entry of the log with the requests before and after it.
+    /// It may share a log entry with the requests before and after it.
     Write,
     /// It begins after all earlier requests and ends before the next one: it may block, is too large for one entry, or is about
     /// the connection or the node.
@@ -143,7 +143,7 @@ impl Call {
         }
     }
 
-    /// What stands for it in a shared entry of the log; `None` if it does not concern the streams.
+    /// What stands for it in a shared log entry; `None` if it does not concern the streams.
     pub(crate) fn to_command(&self) -> Option<Command> {
         match self {
             Self::Execute(operation) => Some(operation.to_command()),

@@ -1,4 +1,4 @@
-//! Executes one request by itself, or completes one that was applied in a shared entry of the log.
+//! Executes one request by itself, or completes one that was applied in a shared log entry.
 
 use std::io;
 

@@ -3,7 +3,7 @@
 //! This file has the state of a connection, its start and its end.
 //!
 //! - [`requests`] takes requests from the input, checks the permission, and parses them.
-//! - [`pipeline`] decides which of them share an entry of the log.
+//! - [`pipeline`] decides which of them share a log entry.
 //! - [`execute`] executes a request; [`writes`] and [`queries`] do the work on the log and on the state of this node.
 //! - [`transactions`]: MULTI and WATCH.
 //! - [`waiting`]: XREAD and XREADGROUP, which may wait.

@@ -1,4 +1,4 @@
-//! Decides which requests of a pipeline share an entry of the log.
+//! Decides which requests of a pipeline share a log entry.
 //!
 //! A write waits in a queue until the connection has no more input, or the queue is full. Later requests wait behind it.
 //! Then everything from the first write to the last one becomes one entry, including the reads between them. Reads before

@@ -100,7 +100,7 @@ impl Connection {
         let names = (found.command.name, found.subcommand.map(|subcommand| subcommand.name));
         self.client.facts(|facts| (facts.command, facts.last_used) = (names, Some(Instant::now())));
         if pipeline.is_empty() {
-            // Requests that share an entry of the log also share a permission as of one change of the users.
+            // Requests that share a log entry also share a permission as of one change of the users.
             self.refresh_caller();
         }
         if let Err(why) = self.permit(found, &arguments) {
