@@ -121,3 +121,21 @@ fn small_writes_of_several_connections_share_entries() {
         assert!(entries < 64 * 30, "{entries} entries");
     });
 }
+
+#[test]
+fn a_request_that_arrives_during_a_group_read_is_answered() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        assert_eq!(client.ask("XGROUP CREATE s g 0 MKSTREAM").await, "OK");
+        for n in 1..=50 {
+            client.ask(&format!("XADD s {n} a b")).await;
+            client.send_lines(&["XREADGROUP GROUP g ada STREAMS s >"]).await;
+            // Different pauses, so that some of the requests arrive while the delivery is being committed.
+            std::thread::sleep(std::time::Duration::from_micros(40 * n));
+            client.send_lines(&["PING"]).await;
+            assert_eq!(client.reply().await, format!(r#"[["s" [["{n}-0" ["a" "b"]]]]]"#));
+            assert_eq!(client.reply().await, "PONG");
+        }
+    });
+}

@@ -49,7 +49,9 @@ impl Connection {
                     Next::Execute(request) => self.submit(&mut pipeline, request).await?,
                 },
                 Ok(None) if pipeline.has_several() && self.read_rest().await => self.weigh(),
-                Ok(None) => break,
+                Ok(None) if pipeline.is_empty() => break,
+                // A group read adds input to the buffer while it waits, so the buffer must be checked again afterwards.
+                Ok(None) => self.finish(&mut pipeline).await?,
                 Err(ProtocolError::TooLarge { name }) => {
                     self.server.count(&self.server.commands);
                     let text = self.too_large(&name);
