@@ -25,7 +25,7 @@ use crate::world::{BoxedIo, Clock, Fs, World, spawn};
 
 /// How often the files are compared with the certificates in use.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
-/// Warnings begin so long before a certificate expires.
+/// How long before the expiry of a certificate the warnings begin.
 const WARNING_PERIOD: Duration = Duration::from_secs(30 * 86_400);
 /// How often they are repeated.
 const WARNING_INTERVAL: Duration = Duration::from_secs(86_400);

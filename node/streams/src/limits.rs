@@ -54,7 +54,7 @@ pub const BATCH_IDS_MAX: u64 = 100_000;
 /// Entries, groups, consumers and pending entries that one command, or one whole batch, examines: limits the time for
 /// which it blocks the log, whatever its arguments are.
 pub const LOOKS_MAX: u64 = 100_000;
-/// A request of a pipeline is large if it examines so many entries, groups, consumers and pending entries. Less than
+/// A request of a pipeline is large from this number of examined entries, groups and consumers on. Less than
 /// [`COUNT_MAX`] and [`PLAN_BLOCKS_MAX`], so that every request that reaches one of those is large.
 pub const PIPELINE_LARGE_LOOKS: u64 = 1_000;
 /// Streams in one enforcement of retention.

@@ -188,7 +188,7 @@ table! {
     BarrierReusedTooLong: "reads follow the order", ["resp_pipelines_under_faults"];
     /// A read of a pipeline is answered before the writes that precede it are executed.
     ReadOvertakesWrite: "pipelines keep their order", ["resp_pipelines_under_faults"];
-    /// The leader counts every answer as a confirmation, whoever the follower has voted for.
+    /// The leader counts every answer as a confirmation, even if the follower has voted for another node.
     AnyVoteConfirms: "real time is kept", ["confirmations_after_an_election"];
     /// After a change of the users, a command is repeated without another look at the permissions.
     PermissionNotRenewed: "commands were permitted", ["permissions_change_under_load"];

@@ -70,7 +70,7 @@ impl Written {
         self.items += 1;
     }
 
-    /// Makes room for so many more bytes.
+    /// Reserves capacity for at least `bytes` more bytes.
     pub(crate) fn reserve(&mut self, bytes: usize) {
         self.bytes.reserve(bytes);
     }
