@@ -3,14 +3,19 @@
 //! `millstream-bench-load PEER HOST:PORT CLIENTS SECONDS`: each client has one connection and sends its next call when
 //! the last one has been answered. Prints the commands per second and the median latency in microseconds. All clients run
 //! on one thread, so that they take little CPU time from the servers.
+//!
+//! The loads of [`storage`] also print the number of commands, and those with many streams then the longest latency of
+//! another client in microseconds.
 
 mod etcd;
 mod mixed;
 mod nats;
 mod resp;
+mod storage;
 
 use std::cell::RefCell;
 use std::error::Error;
+use std::fmt;
 use std::process::ExitCode;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -38,6 +43,19 @@ trait Peer: Sized + 'static {
     async fn call(&mut self) -> Result<()>;
 }
 
+struct Measurement {
+    commands: u64,
+    seconds: f64,
+    /// Median latency of a call, in microseconds.
+    median_us: u64,
+}
+
+impl fmt::Display for Measurement {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{:.0} {}", self.commands as f64 / self.seconds, self.median_us)
+    }
+}
+
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     match run(&args) {
@@ -62,7 +80,7 @@ fn run(args: &[String]) -> Result<String> {
     let [clients, seconds] = rest else { return Err("expected CLIENTS SECONDS".into()) };
     let (clients, duration) = (clients.parse()?, Duration::from_secs(seconds.parse()?));
     local.block_on(&runtime, async {
-        match peer.as_str() {
+        let measured = match peer.as_str() {
             "xadd" => measure(clients, duration, |n| resp::Append::connect(address, n)).await,
             "xadd-wait" => measure(clients, duration, |n| resp::AppendAndWait::connect(address, n)).await,
             "batch" => measure(clients, duration, |n| resp::Pipeline::<100>::connect(address, n)).await,
@@ -70,22 +88,39 @@ fn run(args: &[String]) -> Result<String> {
             "group" => measure(clients, duration, |n| resp::Group::connect(address, n)).await,
             "etcd" => measure(clients, duration, |n| etcd::Put::connect(address, n)).await,
             "nats" => measure(clients, duration, |n| nats::Publish::connect(address, n)).await,
+            "streams" => return many_streams::<1>(address, clients, duration).await,
+            "streams-pipeline" => return many_streams::<16>(address, clients, duration).await,
+            "large" => return large_entries(address, clients, duration).await,
             name if mixed::NAMES.contains(&name) => {
                 measure(clients, duration, |n| mixed::Mixed::connect(name, address, n)).await
             }
             _ => {
                 let mixed = mixed::NAMES.join(", ");
                 Err(format!(
-                    "the peers are xadd, xadd-wait, batch, pipeline, group, {mixed}, etcd, nats and nats-create"
+                    "the peers are xadd, xadd-wait, batch, pipeline, group, {mixed}, streams, streams-pipeline, large, \
+                     etcd, nats and nats-create"
                 )
                 .into())
             }
-        }
+        };
+        Ok(measured?.to_string())
     })
 }
 
+/// `N` is the length of a pipeline.
+async fn many_streams<const N: usize>(address: &str, clients: usize, duration: Duration) -> Result<String> {
+    let load = measure(clients, duration, |n| storage::ManyStreams::<N>::connect(address, n));
+    let (measured, longest) = storage::with_probe(address, load).await?;
+    Ok(format!("{measured} {} {}", measured.commands, longest.as_micros()))
+}
+
+async fn large_entries(address: &str, clients: usize, duration: Duration) -> Result<String> {
+    let measured = measure(clients, duration, |n| storage::LargeEntry::connect(address, n)).await?;
+    Ok(format!("{measured} {}", measured.commands))
+}
+
 /// `connect` gets the number of a client.
-async fn measure<P: Peer, F>(clients: usize, duration: Duration, connect: impl Fn(usize) -> F) -> Result<String>
+async fn measure<P: Peer, F>(clients: usize, duration: Duration, connect: impl Fn(usize) -> F) -> Result<Measurement>
 where
     F: Future<Output = Result<P>>,
 {
@@ -105,7 +140,7 @@ where
         preparing = preparing.max(caller.await??);
     }
     let (seconds, latencies) = (started.elapsed().saturating_sub(preparing).as_secs_f64(), latencies.borrow());
-    Ok(format!("{:.0} {}", (latencies.len() * commands) as f64 / seconds, latencies.value_at_quantile(0.5)))
+    Ok(Measurement { commands: latencies.len() * commands, seconds, median_us: latencies.value_at_quantile(0.5) })
 }
 
 /// Returns the time that was spent on preparations.

@@ -10,30 +10,34 @@ const GROUP_ENTRIES: usize = 100_000;
 /// Entries that are appended together before the measurement.
 const FILL_ENTRIES: usize = 1000;
 
-pub(crate) struct Connection(BufReader<TcpStream>);
+pub(crate) struct Connection {
+    stream: BufReader<TcpStream>,
+    /// The buffer of [`Connection::exchange`].
+    line: Vec<u8>,
+}
 
 impl Connection {
     pub(crate) async fn open(address: &str) -> Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        Ok(Self(BufReader::with_capacity(64 << 10, stream)))
+        Ok(Self { stream: BufReader::with_capacity(64 << 10, stream), line: Vec::new() })
     }
 
     /// Sends a pipeline and then skips its `count` replies. Fails if one is an error. Allocates nothing for a reply, so that
     /// the client does not limit fast loads.
     pub(crate) async fn exchange(&mut self, requests: &[u8], count: u64) -> Result<()> {
-        self.0.get_mut().write_all(requests).await?;
-        let (mut missing, mut line) = (i64::try_from(count)?, Vec::new());
+        self.stream.get_mut().write_all(requests).await?;
+        let (mut missing, line) = (i64::try_from(count)?, &mut self.line);
         while 0 < missing {
             missing -= 1;
             line.clear();
-            self.0.read_until(b'\n', &mut line).await?;
+            self.stream.read_until(b'\n', line).await?;
             let (kind, rest) = line.trim_ascii_end().split_first().ok_or("the server closed the connection")?;
             let length = || -> Result<i64> { Ok(std::str::from_utf8(rest)?.parse()?) };
             match kind {
                 b'*' => missing += length()?.max(0),
                 // No value of these loads contains a line end, so a string is one more line.
-                b'$' if 0 <= length()? => _ = self.0.read_until(b'\n', &mut line).await?,
+                b'$' if 0 <= length()? => _ = self.stream.read_until(b'\n', line).await?,
                 b'-' => return Err(String::from_utf8_lossy(rest).into()),
                 _ => {}
             }
@@ -42,7 +46,7 @@ impl Connection {
     }
 
     async fn call(&mut self, request: &[u8]) -> Result<Vec<String>> {
-        self.0.get_mut().write_all(request).await?;
+        self.stream.get_mut().write_all(request).await?;
         self.reply().await
     }
 
@@ -52,14 +56,14 @@ impl Connection {
         while 0 < missing {
             missing -= 1;
             line.clear();
-            self.0.read_line(&mut line).await?;
+            self.stream.read_line(&mut line).await?;
             let (kind, rest) = line.trim_end().split_at_checked(1).ok_or("the server closed the connection")?;
             match kind {
                 "*" => missing += rest.parse::<i64>()?.max(0),
                 "$" if rest == "-1" => {}
                 "$" => {
                     let mut value = vec![0; rest.parse::<usize>()? + 2];
-                    self.0.read_exact(&mut value).await?;
+                    self.stream.read_exact(&mut value).await?;
                     value.truncate(value.len() - 2);
                     values.push(String::from_utf8(value)?);
                 }
@@ -160,7 +164,7 @@ impl Group {
             connection.call(&request(&[b"DEL", b"bench-group"])).await?;
             let appends = xadd("bench-group").repeat(FILL_ENTRIES);
             for _ in 0..GROUP_ENTRIES / FILL_ENTRIES {
-                connection.0.get_mut().write_all(&appends).await?;
+                connection.stream.get_mut().write_all(&appends).await?;
                 for _ in 0..FILL_ENTRIES {
                     connection.reply().await?;
                 }
