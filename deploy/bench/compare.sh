@@ -8,30 +8,34 @@ source "$here/../../client/interop/redis/differential/servers.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--limit SECONDS] [--dir DIR] [--only-mixed]
+Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--limit SECONDS] [--dir DIR] [--only-mixed | --only-storage]
 
 Measures appends of 100 bytes with 1, 16 and 256 clients, all on this machine: Redis with `appendfsync always`,
 alone and with two replicas, Millstream with one and three nodes, and etcd and NATS JetStream with three nodes. Each
 client has one connection and waits for each answer. The servers take turns, because the speed of a machine varies.
-Then measures reads and mixed pipelines on Redis, and at the leader and a follower of three nodes. Prints the medians
-as Markdown.
+Then measures reads and mixed pipelines on Redis, and at the leader and a follower of three nodes. Last come the
+storage loads, each on a new Redis and three new nodes: appends to 100,000 streams, and appends of 8,192 bytes. Prints
+the medians as Markdown.
 
 Downloads Redis 8.8 with micromamba, unless SERVERS_REDIS names a redis-server. Installs etcd and NATS from the
 distribution if they are missing, or leaves them out. Builds Millstream first, unless MILLSTREAM_NO_BUILD=1.
+The nodes inherit the environment, so MILLSTREAM_ENGINE selects their storage engine.
 
-  --seconds N       duration of each measurement [2]
+  --seconds N       duration of each measurement; the storage loads take three times as long [2]
   --rounds N        how often each one is made [5]
   --limit SECONDS   time limit of all measurements together, without installation and build [1800]
   --dir DIR         where the servers keep their data, in a new directory that is removed at the end [TMPDIR or /tmp].
                     It should be on a disk, since the time to sync matters
   --only-mixed      measures only the reads and mixed pipelines
+  --only-storage    measures only the storage loads
 TEXT
 }
 
 seconds=2
 rounds=5
 limit=1800
-only_mixed=false
+# The sections that are measured.
+appends=true mixed=true storage=true
 parent=${TMPDIR:-/tmp}
 while (($# > 0)); do
   case $1 in
@@ -45,7 +49,8 @@ while (($# > 0)); do
       parent=$2
       shift
       ;;
-    --only-mixed) only_mixed=true ;;
+    --only-mixed) appends=false storage=false ;;
+    --only-storage) appends=false mixed=false ;;
     -h | --help)
       usage
       exit 0
@@ -57,6 +62,7 @@ while (($# > 0)); do
   esac
   shift
 done
+$mixed || $storage || servers_fail "--only-mixed and --only-storage exclude each other" || exit 2
 
 SERVERS_DIR=$(mktemp -d -p "$parent" millstream-compare.XXXXXX)
 # shellcheck disable=SC2317,SC2329 # called by the trap
@@ -78,6 +84,9 @@ declare -A pids address protocol
 servers=()
 # By server, workload and number of clients: the result of each round, and at the end their median.
 declare -A rate p50 cpu kernel client
+# With the same keys, over all rounds: the number of commands, the longest wait of another client in µs, and the bytes
+# that the server's processes wrote to the disk.
+declare -A total longest written
 
 # ---- build
 
@@ -110,7 +119,8 @@ cpu_ticks() {
   printf '%d %d %d' "$user" "$system" $((fields[13] + fields[14]))
 }
 
-# Prints the rate and the median latency in µs of server $1 under workload $2 with $3 clients.
+# Prints the rate and the median latency in µs of server $1 under workload $2 with $3 clients. The storage loads add
+# the number of commands, and those with many streams the longest wait of another client in µs.
 run_load() {
   local limited=(timeout --kill-after=5 $((seconds + 60))) output
   case $2 in
@@ -127,16 +137,20 @@ run_load() {
 
 # Adds a result of server $1 under workload $2 with $3 clients.
 measure() {
-  local key=$1,$2,$3 before after line costs
+  local key=$1,$2,$3 before after line costs per_second latency commands waited
   ((SECONDS < limit)) || servers_fail "the time limit of $limit s has passed"
   before=$(cpu_ticks "$1")
   line=$(run_load "$@" </dev/null)
   after=$(cpu_ticks "$1")
-  read -ra costs < <(awk -v ticks="$(getconf CLK_TCK)" -v calls="$((${line% *} * seconds))" \
+  read -r per_second latency commands waited <<<"$line"
+  commands=${commands:-$((per_second * seconds))}
+  read -ra costs < <(awk -v ticks="$(getconf CLK_TCK)" -v calls="$commands" \
     '{ us = 1e6 / ticks / calls; print ($4 + $5 - $1 - $2) * us, ($5 - $2) * us, ($6 - $3) * us }' <<<"$before $after")
-  rate[$key]+=" ${line% *}" p50[$key]+=" ${line#* }"
+  rate[$key]+=" $per_second" p50[$key]+=" $latency"
+  total[$key]=$((${total[$key]:-0} + commands))
+  ((${waited:-0} <= ${longest[$key]:-0})) || longest[$key]=$waited
   cpu[$key]+=" ${costs[0]}" kernel[$key]+=" ${costs[1]}" client[$key]+=" ${costs[2]}"
-  servers_say "$1, $2 ($3): ${line% *}/s"
+  servers_say "$1, $2 ($3): $per_second/s${waited:+, longest wait $((waited / 1000)) ms}"
 }
 
 # Measures with $1 clients, round by round, each of the other arguments: SERVER:WORKLOAD.
@@ -368,7 +382,7 @@ measure_mixed() {
 }
 
 # Prints the CPU time of measurement $1. That of `del` would include the creation of its streams, which its rate leaves out.
-mixed_cpu() {
+cpu_time() {
   if [[ $1 == *,del,* ]]; then printf '–'; else awk "BEGIN { printf \"%.1f\", ${cpu[$1]} }"; fi
 }
 
@@ -378,12 +392,111 @@ print_mixed() {
   printf '| load | Redis | CPU µs | at the leader | CPU µs | at a follower | CPU µs |\n|---|--:|--:|--:|--:|--:|--:|\n'
   while IFS=: read -r workload clients name; do
     key=$workload,$clients
-    printf '| %s | %d | %s |' "$name" "${rate[redis,$key]}" "$(mixed_cpu "redis,$key")"
+    printf '| %s | %d | %s |' "$name" "${rate[redis,$key]}" "$(cpu_time "redis,$key")"
     for server in three follower; do
-      printf ' %s | %s |' "$(ratio "${rate[$server,$key]}" "${rate[redis,$key]}")" "$(mixed_cpu "$server,$key")"
+      printf ' %s | %s |' "$(ratio "${rate[$server,$key]}" "${rate[redis,$key]}")" "$(cpu_time "$server,$key")"
     done
     printf '\n'
   done < <(mixed_loads)
+}
+
+# The storage loads: workload, clients, description.
+storage_loads() {
+  cat <<'TEXT'
+streams-pipeline:16:100 bytes to 100,000 streams, 16 clients with pipelines of 16
+streams:256:100 bytes to 100,000 streams, 256 clients
+large:64:8,192 bytes to one stream, 64 clients
+TEXT
+}
+
+# Prints the bytes that the processes of server $1 have written to the disk. Unlike `wchar`, `write_bytes` leaves out
+# sockets. `cancelled_write_bytes` were deleted before they reached the disk.
+disk_bytes() {
+  local pid name value bytes=0
+  for pid in ${pids[$1]}; do
+    while read -r name value; do
+      case $name in
+        write_bytes:) bytes=$((bytes + value)) ;;
+        cancelled_write_bytes:) bytes=$((bytes - value)) ;;
+      esac
+    done <"/proc/$pid/io"
+  done
+  printf '%d' "$bytes"
+}
+
+# Waits until server $1 writes less than 1 MiB in a second, for at most a minute.
+await_idle_disk() {
+  local waited before
+  for ((waited = 0; waited < 60; waited++)); do
+    before=$(disk_bytes "$1")
+    sleep 1
+    (($(disk_bytes "$1") - before >= 1 << 20)) || return 0
+  done
+  servers_say "$1 still writes a minute after its load"
+}
+
+# Replaces all servers by an empty Redis and three empty nodes.
+replace_servers() {
+  servers_stop
+  rm -rf "${SERVERS_DIR:?}"/*
+  start_redis
+  start_three_nodes
+}
+
+# Frees the memory and the append-only file of Redis. With large entries, both grow by gigabytes in each round.
+empty_redis() {
+  local cli=(redis-cli -e -h "$SERVERS_HOST" -p "${address[redis]##*:}")
+  "${cli[@]}" flushall sync >/dev/null
+  "${cli[@]}" bgrewriteaof >/dev/null
+  await_idle_disk redis
+}
+
+# Measures storage workload $1 with $2 clients. A round is long enough for several checkpoints.
+measure_storage_load() {
+  local seconds=$((3 * seconds)) round before
+  replace_servers
+  before=$(disk_bytes three)
+  for ((round = 0; round < rounds; round++)); do
+    measure redis "$1" "$2"
+    [[ $1 != large ]] || empty_redis
+    find_leader
+    address[three]=$leader
+    measure three "$1" "$2"
+    # Checkpoints that lag behind count as written bytes, and must not slow down the next round of Redis.
+    await_idle_disk three
+  done
+  written[three,$1,$2]=$(($(disk_bytes three) - before))
+}
+
+measure_storage() {
+  local loads load_line workload clients
+  mapfile -t loads < <(storage_loads)
+  for load_line in "${loads[@]}"; do
+    IFS=: read -r workload clients _ <<<"$load_line"
+    measure_storage_load "$workload" "$clients"
+  done
+}
+
+# Prints the longest wait of measurement $1 in ms, or a dash if it has none.
+longest_wait() {
+  if [[ -n ${longest[$1]:-} ]]; then printf '%d' $(((${longest[$1]} + 500) / 1000)); else printf '–'; fi
+}
+
+print_storage() {
+  local workload clients name redis three bytes
+  printf '\nStorage loads, in rounds of %d s: appends/s, and CPU time of all servers per append. Over all rounds: the\n' $((3 * seconds))
+  printf 'longest wait of another client that appends every 10 ms, and the bytes written per node and byte of payload:\n\n'
+  printf '| load | Redis | CPU µs | wait ms | 3 nodes | to Redis | CPU µs | wait ms | bytes written |\n'
+  printf '|---|--:|--:|--:|--:|--:|--:|--:|--:|\n'
+  while IFS=: read -r workload clients name; do
+    redis=redis,$workload,$clients three=three,$workload,$clients bytes=100
+    [[ $workload != large ]] || bytes=8192
+    printf '| %s | %d | %s | %s |' "$name" "${rate[$redis]}" "$(cpu_time "$redis")" "$(longest_wait "$redis")"
+    printf ' %d | %s | %s | %s |' "${rate[$three]}" "$(ratio "${rate[$three]}" "${rate[$redis]}")" \
+      "$(cpu_time "$three")" "$(longest_wait "$three")"
+    # A file system in memory counts no written bytes.
+    printf ' %s |\n' "$(ratio "${written[$three]#0}" $((3 * bytes * ${total[$three]})))"
+  done < <(storage_loads)
 }
 
 # Prints the versions of the other servers.
@@ -419,19 +532,23 @@ print_appends() {
 
 servers_find_redis
 etcd=false
-if ! $only_mixed && servers_install etcd-server etcd && servers_install etcd-client etcdctl; then etcd=true; fi
+if $appends && servers_install etcd-server etcd && servers_install etcd-client etcdctl; then etcd=true; fi
 nats=false
-if ! $only_mixed && servers_install nats-server nats-server; then nats=true; fi
+if $appends && servers_install nats-server nats-server; then nats=true; fi
 build
 
 SECONDS=0
-start_redis
-start_three_nodes
-$only_mixed || measure_appends
-measure_mixed
+if $appends || $mixed; then
+  start_redis
+  start_three_nodes
+fi
+if $appends; then measure_appends; fi
+if $mixed; then measure_mixed; fi
+if $storage; then measure_storage; fi
 for name in rate p50 cpu kernel client; do keep_medians "$name"; done
 
-$only_mixed || print_appends
-print_mixed
+if $appends; then print_appends; fi
+if $mixed; then print_mixed; fi
+if $storage; then print_storage; fi
 printf '\nMedians of %d rounds of %d s, %d cores for servers and clients, load %s; %s.\n' "$rounds" "$seconds" "$(nproc)" \
   "$(cut -d ' ' -f 2 /proc/loadavg)" "$(versions | paste -sd, | sed 's/,/, /g')"
