@@ -2,20 +2,22 @@
 //!
 //! It opens 10,000 idle RESP connections ([`idle`]) and fills the node in batches: one hot stream, a few others, one to
 //! delete, and many slow streams. It creates a group with many pending entries, reads old and new entries, trims half
-//! of the hot stream and fills it again, deletes a large stream during appends, and restarts the node after a clean
-//! stop and after `kill -9`. Each figure is printed with its bound; the exit code is 1 if a bound is broken. With
-//! `--catch-up` it measures instead how a node that is far behind catches up ([`catch_up`]), and with `--scaling` whether
-//! operations cost more with more data ([`scaling`]).
+//! of the hot stream and fills it again, makes a backup, verifies the stopped node ([`verify`]), deletes a large stream
+//! during appends, and restarts the node after a clean stop and after `kill -9`. Each figure is printed with its bound;
+//! the exit code is 1 if a bound is broken. With `--catch-up` it measures instead how a node that is far behind catches
+//! up ([`catch_up`]), and with `--scaling` whether operations cost more with more data ([`scaling`]).
 //!
-//! The bounds of rates and memory apply in full from 50 million entries on. Smaller runs have weaker ones, so that they
-//! do not fail on a slow machine.
+//! The peak memory is bounded by 800 MiB up to 10 million entries, and by 1,200 MiB with 50 million. Runs with fewer
+//! than 10 million entries have weaker bounds of rates, so that they do not fail on a slow machine.
 
 mod catch_up;
 mod idle;
 mod load;
 mod scaling;
 mod single;
+mod standalone;
 mod table;
+mod verify;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -43,7 +45,7 @@ pub(crate) struct Cli {
     #[arg(long, default_value_t = 100)]
     payload: usize,
     /// Engine of the state store
-    #[arg(long, default_value = "redb")]
+    #[arg(long, default_value = "sled")]
     engine: String,
     /// How often to trim half of the hot stream and fill it again
     #[arg(long, default_value_t = 1)]

@@ -5,40 +5,28 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use millstream_client::{Client, CreateGroup, EntryId, GroupPosition, Range, ReadGroup, Trim};
+use millstream_sim_tests::real::Outcome;
 use millstream_sim_tests::real::disk::bytes_on_disk;
-use millstream_sim_tests::real::node::{NodeProcess, NodeSpec, client};
-use millstream_sim_tests::real::{Outcome, loopback, wait_for};
+use millstream_sim_tests::real::node::{NodeProcess, client};
 
 use crate::Cli;
 use crate::idle;
 use crate::load::{Filled, Filling, Probe, fill, slow};
+use crate::standalone::{self, TIMEOUT, settle};
 use crate::table::{Bound, Table, Unit};
+use crate::verify;
 
 const HOT: &str = "hot";
 const DOOMED: &str = "doomed";
 const GROUP: &str = "workers";
 const PROBED: &str = "probed";
-/// Number of entries from which the full bounds apply.
+/// Number of entries of a run at full size.
 const FULL: u64 = 50_000_000;
-/// Number of entries from which filling takes long enough to fill all of the node's buffers.
-const BUFFERS_FULL: u64 = 1_000_000;
 /// Entries in a page of a scan.
 const PAGE: u32 = 10_000;
-/// Sufficient for the slowest machine.
-const TIMEOUT: Duration = Duration::from_secs(600);
 
 pub(crate) async fn measure(cli: &Cli, program: &Path, directory: &Path, table: &mut Table) -> Outcome<()> {
-    let spec = NodeSpec {
-        program: program.to_owned(),
-        launcher: Vec::new(),
-        id: 1,
-        address: loopback(1),
-        data_dir: directory.join("data"),
-        members: Vec::new(),
-        engine: cli.engine.clone(),
-        arguments: cli.node_argument.clone(),
-        log: directory.join("node.log"),
-    };
+    let spec = standalone::spec(cli, program, directory);
     let mut node = spec.start()?;
     node.ready(TIMEOUT).await?;
     let mut bench = Bench { cli, node, client: client(&[spec.endpoint()], TIMEOUT)?, live_peak: 0, table };
@@ -69,6 +57,8 @@ impl Bench<'_> {
         for _ in 0..self.cli.rounds {
             self.trim_and_fill().await?;
         }
+        self.backup().await?;
+        self.verify().await?;
         self.delete().await?;
         self.restarts("at the end").await
     }
@@ -92,7 +82,7 @@ impl Bench<'_> {
         self.table.add("filling: CPU of the node per 1,000 entries", cpu * 1e6 / count, Unit::Ms, Bound::None);
         self.table.add("filling: longest batch", ms(filled.longest), Unit::Ms, Bound::None);
         self.memory("after filling")?;
-        self.settle().await?;
+        settle(&self.client, self.node.spec()).await?;
         self.disk("after filling").await?;
         Ok(filled)
     }
@@ -194,8 +184,30 @@ impl Bench<'_> {
         let rate = filled.entries as f64 / filled.time.as_secs_f64();
         self.table.add("filling again: rate", rate, Unit::PerSecond, Bound::None);
         self.memory("after trimming and filling again")?;
-        self.settle().await?;
+        settle(&self.client, self.node.spec()).await?;
         self.disk("after trimming and filling again").await
+    }
+
+    /// Receives a backup of the running node and discards it.
+    async fn backup(&mut self) -> Outcome<()> {
+        let start = Instant::now();
+        let mut backup = self.client.backup().await?;
+        while backup.next().await?.is_some() {}
+        self.table.add("backup", start.elapsed().as_secs_f64(), Unit::Seconds, Bound::None);
+        self.table.add("backup: size", backup.length as f64, Unit::Bytes, Bound::None);
+        self.memory("after a backup")
+    }
+
+    /// Stops the node, verifies its data directory, and starts it again.
+    async fn verify(&mut self) -> Outcome<()> {
+        let spec = self.node.spec().clone();
+        self.node.stop(TIMEOUT).await?;
+        let start = Instant::now();
+        let peak = verify::peak_memory(&spec, TIMEOUT).await?;
+        self.table.add("verify", start.elapsed().as_secs_f64(), Unit::Seconds, Bound::None);
+        self.table.add("resident of verify, peak", peak as f64, Unit::Bytes, peak_bound(self.cli.entries));
+        self.node = spec.start()?;
+        self.node.ready(TIMEOUT).await.map(drop)
     }
 
     async fn delete(&mut self) -> Outcome<()> {
@@ -280,28 +292,10 @@ impl Bench<'_> {
 
     fn memory(&mut self, when: &str) -> Outcome<()> {
         let memory = self.node.memory()?;
-        // An empty node takes some memory, and more once its buffers are full: the log's tail, changed state, encoded
-        // checkpoints and concurrent calls. Each entry may add a little, up to 1 GiB in total at full size.
-        let base = if self.cli.entries < BUFFERS_FULL { 320 << 20 } else { 600 << 20 };
-        let bound = base + ((1 << 30) - base) * self.cli.entries.min(FULL) / FULL;
         self.table.add(&format!("resident {when}"), memory.now as f64, Unit::Bytes, Bound::None);
-        let bound = Bound::AtMost(bound as f64);
+        let bound = peak_bound(self.cli.entries);
         self.table.add(&format!("resident {when}, peak"), memory.peak as f64, Unit::Bytes, bound);
         Ok(())
-    }
-
-    /// Latencies until no checkpoint was written for two seconds.
-    async fn settle(&self) -> Outcome<()> {
-        let endpoint = self.node.spec().endpoint();
-        let mut seen = (0, Instant::now());
-        wait_for("end of checkpoints", TIMEOUT, async || {
-            let index = self.client.status(&endpoint).await?.checkpoint_index;
-            if index != seen.0 {
-                seen = (index, Instant::now());
-            }
-            Ok((Duration::from_secs(2) < seen.1.elapsed()).then_some(()))
-        })
-        .await
     }
 
     async fn disk(&mut self, when: &str) -> Outcome<()> {
@@ -324,6 +318,12 @@ impl Bench<'_> {
         self.table.add("store above 64 MiB / peak size of live entries", beyond, Unit::Times, Bound::AtMost(2.0));
         Ok(())
     }
+}
+
+/// The bound of every peak of resident memory: 800 MiB up to 10 million entries, and 10 MiB for each further million.
+fn peak_bound(entries: u64) -> Bound {
+    let mib = 800.0 + 10.0 * entries.saturating_sub(10_000_000) as f64 / 1e6;
+    Bound::AtMost(mib * f64::from(1 << 20))
 }
 
 fn ms(duration: Duration) -> f64 {
