@@ -5,7 +5,8 @@
 //! of the hot stream and fills it again, makes a backup, verifies the stopped node ([`verify`]), deletes a large stream
 //! during appends, and restarts the node after a clean stop and after `kill -9`. Each figure is printed with its bound;
 //! the exit code is 1 if a bound is broken. With `--catch-up` it measures instead how a node that is far behind catches
-//! up ([`catch_up`]), and with `--scaling` whether operations cost more with more data ([`scaling`]).
+//! up ([`catch_up`]), with `--scaling` whether operations cost more with more data ([`scaling`]), and with
+//! `--small-streams` the memory of many streams with one entry each ([`small_streams`]).
 //!
 //! The peak memory is bounded by 800 MiB up to 10 million entries, and by 1,200 MiB with 50 million. Runs with fewer
 //! than 10 million entries have weaker bounds of rates, so that they do not fail on a slow machine.
@@ -15,6 +16,7 @@ mod idle;
 mod load;
 mod scaling;
 mod single;
+mod small_streams;
 mod standalone;
 mod table;
 mod verify;
@@ -62,6 +64,10 @@ pub(crate) struct Cli {
     /// With --scaling: commands between two checkpoints [default: entries / 80, from 25,000 to 250,000]
     #[arg(long, requires = "scaling")]
     checkpoint_entries: Option<u64>,
+    /// Measure a node with this many streams of one entry each; the full bounds apply from 1,000,000 on
+    #[arg(long, value_name = "STREAMS", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(conflicts_with_all = ["catch_up", "scaling", "entries", "pending", "slow_streams", "rounds"])]
+    small_streams: Option<u64>,
     /// Path of the server [default: millstream-node beside this program]
     #[arg(long, value_name = "PROGRAM")]
     node: Option<PathBuf>,
@@ -110,6 +116,8 @@ async fn run(cli: &Cli) -> Outcome<Table> {
         catch_up::measure(cli, &program, scratch.path(), &mut table).await
     } else if let Some(only) = cli.scaling {
         scaling::measure(cli, only, &program, scratch.path(), &mut table).await
+    } else if let Some(streams) = cli.small_streams {
+        small_streams::measure(cli, streams, &program, scratch.path(), &mut table).await
     } else {
         single::measure(cli, &program, scratch.path(), &mut table).await
     };
