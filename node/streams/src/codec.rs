@@ -155,7 +155,8 @@ pub(crate) fn encode<T: Encode<()>>(value: &T) -> Vec<u8> {
     encode_into(Vec::with_capacity(64), value)
 }
 
-fn encode_into<T: Encode<()>>(mut bytes: Vec<u8>, value: &T) -> Vec<u8> {
+/// Appends the version byte and the value.
+pub(crate) fn encode_into<T: Encode<()>>(mut bytes: Vec<u8>, value: &T) -> Vec<u8> {
     bytes.push(VERSION);
     let mut e = Encoder::new(Writer(bytes));
     let encoded = e.encode(value).is_ok();

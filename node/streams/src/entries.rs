@@ -10,6 +10,7 @@
 //! it, and a block starts at the smallest id it ever contained, which is greater than all ids that were live in earlier
 //! blocks.
 
+mod block_map;
 mod index;
 mod rows;
 
@@ -17,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
+use self::block_map::BlockMap;
 pub(crate) use self::index::{GoneBlock, IndexRow, is_dead};
 use self::index::{IndexedBlock, Open, View, size};
 use crate::block::{Block, BlockError, BlockKey, Blocks, EntryRef};
@@ -31,9 +33,8 @@ pub(crate) struct Entries {
     /// The stream's incarnation.
     stream: u64,
     counters: Counters,
-    /// By the first id that was ever in the block. Boxed, since a node of the map has space for eleven values, and most
-    /// streams may have only one block.
-    blocks: BTreeMap<EntryId, Box<IndexedBlock>>,
+    /// By the first id that was ever in the block.
+    blocks: BlockMap,
     /// The last block, if it accepts more entries.
     open: Option<Open>,
     /// The counters changed since the last freeze.
@@ -76,7 +77,7 @@ impl Entries {
         Entries {
             stream,
             counters: Counters::default(),
-            blocks: BTreeMap::new(),
+            blocks: BlockMap::default(),
             open: None,
             dirty_head: true,
             dirty_blocks: BTreeSet::new(),
@@ -91,29 +92,29 @@ impl Entries {
 
     /// The greatest id that is not deleted; `None` if the stream is empty.
     pub(crate) fn last_live(&self) -> Option<EntryId> {
-        self.blocks.last_key_value().map(|(_, block)| block.meta.last_live)
+        self.blocks.last().map(|(_, block)| block.meta.last_live)
     }
 
     /// Appends an entry. Its id must be greater than the last id.
     pub(crate) fn append(&mut self, id: EntryId, fields: &Fields) {
         debug_assert!(self.counters.last_id < id);
         let size = size(fields.packed_len());
-        match (self.blocks.last_entry(), &mut self.open) {
-            (Some(mut slot), Some(open)) if slot.get().meta.fits(size) => {
-                if self.dirty_blocks.last() != Some(slot.key()) {
-                    self.dirty_blocks.insert(*slot.key());
+        match (self.blocks.last_mut(), &mut self.open) {
+            (Some((first, block)), Some(open)) if block.meta.fits(size) => {
+                if self.dirty_blocks.last() != Some(&first) {
+                    self.dirty_blocks.insert(first);
                 }
                 if let Some(journal) = &mut self.journal {
-                    journal.save(*slot.key(), Some(slot.get()));
+                    journal.save(first, Some(block));
                 }
-                slot.get_mut().push(id, fields);
+                block.push(id, fields);
                 open.last = id;
             }
             (sealed, open) => {
                 // The previously open block is sealed, and its index row must say so.
-                if let Some(mut slot) = sealed.filter(|_| open.is_some()) {
-                    self.dirty_blocks.insert(*slot.key());
-                    slot.get_mut().seal();
+                if let Some((first, block)) = sealed.filter(|_| open.is_some()) {
+                    self.dirty_blocks.insert(first);
+                    block.seal();
                 }
                 if let Some(journal) = &mut self.journal {
                     journal.save(id, None);
@@ -122,7 +123,7 @@ impl Entries {
                 body.push(id, fields);
                 self.counters.bodies += 1;
                 if let Some(block) = IndexedBlock::of(body, self.counters.bodies) {
-                    self.blocks.insert(id, Box::new(block));
+                    self.blocks.insert(id, block);
                 }
                 self.dirty_blocks.insert(id);
                 *open = Some(Open { last: id, last_stored: EntryId::MIN });
@@ -141,7 +142,7 @@ impl Entries {
 
     /// Deletes the entry; false if it does not exist.
     pub(crate) fn delete(&mut self, id: EntryId, blocks: &dyn Blocks) -> Result<bool, BlockError> {
-        let Some((&first, block)) = self.blocks.range(..=id).next_back() else { return Ok(false) };
+        let Some((first, block)) = self.blocks.containing(id) else { return Ok(false) };
         if !block.meta.spans(id) {
             return Ok(false);
         }
@@ -159,7 +160,7 @@ impl Entries {
     /// block, and at most `limit` entries; returns the number of deleted entries. Does not raise `max_deleted_id`.
     pub(crate) fn trim_blocks(&mut self, bound: Bound, limit: Option<u64>) -> u64 {
         let mut removed = 0;
-        while let Some((&first, block)) = self.blocks.first_key_value() {
+        while let Some((first, block)) = self.blocks.first() {
             let live = block.meta.live();
             let is_excess = match bound {
                 Bound::Length(keep) => keep.saturating_add(live) <= self.counters.length,
@@ -181,7 +182,7 @@ impl Entries {
     /// The number of entries with an id below `id`, but at most `max`. Reads one block at most.
     pub(crate) fn count_before(&self, id: EntryId, max: u64, blocks: &dyn Blocks) -> Result<u64, BlockError> {
         let mut count = 0;
-        for (&first, block) in self.blocks.iter() {
+        for (first, block) in self.blocks.range(..) {
             if max <= count || id <= block.meta.first_live {
                 break;
             }
@@ -213,9 +214,9 @@ impl Entries {
         mut judge: impl FnMut(EntryId) -> Verdict,
     ) -> Result<u64, BlockError> {
         let mut removed = 0;
-        let mut next = self.blocks.first_key_value().map(|(first, _)| *first);
+        let mut next = self.blocks.first().map(|(first, _)| first);
         while let Some(first) = next {
-            let Some(block) = self.blocks.get(&first) else { break };
+            let Some(block) = self.blocks.get(first) else { break };
             let Counters { mut length, mut bytes, .. } = self.counters;
             let is_done = |length: u64, bytes: u64, oldest: EntryId, removed: u64| {
                 bound.holds(length, bytes, oldest) || limit.is_some_and(|limit| limit <= removed)
@@ -244,7 +245,7 @@ impl Entries {
                     }
                 }
             }
-            next = self.blocks.range((Excluded(first), Unbounded)).next().map(|(first, _)| *first);
+            next = self.blocks.range((Excluded(first), Unbounded)).next().map(|(first, _)| first);
             if marks != 0 {
                 self.mark_deleted(first, &body, marks);
             }
@@ -268,7 +269,7 @@ impl Entries {
         // The open block can contain deleted entries with ids greater than the new last id. These ids can be used
         // again, but not in this block, so it is sealed.
         if self.open.is_some_and(|open| last_id < open.last) {
-            self.dirty_blocks.extend(self.blocks.last_key_value().map(|(first, _)| *first));
+            self.dirty_blocks.extend(self.blocks.last().map(|(first, _)| first));
             self.open = None;
         }
         true
@@ -277,7 +278,7 @@ impl Entries {
     /// Marks entries of a block as deleted. Removes the block if none are left, and rewrites it if most are deleted.
     fn mark_deleted(&mut self, first: EntryId, body: &View, marks: u128) {
         let is_last = self.is_last(first);
-        let Some(block) = self.blocks.get_mut(&first) else { return };
+        let Some(block) = self.blocks.get_mut(first) else { return };
         let dead = block.meta.dead | marks;
         let (Some((_, oldest)), Some((_, newest))) = (body.live(dead).next(), body.live(dead).next_back()) else {
             self.drop_block(first);
@@ -302,7 +303,7 @@ impl Entries {
             self.gone.extend(GoneBlock::body(first, block));
             self.counters.bodies += 1;
             if let Some(rewritten) = IndexedBlock::of(rewritten, self.counters.bodies) {
-                **block = IndexedBlock { indexed: block.indexed, ..rewritten };
+                *block = IndexedBlock { indexed: block.indexed, ..rewritten };
             }
             if let Some(open) = self.open.as_mut().filter(|_| is_last) {
                 *open = Open { last: newest.id(), last_stored: EntryId::MIN };
@@ -316,7 +317,7 @@ impl Entries {
         if self.is_last(first) {
             self.open = None;
         }
-        let Some(block) = self.blocks.remove(&first) else { return };
+        let Some(block) = self.blocks.remove(first) else { return };
         self.counters.length = self.counters.length.saturating_sub(block.meta.live());
         self.counters.bytes = self.counters.bytes.saturating_sub(block.meta.live_bytes.into());
         self.gone.extend(GoneBlock::whole(first, &block));
@@ -326,7 +327,7 @@ impl Entries {
     }
 
     fn is_last(&self, first: EntryId) -> bool {
-        self.blocks.last_key_value().is_some_and(|(last, _)| *last == first)
+        self.blocks.last().is_some_and(|(last, _)| last == first)
     }
 
     /// The data of the open block, if it is this one.
@@ -335,7 +336,7 @@ impl Entries {
     }
 
     fn refresh_first_id(&mut self) {
-        self.counters.first_id = self.blocks.first_key_value().map_or(EntryId::MIN, |(_, b)| b.meta.first_live);
+        self.counters.first_id = self.blocks.first().map_or(EntryId::MIN, |(_, b)| b.meta.first_live);
         self.dirty_head = true;
     }
 
@@ -385,8 +386,8 @@ impl Entries {
 
     /// The blocks that can contain ids from `start` on, oldest first.
     fn blocks_from(&self, start: EntryId) -> impl Iterator<Item = (EntryId, &IndexedBlock)> {
-        let from = self.blocks.range(..=start).next_back().map_or(start, |(first, _)| *first);
-        self.blocks.range(from..).map(|(first, block)| (*first, &**block))
+        let from = self.blocks.containing(start).map_or(start, |(first, _)| first);
+        self.blocks.range(from..)
     }
 
     /// Passes the entries after `after` to `visit`, oldest first, until it returns false.
@@ -420,7 +421,7 @@ impl Entries {
 
     /// Returns what a query needs of the blocks that overlap with a range. Newest first if `reverse`.
     pub(crate) fn plan(&self, start: EntryId, end: EntryId, reverse: bool) -> impl Iterator<Item = PlanPart> {
-        let from = self.blocks.range(..=start).next_back().map_or(start, |(first, _)| *first);
+        let from = self.blocks.containing(start).map_or(start, |(first, _)| first);
         // `range` panics if the end is before the start.
         let mut range = (start <= end).then(|| self.blocks.range(from..=end));
         std::iter::from_fn(move || {
@@ -428,7 +429,7 @@ impl Entries {
             if reverse { range.next_back() } else { range.next() }
         })
         .filter(move |(_, block)| block.meta.last_live >= start && block.meta.first_live <= end)
-        .map(move |(&first, block)| PlanPart {
+        .map(move |(first, block)| PlanPart {
             stored: self.stored_from(start, first, block),
             held: block.held.clone(),
             held_from: block.held_from.into(),
@@ -462,8 +463,8 @@ impl Cursor<'_> {
         let (first, block) = match self.at {
             // The ranges of live ids do not overlap.
             Some((first, block, _)) if block.meta.spans(id) => (first, block),
-            _ => match self.entries.blocks.range(..=id).next_back() {
-                Some((&first, block)) if block.meta.spans(id) => (first, &**block),
+            _ => match self.entries.blocks.containing(id) {
+                Some((first, block)) if block.meta.spans(id) => (first, block),
                 _ => return Ok(None),
             },
         };
@@ -503,9 +504,9 @@ impl Entries {
         self.gone.truncate(gone);
         for (first, block) in blocks {
             match block {
-                Some(block) => self.blocks.insert(first, Box::new(block)),
-                None => self.blocks.remove(&first),
-            };
+                Some(block) => self.blocks.insert(first, block),
+                None => drop(self.blocks.remove(first)),
+            }
         }
     }
 }

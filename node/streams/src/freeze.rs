@@ -8,7 +8,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
+use minicbor::Encode;
 
 use crate::block::{Block, BlockKey};
 use crate::codec;
@@ -21,6 +22,9 @@ use crate::producers::{self, Record};
 use crate::rows::{DeletedRow, RowKey};
 use crate::session::{self, SessionHead, SessionRecord};
 use crate::stream::{Stream, StreamHead};
+
+/// The size of an allocation that small values share.
+const VALUES_BYTES: usize = 16 << 10;
 
 type SharedPage = Arc<Vec<Pending>>;
 
@@ -89,9 +93,22 @@ impl FrozenBody {
 impl Frozen {
     /// Encodes everything that was frozen and frees the memory of deleted streams. Takes a long time: not under a lock.
     pub fn into_rows(self) -> FrozenRows {
-        let (mut rows, mut bodies) = (Rows(Vec::new()), Vec::new());
-        for piece in self.pieces {
-            piece.list(&mut rows, &mut bodies);
+        let mut pieces = self.pieces;
+        let count = |piece: &Piece| piece.heads.len() + piece.index.len() + piece.bodies.len() + piece.groups.len();
+        let mut rows = Rows::with_capacity(pieces.iter().map(count).sum());
+        // Deletions first: rows that were created again under the same key overwrite them.
+        pieces.iter_mut().for_each(|piece| piece.list_deletions(&mut rows));
+        // One kind after the other, which leaves little to sort.
+        for (name, head) in pieces.iter_mut().flat_map(|piece| std::mem::take(&mut piece.heads)) {
+            rows.put_encoded(RowKey::stream(&name), &head);
+        }
+        for (stream, first, row) in pieces.iter_mut().flat_map(|piece| std::mem::take(&mut piece.index)) {
+            rows.put_encoded(RowKey::block_index(stream, first), &row);
+        }
+        let bodies: Vec<_> = pieces.iter_mut().flat_map(|piece| std::mem::take(&mut piece.bodies)).collect();
+        pieces.into_iter().for_each(|piece| piece.list_others(&mut rows));
+        for FrozenBody { key, written_from, held_from, entries } in &bodies {
+            rows.put(RowKey::body(key, *written_from), entries.row_from((written_from - held_from) as usize));
         }
         FrozenRows { rows: rows.into_sorted(), bodies }
     }
@@ -112,29 +129,23 @@ impl Piece {
         self.rows.push((key, value));
     }
 
-    fn list(self, rows: &mut Rows, bodies: &mut Vec<FrozenBody>) {
-        // Deletions first: rows that were created again under the same key overwrite them.
-        for (stream, blocks) in self.gone_blocks {
+    fn list_deletions(&mut self, rows: &mut Rows) {
+        for (stream, blocks) in std::mem::take(&mut self.gone_blocks) {
             blocks.iter().for_each(|block| block.list(stream, rows));
         }
-        for (stream, groups) in self.gone_groups {
+        for (stream, groups) in std::mem::take(&mut self.gone_groups) {
             groups.into_iter().for_each(|(name, group)| list_group(stream, &name, &group, rows));
         }
-        for (incarnation, stream) in self.gone_streams.into_iter().flatten() {
+        for (incarnation, stream) in std::mem::take(&mut self.gone_streams).into_iter().flatten() {
             list_stream(incarnation, &stream, rows);
         }
-        rows.0.extend(self.rows);
-        for (name, head) in self.heads {
-            rows.put(RowKey::stream(&name), codec::encode(&head));
-        }
-        for (stream, first, row) in self.index {
-            rows.put(RowKey::block_index(stream, first), codec::encode(&row));
-        }
-        for FrozenBody { key, written_from, held_from, entries } in &self.bodies {
-            rows.put(RowKey::body(key, *written_from), entries.row_from((written_from - held_from) as usize));
-        }
+    }
+
+    /// Lists all rows but deletions, heads of streams, and blocks.
+    fn list_others(self, rows: &mut Rows) {
+        rows.rows.extend(self.rows);
         for (stream, name, head) in self.groups {
-            rows.put(RowKey::group(stream, &name), codec::encode(&head));
+            rows.put_encoded(RowKey::group(stream, &name), &head);
         }
         for (group, number, consumer) in self.consumers {
             rows.put_or_delete(RowKey::consumer(group, number), consumer.map(|row| codec::encode(&row)));
@@ -151,14 +162,13 @@ impl Piece {
         for (session, page, records) in self.replies {
             rows.put_or_delete(RowKey::replies(session, page), session::encode_page(&records));
         }
-        bodies.extend(self.bodies);
     }
 }
 
 fn list_stream(incarnation: u64, stream: &Stream, rows: &mut Rows) {
     // The heads of its groups are among the rows of a deleted stream.
     let gone = stream.gone_groups().iter().map(|(_, group)| group);
-    for group in stream.groups.values().chain(gone).filter(|group| group.is_stored()) {
+    for group in stream.groups.values().map(|group| &**group).chain(gone).filter(|group| group.is_stored()) {
         rows.put(RowKey::deleted(group.incarnation()), codec::encode(&DeletedRow {}));
     }
     if stream.is_stored() {
@@ -176,24 +186,44 @@ fn list_group(stream: u64, name: &GroupName, group: &Group, rows: &mut Rows) {
 
 /// Rows to write or, if `None`, to delete. If a key occurs several times, the last one applies.
 #[derive(Debug)]
-pub(crate) struct Rows(Vec<(RowKey, Option<Bytes>)>);
+pub(crate) struct Rows {
+    rows: Vec<(RowKey, Option<Bytes>)>,
+    /// The value that is being encoded.
+    encoded: Vec<u8>,
+    /// Small values share allocations.
+    values: BytesMut,
+}
 
 impl Rows {
+    fn with_capacity(rows: usize) -> Rows {
+        Rows { rows: Vec::with_capacity(rows), encoded: Vec::new(), values: BytesMut::new() }
+    }
+
+    fn put_encoded(&mut self, key: RowKey, value: &impl Encode<()>) {
+        self.encoded.clear();
+        self.encoded = codec::encode_into(std::mem::take(&mut self.encoded), value);
+        if self.values.capacity() < self.encoded.len() {
+            self.values = BytesMut::with_capacity(VALUES_BYTES);
+        }
+        self.values.extend_from_slice(&self.encoded);
+        self.rows.push((key, Some(self.values.split().freeze())));
+    }
+
     fn put(&mut self, key: RowKey, value: impl Into<Bytes>) {
-        self.0.push((key, Some(value.into())));
+        self.rows.push((key, Some(value.into())));
     }
 
     pub(crate) fn delete(&mut self, key: RowKey) {
-        self.0.push((key, None));
+        self.rows.push((key, None));
     }
 
     fn put_or_delete(&mut self, key: RowKey, value: Option<Vec<u8>>) {
-        self.0.push((key, value.map(Bytes::from)));
+        self.rows.push((key, value.map(Bytes::from)));
     }
 
     /// In key order, each key once.
     fn into_sorted(self) -> Vec<(RowKey, Option<Bytes>)> {
-        let Rows(mut rows) = self;
+        let mut rows = self.rows;
         // The sort is stable, so the last entry of a key stays the last.
         rows.sort_by(|(a, _), (b, _)| a.cmp(b));
         rows.dedup_by(|later, earlier| {

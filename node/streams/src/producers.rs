@@ -83,6 +83,11 @@ fn page_of(number: u64) -> u64 {
 }
 
 impl Producers {
+    /// Creates the producers of a stream without keys.
+    pub(crate) fn with_counters(counters: ProducerCounters) -> Producers {
+        Producers { counters, ..Producers::default() }
+    }
+
     /// Number of producers with at least one key.
     pub(crate) fn len(&self) -> usize {
         self.by_producer.len()

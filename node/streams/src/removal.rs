@@ -4,7 +4,6 @@ use minicbor::{Decode, Encode};
 
 use crate::block::{BlockError, Blocks};
 use crate::entry_id::EntryId;
-use crate::group::Group;
 use crate::names::GroupName;
 use crate::node_size::{NodeSize, Nodes};
 use crate::stream::Stream;
@@ -179,8 +178,8 @@ impl Stream {
 
     /// Removes the entry from the pending entries of all groups.
     fn forget(&mut self, id: EntryId) {
-        let holds = |(name, group): (&GroupName, &Group)| group.pending().get(id).map(|_| name.clone());
-        let holders: Vec<GroupName> = self.groups.iter().filter_map(holds).collect();
+        let holders = self.groups.iter().filter(|(_, group)| group.pending().get(id).is_some());
+        let holders: Vec<GroupName> = holders.map(|(name, _)| name.clone()).collect();
         for name in holders {
             if let Some((_, group)) = self.with_group(&name) {
                 group.remove_pending(id);
@@ -192,6 +191,7 @@ impl Stream {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::group::Group;
     use crate::limits::TRIM_SCAN_MAX;
     use crate::*;
 
@@ -272,7 +272,7 @@ mod tests {
                 })
                 .unwrap();
             let pending_of = |group: &Group| group.pending().iter_from(EntryId::MIN).map(|p| p.id.ms).collect();
-            (entries, stream.groups.values().map(pending_of).collect())
+            (entries, stream.groups.values().map(|group| pending_of(group)).collect())
         }
 
         fn last_change_index(&self) -> u64 {

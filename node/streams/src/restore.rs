@@ -1,174 +1,194 @@
-//! Builds the state from its rows, in any order. Rows that contradict each other are an error: the node then moves the
-//! store aside and rebuilds it.
+//! Builds the state from its rows, in the order of their keys. Each row goes to its place at once, so a restart needs no more
+//! memory than the state. Rows that contradict each other are an error: the node then moves the store aside and rebuilds it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
 use crate::codec;
-use crate::entries::{Entries, IndexRow};
-use crate::entry_id::EntryId;
 use crate::error::{DecodeError, RestoreError};
 use crate::group::Group;
-use crate::names::{GroupName, StreamName};
+use crate::names::GroupName;
 use crate::producers::Producers;
 use crate::rows::{Row, RowKey};
-use crate::state::{Meta, NodeRecord, State};
+use crate::state::{NodeRecord, State};
 use crate::stream::{Stream, StreamHead};
 
-/// The rows by kind: some can only be processed after others.
-#[derive(Default)]
-struct Parts {
-    meta: Option<Meta>,
-    nodes: Vec<NodeRecord>,
-    heads: BTreeMap<StreamName, StreamHead>,
-    blocks: BTreeMap<u64, BTreeMap<EntryId, IndexRow>>,
-    producers: BTreeMap<u64, BTreeMap<u64, Bytes>>,
-    groups: BTreeMap<(u64, GroupName), Group>,
-    consumers: BTreeMap<(u64, u64), Bytes>,
-    pages: BTreeMap<(u64, EntryId), Bytes>,
-    sessions: BTreeMap<u64, Bytes>,
-    replies: BTreeMap<(u64, u64), Bytes>,
-    users: BTreeMap<String, Bytes>,
-    /// Incarnations of deleted streams and groups.
-    dead: BTreeSet<u64>,
+/// Why a row was not restored.
+enum Problem {
+    Undecodable(DecodeError),
+    Inconsistent(String),
 }
 
-impl State {
-    /// Builds the state from its rows. Bodies of blocks are ignored and can be omitted. Without any rows, this is the
-    /// state before the first command.
-    pub fn restore<E>(rows: impl IntoIterator<Item = Result<(RowKey, Bytes), E>>) -> Result<State, RestoreError<E>> {
-        let mut parts = Parts::default();
-        let mut is_empty = true;
-        for row in rows {
-            let (key, value) = row.map_err(RestoreError::Source)?;
-            is_empty = false;
-            parts.add(&key, value).map_err(|error| RestoreError::Row { key: format!("{key:?}"), error })?;
-        }
-        if is_empty {
-            return Ok(State::new());
-        }
-        parts.assemble().map_err(|problem| RestoreError::Inconsistent { problem })
+impl From<DecodeError> for Problem {
+    fn from(error: DecodeError) -> Self {
+        Self::Undecodable(error)
     }
 }
 
-impl Parts {
-    fn add(&mut self, key: &RowKey, value: Bytes) -> Result<(), DecodeError> {
-        let row = key.parse().ok_or_else(|| DecodeError::Malformed { problem: "unknown kind of key".to_owned() })?;
+impl From<String> for Problem {
+    fn from(problem: String) -> Self {
+        Self::Inconsistent(problem)
+    }
+}
+
+#[derive(Default)]
+struct Restorer {
+    /// `None` before the meta row, which is the first.
+    state: Option<State>,
+    /// The stream and the name of each group by its incarnation, which is all that consumers and pending entries have of it.
+    groups: BTreeMap<u64, (u64, GroupName)>,
+    /// The pages of idempotency keys of one stream, with its incarnation.
+    producers: Option<(u64, BTreeMap<u64, Bytes>)>,
+    /// Incarnations of streams and groups that have rows but no head. These rows are garbage if a later row says so.
+    orphans: BTreeMap<u64, &'static str>,
+}
+
+impl State {
+    /// Builds the state from its rows, which must be in the order of their keys. Bodies of blocks are ignored and can be
+    /// omitted. Without any rows, this is the state before the first command.
+    pub fn restore<E>(rows: impl IntoIterator<Item = Result<(RowKey, Bytes), E>>) -> Result<State, RestoreError<E>> {
+        let mut restorer = Restorer::default();
+        let mut inconsistency = None;
+        for row in rows {
+            let (key, value) = row.map_err(RestoreError::Source)?;
+            let undecodable = |error| RestoreError::Row { key: format!("{key:?}"), error };
+            let unknown = || undecodable(DecodeError::Malformed { problem: "unknown kind of key".to_owned() });
+            let row = key.parse().ok_or_else(unknown)?;
+            // A row of an unknown kind may still follow. It would explain the inconsistency: a newer version wrote the rows.
+            if inconsistency.is_none() {
+                match restorer.add(row, value) {
+                    Ok(()) => {}
+                    Err(Problem::Undecodable(error)) => return Err(undecodable(error)),
+                    Err(Problem::Inconsistent(problem)) => inconsistency = Some(problem),
+                }
+            }
+        }
+        inconsistency.map_or_else(|| restorer.finish(), Err).map_err(|problem| RestoreError::Inconsistent { problem })
+    }
+}
+
+impl Restorer {
+    fn add(&mut self, row: Row, value: Bytes) -> Result<(), Problem> {
+        let state = match (&mut self.state, &row) {
+            (Some(state), _) => state,
+            (None, Row::Meta) => {
+                self.state = Some(State::from_meta(codec::decode(&value)?));
+                return Ok(());
+            }
+            (None, _) => return Err("no meta row".to_owned().into()),
+        };
         match row {
-            Row::Meta => self.meta = Some(codec::decode(&value)?),
+            Row::Meta => return Err("a second meta row".to_owned().into()),
             Row::Node { node_id } => {
                 let node: NodeRecord = codec::decode(&value)?;
                 if node.node_id != node_id {
-                    return Err(DecodeError::Malformed { problem: "the key belongs to another node".to_owned() });
+                    return Err(DecodeError::Malformed { problem: "the key belongs to another node".to_owned() }.into());
                 }
-                self.nodes.push(node);
+                state.restore_node(node);
             }
             Row::Stream { name } => {
-                self.heads.insert(name, codec::decode(&value)?);
+                let head: StreamHead = codec::decode(&value)?;
+                if !state.streams.restore_stream(Stream::restored(name, &head)) {
+                    let incarnation = head.incarnation;
+                    return Err(
+                        format!("incarnation {incarnation} of a stream is a duplicate or was never given").into()
+                    );
+                }
             }
-            Row::BlockIndex { stream, first } => {
-                self.blocks.entry(stream).or_default().insert(first, codec::decode(&value)?);
-            }
-            Row::Producers { stream, page } => {
-                self.producers.entry(stream).or_default().insert(page, value);
-            }
-            Row::Group { stream, name } => {
-                self.groups.insert((stream, name), Group::restore(&value)?);
-            }
+            Row::BlockIndex { stream, first } => match state.streams.restoring(stream) {
+                Some(stream) => {
+                    let restored = stream.entries.restore_block(first, codec::decode(&value)?);
+                    restored.map_err(|error| format!("stream {:?}: {error}", stream.name()))?;
+                }
+                None => drop(self.orphans.insert(stream, "blocks of stream")),
+            },
+            Row::Group { stream, name } => match state.streams.restoring(stream) {
+                Some(found) => {
+                    let group = Group::restore(&value)?;
+                    if let Some((_, other)) = self.groups.insert(group.incarnation(), (stream, name.clone())) {
+                        return Err(format!("another group has the same incarnation as {other:?}").into());
+                    }
+                    found.groups.insert(name, Box::new(group));
+                }
+                None => drop(self.orphans.insert(stream, "a group of stream")),
+            },
             Row::Consumer { group, consumer } => {
-                self.consumers.insert((group, consumer), value);
+                self.add_to_group(group, "consumer of group", |group| group.restore_consumer(consumer, &value))?;
             }
             Row::Pending { group, from } => {
-                self.pages.insert((group, from), value);
+                self.add_to_group(group, "pending entries of group", |group| group.restore_page(from, &value))?;
             }
             Row::Session { session } => {
-                self.sessions.insert(session, value);
+                state.sessions.restore(session, &value).map_err(|error| format!("session {session}: {error}"))?;
             }
             Row::Replies { session, page } => {
-                self.replies.insert((session, page), value);
+                let restored = state.sessions.restore_page(session, page, &value);
+                restored.map_err(|error| format!("session {session}: {error}"))?;
             }
-            Row::User { name } => {
-                self.users.insert(name, value);
+            Row::Producers { stream, page } => {
+                if self.producers.as_ref().is_some_and(|(other, _)| *other != stream) {
+                    self.finish_producers()?;
+                }
+                self.producers.get_or_insert((stream, BTreeMap::new())).1.insert(page, value);
             }
             Row::Deleted { incarnation } => {
-                self.dead.insert(incarnation);
+                if let Some(stream) = state.streams.restoring(incarnation) {
+                    return Err(format!("stream {:?} exists although it is marked as deleted", stream.name()).into());
+                }
+                if let Some((_, name)) = self.groups.get(&incarnation) {
+                    return Err(format!("group {name:?} exists although it is marked as deleted").into());
+                }
+                self.finish_producers()?;
+                self.orphans.remove(&incarnation);
+            }
+            Row::User { name } => {
+                state.users.restore(&name, &value).map_err(|error| format!("user {name:?}: {error}"))?;
             }
             Row::ObsoleteBlocks { .. } | Row::Body { .. } => {}
         }
         Ok(())
     }
 
-    /// Removes the rows that deleted streams and groups have left.
-    fn remove_garbage(&mut self) -> Result<(), String> {
-        let dead = &self.dead;
-        if let Some((name, _)) = self.heads.iter().find(|(_, head)| dead.contains(&head.incarnation)) {
-            return Err(format!("stream {name:?} exists although it is marked as deleted"));
+    /// Passes the group with this incarnation to `add`. `what` describes the row, in case there is no such group.
+    fn add_to_group(
+        &mut self,
+        incarnation: u64,
+        what: &'static str,
+        add: impl FnOnce(&mut Group) -> Result<(), DecodeError>,
+    ) -> Result<(), String> {
+        let found = self.groups.get(&incarnation).and_then(|(stream, name)| {
+            Some((name, self.state.as_mut()?.streams.restoring(*stream)?.groups.get_mut(name)?))
+        });
+        match found {
+            Some((name, group)) => add(group).map_err(|error| format!("group {name:?}: {error}"))?,
+            None => drop(self.orphans.insert(incarnation, what)),
         }
-        self.blocks.retain(|stream, _| !dead.contains(stream));
-        self.producers.retain(|stream, _| !dead.contains(stream));
-        self.groups.retain(|(stream, _), _| !dead.contains(stream));
-        self.consumers.retain(|(group, _), _| !dead.contains(group));
-        self.pages.retain(|(group, _), _| !dead.contains(group));
-        match self.groups.iter().find(|(_, group)| dead.contains(&group.incarnation())) {
-            Some(((_, name), _)) => Err(format!("group {name:?} exists although it is marked as deleted")),
-            None => Ok(()),
-        }
+        Ok(())
     }
 
-    fn assemble(mut self) -> Result<State, String> {
-        self.remove_garbage()?;
-        let meta = self.meta.ok_or("no meta row")?;
-        let mut state = State::from_meta(meta, self.nodes);
-        for (name, head) in self.heads {
-            let incarnation = head.incarnation;
-            let wrong = |error| format!("stream {name:?}: {error}");
-            let rows = self.blocks.remove(&incarnation).unwrap_or_default();
-            let entries = Entries::restore(incarnation, head.counters, rows).map_err(wrong)?;
-            let pages = self.producers.remove(&incarnation).unwrap_or_default();
-            let producers = Producers::restore(head.producers, pages).map_err(wrong)?;
-            if !state.streams.restore_stream(Stream::restored(name.clone(), &head, entries, producers)) {
-                return Err(format!("incarnation {incarnation} of a stream is a duplicate or was never given"));
-            }
-        }
-        if let Some(stream) = self.blocks.keys().chain(self.producers.keys()).next() {
-            return Err(format!("blocks or idempotency keys of stream {stream}, which does not exist"));
-        }
+    /// Passes the collected pages of idempotency keys to their stream.
+    fn finish_producers(&mut self) -> Result<(), String> {
+        let (Some((incarnation, pages)), Some(state)) = (self.producers.take(), &mut self.state) else { return Ok(()) };
+        let Some(stream) = state.streams.restoring(incarnation) else {
+            self.orphans.insert(incarnation, "idempotency keys of stream");
+            return Ok(());
+        };
+        let name = stream.name().clone();
+        let restored = Producers::restore(stream.producers.counters(), pages);
+        stream.producers = restored.map_err(|error| format!("stream {name:?}: {error}"))?;
+        state.streams.refresh_retained(&name);
+        Ok(())
+    }
 
-        // Consumers and pages identify their group by its incarnation only.
-        let mut groups: BTreeMap<u64, (u64, GroupName, Group)> = BTreeMap::new();
-        for ((stream, name), group) in self.groups {
-            if let Some((_, other, _)) = groups.insert(group.incarnation(), (stream, name, group)) {
-                return Err(format!("another group has the same incarnation as {other:?}"));
-            }
+    fn finish(mut self) -> Result<State, String> {
+        self.finish_producers()?;
+        if let Some((incarnation, what)) = self.orphans.first_key_value() {
+            return Err(format!("{what} {incarnation}, which does not exist"));
         }
-        for ((group, number), row) in self.consumers {
-            let (_, name, group) =
-                groups.get_mut(&group).ok_or_else(|| format!("consumer of group {group}, which does not exist"))?;
-            group.restore_consumer(number, &row).map_err(|error| format!("group {name:?}: {error}"))?;
-        }
-        for ((group, from), row) in self.pages {
-            let (_, name, group) = groups
-                .get_mut(&group)
-                .ok_or_else(|| format!("pending entries of group {group}, which does not exist"))?;
-            group.restore_page(from, &row).map_err(|error| format!("group {name:?}: {error}"))?;
-        }
-        for (stream, name, group) in groups.into_values() {
-            let stream = state
-                .streams
-                .restoring(stream)
-                .ok_or_else(|| format!("the stream of group {name:?} does not exist"))?;
-            stream.groups.insert(name, group);
-        }
-
-        for (session, row) in self.sessions {
-            state.sessions.restore(session, &row).map_err(|error| format!("session {session}: {error}"))?;
-        }
-        for ((session, page), row) in self.replies {
-            state.sessions.restore_page(session, page, &row).map_err(|error| format!("session {session}: {error}"))?;
-        }
-        for (name, row) in self.users {
-            state.users.restore(&name, &row).map_err(|error| format!("user {name:?}: {error}"))?;
+        let mut state = self.state.unwrap_or_default();
+        for stream in state.streams.all_restoring() {
+            stream.entries.finish_restore().map_err(|error| format!("stream {:?}: {error}", stream.name()))?;
         }
         Ok(state)
     }

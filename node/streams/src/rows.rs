@@ -17,6 +17,7 @@
 //!  11 deleted         | incarnation: 8                              a deleted stream or group
 //!  12 obsolete blocks | number: 8                                   keys of bodies to delete
 //!  13 user            | name
+//! 239 reserved for the node's store
 //! 240 block body      | stream: 8 | first ms: 8 | first seq: 8 | version: 8
 //! 240 part of a body  | stream: 8 | first ms: 8 | first seq: 8 | version: 8 | position: 4
 //! ```
@@ -315,7 +316,8 @@ pub fn in_new_cluster(
 }
 
 fn numbers(kind: u8, numbers: &[u64]) -> RowKey {
-    let mut key = Vec::with_capacity(1 + 8 * numbers.len());
+    // With space for the position in the key of a body.
+    let mut key = Vec::with_capacity(1 + 8 * numbers.len() + 4);
     key.push(kind);
     for number in numbers {
         key.extend_from_slice(&number.to_be_bytes());

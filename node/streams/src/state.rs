@@ -326,8 +326,8 @@ impl State {
         self.streams.iter_from("").map(|(_, stream)| stream.entries.counters().bytes).sum()
     }
 
-    /// Starts to take all changes since the last freeze, as of now; later commands do not affect them. Fast for any
-    /// number of changes, so that commands need not wait. A freeze must be completed with [`State::continue_freeze`],
+    /// Starts to take all changes since the last freeze, as of now; later commands do not affect them. It only sorts
+    /// the numbers of the changed streams, so commands wait some milliseconds at most. A freeze must be completed with [`State::continue_freeze`],
     /// or its changes are lost.
     pub fn begin_freeze(&mut self) {
         let mut frozen = Piece::default();
@@ -391,9 +391,12 @@ impl State {
     }
 
     /// Starts to restore a state from its rows.
-    pub(crate) fn from_meta(meta: Meta, nodes: Vec<NodeRecord>) -> State {
-        let nodes = nodes.into_iter().map(|node| (node.node_id, node)).collect();
+    pub(crate) fn from_meta(meta: Meta) -> State {
         let users = Users::restored(meta.users_changed_at.unwrap_or_default());
-        State { streams: Streams::restore(meta.incarnations), users, meta, nodes, ..State::default() }
+        State { streams: Streams::restore(meta.incarnations), users, meta, ..State::default() }
+    }
+
+    pub(crate) fn restore_node(&mut self, node: NodeRecord) {
+        self.nodes.insert(node.node_id, node);
     }
 }

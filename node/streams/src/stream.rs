@@ -23,7 +23,8 @@ pub(crate) struct Stream {
     incarnation: u64,
     name: StreamName,
     pub(crate) entries: Entries,
-    pub(crate) groups: BTreeMap<GroupName, Group>,
+    /// Boxed, since a node of the map has space for eleven values, and most streams have few groups.
+    pub(crate) groups: BTreeMap<GroupName, Box<Group>>,
     /// Idempotency keys by producer.
     pub(crate) producers: Producers,
     settings: Settings,
@@ -100,12 +101,12 @@ impl Stream {
         }
     }
 
-    /// Creates a stream from its rows; its groups are added later.
-    pub(crate) fn restored(name: StreamName, head: &StreamHead, entries: Entries, producers: Producers) -> Stream {
+    /// Creates a stream from its head row; its blocks, groups and idempotency keys are added later.
+    pub(crate) fn restored(name: StreamName, head: &StreamHead) -> Stream {
         let &StreamHead { incarnation, config, last_change_index, .. } = head;
         Stream {
-            entries,
-            producers,
+            entries: Entries::restore(incarnation, head.counters),
+            producers: Producers::with_counters(head.producers),
             settings: Settings { config, last_change_index },
             dirty_head: false,
             stored: true,
@@ -174,7 +175,7 @@ impl Stream {
             journal.undo.push(Undo::Created(name.clone()));
         }
         self.dirty_groups.insert(name.clone());
-        self.groups.insert(name, group);
+        self.groups.insert(name, Box::new(group));
     }
 
     /// Deletes a group; false if it does not exist.
@@ -183,7 +184,7 @@ impl Stream {
         if let Some(journal) = &mut self.journal {
             journal.undo.push(Undo::Deleted);
         }
-        self.gone_groups.push((name.clone(), group));
+        self.gone_groups.push((name.clone(), *group));
         true
     }
 }
@@ -228,7 +229,7 @@ impl Stream {
                 }
                 Undo::Deleted => {
                     if let Some((name, group)) = self.gone_groups.pop() {
-                        self.groups.insert(name, group);
+                        self.groups.insert(name, Box::new(group));
                     }
                 }
                 Undo::Opened(name) => {

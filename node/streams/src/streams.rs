@@ -126,7 +126,7 @@ impl Streams {
     /// Refuses with `GroupNotFound` if the stream or the group does not exist.
     pub(crate) fn find_group(&self, stream: &StreamName, group: &GroupName) -> Result<(&Stream, &Group), Refusal> {
         self.get(stream)
-            .and_then(|found| Some((found, found.groups.get(group)?)))
+            .and_then(|found| Some((found, &**found.groups.get(group)?)))
             .ok_or_else(|| group_not_found(stream, group))
     }
 
@@ -306,6 +306,8 @@ impl Streams {
         self.changes.taken = piece.into();
         self.changes.freeze += 1;
         self.changes.awaiting = std::mem::take(&mut self.changes.dirty);
+        // Taken from the end, so the rows come in the order of their keys, and the streams in their order in memory.
+        self.changes.awaiting.sort_unstable_by(|a, b| b.cmp(a));
         self.changes.dirty_bytes = 0;
     }
 
@@ -313,7 +315,7 @@ impl Streams {
     pub(crate) fn continue_freeze(&mut self, streams_max: usize) -> Option<Frozen> {
         let from = self.changes.awaiting.len().saturating_sub(streams_max);
         let mut deleted_together: Vec<_> = self.gone.iter_mut().filter(|gone| 1 < gone.len()).collect();
-        for number in self.changes.awaiting.split_off(from) {
+        for number in self.changes.awaiting.split_off(from).into_iter().rev() {
             // A stream that was deleted during the freeze is as it was when the freeze started, or was taken before.
             let deleted = deleted_together.iter_mut().find_map(|gone| gone.get_mut(&number));
             if let Some(stream) = self.streams.get_mut(&number).or(deleted) {
@@ -352,6 +354,11 @@ impl Streams {
     /// A stream that is being restored.
     pub(crate) fn restoring(&mut self, incarnation: u64) -> Option<&mut Stream> {
         self.streams.get_mut(&incarnation).map(|stream| &mut **stream)
+    }
+
+    /// All streams, while they are being restored.
+    pub(crate) fn all_restoring(&mut self) -> impl Iterator<Item = &mut Stream> {
+        self.streams.values_mut().map(|stream| &mut **stream)
     }
 }
 

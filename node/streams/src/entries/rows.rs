@@ -1,6 +1,5 @@
 //! The rows of a stream's entries: one index row per block, and the rows of its body.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::index::{IndexedBlock, Open};
@@ -25,7 +24,7 @@ impl Entries {
         }
         for first in std::mem::take(&mut self.dirty_blocks) {
             let open = self.open_at(first).map(|open| open.last);
-            let Some(block) = self.blocks.get_mut(&first) else { continue };
+            let Some(block) = self.blocks.get_mut(first) else { continue };
             if let Some(held) = &block.held
                 && u32::from(block.written) < block.meta.entries
             {
@@ -45,7 +44,7 @@ impl Entries {
     /// contained them.
     pub(crate) fn thaw(&mut self, body: &FrozenBody) -> Option<Arc<Block>> {
         let is_last = self.is_last(body.key.first);
-        let block = self.blocks.get_mut(&body.key.first)?;
+        let block = self.blocks.get_mut(body.key.first)?;
         if block.meta.version != body.key.version || u32::from(block.written) < body.written() {
             return None;
         }
@@ -59,7 +58,7 @@ impl Entries {
     /// All rows, with each body in a single one. Does not depend on which entries are in memory or on how bodies are
     /// stored.
     pub(crate) fn all_rows(&self, blocks: &dyn Blocks, frozen: &mut Piece) -> Result<(), BlockError> {
-        for (&first, block) in &self.blocks {
+        for (first, block) in self.blocks.range(..) {
             let open = self.open_at(first).map(|open| open.last);
             frozen.index.push((self.stream, first, IndexRow { meta: block.meta, body: None, open, parts: None }));
             let body = Block::from_entries(self.view(first, block, blocks)?.iter().map(|(_, entry)| entry));
@@ -68,59 +67,58 @@ impl Entries {
         Ok(())
     }
 
-    /// Builds the entries from their rows. `head` contains the counters of the head row, which reveal missing rows.
-    pub(crate) fn restore(
-        stream: u64,
-        head: Counters,
-        rows: BTreeMap<EntryId, IndexRow>,
-    ) -> Result<Entries, DecodeError> {
-        let malformed = |problem: String| DecodeError::Malformed { problem };
-        let mut entries = Entries::new(stream);
-        let count = rows.len();
-        for (n, (first, row)) in rows.into_iter().enumerate() {
-            let meta = row.meta;
-            let in_mask =
-                meta.entries as usize <= BLOCK_ENTRIES && meta.dead.checked_shr(meta.entries).unwrap_or(0) == 0;
-            let in_order = first <= meta.first_live
-                && meta.first_live <= meta.last_live
-                && entries.last_live().is_none_or(|last| last < first);
-            let is_measured = meta.live_bytes <= meta.bytes && (meta.dead != 0 || meta.live_bytes == meta.bytes);
-            let is_numbered = (1..=head.bodies).contains(&meta.version);
-            if !in_mask || !in_order || !is_measured || !is_numbered || meta.live() == 0 {
-                return Err(malformed(format!("the index row of block {first} is inconsistent")));
-            }
-            let (block, open) = row.into_block().map_err(|problem| malformed(format!("block {first}: {problem}")))?;
-            if let Some(open) = open {
-                if n + 1 != count {
-                    return Err(malformed(format!("block {first} is open but not the last")));
-                }
-                // Entries will be appended to this block, so its order matters even if the last entries are deleted.
-                if open.last < meta.last_live || head.last_id < open.last {
-                    return Err(malformed(format!(
-                        "open block {first} does not end before the last id {}",
-                        head.last_id
-                    )));
-                }
-            }
-            entries.open = open;
-            entries.counters.length += meta.live();
-            entries.counters.bytes = entries.counters.bytes.saturating_add(meta.live_bytes.into());
-            entries.blocks.insert(first, Box::new(block));
+    /// Starts to restore the entries from the counters of the head row. The blocks are added later.
+    pub(crate) fn restore(stream: u64, counters: Counters) -> Entries {
+        Entries { counters, ..Entries::new(stream) }
+    }
+
+    /// Adds the next block from its index row.
+    pub(crate) fn restore_block(&mut self, first: EntryId, row: IndexRow) -> Result<(), DecodeError> {
+        let (meta, Counters { bodies, last_id, .. }) = (row.meta, self.counters);
+        let in_mask = meta.entries as usize <= BLOCK_ENTRIES && meta.dead.checked_shr(meta.entries).unwrap_or(0) == 0;
+        let in_order = first <= meta.first_live
+            && meta.first_live <= meta.last_live
+            && self.last_live().is_none_or(|last| last < first);
+        let is_measured = meta.live_bytes <= meta.bytes && (meta.dead != 0 || meta.live_bytes == meta.bytes);
+        let is_numbered = (1..=bodies).contains(&meta.version);
+        if !in_mask || !in_order || !is_measured || !is_numbered || meta.live() == 0 {
+            return Err(malformed(format!("the index row of block {first} is inconsistent")));
         }
-        let Counters { length, bytes, .. } = entries.counters;
+        if let (Some(_), Some((previous, _))) = (self.open, self.blocks.last()) {
+            return Err(malformed(format!("block {previous} is open but not the last")));
+        }
+        let (block, open) = row.into_block().map_err(|problem| malformed(format!("block {first}: {problem}")))?;
+        // Entries will be appended to an open block, so its order matters even if the last entries are deleted.
+        if open.is_some_and(|open| open.last < meta.last_live || last_id < open.last) {
+            return Err(malformed(format!("open block {first} does not end before the last id {last_id}")));
+        }
+        self.open = open;
+        self.blocks.insert(first, block);
+        Ok(())
+    }
+
+    /// Compares the blocks with the counters of the head row, which reveal missing rows.
+    pub(crate) fn finish_restore(&mut self) -> Result<(), DecodeError> {
+        let head = self.counters;
+        let metas = || self.blocks.range(..).map(|(_, block)| block.meta);
+        let length: u64 = metas().map(|meta| meta.live()).sum();
+        let bytes: u64 = metas().map(|meta| u64::from(meta.live_bytes)).sum();
         if (length, bytes) != (head.length, head.bytes) {
             let in_head = format!("{} of {} bytes in the head", head.length, head.bytes);
             return Err(malformed(format!("{length} entries of {bytes} bytes in blocks, {in_head}")));
         }
         // The next entry gets an id after the last id: a smaller last id would violate the order.
-        if entries.last_live().is_some_and(|last| head.last_id < last) {
+        if self.last_live().is_some_and(|last| head.last_id < last) {
             return Err(malformed(format!("last id {} is smaller than that of an entry", head.last_id)));
         }
-        entries.counters = head;
-        entries.refresh_first_id();
-        entries.dirty_head = false;
-        Ok(entries)
+        self.refresh_first_id();
+        self.dirty_head = false;
+        Ok(())
     }
+}
+
+fn malformed(problem: String) -> DecodeError {
+    DecodeError::Malformed { problem }
 }
 
 impl IndexRow {

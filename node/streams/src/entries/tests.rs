@@ -167,7 +167,9 @@ proptest! {
                 Step::Freeze { thaw, restore } => {
                     store.freeze(&mut entries, thaw);
                     prop_assert_eq!(store.orphans(), []);
-                    let restored = Entries::restore(1, *entries.counters(), store.index()).unwrap();
+                    let mut restored = Entries::restore(1, *entries.counters());
+                    store.index().into_iter().for_each(|(first, row)| restored.restore_block(first, row).unwrap());
+                    restored.finish_restore().unwrap();
                     prop_assert_eq!(&all_rows(&entries, &store), &all_rows(&restored, &store));
                     if restore {
                         entries = restored;
