@@ -32,6 +32,11 @@ pub trait File: Send + Sync {
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()>;
     /// Truncates the file, or extends it with zeros.
     fn set_len(&self, len: u64) -> io::Result<()>;
+    /// Extends the file with zeros to this length and reserves their disk space, without writing them. Returns false if the
+    /// system cannot do that.
+    fn allocate(&self, _len: u64) -> io::Result<bool> {
+        Ok(false)
+    }
     /// Length in bytes.
     fn len(&self) -> io::Result<u64>;
     fn is_empty(&self) -> io::Result<bool> {
@@ -123,6 +128,20 @@ impl File for RealFile {
     }
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.0.set_len(len)
+    }
+    #[cfg(target_os = "linux")]
+    fn allocate(&self, len: u64) -> io::Result<bool> {
+        let len = libc::off_t::try_from(len).map_err(io::Error::other)?;
+        // SAFETY: the file is open.
+        if unsafe { libc::fallocate(std::os::fd::AsRawFd::as_raw_fd(&self.0), 0, 0, len) } == 0 {
+            return Ok(true);
+        }
+        let error = io::Error::last_os_error();
+        if matches!(error.raw_os_error(), Some(libc::EOPNOTSUPP | libc::ENOSYS | libc::EINTR)) {
+            Ok(false)
+        } else {
+            Err(error)
+        }
     }
     fn len(&self) -> io::Result<u64> {
         Ok(self.0.metadata()?.len())

@@ -18,13 +18,16 @@ use super::index::Place;
 use super::janitor::Chores;
 use super::queue::{Change, Chunk, Failure, Queue};
 use super::scrub::Registry;
-use super::segment::{SEGMENT_HEADER, Segment};
+use super::segment::{Fill, SEGMENT_HEADER, Segment};
 use super::walk::Part;
 use crate::types::{LogId, Vote};
 use crate::world::{FlushTask, World, is_disk_full};
 
 /// Time between two attempts to create a segment on a full disk.
 const DISK_FULL_RETRY: Duration = Duration::from_millis(250);
+
+/// From this average size of batches on, writing zeros to a new segment costs more than the metadata of each sync.
+const LARGE_BATCH_BYTES: u64 = 64 << 10;
 
 /// The durable state of a group, which each new segment repeats.
 #[derive(Debug, Clone, Default)]
@@ -86,6 +89,8 @@ pub(super) struct Files {
     pub(super) end: u64,
     /// Number of the next batch.
     pub(super) next_batch: u64,
+    /// The number of the first batch that this process has written to the active segment.
+    first_batch: u64,
     pub(super) groups: BTreeMap<u32, Durable>,
     pub(super) chores: Arc<Chores>,
     pub(super) counters: Arc<Counters>,
@@ -106,7 +111,17 @@ impl Files {
         for used in sealed.iter().chain([&active]) {
             registry.add(&used.segment);
         }
-        Self { sealed, active, end, next_batch, groups, chores, counters: Arc::default(), registry }
+        Self {
+            sealed,
+            active,
+            end,
+            next_batch,
+            first_batch: next_batch,
+            groups,
+            chores,
+            counters: Arc::default(),
+            registry,
+        }
     }
 
     /// Writes a batch whose frames start at byte [`BATCH_HEADER`] of `bytes`. All earlier batches must be on stable
@@ -155,11 +170,13 @@ impl Files {
         self.registry.add(&next.segment);
         let sealed = std::mem::replace(&mut self.active, next);
         self.sealed.push_back(sealed);
+        let batches = self.next_batch - std::mem::replace(&mut self.first_batch, self.next_batch);
+        let fill = if LARGE_BATCH_BYTES * batches <= self.end { Fill::Allocate } else { Fill::Write };
         self.end = SEGMENT_HEADER;
         self.write_here(&mut state)?;
         self.sync()?;
         // Not earlier: an unused segment may only follow one that has a batch.
-        self.chores.prepare(self.active.segment.sequence + 1);
+        self.chores.prepare(self.active.segment.sequence + 1, fill);
         Ok(())
     }
 

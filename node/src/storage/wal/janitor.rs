@@ -12,13 +12,13 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-use super::segment::{self, Segment, SegmentHeader};
+use super::segment::{self, Fill, Segment, SegmentHeader};
 use crate::world::{FlushTask, World, is_disk_full};
 
 /// The state of the next segment.
 enum Next {
     Nothing,
-    Wanted(u64),
+    Wanted(u64, Fill),
     Ready(io::Result<Segment>),
 }
 
@@ -80,7 +80,7 @@ impl Chores {
     }
 
     /// Creates a segment. Reuses a spare file if there is one of this size.
-    fn make(&self, sequence: u64, size: u64) -> io::Result<Segment> {
+    fn make(&self, sequence: u64, size: u64, fill: Fill) -> io::Result<Segment> {
         let fs = &*self.world.fs;
         let header = SegmentHeader { sequence, salt: self.world.random.next_u64(), size };
         let spare = if size == self.segment_bytes { self.lock().spares.pop() } else { None };
@@ -93,12 +93,12 @@ impl Chores {
                 }
             }
         }
-        segment::create(fs, &self.directory, &header)
+        segment::create(fs, &self.directory, &header, fill)
     }
 
     /// Asks the janitor to create segment `sequence`.
-    pub(super) fn prepare(&self, sequence: u64) {
-        self.lock().next = Next::Wanted(sequence);
+    pub(super) fn prepare(&self, sequence: u64, fill: Fill) {
+        self.lock().next = Next::Wanted(sequence, fill);
         self.changed.notify_all();
     }
 
@@ -106,7 +106,7 @@ impl Chores {
     /// After an error for which [`is_disk_full`] is true, this may be called again.
     pub(super) fn segment(&self, sequence: u64, size: u64) -> io::Result<Segment> {
         let mut state = self.lock();
-        while state.is_running && matches!(state.next, Next::Wanted(_)) {
+        while state.is_running && matches!(state.next, Next::Wanted(..)) {
             state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
         let ready = std::mem::replace(&mut state.next, Next::Nothing);
@@ -114,7 +114,7 @@ impl Chores {
         match ready {
             Next::Ready(Ok(segment)) if segment.sequence == sequence && size <= segment.size => Ok(segment),
             Next::Ready(Err(error)) if !is_disk_full(&error) => Err(error),
-            _ => self.make(sequence, size.max(self.segment_bytes)),
+            _ => self.make(sequence, size.max(self.segment_bytes), Fill::Write),
         }
     }
 
@@ -212,11 +212,11 @@ impl FlushTask for Janitor {
         while !state.closed {
             // A retired segment is handled first if its file can become the next segment.
             let first_retire = state.spares.is_empty() && state.has_retired();
-            if let Next::Wanted(sequence) = state.next
+            if let Next::Wanted(sequence, fill) = state.next
                 && !first_retire
             {
                 drop(state);
-                let made = chores.make(sequence, chores.segment_bytes);
+                let made = chores.make(sequence, chores.segment_bytes, fill);
                 state = chores.lock();
                 state.next = Next::Ready(made);
                 chores.changed.notify_all();

@@ -8,8 +8,8 @@
 //!
 //! # Format
 //! All numbers are little-endian. A *segment* is a file `<sequence, 16 hex digits>.wal` of fixed size. It is written in
-//! full and synced, with its name, before it is used, so the sync of a batch has no metadata to write. A new segment is
-//! either a new file full of zeros or the file of a purged segment: that one is renamed to `<sequence>.spare` when it
+//! full and synced, with its name, before it is used, so the sync of a batch has no metadata to write; only while batches
+//! are large, a new file is allocated instead. A new segment is either a new file full of zeros or the file of a purged segment: that one is renamed to `<sequence>.spare` when it
 //! is purged, and gets a new header and a new name when it is needed. So the bytes after the last batch can have any
 //! content.
 //!

@@ -14,6 +14,7 @@ use super::log_store::LogStore;
 use super::options::WalOptions;
 use super::queue::Queue;
 use super::recovery;
+use super::segment::Fill;
 use crate::world::World;
 
 /// The log of a node. A directory must not be opened twice at a time.
@@ -30,7 +31,7 @@ impl Wal {
         let (stopped, is_stopped) = watch::channel(false);
         let (counters, registry) = (Arc::clone(&files.counters), Arc::clone(&files.registry));
         let chores = Arc::clone(&files.chores);
-        chores.prepare(files.active.segment.sequence + 1);
+        chores.prepare(files.active.segment.sequence + 1, Fill::Write);
         Janitor::start(&chores).map_err(io)?;
         let flusher = Flusher {
             world: world.clone(),

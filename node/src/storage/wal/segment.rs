@@ -112,17 +112,29 @@ fn number_of(name: &str, extension: &str) -> Option<u64> {
     u64::from_str_radix(digits, 16).ok()
 }
 
+/// How a new file gets its zeros.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fill {
+    /// They are written, so the sync of a batch has no metadata to write.
+    Write,
+    /// Their space is only reserved. That halves the bytes written, but each sync also writes metadata.
+    Allocate,
+}
+
 /// Creates a segment full of zeros. The file and its name are durable then. If that fails, the file is removed.
 ///
 /// The zeros are written here so that the later sync of a batch has no new blocks and no new length to store.
-pub(super) fn create(fs: &dyn Fs, directory: &Path, header: &SegmentHeader) -> io::Result<Segment> {
+pub(super) fn create(fs: &dyn Fs, directory: &Path, header: &SegmentHeader, fill: Fill) -> io::Result<Segment> {
     let draft = spare_path_of(directory, header.sequence);
     if fs.exists(&draft)? {
         fs.remove_file(&draft)?;
     }
     let file = fs.open(&draft, OpenMode::CreateNew)?;
-    let made =
-        write_zeros(&*file, SEGMENT_HEADER, header.size).and_then(|()| adopt(fs, directory, &draft, file, header));
+    let zeros = || match fill == Fill::Allocate && file.allocate(header.size)? {
+        true => Ok(()),
+        false => write_zeros(&*file, SEGMENT_HEADER, header.size),
+    };
+    let made = zeros().and_then(|()| adopt(fs, directory, &draft, file, header));
     made.inspect_err(|_| {
         // The error may be a full disk. If the removal fails, the next start removes the file.
         let _ = fs.remove_file(&draft);
