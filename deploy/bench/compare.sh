@@ -409,30 +409,24 @@ large:64:8,192 bytes to one stream, 64 clients
 TEXT
 }
 
-# Prints the bytes that the processes of server $1 have written to the disk. Unlike `wchar`, `write_bytes` leaves out
-# sockets. `cancelled_write_bytes` were deleted before they reached the disk.
+# Prints the bytes written to the device that has the data, by all programs; 0 if there is no such device. The counter of a
+# process is no substitute: it counts a whole folio of the page cache, up to 2 MiB, for each small write.
 disk_bytes() {
-  local pid name value bytes=0
-  for pid in ${pids[$1]}; do
-    while read -r name value; do
-      case $name in
-        write_bytes:) bytes=$((bytes + value)) ;;
-        cancelled_write_bytes:) bytes=$((bytes - value)) ;;
-      esac
-    done <"/proc/$pid/io"
-  done
-  printf '%d' "$bytes"
+  local counters fields=()
+  counters=/sys/dev/block/$(stat -c '%Hd:%Ld' "$SERVERS_DIR")/stat
+  [[ ! -r $counters ]] || read -ra fields <"$counters"
+  printf '%d' $((${fields[6]:-0} * 512))
 }
 
-# Waits until server $1 writes less than 1 MiB in a second, for at most a minute.
+# Waits until the disk gets less than 1 MiB in a second, for at most a minute.
 await_idle_disk() {
   local waited before
   for ((waited = 0; waited < 60; waited++)); do
-    before=$(disk_bytes "$1")
+    before=$(disk_bytes)
     sleep 1
-    (($(disk_bytes "$1") - before >= 1 << 20)) || return 0
+    (($(disk_bytes) - before >= 1 << 20)) || return 0
   done
-  servers_say "$1 still writes a minute after its load"
+  servers_say "the disk is still busy a minute after the load"
 }
 
 # Replaces all servers by an empty Redis and three empty nodes.
@@ -448,24 +442,25 @@ empty_redis() {
   local cli=(redis-cli -e -h "$SERVERS_HOST" -p "${address[redis]##*:}")
   "${cli[@]}" flushall sync >/dev/null
   "${cli[@]}" bgrewriteaof >/dev/null
-  await_idle_disk redis
+  await_idle_disk
 }
 
 # Measures storage workload $1 with $2 clients. A round is long enough for several checkpoints.
 measure_storage_load() {
-  local seconds=$((3 * seconds)) round before
+  local seconds=$((3 * seconds)) round before bytes=0
   replace_servers
-  before=$(disk_bytes three)
   for ((round = 0; round < rounds; round++)); do
     measure redis "$1" "$2"
     [[ $1 != large ]] || empty_redis
     find_leader
     address[three]=$leader
+    before=$(disk_bytes)
     measure three "$1" "$2"
     # Checkpoints that lag behind count as written bytes, and must not slow down the next round of Redis.
-    await_idle_disk three
+    await_idle_disk
+    bytes=$((bytes + $(disk_bytes) - before))
   done
-  written[three,$1,$2]=$(($(disk_bytes three) - before))
+  written[three,$1,$2]=$bytes
 }
 
 measure_storage() {
