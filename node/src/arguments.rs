@@ -178,8 +178,8 @@ pub(crate) struct Arguments {
     /// Listen on addresses that other machines reach, although anybody could use the ports
     #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_INSECURE")]
     insecure: bool,
-    /// Storage engine of the state: redb, sled, or memory (rewrites one file at each checkpoint; for small data only)
-    /// [default: that of the data directory, or redb for a new one]
+    /// Storage engine of the state: sled, redb, or memory (rewrites one file at each checkpoint; for small data only)
+    /// [default: that of the data directory, or sled for a new one]
     #[arg(long, help_heading = STORAGE, env = "MILLSTREAM_ENGINE")]
     engine: Option<Engine>,
     /// Maximum size of an entry in bytes, field names and values together
@@ -219,13 +219,24 @@ pub(crate) struct Arguments {
         value_parser = units::bytes
     )]
     checkpoint_log_bytes: u64,
-    /// Bytes of changed state that start a checkpoint [default: 33554432; 8388608 with sled]
-    #[arg(long, help_heading = STORAGE, env = "MILLSTREAM_CHECKPOINT_DIRTY_BYTES", value_parser = units::bytes)]
-    checkpoint_dirty_bytes: Option<u64>,
-    /// Maximum bytes of changed state that is not stored yet; at this limit commands wait for a checkpoint [default:
-    /// 100663296; 25165824 with sled]
-    #[arg(long, help_heading = STORAGE, env = "MILLSTREAM_CHECKPOINT_DIRTY_BYTES_MAX", value_parser = units::bytes)]
-    checkpoint_dirty_bytes_max: Option<u64>,
+    /// Bytes of changed state that start a checkpoint
+    #[arg(
+        long,
+        help_heading = STORAGE,
+        env = "MILLSTREAM_CHECKPOINT_DIRTY_BYTES",
+        default_value_t = CheckpointOptions::default().dirty_bytes,
+        value_parser = units::bytes
+    )]
+    checkpoint_dirty_bytes: u64,
+    /// Maximum bytes of changed state that is not stored yet; from half of it on, writes slow down
+    #[arg(
+        long,
+        help_heading = STORAGE,
+        env = "MILLSTREAM_CHECKPOINT_DIRTY_BYTES_MAX",
+        default_value_t = CheckpointOptions::default().dirty_bytes_max,
+        value_parser = units::bytes
+    )]
+    checkpoint_dirty_bytes_max: u64,
     /// Maximum number of applied commands kept in the log for slow nodes
     #[arg(
         long,
@@ -418,7 +429,6 @@ impl Arguments {
             initial_members.insert(self.node_id.max(1), peers.clone());
         }
         let engine = self.engine.or_else(|| storage::engine_of(&World::real(), &self.data_dir)).unwrap_or_default();
-        let checkpoint = CheckpointOptions::of(engine);
         Ok(Config {
             node_id: self.node_id,
             chose_id: false,
@@ -449,9 +459,9 @@ impl Arguments {
             checkpoint: CheckpointOptions {
                 entries: self.checkpoint_entries,
                 log_bytes: self.checkpoint_log_bytes,
-                dirty_bytes: self.checkpoint_dirty_bytes.unwrap_or(checkpoint.dirty_bytes),
-                dirty_bytes_max: self.checkpoint_dirty_bytes_max.unwrap_or(checkpoint.dirty_bytes_max),
-                ..checkpoint
+                dirty_bytes: self.checkpoint_dirty_bytes,
+                dirty_bytes_max: self.checkpoint_dirty_bytes_max,
+                ..CheckpointOptions::default()
             },
             checks: CheckOptions {
                 scrub_bytes_per_second: self.scrub_bytes_per_second,

@@ -56,11 +56,11 @@ pub struct Config {
 /// The storage engine of the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Engine {
-    /// redb 4, the default. `docs/storage.md` has the reasons.
+    /// sled 0.34, the default.
     #[default]
-    Redb,
-    /// sled 0.34.
     Sled,
+    /// redb 4.
+    Redb,
     /// Keeps everything in memory and rewrites one file at each checkpoint. For tests and simulation.
     Memory,
 }
@@ -73,7 +73,7 @@ impl std::str::FromStr for Engine {
             "redb" => Ok(Self::Redb),
             "sled" => Ok(Self::Sled),
             "memory" => Ok(Self::Memory),
-            _ => Err("expected redb, sled or memory".into()),
+            _ => Err("expected sled, redb or memory".into()),
         }
     }
 }
@@ -189,8 +189,8 @@ pub struct CheckpointOptions {
     pub log_bytes: u64,
     /// Bytes of changed state: 32 MiB. Bounds memory.
     pub dirty_bytes: u64,
-    /// Bytes of changed state that is not stored yet: 96 MiB. At this limit, apply waits for a checkpoint, and calls
-    /// wait behind it. Bounds memory if the disk is slow. At least `dirty_bytes`.
+    /// Bytes of changed state that is not stored yet: 96 MiB. From half of it on, a leader slows down writes; at the limit,
+    /// a follower waits for a checkpoint. Bounds memory if the disk is slow. At least `dirty_bytes`.
     pub dirty_bytes_max: u64,
     /// Blocks of entries that one commit deletes from the store: 20,000. The others are deleted later.
     pub deletions_max: usize,
@@ -207,19 +207,6 @@ impl Default for CheckpointOptions {
             dirty_bytes_max: 96 << 20,
             deletions_max: 20_000,
             interval: Duration::from_millis(250),
-        }
-    }
-}
-
-impl CheckpointOptions {
-    /// The defaults for an engine. sled keeps all pages that a commit reads or writes in memory until the commit ends,
-    /// and has to read whole pages to delete from them. So it gets smaller commits.
-    pub fn of(engine: Engine) -> Self {
-        match engine {
-            Engine::Sled => {
-                Self { dirty_bytes: 8 << 20, dirty_bytes_max: 24 << 20, deletions_max: 250, ..Self::default() }
-            }
-            Engine::Redb | Engine::Memory => Self::default(),
         }
     }
 }

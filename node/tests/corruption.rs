@@ -339,27 +339,20 @@ fn heals(engine: Engine, adjust: impl Fn(&mut Config)) {
     cluster.converged();
 }
 
-/// Damages the content of all blocks in the state of a stopped node, below the checksums of rows. The index stays
-/// valid, so the start does not detect the damage.
+/// Cuts off the last byte of all blocks in the state of a stopped node. The index stays valid, so the start does not detect the
+/// damage.
 fn damage_bodies(state: &Path) {
-    let db = sled::Config::new().path(state.join("1/sled")).segment_size(8 << 20).open().expect("opens");
-    let tree = db.open_tree("rows").expect("opens");
-    let mut damaged = 0;
-    for row in tree.scan_prefix([1, 240]) {
-        let (key, mut value) = row.expect("reads");
-        *value.last_mut().expect("has bytes") ^= 1;
-        tree.insert(key, value).expect("writes");
-        damaged += 1;
-    }
-    assert!(0 < damaged);
-    db.flush().expect("flushes");
+    let (_dir, store) = StateDir::open(&World::real(), state, Engine::Sled).expect("opens");
+    let cut = |(key, value): (Vec<u8>, Bytes)| (key, Some(value.slice(..value.len() - 1)));
+    let damaged: Vec<_> = store.scan(&[1, 240], &[2]).map(|row| cut(row.expect("reads"))).collect();
+    assert!(!damaged.is_empty());
+    store.commit(damaged).expect("commits");
 }
 
 /// A cluster in which node 2 has damaged blocks and has just been started.
 fn with_damaged_bodies(adjust: impl Fn(&mut Config)) -> Cluster {
     let mut cluster = Cluster::start(3, |config| {
         small_node(config);
-        // `damage_bodies` depends on the row format of this engine.
         config.engine = Engine::Sled;
         adjust(config);
     });

@@ -14,6 +14,7 @@ use crate::wal_support::{Disk, entries, log_id, segments, small, world};
 use millstream_client::{
     Append, Client, CreateGroup, EntryId, Error, ErrorReason, GroupPosition, Range, ReadGroup, Trim,
 };
+use millstream_node::config::{Config, Engine};
 use millstream_node::storage::{Wal, WalOptions};
 use millstream_node::world::{File, Fs, OpenMode, RealFs, World};
 use openraft::RaftLogReader;
@@ -152,6 +153,15 @@ const PLENTY: u64 = 1 << 30;
 /// Longer than a node takes to check its disk and inform the others.
 const NOTICED: Duration = Duration::from_secs(3);
 
+/// Starts nodes with redb, because sled does not use the file system that it is given. The suite `hosts` fills its disks.
+fn start_on(nodes: u64, adjust: impl Fn(&mut Config), disk: impl Fn(u64) -> Arc<dyn Fs>) -> Cluster {
+    let adjust = |config: &mut Config| {
+        config.engine = Engine::Redb;
+        adjust(config);
+    };
+    Cluster::start_on(nodes, adjust, disk)
+}
+
 async fn append(client: &Client) -> Result<EntryId, Error> {
     let entry = Append::to("s").field("f", vec![7; 1000]);
     client.with_deadline(Duration::from_millis(300)).append(entry).await.map(|appended| appended.id)
@@ -207,10 +217,29 @@ async fn prepare(client: &Client) -> Vec<EntryId> {
 }
 
 #[test]
+fn a_migration_waits_for_free_space() {
+    let disk = Quota::new(RESERVE * 7 / 4);
+    let adjust = |config: &mut Config| (config.log.reserve_bytes, config.checkpoint.entries) = (RESERVE, 5);
+    let mut cluster = start_on(1, adjust, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
+    let client = cluster.client([1]);
+    let ids = run(prepare(&client));
+    cluster.stop(1);
+    cluster.boot(1).expect("it starts");
+    std::thread::sleep(NOTICED);
+    assert_eq!(cluster.status(1).store_format, 1);
+
+    disk.set_free(PLENTY);
+    cluster.eventually("a migrated store", || (cluster.status(1).store_format == 2).then_some(()));
+    cluster.kill(1);
+    cluster.boot(1).expect("it starts");
+    let found = run(cluster.client([1]).range(Range::of("s"))).expect("readable").entries;
+    assert_eq!(found.iter().map(|entry| entry.id).collect::<Vec<_>>(), ids);
+}
+
+#[test]
 fn a_single_node_refuses_growth_and_serves_the_rest() {
     let disk = Quota::new(PLENTY);
-    let cluster =
-        Cluster::start_on(1, |config| config.log.reserve_bytes = RESERVE, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
+    let cluster = start_on(1, |config| config.log.reserve_bytes = RESERVE, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
     let client = cluster.client([1]);
     run(async {
         let ids = prepare(&client).await;
@@ -239,11 +268,11 @@ fn a_single_node_refuses_growth_and_serves_the_rest() {
 #[test]
 fn a_refused_append_does_not_stop_the_deletions_of_its_pipeline() {
     let disk = Quota::new(PLENTY);
-    let adjust = |config: &mut millstream_node::config::Config| {
+    let adjust = |config: &mut Config| {
         with_resp(config);
         config.log.reserve_bytes = RESERVE;
     };
-    let cluster = Cluster::start_on(1, adjust, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
+    let cluster = start_on(1, adjust, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
     let client = cluster.client([1]);
     run(async {
         prepare(&client).await;
@@ -260,7 +289,7 @@ fn a_refused_append_does_not_stop_the_deletions_of_its_pipeline() {
 fn a_node_without_any_room_ends_neither_at_work_nor_at_the_start() {
     let disk = Quota::new(PLENTY);
     let mut cluster =
-        Cluster::start_on(1, |config| config.log.reserve_bytes = RESERVE, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
+        start_on(1, |config| config.log.reserve_bytes = RESERVE, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
     let client = cluster.client([1]);
     let ids = run(async {
         let ids = prepare(&client).await;
@@ -284,7 +313,7 @@ fn a_node_without_any_room_ends_neither_at_work_nor_at_the_start() {
 #[test]
 fn three_nodes_go_on_while_two_have_room() {
     let disks = [(); 3].map(|()| Quota::new(PLENTY));
-    let cluster = Cluster::start_on(
+    let cluster = start_on(
         3,
         |config| config.log.reserve_bytes = RESERVE,
         |id| Arc::new(disks[id as usize - 1].clone()) as Arc<dyn Fs>,
@@ -323,7 +352,7 @@ fn three_nodes_go_on_while_two_have_room() {
 #[test]
 fn deletions_are_committed_while_every_disk_is_full() {
     let disks = [(); 3].map(|()| Quota::new(PLENTY));
-    let cluster = Cluster::start_on(
+    let cluster = start_on(
         3,
         |config| config.log.reserve_bytes = RESERVE,
         |id| Arc::new(disks[id as usize - 1].clone()) as Arc<dyn Fs>,
@@ -346,7 +375,7 @@ fn deletions_are_committed_while_every_disk_is_full() {
 fn fill_and_delete_twice(nodes: u64) {
     let (reserve_bytes, disk_bytes) = (16 * MIB, 64 * MIB);
     let disks: Vec<_> = (0..nodes).map(|_| Quota::new(disk_bytes)).collect();
-    let mut cluster = Cluster::start_on(
+    let mut cluster = start_on(
         nodes,
         |config| config.log.reserve_bytes = reserve_bytes,
         |id| Arc::new(disks[id as usize - 1].clone()) as Arc<dyn Fs>,
@@ -410,7 +439,7 @@ fn three_nodes_take_appends_again_when_all_was_deleted() {
 #[test]
 fn a_full_leader_hands_over() {
     let disks = [(); 3].map(|()| Quota::new(PLENTY));
-    let cluster = Cluster::start_on(
+    let cluster = start_on(
         3,
         |config| config.log.reserve_bytes = RESERVE,
         |id| Arc::new(disks[id as usize - 1].clone()) as Arc<dyn Fs>,

@@ -45,8 +45,11 @@ fn check_content(mut cluster: Cluster, replies: &str) {
         }
     };
     compare(&mut boot(&mut cluster));
-    // The same from a checkpoint that this version has added to the old store.
+    // The same from the migrated store, with a checkpoint that this version has added.
+    cluster.eventually("a migrated store", || (cluster.status(1).store_format == 2).then_some(()));
     cluster.stop(1);
+    let report = offline::verify(&World::real(), &cluster.data_dir(1), None, &mut |_, _| ()).expect("can be checked");
+    assert!(report.fine, "{report:#?}");
     let mut client = boot(&mut cluster);
     compare(&mut client);
     run(async {

@@ -41,6 +41,7 @@ mod resp_pipelines;
 mod resp_support;
 mod resp_waits;
 mod sentences;
+mod slow_checkpoints;
 mod snapshots;
 mod state_rebuild;
 mod support;

@@ -9,8 +9,9 @@ use crate::api_support::{Clients, check_refused, seconds};
 use crate::support::{Cluster, Port, client_address, peer, run, wipe};
 use futures::TryStreamExt;
 use millstream_client::{Append, Client, Error, ErrorReason, Range, Read};
-use millstream_node::config::{Config, Secret};
-use millstream_node::world::RpcKind;
+use millstream_node::config::{Config, Engine, Secret};
+use millstream_node::storage::engine_of;
+use millstream_node::world::{RpcKind, World};
 use millstream_proto::admin::v1 as admin;
 
 /// A thread that appends until it is told to stop, and insists on each entry.
@@ -93,6 +94,65 @@ fn a_cluster_grows_and_shrinks_under_writes() {
     cluster.converged();
     let entries: Vec<_> = run(async { client.range_all(Range::of("orders")).try_collect().await.expect("readable") });
     assert_eq!(entries.len() as u64, written, "nothing is lost and nothing twice");
+}
+
+/// The procedure of `docs/operations.md`.
+#[test]
+fn the_engine_of_a_cluster_is_changed_under_writes() {
+    let with = |engine| {
+        move |config: &mut Config| {
+            // New nodes get a snapshot.
+            (config.engine, config.checkpoint.entries, config.log.entries_kept) = (engine, 10, 0);
+        }
+    };
+    let mut cluster = Cluster::start(3, with(Engine::Redb));
+    let client = cluster.client(1..=6);
+    let writer = Writer::start(client.clone());
+    for (old, new) in [(1, 4), (2, 5), (3, 6)] {
+        writer.goes_on(&cluster);
+        cluster.eventually("purged logs", || {
+            cluster.running().iter().all(|id| 1 < cluster.status(*id).first_log_index).then_some(())
+        });
+        cluster.join(new, with(Engine::Sled)).expect("it starts");
+        run(client.add_learner(new, peer(new))).expect("added");
+        run(client.change_voters([new], [], Duration::from_secs(30))).expect("promoted");
+        run(client.change_voters([], [old], Duration::ZERO)).expect("removed");
+        cluster.stop(old);
+    }
+    writer.goes_on(&cluster);
+    let written = writer.stop();
+    for id in 4..=6 {
+        cluster.stop(id);
+        assert_eq!(engine_of(&World::real(), &cluster.data_dir(id)), Some(Engine::Sled));
+    }
+    (4..=6).for_each(|id| cluster.boot(id).expect("it starts"));
+    cluster.converged();
+    let entries: Vec<_> = run(async { client.range_all(Range::of("orders")).try_collect().await.expect("readable") });
+    assert_eq!(entries.len() as u64, written, "nothing is lost and nothing twice");
+}
+
+/// A member that has not answered yet may run an older version, to which the others may have to return.
+#[test]
+fn stores_keep_their_format_until_all_members_support_the_new_one() {
+    let mut cluster = Cluster::prepare(3, |config| config.checkpoint.entries = 10);
+    cluster.boot(2).expect("it starts");
+    cluster.boot(1).expect("it starts");
+    let writer = Writer::start(cluster.client([1, 2]));
+    for _ in 0..3 {
+        let before = [1, 2].map(|id| cluster.status(id).checkpoint_index);
+        let has_more = |(id, before): (u64, u64)| before < cluster.status(id).checkpoint_index;
+        cluster.eventually("checkpoints", || (1..).zip(before).all(has_more).then_some(()));
+    }
+    assert_eq!([1, 2].map(|id| cluster.status(id).store_format), [1, 1]);
+
+    cluster.boot(3).expect("it starts");
+    cluster.eventually("migrated stores", || (1..=3).all(|id| cluster.status(id).store_format == 2).then_some(()));
+    let written = writer.stop();
+    (1..=3).for_each(|id| cluster.kill(id));
+    (1..=3).for_each(|id| cluster.boot(id).expect("it starts"));
+    let client = cluster.client([1, 2, 3]);
+    let entries: Vec<_> = run(async { client.range_all(Range::of("orders")).try_collect().await.expect("readable") });
+    assert_eq!(entries.len() as u64, written);
 }
 
 /// Whether a node votes, as another sees it. `None`: it is no member.

@@ -239,7 +239,7 @@ fn config_check_refuses_what_a_start_refuses() {
     for (content, expected) in [
         (format!("{ANY_PORTS}node-id = 9\n{members}"), "node 9 is not among the initial members"),
         (format!("{ANY_PORTS}data-dir = 'used'\nnode-id = 2"), "belongs to node 1, not to node 2"),
-        (format!("{ANY_PORTS}data-dir = 'used'\nengine = 'sled'"), "written by the engine redb, not sled"),
+        (format!("{ANY_PORTS}data-dir = 'used'\nengine = 'redb'"), "written by the engine sled, not redb"),
         (format!("{ANY_PORTS}data-dir = '.'"), "is not a data directory of Millstream"),
         (format!("{ANY_PORTS}heartbeat-ms = 5000"), "check the heartbeat and election times"),
         (format!("{ANY_PORTS}{}", tls_until(&ca, SystemTime::now() - DAY)), "n1.pem cannot be used: it expired at"),

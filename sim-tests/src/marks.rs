@@ -60,6 +60,8 @@ pub const EXPECTED: &[&str] = &[
     "write_torn",
     "name_lost",
     "core_alone",
+    "writes_throttled",
+    "store_migrated",
     "engine_memory",
     "engine_redb",
     "five_voters",

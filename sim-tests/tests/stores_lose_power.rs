@@ -1,5 +1,5 @@
 //! Tests the state stores that use the `World`'s file system on the simulated disk. Power fails at any step of a
-//! commit, open or install, and each unsynced write is lost, kept or torn at sectors.
+//! commit, open, migration or install, and each unsynced write is lost, kept or torn at sectors.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -129,6 +129,9 @@ fn live(world: &World, engine: Engine, rng: &mut Rng, one_of: &[Model]) -> Resul
     let verified = verify_all(&*store, |_| {})?;
     assert_eq!((verified.damaged, verified.rows), (Vec::new(), model.len() as u64));
     loop {
+        if rng.one_in(4) && dir.allow_packs().and_then(|()| store.migrate()).is_err() {
+            return Ok(vec![model]);
+        }
         let (changes, after) = batch(rng, &model);
         if rng.one_in(6) {
             // Installs a new generation with other rows.

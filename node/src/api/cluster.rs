@@ -202,6 +202,7 @@ fn status(status: replica::Status) -> (pb::GetStatusResponse, pb::StatusExtensio
         scrub,
         removed,
         feature_level,
+        store_format: _,
         members_of_other_clusters,
     } = status;
     let role = match role {

@@ -66,6 +66,8 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
         ),
         Family::gauge("feature_level", "The lowest feature level of the members. Only on the leader")
             .rows(status.feature_level.map(|level| ([] as [(&str, &str); 0], f64::from(level)))),
+        Family::gauge("store_format", "The format of the state store: 1 until its migration is complete, then 2")
+            .value(f64::from(status.store_format)),
         Family::counter("log_entries", "Entries written to the log").count(log.entries),
         Family::counter("log_bytes", "Bytes written to the log").count(log.bytes),
         Family::histogram("log_sync_seconds", "Duration of the syncs of the log").record(service.replica.sync_times()),

@@ -18,8 +18,8 @@ pub struct RestoreArguments {
     /// Address at which other nodes will reach this node; start it with the same --peer-advertise or --peer-listen
     #[arg(long, env = "MILLSTREAM_PEER_ADVERTISE", default_value = "127.0.0.1:7421")]
     pub peer_advertise: String,
-    /// Storage engine of the state: redb, sled or memory
-    #[arg(long, env = "MILLSTREAM_ENGINE", default_value = "redb")]
+    /// Storage engine of the state: sled, redb or memory
+    #[arg(long, env = "MILLSTREAM_ENGINE", default_value = "sled")]
     pub engine: Engine,
     /// Restore without users and their passwords, for example if all administrators have lost theirs
     #[arg(long)]

@@ -12,9 +12,6 @@
 //! *Order.* Commands are divided into classes by size, each with twice the size of the one before. Within a class they
 //! are served in the order of arrival. Among the classes, the next is the one that was served least (fair queueing). So
 //! small appends do not wait behind the megabytes of others, and large commands do not starve.
-//!
-//! Large commands in progress are also limited by the memory that is left for changes of the state
-//! ([`backpressure`](super::checkpoint::backpressure)): otherwise apply would have to wait, and small commands with it.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -31,7 +28,7 @@ const UNIT: usize = 4 << 10;
 /// Commands of at most this many bytes are small.
 pub(crate) const SMALL_BYTES_MAX: usize = UNIT;
 /// The first class has the commands of one unit, the last all from 2 MiB on.
-const CLASSES: usize = 10;
+pub(super) const CLASSES: usize = 10;
 /// The smallest window, in units: 4 MiB. The window starts with this size, and is smaller only if the configuration
 /// says so. Commits are also late when the processors are busy, and then a smaller window does not help.
 const WINDOW_MIN: u64 = 1_024;
@@ -60,8 +57,6 @@ struct Queue {
     bytes: usize,
     /// Units of the admitted commands.
     in_progress: u64,
-    /// Large commands are admitted only while fewer units than this are in progress.
-    units_max_large: u64,
     window: Window,
 }
 
@@ -125,16 +120,8 @@ impl Admission {
             was_full: false,
             last_commit: now,
         };
-        let queue = Queue {
-            classes: Default::default(),
-            number: 0,
-            served: 0,
-            calls: 0,
-            bytes: 0,
-            in_progress: 0,
-            units_max_large: u64::MAX,
-            window,
-        };
+        let queue =
+            Queue { classes: Default::default(), number: 0, served: 0, calls: 0, bytes: 0, in_progress: 0, window };
         Self { calls_max: limits.proposals_max, bytes_max: limits.proposal_bytes_max, queue: Mutex::new(queue) }
     }
 
@@ -158,18 +145,6 @@ impl Admission {
         self.queue().window.last_commit.elapsed()
     }
 
-    /// Admits large commands only while fewer bytes than this are in progress; `None` means that only the window limits
-    /// them.
-    pub(crate) fn bound_large(&self, bytes_max: Option<u64>) {
-        let units_max = bytes_max.map_or(u64::MAX, |bytes| bytes.div_ceil(UNIT as u64));
-        let mut queue = self.queue();
-        let grows = queue.units_max_large < units_max;
-        queue.units_max_large = units_max;
-        if grows {
-            queue.admit();
-        }
-    }
-
     fn enter(&self, bytes: usize) -> Result<(Place<'_>, Entered), Unavailable> {
         let mut queue = self.queue();
         if self.calls_max <= queue.calls {
@@ -191,7 +166,7 @@ impl Admission {
         if class.waiting.is_empty() {
             class.served = class.served.max(served);
         }
-        if nobody_waits && queue.has_room(at) {
+        if nobody_waits && queue.in_progress < queue.window.units {
             queue.serve(at, units);
             return Ok((place, Entered::Admitted(Instant::now())));
         }
@@ -211,6 +186,11 @@ fn units(bytes: usize) -> u64 {
     1 + (bytes.saturating_sub(1) / UNIT) as u64
 }
 
+/// The class of a command of this size. Small commands have class 0.
+pub(super) fn class_of(bytes: usize) -> usize {
+    class(units(bytes))
+}
+
 fn class(units: u64) -> usize {
     (units.max(1).ilog2() as usize).min(CLASSES - 1)
 }
@@ -219,7 +199,7 @@ impl Queue {
     /// Admits as many of the waiting commands as the window allows.
     fn admit(&mut self) {
         while self.in_progress < self.window.units {
-            let waits = (0..CLASSES).filter(|class| !self.classes[*class].waiting.is_empty() && self.has_room(*class));
+            let waits = (0..CLASSES).filter(|class| !self.classes[*class].waiting.is_empty());
             let Some(class) = waits.min_by_key(|class| self.classes[*class].served) else { return };
             let Some((_, Waiting { units, admit })) = self.classes[class].waiting.pop_first() else { return };
             self.serve(class, units);
@@ -227,11 +207,6 @@ impl Queue {
             let _ = admit.send(Instant::now());
         }
         self.window.was_full |= self.classes.iter().any(|class| !class.waiting.is_empty());
-    }
-
-    /// Whether the limits of the bytes in progress allow another command of a class.
-    fn has_room(&self, class: usize) -> bool {
-        self.in_progress < self.window.units && (class == 0 || self.in_progress < self.units_max_large)
     }
 
     /// Counts an admitted command.
@@ -460,27 +435,6 @@ mod tests {
         assert!(large.await.unwrap());
         assert!((250..=260).contains(&count), "{count}: the first large command counts as much as 256 small ones");
         drop(small);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn large_commands_have_a_limit_of_their_own() {
-        let admission = admission(1_000, 64 << 20);
-        admission.bound_large(Some(1 << 20));
-        let fits = admission.admit(1 << 20, Duration::ZERO).await.unwrap();
-        assert!(admission.admit(UNIT + 1, Duration::ZERO).await.is_err());
-        assert!(admission.admit(UNIT, Duration::ZERO).await.is_ok());
-        drop(fits);
-        admission.bound_large(Some(0));
-        let refused = admission.admit(UNIT + 1, Duration::from_secs(1)).await;
-        assert!(refused.is_err());
-        drop(refused);
-        assert!(admission.admit(UNIT, Duration::ZERO).await.is_ok());
-        let waits = admission.clone();
-        let large = tokio::spawn(async move { waits.admit(1 << 20, LONG).await.is_ok() });
-        tokio::task::yield_now().await;
-        assert!(!large.is_finished());
-        admission.bound_large(None);
-        assert!(large.await.unwrap());
     }
 
     #[tokio::test(start_paused = true)]

@@ -5,6 +5,7 @@
 //! it omits the fields of commands that are newer, and refuses commands that are newer.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use millstream_streams::{Command, Refusal};
@@ -12,7 +13,7 @@ use millstream_streams::{Command, Refusal};
 use crate::types::NodeId;
 
 /// The level of this version. The first release has 0, since it did not send any.
-pub(crate) const FEATURE_LEVEL: u32 = WITH_PIPELINES;
+pub(crate) const FEATURE_LEVEL: u32 = WITH_PACKS;
 /// The first level with owners of sessions, and with releases that skip released entries.
 const WITH_ALL_FIELDS: u32 = 1;
 /// The first level with users.
@@ -21,6 +22,8 @@ pub(super) const WITH_USERS: u32 = 2;
 const WITH_NODE_SETTINGS: u32 = 3;
 /// The first level with pipelines and queries for a length in the log, and with the call Confirm.
 pub(super) const WITH_PIPELINES: u32 = 4;
+/// The first level whose state stores have packs.
+pub(super) const WITH_PACKS: u32 = 5;
 
 /// The refusal of a command that [needs pipelines](Command::needs_pipelines) while a member may run a version without them.
 pub(crate) fn without_pipelines() -> Refusal {
@@ -48,12 +51,24 @@ pub(super) fn without_newer_fields(command: &Command, level: impl FnOnce() -> u3
 pub(crate) struct FeatureLevels {
     /// According to their last message. A std lock, held for moments.
     known: Mutex<BTreeMap<NodeId, u32>>,
+    /// The highest level of the whole cluster that this node has heard of.
+    cluster: AtomicU32,
 }
 
 impl FeatureLevels {
     /// Notes the level of another node.
     pub(crate) fn note(&self, node_id: NodeId, level: u32) {
         self.known().insert(node_id, level);
+    }
+
+    /// Notes that all members have supported this level.
+    pub(crate) fn note_cluster(&self, level: u32) {
+        self.cluster.fetch_max(level, Ordering::Relaxed);
+    }
+
+    /// The highest level that all members are known to have supported.
+    pub(crate) fn cluster(&self) -> u32 {
+        self.cluster.load(Ordering::Relaxed)
     }
 
     /// The lowest level of this node and of `others`. A node that has sent no message yet may be of the first release, and

@@ -11,6 +11,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::RaftError;
 use tokio::sync::{Semaphore, watch};
 
+use super::admission::Admitted;
 use super::checkpoint::blocks::Cached;
 use super::disk::pressure;
 use super::feature_levels::{WITH_PIPELINES, WITH_USERS, without_newer_fields, without_pipelines};
@@ -94,7 +95,7 @@ impl Replica {
         let probe = &*inner.shared.world.probe;
         pressure::check_growth(&inner.shared, &inner.raft, command.growth())
             .inspect_err(|_| probe.mark("disk_full_refused"))?;
-        let admitted = inner.shared.admission.admit(command.byte_len(), timeout.unwrap_or(ADMISSION_TIME)).await;
+        let admitted = self.wait_for_admission(command.byte_len(), timeout.unwrap_or(ADMISSION_TIME)).await;
         let admitted = admitted.inspect_err(|_| probe.mark("overloaded"))?;
         if !self.is_ready() {
             return Err(Unavailable::NotReady);
@@ -140,6 +141,21 @@ impl Replica {
         }
     }
 
+    /// Waits at most `timeout` until there is memory for the effects of a command, and room in the log.
+    async fn wait_for_admission(&self, bytes: usize, mut timeout: Duration) -> Result<Admitted<'_>, Unavailable> {
+        let shared = &self.inner.shared;
+        let backpressure = &shared.checkpoints.backpressure;
+        // A follower refuses the command anyway, with a better reason.
+        if backpressure.delays(bytes) && matches!(self.leadership(), Leadership::Leader { .. }) {
+            shared.world.probe.mark("writes_throttled");
+            let deadline = tokio::time::Instant::now() + timeout;
+            let throttled = Box::pin(tokio::time::timeout_at(deadline, backpressure.throttle(bytes))).await;
+            throttled.map_err(|_| Unavailable::Overloaded { limit: backpressure.bytes_max() })?;
+            timeout = deadline.saturating_duration_since(tokio::time::Instant::now());
+        }
+        shared.admission.admit(bytes, timeout).await
+    }
+
     /// Refuses to send a change of the users to a leader that could not read it.
     pub(crate) fn check_leader_has_users(&self) -> Result<(), Refusal> {
         let leader = match self.leadership() {
@@ -167,6 +183,16 @@ impl Replica {
         // A node of an older version could not read a log with users, so no member has one.
         let least = if self.users_changed_at() == 0 { 0 } else { WITH_USERS };
         shared.feature_levels.lowest(others).max(least)
+    }
+
+    /// The highest feature level that the cluster is known to have reached. A leader determines it, and the others learn it from
+    /// its messages.
+    pub(super) fn update_cluster_level(&self) -> u32 {
+        let levels = &self.inner.shared.feature_levels;
+        if matches!(self.leadership(), Leadership::Leader { .. }) {
+            levels.note_cluster(self.feature_level());
+        }
+        levels.cluster()
     }
 
     /// Whether this node leads and has committed something recently: then commands in progress will probably be

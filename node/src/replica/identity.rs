@@ -28,6 +28,7 @@ impl PeerContext for Identity {
             lost_quorum: self.0.contact.has_lost_quorum(),
             feature_level: FEATURE_LEVEL,
             no_readers: !self.0.has_readers(),
+            cluster_feature_level: self.0.feature_levels.cluster(),
         }
     }
 
@@ -99,6 +100,7 @@ impl PeerContext for Identity {
                 self.0.room.note(envelope.from, envelope.no_room);
                 self.0.contact.note(envelope.from, envelope.lost_quorum);
                 self.0.feature_levels.note(envelope.from, envelope.feature_level);
+                self.0.feature_levels.note_cluster(envelope.cluster_feature_level);
                 Ok(())
             }
         }

@@ -10,7 +10,7 @@ use tokio::sync::{Semaphore, watch};
 use super::bootstrap;
 use super::calls::Calls;
 use super::checkpoint::blocks::Uncached;
-use super::checkpoint::{gc, schedule};
+use super::checkpoint::{gc, migrate, schedule};
 use super::disk::{compact, pressure, watchdog};
 use super::handle::{Inner, Replica};
 use super::identity::Identity;
@@ -125,6 +125,7 @@ impl Replica {
         bootstrap::stop_serving_on_failure(self);
         compare::compare_replicas(self);
         scrub::start_scrub(&shared.data, &shared.scrub, ready.subscribe());
+        migrate::migrate_store(self);
         gc::collect_garbage(&shared.checkpoints, ready.subscribe());
     }
 
@@ -175,6 +176,8 @@ fn raft_config(config: &Config) -> Result<openraft::Config, StartError> {
         enable_leader_restore: Some(false),
         max_payload_entries: 2_048,
         max_append_entries: Some(4_096),
+        // If this queue is full, a follower that waits for a checkpoint accepts no more entries.
+        state_machine_channel_size: Some(1 << 18),
         snapshot_policy: SnapshotPolicy::Never,
         // `checkpoint::schedule` purges the log by bytes. A follower gets a snapshot only if the log lacks entries that
         // it needs.

@@ -111,7 +111,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let mut answers = Vec::with_capacity(chunk.len());
             let mut changes: Vec<Change> = Vec::new();
             let mut identities_changed = false;
-            self.0.checkpoints.backpressure.wait(&self.0).await;
+            // The proposals of this node have passed the throttle, and their clients wait.
+            let has_proposals = chunk.iter().flatten().any(|(_, responder)| responder.is_some());
+            if !has_proposals && self.0.checkpoints.backpressure.is_full() {
+                self.0.world.probe.mark("back_pressure");
+                self.0.checkpoints.backpressure.wait().await;
+            }
             let decoded: Vec<_> = chunk.iter().map(|item| decode(&item.as_ref().ok()?.0)).collect();
             self.read_ahead(&decoded).await;
             let applied_index = {
@@ -131,6 +136,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                     }
                 }
                 self.0.refresh_users(&machine.state);
+                self.0.checkpoints.set_dirty(machine.state.dirty_bytes());
                 machine.applied_index()
             };
             if identities_changed {
@@ -161,7 +167,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> io::Result<()> {
-        install::install(&self.0, &self.0.digests, meta, snapshot).await
+        install::install(&self.0, &self.0.digests, meta, snapshot).await?;
+        self.0.checkpoints.set_dirty(self.0.machine().state.dirty_bytes());
+        Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<CheckpointSnapshot>> {

@@ -86,6 +86,8 @@ pub struct Status {
     pub members_of_other_clusters: Vec<u64>,
     /// The feature level of the cluster. Only the leader knows it.
     pub feature_level: Option<u32>,
+    /// The format of this node's state store: 1 until its migration is complete, then 2.
+    pub store_format: u32,
 }
 
 impl Replica {
@@ -155,6 +157,7 @@ impl Replica {
             removed: shared.removal.is_known(),
             members_of_other_clusters: shared.other_clusters.members().into_iter().collect(),
             feature_level: matches!(leadership, Leadership::Leader { .. }).then(|| self.feature_level()),
+            store_format: if shared.blocks.store().needs_migration() { 1 } else { 2 },
         }
     }
 }

@@ -41,7 +41,7 @@ impl Subsystems {
     pub(crate) fn new(data: Arc<Shared>) -> Arc<Self> {
         let admission = Arc::new(Admission::new(&data.config.limits));
         let room = Arc::new(FreeSpace::new(data.config.log.reserve_bytes));
-        let checkpoints = Checkpoints::new(data.clone(), admission.clone(), room.clone());
+        let checkpoints = Checkpoints::new(data.clone(), room.clone());
         Arc::new(Self {
             outgoing: Arc::new(Outgoing::new(checkpoints.clone())),
             data,

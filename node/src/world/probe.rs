@@ -69,7 +69,7 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 38] = [
+pub const MARKS: [(&str, &str); 40] = [
     ("asked_again", "a command with an unknown outcome was sent again, and answered"),
     ("back_pressure", "apply waited for a checkpoint"),
     ("blocks_read_ahead", "blocks were loaded on another thread before a group read or a claim was applied"),
@@ -110,7 +110,9 @@ pub const MARKS: [(&str, &str); 38] = [
     ("state_rebuilt", "a state was rebuilt, from the log or from another member"),
     ("state_set_aside", "a corrupt state store was moved to broken-<n>"),
     ("state_suspect", "the stored state was marked as corrupt"),
+    ("store_migrated", "the state store has the current format"),
     ("torn_tail_dropped", "recovery cut a torn batch from the end of the log"),
+    ("writes_throttled", "the leader slowed down proposals while a checkpoint was written"),
 ];
 
 #[cfg(test)]

@@ -68,6 +68,7 @@ impl Me {
             no_room: false,
             lost_quorum: false,
             no_readers: false,
+            cluster_feature_level: 0,
             feature_level: 0,
         }
     }

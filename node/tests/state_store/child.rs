@@ -14,6 +14,7 @@ use millstream_node::config::Engine;
 use crate::support::{Churn, NUMBER, Noise, engine_of, name_of, open};
 
 const ORDER: &str = "MILLSTREAM_TEST_WRITER";
+const UNPACKED_BATCHES: u64 = 6;
 
 /// A writer process, and its output.
 pub struct Writer {
@@ -76,6 +77,10 @@ fn the_writer_that_gets_killed() {
     let started = Instant::now();
     while started.elapsed() < Duration::from_secs(60) {
         number += 1;
+        // The first batches have the old format, so that a writer may be killed during the migration.
+        if UNPACKED_BATCHES < number {
+            store.migrate().expect("migrates");
+        }
         store.commit(churn.batch(number, &noise)).expect("commits");
         println!("ack {number}");
     }

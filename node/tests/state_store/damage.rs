@@ -5,7 +5,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use millstream_node::config::Engine;
-use millstream_node::storage::{StoreError, verify_all};
+use millstream_node::storage::{Migration, StoreError, verify_all};
 
 use crate::support::{ENGINES, all, copy_all, files, main_file, open, pattern, put, read_all, temporary};
 
@@ -15,7 +15,7 @@ fn fast_temporary() -> tempfile::TempDir {
 }
 
 /// A store with rows of many sizes, some of them replaced or deleted, which was closed and opened several times.
-fn small_store(state: &Path, engine: Engine) -> BTreeMap<Vec<u8>, Bytes> {
+fn small_store(state: &Path, engine: Engine, is_packed: bool) -> BTreeMap<Vec<u8>, Bytes> {
     for life in 0..3_usize {
         let (_dir, store) = open(state, engine).expect("opens");
         for batch in 0..4_usize {
@@ -26,6 +26,9 @@ fn small_store(state: &Path, engine: Engine) -> BTreeMap<Vec<u8>, Bytes> {
             rows.push(put(b"wide", pattern(30_000 + seed, seed)));
             rows.push((vec![seed as u8; 5], None));
             store.commit(rows).expect("commits");
+        }
+        if life == 1 && is_packed {
+            assert_eq!(store.migrate().expect("migrates"), Migration::Complete);
         }
     }
     all(&*open(state, engine).expect("opens").1)
@@ -47,13 +50,26 @@ fn served(state: &Path, engine: Engine, expected: &BTreeMap<Vec<u8>, Bytes>) -> 
         Ok(rows) => assert!(rows == expected, "{} rows of {} are scanned", rows.len(), expected.len()),
         Err(_) => assert!(verified.as_ref().map_or(true, |verified| !verified.damaged.is_empty())),
     }
+    // A migration fails, or keeps all rows.
+    if store.needs_migration() {
+        store.migrate()?;
+        assert!(read_all(&*store)? == *expected, "the migration has changed the rows");
+    }
     scanned.and(verified.map(drop))
 }
 
-/// The kind of damage to a file.
+/// Gets the name and the content of a file, and passes damaged versions with a description to the last argument.
+type Damage<'a> = &'a mut dyn FnMut(&Path, &[u8], &mut dyn FnMut(Option<&[u8]>, &str));
+
+/// Damages the files of a store in each format.
 fn damage_files(engine: Engine, mut damage: impl FnMut(&Path, &[u8], &mut dyn FnMut(Option<&[u8]>, &str))) {
+    damage_store(engine, false, &mut damage);
+    damage_store(engine, true, &mut damage);
+}
+
+fn damage_store(engine: Engine, is_packed: bool, damage: Damage<'_>) {
     let whole = fast_temporary();
-    let expected = small_store(whole.path(), engine);
+    let expected = small_store(whole.path(), engine, is_packed);
     let copy = fast_temporary();
     let (mut tried, mut noticed) = (0, 0);
     for path in files(whole.path()) {

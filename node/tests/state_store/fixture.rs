@@ -1,4 +1,4 @@
-//! Every version reads the stores that the first version of the format has written.
+//! Every version reads the stores that earlier versions have written: format 1 without packs, and format 2 with them.
 //!
 //! A fixture is a whole state directory as text, without its zeros: `file <name> <length>`, then `<offset> <up to 32
 //! bytes>` in hexadecimal digits. `MILLSTREAM_WRITE_FIXTURES=1` writes missing fixtures; existing ones are never
@@ -13,12 +13,12 @@ use millstream_node::config::Engine;
 use millstream_node::storage::{engine_of, verify_all};
 use millstream_node::world::World;
 
-use crate::support::{ENGINES, all, files, name_of, open, pattern, put, temporary};
+use crate::support::{ENGINES, all, files, name_of, open, open_packed, pattern, put, temporary};
 
 const CHUNK: usize = 32;
 
-fn fixture(engine: Engine) -> PathBuf {
-    let name = format!("tests/fixtures/store-1/{}.txt", name_of(engine));
+fn fixture(format: u32, engine: Engine) -> PathBuf {
+    let name = format!("tests/fixtures/store-{format}/{}.txt", name_of(engine));
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
 }
 
@@ -32,12 +32,17 @@ fn rows() -> BTreeMap<Vec<u8>, Bytes> {
     rows
 }
 
-fn write(state: &Path, engine: Engine) {
-    let (_dir, store) = open(state, engine).expect("opens");
+fn write(state: &Path, format: u32, engine: Engine) {
+    let (_dir, store) = if format == 1 { open(state, engine) } else { open_packed(state, engine) }.expect("opens");
     store.commit(vec![put(b"gone", "soon"), put(b"in two pieces", "not yet")]).expect("commits");
     let mut batch: Vec<_> = rows().into_iter().map(|(key, value)| (key, Some(value))).collect();
     batch.push((b"gone".to_vec(), None));
     store.commit(batch).expect("commits");
+    if format == 2 {
+        // Newer runs, one of them with a tombstone.
+        store.commit(vec![put(b"deleted", "soon"), put(b"in two pieces", pattern(25_000, 7))]).expect("commits");
+        store.commit(vec![(b"deleted".to_vec(), None)]).expect("commits");
+    }
 }
 
 fn to_text(state: &Path) -> String {
@@ -84,12 +89,12 @@ fn from_text(text: &str, state: &Path) {
 }
 
 #[test]
-fn a_store_of_the_first_version_opens() {
-    for engine in ENGINES {
-        let path = fixture(engine);
+fn stores_of_each_format_open_and_migrate() {
+    for (format, engine) in [1, 2].into_iter().flat_map(|format| ENGINES.map(|engine| (format, engine))) {
+        let path = fixture(format, engine);
         if !path.exists() && std::env::var_os("MILLSTREAM_WRITE_FIXTURES").is_some() {
             let directory = temporary();
-            write(directory.path(), engine);
+            write(directory.path(), format, engine);
             std::fs::create_dir_all(path.parent().expect("a directory")).expect("creates");
             std::fs::write(&path, to_text(directory.path())).expect("writes");
         }
@@ -99,8 +104,12 @@ fn a_store_of_the_first_version_opens() {
             // sled needs this directory, and the text has no empty directories.
             std::fs::create_dir_all(directory.path().join("1/sled/blobs")).expect("creates");
         }
+        let (dir, store) = open(directory.path(), engine).expect("opens");
+        assert_eq!((all(&*store), store.needs_migration()), (rows(), format == 1), "{engine:?}");
+        drop((dir, store));
+        drop(open_packed(directory.path(), engine).expect("migrates"));
         let (_dir, store) = open(directory.path(), engine).expect("opens");
-        assert_eq!(all(&*store), rows(), "{engine:?}");
+        assert_eq!((all(&*store), store.needs_migration()), (rows(), false), "{engine:?}");
         assert_eq!(verify_all(&*store, |_| {}).expect("reads").damaged, Vec::<String>::new());
         store.commit(vec![put(b"new", "row")]).expect("commits");
         assert_eq!(store.get(b"new").expect("reads"), Some("row".into()));
@@ -109,10 +118,10 @@ fn a_store_of_the_first_version_opens() {
 
 /// The file of the engine `memory` has the raw rows that every engine gets, so it shows whether their encoding has changed.
 #[test]
-fn rows_are_still_written_as_in_the_first_version() {
+fn a_store_that_is_not_migrated_is_written_as_in_the_first_version() {
     let directory = temporary();
-    write(directory.path(), Engine::Memory);
-    let expected = std::fs::read_to_string(fixture(Engine::Memory)).expect("the fixture is there");
+    write(directory.path(), 1, Engine::Memory);
+    let expected = std::fs::read_to_string(fixture(1, Engine::Memory)).expect("the fixture is there");
     assert_eq!(to_text(directory.path()), expected);
 }
 
@@ -123,7 +132,7 @@ fn a_data_directory_names_its_engine() {
         let found = || engine_of(&world, data_dir.path());
         assert_eq!(found(), None, "it is new");
         let state = data_dir.path().join("state");
-        from_text(&std::fs::read_to_string(fixture(engine)).expect("reads"), &state);
+        from_text(&std::fs::read_to_string(fixture(1, engine)).expect("reads"), &state);
         assert_eq!(found(), Some(engine));
         std::fs::write(state.join("CURRENT"), "damaged").expect("writes");
         assert_eq!(found(), Some(engine), "by its files");

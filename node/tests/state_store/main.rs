@@ -18,11 +18,11 @@ use std::collections::BTreeMap;
 
 use millstream_node::storage::{Batch, Verified, verify_all};
 use proptest::prelude::*;
-use support::{ENGINES, all, open, pattern, put, temporary};
+use support::{all, pattern, put, stores, temporary};
 
 #[test]
 fn rows_are_put_found_scanned_and_deleted() {
-    for engine in ENGINES {
+    for (engine, open) in stores() {
         let directory = temporary();
         let (_dir, store) = open(directory.path(), engine).expect("opens");
         assert_eq!(store.get(b"a").expect("reads"), None);
@@ -42,7 +42,7 @@ fn rows_are_put_found_scanned_and_deleted() {
 
 #[test]
 fn large_values_are_split_joined_shrunk_and_deleted() {
-    for engine in ENGINES {
+    for (engine, open) in stores() {
         let directory = temporary();
         let (dir, store) = open(directory.path(), engine).expect("opens");
         let sizes = [0, 1, 24 * 1024 - 1, 24 * 1024, 24 * 1024 + 1, 1 << 20];
@@ -75,7 +75,7 @@ proptest! {
             1..8,
         )
     ) {
-        for engine in ENGINES {
+        for (engine, open) in stores() {
             let directory = temporary();
             let mut model = BTreeMap::new();
             for batch in &batches {
@@ -105,7 +105,7 @@ proptest! {
 
 #[test]
 fn of_a_key_that_is_named_twice_the_later_value_counts() {
-    for engine in ENGINES {
+    for (engine, open) in stores() {
         let directory = temporary();
         let (_dir, store) = open(directory.path(), engine).expect("opens");
         store.commit(vec![put(b"row", pattern(100_000, 1)), put(b"row", "small")]).expect("commits");
@@ -122,7 +122,7 @@ fn of_a_key_that_is_named_twice_the_later_value_counts() {
 
 #[test]
 fn everything_is_verified_in_steps() {
-    for engine in ENGINES {
+    for (engine, open) in stores() {
         let directory = temporary();
         let (_dir, store) = open(directory.path(), engine).expect("opens");
         assert_eq!(verify_all(&*store, |_| {}).expect("reads"), Verified::default(), "{engine:?}: an empty store");
@@ -154,7 +154,7 @@ fn everything_is_verified_in_steps() {
 #[test]
 fn a_verifying_scan_beside_commits_finds_nothing_wrong() {
     let (noise, churn) = (support::Noise::new(), support::Churn::SMALL);
-    for engine in ENGINES {
+    for (engine, open) in stores() {
         let directory = temporary();
         let (_dir, store) = open(directory.path(), engine).expect("opens");
         std::thread::scope(|scope| {
@@ -174,7 +174,7 @@ fn a_verifying_scan_beside_commits_finds_nothing_wrong() {
 #[test]
 fn space_that_deletes_have_freed_is_used_again() {
     let (noise, churn) = (support::Noise::new(), support::Churn { blocks: 600, live: 600, ..support::Churn::SMALL });
-    for engine in ENGINES {
+    for (engine, open) in stores() {
         let directory = temporary();
         let (_dir, store) = open(directory.path(), engine).expect("opens");
         let mut written = 0;

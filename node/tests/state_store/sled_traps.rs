@@ -6,7 +6,7 @@ use std::path::Path;
 use millstream_node::config::Engine;
 use millstream_node::storage::StoreError;
 
-use crate::support::{Churn, Noise, Random, all, open, pattern, put, temporary};
+use crate::support::{Churn, Noise, Random, all, open, open_packed, pattern, put, temporary};
 
 /// sled never syncs the files in this directory.
 fn blobs(state: &Path) -> usize {
@@ -54,7 +54,7 @@ fn segments_that_are_used_again_lose_nothing() {
     let churn = Churn { blocks: 600, live: 600, block_bytes: 20 << 10, pages: 100 };
     let (mut number, mut written) = (0, 0);
     for _ in 0..4 {
-        let (_dir, store) = open(directory.path(), Engine::Sled).expect("opens");
+        let (_dir, store) = open_packed(directory.path(), Engine::Sled).expect("opens");
         assert_eq!(churn.check(&*store, &noise), Ok(number));
         for _ in 0..15 {
             number += 1;
@@ -75,4 +75,22 @@ fn an_open_that_panics_is_an_error() {
     drop(open(directory.path(), Engine::Sled).expect("opens"));
     std::fs::write(directory.path().join("1/sled/conf"), b"segment_size: what\n").expect("writes");
     assert!(open(directory.path(), Engine::Sled).is_err());
+}
+
+/// sled rewrites whole leaves, unless the packs are spaced out.
+#[test]
+fn large_rows_are_written_once() {
+    let directory = temporary();
+    let (_dir, store) = open_packed(directory.path(), Engine::Sled).expect("opens");
+    let (value, rows) = (pattern(12_000, 0), 2_000_u32);
+    for batch in 0..2 {
+        store
+            .commit(
+                (0..rows / 2).map(|row| put(&[&[2, batch], &row.to_be_bytes()[..]].concat(), value.clone())).collect(),
+            )
+            .expect("commits");
+    }
+    // Nothing was deleted, so the file has all that sled has written.
+    let length = std::fs::metadata(directory.path().join("1/sled/db")).expect("is there").len();
+    assert!(length < u64::from(rows) * 12_000 * 5 / 4, "{length} bytes");
 }

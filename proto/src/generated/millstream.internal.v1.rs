@@ -31,6 +31,10 @@ pub struct Envelope {
     /// No client reads from the sender, so the leader may delay entries for it that a commit does not need.
     #[prost(bool, tag = "9")]
     pub no_readers: bool,
+    /// The highest feature level that all members have supported, as far as the sender knows. It may be lower than the
+    /// current one.
+    #[prost(uint32, tag = "10")]
+    pub cluster_feature_level: u32,
 }
 /// Identifies a leader or candidate.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -21,6 +21,12 @@ const BLOCK_OVERHEAD_BYTES: usize = 192;
 /// Blocks that are put into the cache at a time: readers wait for its lock meanwhile.
 const KEEP_CHUNK: usize = 64;
 
+/// A checkpoint with more bodies than this has changed many streams.
+const MANY_BODIES: usize = 4_096;
+
+/// The new entries of a body are small below this size.
+const SMALL_BODY_BYTES: usize = 4 << 10;
+
 /// The state store as the core sees it. The store behind it is replaced when a snapshot is installed.
 pub(crate) struct StoredBlocks {
     store: RwLock<Arc<dyn StateStore>>,
@@ -36,8 +42,20 @@ pub(crate) struct Replaced {
 }
 
 struct Cache {
-    blocks: LruCache<BlockKey, (Arc<Block>, usize)>,
+    blocks: LruCache<BlockKey, CachedBlock>,
     bytes: usize,
+}
+
+struct CachedBlock {
+    block: Arc<Block>,
+    /// A reader has used it since a checkpoint last added entries to it.
+    was_read: bool,
+}
+
+impl CachedBlock {
+    fn bytes(&self) -> usize {
+        self.block.heap_bytes() + BLOCK_OVERHEAD_BYTES
+    }
 }
 
 impl Cache {
@@ -46,16 +64,22 @@ impl Cache {
         Self { blocks: LruCache::unbounded(), bytes: 0 }
     }
 
-    fn insert(&mut self, key: BlockKey, block: Arc<Block>) {
-        let size = block.heap_bytes() + BLOCK_OVERHEAD_BYTES;
-        self.bytes += size;
-        if let Some((_, (_, replaced))) = self.blocks.push(key, (block, size)) {
-            self.bytes -= replaced;
+    fn insert(&mut self, key: BlockKey, block: Arc<Block>, was_read: bool) {
+        let cached = CachedBlock { block, was_read };
+        self.bytes += cached.bytes();
+        if let Some((_, replaced)) = self.blocks.push(key, cached) {
+            self.bytes -= replaced.bytes();
         }
         while self.bytes > CACHE_BYTES_MAX {
-            let Some((_, (_, evicted))) = self.blocks.pop_lru() else { break };
-            self.bytes -= evicted;
+            let Some((_, evicted)) = self.blocks.pop_lru() else { break };
+            self.bytes -= evicted.bytes();
         }
+    }
+
+    fn get(&mut self, key: BlockKey, entries: u32) -> Option<Arc<Block>> {
+        let cached = self.blocks.get_mut(&key)?;
+        cached.was_read = true;
+        cached.block.cut(entries)
     }
 }
 
@@ -83,24 +107,23 @@ impl StoredBlocks {
     }
 
     /// Caches entries that a checkpoint has just stored, so that the newest stay in memory. Skips a block whose first
-    /// entries are not cached.
+    /// entries are not cached. Of many bodies, it skips the small ones that have no readers: they would displace all other blocks.
     pub(crate) fn keep(&self, bodies: &[FrozenBody]) {
+        let is_many = MANY_BODIES < bodies.len();
         for chunk in bodies.chunks(KEEP_CHUNK) {
             let mut cache = self.cache();
             for body in chunk {
-                let first = match body.held_from {
-                    0 => None,
-                    from => match cache.blocks.peek(&body.key).and_then(|(block, _)| block.cut(from)) {
-                        Some(first) => Some(first),
-                        None => continue,
-                    },
-                };
-                let whole = match first {
-                    None => Some(body.entries.clone()),
-                    Some(first) => join(&first, body.held_from, &body.entries),
+                let cached = cache.blocks.peek(&body.key).filter(|_| 0 < body.held_from);
+                let is_small = body.entries.heap_bytes() < SMALL_BODY_BYTES;
+                if is_many && is_small && !cached.is_some_and(|cached| cached.was_read) {
+                    continue;
+                }
+                let whole = match body.held_from {
+                    0 => Some(body.entries.clone()),
+                    from => cached.and_then(|cached| join(&*cached.block.cut(from)?, from, &body.entries)),
                 };
                 if let Some(whole) = whole {
-                    cache.insert(body.key, whole);
+                    cache.insert(body.key, whole, false);
                 }
             }
         }
@@ -192,7 +215,7 @@ pub(crate) struct Cached<'a>(pub(crate) &'a StoredBlocks);
 
 impl Blocks for Cached<'_> {
     fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
-        self.0.cache().blocks.get(&key).and_then(|(block, _)| block.cut(entries)).ok_or(BlockError::Missing { key })
+        self.0.cache().get(key, entries).ok_or(BlockError::Missing { key })
     }
 }
 
@@ -202,7 +225,7 @@ impl Blocks for StoredBlocks {
             return Ok(block);
         }
         let block = Arc::new(self.read(key, entries)?);
-        self.cache().insert(key, block.clone());
+        self.cache().insert(key, block.clone(), true);
         block.cut(entries).ok_or_else(|| BlockError::Corrupt { key, problem: format!("less than {entries} entries") })
     }
 }
@@ -256,6 +279,20 @@ mod tests {
         remove(&story, &key.row_key());
         let cold = StoredBlocks::new(story.store());
         assert!(matches!(cold.get(key, 90), Err(BlockError::Missing { .. })));
+    }
+
+    #[test]
+    fn of_many_small_bodies_only_those_with_readers_are_cached() {
+        let mut story = Story::new();
+        let mut checkpoint = || {
+            (0..=MANY_BODIES).for_each(|n| story.append(&format!("order-{n}"), 1));
+            let bodies = story.write(false);
+            story.blocks.keep(&bodies);
+            story.blocks.get(bodies[0].key, 1).unwrap();
+            [0, 1].map(|n| story.blocks.cache().blocks.peek(&bodies[n].key).map(|cached| cached.block.len()))
+        };
+        assert_eq!(checkpoint(), [Some(1), None]);
+        assert_eq!(checkpoint(), [Some(2), None]);
     }
 
     #[test]

@@ -79,7 +79,7 @@ async fn round(checkpoints: &Checkpoints) -> Result<Collected, StoreError> {
         return Ok(Collected::Nothing);
     }
     let store = shared.blocks.store();
-    let rows_max = BATCH_ROWS.min(shared.config.checkpoint.deletions_max);
+    let rows_max = BATCH_ROWS.min(checkpoints.deletions_max());
     let collect = move || {
         let mut batch = next_batch(&*store, rows_max)?;
         if !batch.is_empty() && millstream_streams::mutant!(SweepDeletesLiveRows) {

@@ -4,6 +4,7 @@
 pub(crate) mod backpressure;
 pub(crate) mod blocks;
 pub(crate) mod gc;
+pub(crate) mod migrate;
 pub(crate) mod pins;
 pub(crate) mod rows;
 pub(crate) mod schedule;

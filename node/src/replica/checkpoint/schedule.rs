@@ -18,7 +18,7 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::Instant;
 
-use crate::config::CheckpointOptions;
+use super::write::staggered;
 use crate::replica::handle::Replica;
 use crate::replica::shared::Shared;
 use crate::replica::state_machine::Raft;
@@ -42,23 +42,24 @@ pub(crate) fn schedule_checkpoints(replica: &Replica) {
     spawn(async move {
         let mut followers = Followers::default();
         let mut last_written = Instant::now();
+        let mut was_refused = false;
         loop {
             tokio::select! {
                 biased;
                 stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
                 () = tokio::time::sleep(shared.config.checkpoint.interval) => {}
+                () = shared.checkpoints.due.notified(), if !was_refused => {}
             }
             // On a fast disk the log, which only a checkpoint allows to be purged, could fill the free space within a
             // second.
-            let unstored = shared.checkpoints.backpressure.unstored_bytes(&shared);
+            let unstored = shared.checkpoints.backpressure.unstored_bytes();
             let is_much = shared.config.log.reserve_bytes / SHORT_SHARE <= unstored;
             let is_urgent = shared.room.is_short_of_disk() && (is_much || SHORT_INTERVAL <= last_written.elapsed());
             if is_due(&shared, is_urgent) {
                 last_written = Instant::now();
                 // An error has ended this node.
-                if shared.checkpoints.write().await.is_err() {
-                    return;
-                }
+                let Ok(is_written) = shared.checkpoints.write().await else { return };
+                was_refused = !is_written;
             }
             // Backups and compaction write checkpoints, too. openraft purges the log only up to the last one that it knows.
             if is_news(&shared, &raft) {
@@ -93,22 +94,8 @@ fn is_past_follower(raft: &Raft, index: u64) -> bool {
     matched.any(|matched| matched.map_or(0, |id| id.index) < index)
 }
 
-/// A limit scaled by the node's factor, 0.75 to 1.25. The factors of neighbouring ids are far apart: they follow
-/// multiples of the golden ratio.
-fn staggered(bound: u64, node_id: NodeId) -> u64 {
-    let permille = 750 + (node_id.wrapping_mul(618) % 1_000) / 2;
-    (u128::from(bound) * u128::from(permille) / 1_000).min(u128::from(u64::MAX)) as u64
-}
-
-/// A checkpoint is due from this many bytes of changed state on. Whatever the node's factor is, this is before apply
-/// waits for a checkpoint: it would never come otherwise.
-fn dirty_bytes_due(limits: &CheckpointOptions, node_id: NodeId) -> u64 {
-    let waits_at = limits.dirty_bytes_max.max(limits.dirty_bytes);
-    staggered(limits.dirty_bytes, node_id).min(waits_at / 2)
-}
-
 /// Whether to write a checkpoint now. With `is_urgent`, anything new is enough.
-fn is_due(shared: &Shared, is_urgent: bool) -> bool {
+fn is_due(shared: &Subsystems, is_urgent: bool) -> bool {
     let limits = &shared.config.checkpoint;
     let staggered = |bound| staggered(bound, shared.node_id());
     let covered = shared.checkpoint_index();
@@ -121,7 +108,7 @@ fn is_due(shared: &Shared, is_urgent: bool) -> bool {
     }
     is_urgent
         || staggered(limits.entries) <= applied - covered
-        || dirty_bytes_due(limits, shared.node_id()) <= dirty
+        || shared.checkpoints.dirty_bytes_due() <= dirty
         || staggered(limits.log_bytes) <= shared.log.bytes_from(covered + 1)
 }
 
@@ -221,17 +208,6 @@ mod tests {
             assert!(bounds.windows(2).all(|pair| 90 <= pair[1] - pair[0]), "{bounds:?}");
         }
         assert_eq!(staggered(u64::MAX, 3), u64::MAX);
-    }
-
-    #[test]
-    fn a_checkpoint_is_due_before_apply_waits() {
-        for (dirty_bytes, dirty_bytes_max) in [(1_000, 1_000), (1_000, 1_100), (1_000, 4_000), (1_000, 0)] {
-            let limits = CheckpointOptions { dirty_bytes, dirty_bytes_max, ..CheckpointOptions::default() };
-            for node_id in 1..=10 {
-                let due = dirty_bytes_due(&limits, node_id);
-                assert!(0 < due && due < dirty_bytes_max.max(dirty_bytes), "node {node_id}: {due} of {limits:?}");
-            }
-        }
     }
 
     #[test]

@@ -6,21 +6,22 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use millstream_streams::rows::Garbage;
 use millstream_streams::{FrozenBody, FrozenRows, RowKey};
+use tokio::sync::Notify;
 
 use super::backpressure::Backpressure;
 use super::blocks::Uncached;
 use super::pins::Pins;
 use super::rows;
 use crate::config::Engine;
-use crate::replica::admission::Admission;
 use crate::replica::disk::space::{self, FreeSpace};
 use crate::replica::shared::Shared;
 use crate::storage::{Batch, StoreError};
-use crate::types::SnapshotMeta;
+use crate::types::{NodeId, SnapshotMeta};
 use crate::world::spawn;
 
 /// Obsolete bodies that are listed in one row of garbage.
@@ -32,11 +33,20 @@ const FREEZE_CHUNK: usize = 128;
 /// Bodies that leave memory under one hold of the state's lock.
 const THAW_CHUNK: usize = 128;
 
+/// The limit of changed state, and of the bodies that a commit deletes, for a sled store without packs. sled keeps all pages of
+/// such a commit in memory.
+const UNPACKED_SLED_LIMITS: (u64, usize) = (24 << 20, 250);
+/// Free disk space that a step of a migration may need: its packs, and two segments of sled.
+const MIGRATION_BYTES: u64 = 32 << 20;
+
 /// Writes checkpoints, and coordinates all who write to the state store.
 pub(crate) struct Checkpoints {
     pub(super) shared: Arc<Shared>,
     room: Arc<FreeSpace>,
     pub(crate) backpressure: Backpressure,
+    /// Wakes the schedule when a checkpoint is due by the bytes of changed state.
+    pub(super) due: Notify,
+    deletions_max: AtomicUsize,
     pub(crate) pins: Arc<Pins>,
     /// Held by the task that changes the store (a checkpoint, an installed snapshot, garbage collection), from reading the
     /// state until the state knows that its rows are stored. Taken before a [`WriteTurn`](super::pins::WriteTurn),
@@ -45,9 +55,42 @@ pub(crate) struct Checkpoints {
 }
 
 impl Checkpoints {
-    pub(crate) fn new(shared: Arc<Shared>, admission: Arc<Admission>, room: Arc<FreeSpace>) -> Arc<Self> {
-        let backpressure = Backpressure::new(admission);
-        Arc::new(Self { shared, room, backpressure, pins: Arc::default(), writer: Arc::default() })
+    pub(crate) fn new(shared: Arc<Shared>, room: Arc<FreeSpace>) -> Arc<Self> {
+        let (mut bytes_max, mut deletions_max) = configured_limits(&shared);
+        if shared.config.engine == Engine::Sled && shared.blocks.store().needs_migration() {
+            bytes_max = bytes_max.min(UNPACKED_SLED_LIMITS.0);
+            deletions_max = deletions_max.min(UNPACKED_SLED_LIMITS.1);
+        }
+        let (backpressure, deletions_max) = (Backpressure::new(bytes_max), AtomicUsize::new(deletions_max));
+        let (due, pins, writer) = (Notify::new(), Arc::default(), Arc::default());
+        Arc::new(Self { shared, room, backpressure, due, deletions_max, pins, writer })
+    }
+
+    /// Lifts the lower limits of a store without packs.
+    pub(super) fn use_full_limits(&self) {
+        let (bytes_max, deletions_max) = configured_limits(&self.shared);
+        self.backpressure.set_bytes_max(bytes_max);
+        self.deletions_max.store(deletions_max, Ordering::Release);
+    }
+
+    /// The number of bodies that one commit may delete.
+    pub(super) fn deletions_max(&self) -> usize {
+        self.deletions_max.load(Ordering::Acquire)
+    }
+
+    /// A checkpoint is due from this many bytes of changed state on. That is before backpressure begins: it would never end
+    /// otherwise.
+    pub(super) fn dirty_bytes_due(&self) -> u64 {
+        staggered(self.shared.config.checkpoint.dirty_bytes, self.shared.node_id())
+            .min(self.backpressure.bytes_max() / 2)
+    }
+
+    /// Records the bytes of changes in the state. Call it while the state is locked.
+    pub(crate) fn set_dirty(&self, bytes: u64) {
+        self.backpressure.set_dirty(bytes);
+        if self.dirty_bytes_due() <= bytes {
+            self.due.notify_one();
+        }
     }
 
     /// Writes a checkpoint of everything that is applied now. Returns false if none was written: because nothing is
@@ -114,6 +157,13 @@ impl Checkpoints {
         needed <= free
     }
 
+    /// Whether the disk has space for a step of a migration, beside the reserve.
+    pub(super) fn has_space_to_migrate(&self) -> bool {
+        let reserve_bytes = self.shared.config.log.reserve_bytes;
+        let free = self.shared.world.fs.free_bytes(&self.shared.data_dir.state_path()).unwrap_or(u64::MAX);
+        !self.room.is_short() && reserve_bytes.saturating_add(MIGRATION_BYTES.min(reserve_bytes)) <= free
+    }
+
     /// Begins to take the changes from the state. `None`: there are none.
     fn begin(&self) -> Option<SnapshotMeta> {
         let shared = &self.shared;
@@ -160,7 +210,7 @@ impl Checkpoints {
                 shared.world.probe.mark("bodies_held");
             }
             let covers = meta.clone();
-            let deletions_max = shared.config.checkpoint.deletions_max;
+            let deletions_max = self.deletions_max();
             shared.world.blocking(move || Ok(store.commit(batch(rows, &covers, deletions_max, held)))).await??;
         }
 
@@ -181,6 +231,19 @@ impl Checkpoints {
     }
 }
 
+/// The limit of changed state, and of the bodies that a commit deletes.
+fn configured_limits(shared: &Shared) -> (u64, usize) {
+    let options = &shared.config.checkpoint;
+    (options.dirty_bytes_max.max(options.dirty_bytes).max(1), options.deletions_max)
+}
+
+/// A limit scaled by the node's factor, 0.75 to 1.25. The factors of neighbouring ids are far apart: they follow
+/// multiples of the golden ratio.
+pub(super) fn staggered(bound: u64, node_id: NodeId) -> u64 {
+    let permille = 750 + (node_id.wrapping_mul(618) % 1_000) / 2;
+    (u128::from(bound) * u128::from(permille) / 1_000).min(u128::from(u64::MAX)) as u64
+}
+
 /// The batch of a checkpoint. Obsolete bodies are deleted in it unless they are held or more than `deletions_max`: then
 /// they are listed in rows of garbage, for garbage collection.
 pub(in crate::replica) fn batch(
@@ -192,6 +255,9 @@ pub(in crate::replica) fn batch(
     let is_obsolete_body = |key: &RowKey, row: &Option<Bytes>| row.is_none() && key.is_body();
     let defers = held || deletions_max < rows.iter().filter(|(key, row)| is_obsolete_body(key, row)).count();
     let mut batch = Batch::with_capacity(rows.len() + 1);
+    // First, so that the batch is sorted.
+    let coverage = rows::encode_coverage(covers.last_log_id.as_ref(), &covers.last_membership);
+    batch.push((rows::COVERAGE.to_vec(), Some(coverage)));
     let mut obsolete = Vec::new();
     for (key, row) in rows {
         if defers && is_obsolete_body(&key, &row) {
@@ -206,8 +272,6 @@ pub(in crate::replica) fn batch(
         let (key, row) = Garbage::bodies(first | n, keys);
         batch.push((rows::core_key(&key), Some(row)));
     }
-    let coverage = rows::encode_coverage(covers.last_log_id.as_ref(), &covers.last_membership);
-    batch.push((rows::COVERAGE.to_vec(), Some(coverage)));
     batch
 }
 

@@ -126,7 +126,7 @@ impl FreeSpace {
     /// Checks the disks. Blocks.
     pub(crate) fn check(&self, shared: &Shared, backpressure: &Backpressure) {
         // The next checkpoint takes about as much: see `Checkpoints::has_space`.
-        let free_bytes = free_bytes(shared).saturating_sub(2 * backpressure.unstored_bytes(shared));
+        let free_bytes = free_bytes(shared).saturating_sub(2 * backpressure.unstored_bytes());
         let returnable = || reusable_bytes(shared).saturating_add(purgeable_bytes(shared));
         self.judge(free_bytes, shared.log.waits_for_room(), returnable);
     }

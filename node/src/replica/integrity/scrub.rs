@@ -24,6 +24,8 @@ use crate::world::spawn;
 
 /// Bytes read in one step. Between steps other work gets its turn.
 const STEP_BYTES: u64 = 256 << 10;
+/// A row counts as this many bytes at least, because the CPU time for small rows depends on their number.
+const ROW_BYTES_MIN: u64 = 1 << 10;
 /// Pause between two rounds, however short they are.
 const PAUSE: Duration = Duration::from_secs(5);
 
@@ -103,7 +105,7 @@ async fn store(shared: &Shared, progress: &Scrub, rate: u64) -> bool {
                     status.rows += step.rows;
                     status.store_bytes += step.bytes;
                 });
-                pace(step.bytes, rate).await;
+                pace(step.work(), rate).await;
                 from = step.next;
             }
             Ok(Err(error)) => {
@@ -127,6 +129,13 @@ struct Step {
     next: Option<Vec<u8>>,
 }
 
+impl Step {
+    /// The bytes that count for the rate.
+    fn work(&self) -> u64 {
+        self.bytes.max(self.rows * ROW_BYTES_MIN)
+    }
+}
+
 fn read_step(store: &dyn StateStore, start: &[u8]) -> Result<Step, StoreError> {
     let (_, end) = rows::index_range();
     let mut step = Step { rows: 0, bytes: 0, next: None };
@@ -134,7 +143,7 @@ fn read_step(store: &dyn StateStore, start: &[u8]) -> Result<Step, StoreError> {
         let (key, value) = row?;
         step.rows += 1;
         step.bytes += (key.len() + value.len()) as u64 + read_body(store, &key, &value)?;
-        if STEP_BYTES <= step.bytes {
+        if STEP_BYTES <= step.work() {
             // The smallest key after this one.
             step.next = Some([&key[..], &[0]].concat());
             break;

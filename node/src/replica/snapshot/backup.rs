@@ -214,7 +214,10 @@ fn seed_state(
     coverage: Bytes,
 ) -> Result<u64, RestoreError> {
     let backup = |problem: io::Error| RestoreError::Backup { path: restore.file.clone(), problem: problem.to_string() };
-    let (_state_dir, store) = StateDir::open(world, &data_dir.state_path(), restore.engine)?;
+    let (state_dir, store) = StateDir::open(world, &data_dir.state_path(), restore.engine)?;
+    // This node is the only member of a new cluster. An empty store needs one step.
+    state_dir.allow_packs()?;
+    store.migrate()?;
     let (mut batch, mut bytes, mut rows) = (Batch::new(), 0, 0);
     for row in SnapshotFile::open(world, &restore.file).map_err(backup)? {
         let (key, value) = row.map_err(backup)?;

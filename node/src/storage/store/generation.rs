@@ -6,6 +6,7 @@
 //! state/<generation>/<engine>/    the store's files
 //! state/<generation>/BATCHES      "<number of the last batch> <crc32c>\n"
 //! state/broken-<generation>/      a corrupt store, kept for the operator
+//! state/PACKED                    empty; present since all members can read a store with packs
 //! state/REBUILD                   why the current store is incomplete or corrupt (`rebuild.rs`)
 //! ```
 //! Each checksum has eight hexadecimal digits and covers the line before it, without the space.
@@ -22,11 +23,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::error::StoreError;
 use super::memory::MemoryStore;
+use super::packed::PackedStore;
 use super::rebuild::{Mark, Rebuild};
 use super::redb::RedbStore;
-use super::rows::{Counted, RowStore};
+use super::rows::{RawStore, RowStore};
 use super::sled::SledStore;
-use super::state_store::{Batch, Rows, StateStore, Verified};
+use super::state_store::{Batch, Migration, Rows, StateStore, Verified};
 use crate::config::Engine;
 use crate::world::{OpenMode, World};
 
@@ -34,6 +36,7 @@ const CURRENT: &str = "CURRENT";
 /// The next pointer, until it is renamed to [`CURRENT`].
 const CURRENT_NEW: &str = "CURRENT.new";
 const BATCHES: &str = "BATCHES";
+const PACKED: &str = "PACKED";
 const BROKEN: &str = "broken-";
 
 /// The directory of the state, with one current generation.
@@ -217,6 +220,17 @@ impl StateDir {
         Mark::Corrupt { reason: reason.to_owned() }.write(&self.world, &self.path)
     }
 
+    /// Whether [`StateDir::allow_packs`] was called for this directory. Blocks on files.
+    pub fn allows_packs(&self) -> Result<bool, StoreError> {
+        Ok(self.world.fs.exists(&self.path.join(PACKED))?)
+    }
+
+    /// Records that this node need not return to a version without packs. From now on, each new generation begins in the current
+    /// format; existing ones need [`StateStore::migrate`]. Blocks on files.
+    pub fn allow_packs(&self) -> Result<(), StoreError> {
+        if self.allows_packs()? { Ok(()) } else { Ok(self.world.fs.write_atomically(&self.path.join(PACKED), &[])?) }
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -234,6 +248,10 @@ impl StateDir {
         }
         let generation = Arc::new(Generation::create(&self.world, directory, number, self.engine)?);
         generation.obsolete.store(true, Ordering::Release);
+        if self.allows_packs()? {
+            // An empty store needs one step.
+            generation.migrate()?;
+        }
         Ok(NextGeneration { store: Arc::clone(&generation) as _, generation })
     }
 
@@ -285,7 +303,7 @@ impl StateDir {
 
 struct Generation {
     /// `None` only during the drop.
-    store: Option<Box<dyn Counted>>,
+    store: Option<PackedStore>,
     /// Held during a commit.
     commits: Mutex<()>,
     world: World,
@@ -307,11 +325,12 @@ impl Generation {
         let rows = directory.join(name_of(engine));
         world.fs.create_dir_all(&rows)?;
         world.fs.sync_dir(&directory)?;
-        let store: Box<dyn Counted> = match engine {
-            Engine::Sled => Box::new(RowStore::open(SledStore::open(&rows)?)?),
-            Engine::Redb => Box::new(RowStore::open(RedbStore::open(world, &rows)?)?),
-            Engine::Memory => Box::new(RowStore::open(MemoryStore::open(world, &rows)?)?),
+        let engine: Box<dyn RawStore> = match engine {
+            Engine::Sled => Box::new(SledStore::open(&rows)?),
+            Engine::Redb => Box::new(RedbStore::open(world, &rows)?),
+            Engine::Memory => Box::new(MemoryStore::open(world, &rows)?),
         };
+        let store = PackedStore::open(RowStore::open(engine)?)?;
         let stamp = directory.join(BATCHES);
         if !world.fs.exists(&stamp)? {
             return Err(StoreError::corrupt(format!("the file {} is missing", stamp.display())));
@@ -328,8 +347,20 @@ impl Generation {
         Ok(Self { store: Some(store), commits: Mutex::new(()), world, directory, number, obsolete })
     }
 
-    fn store(&self) -> Result<&dyn Counted, StoreError> {
-        self.store.as_deref().ok_or_else(|| std::io::Error::other("the store is closed").into())
+    fn store(&self) -> Result<&PackedStore, StoreError> {
+        self.store.as_ref().ok_or_else(|| std::io::Error::other("the store is closed").into())
+    }
+
+    /// Calls `write`, and records the number of the batch if it has committed one.
+    fn write<T>(&self, write: impl FnOnce(&PackedStore) -> Result<T, StoreError>) -> Result<T, StoreError> {
+        let _one_at_a_time = self.commits.lock().unwrap_or_else(PoisonError::into_inner);
+        let store = self.store()?;
+        let before = store.batches();
+        let result = write(store)?;
+        if before != store.batches() {
+            write_batches(&self.world, &self.directory, store.batches())?;
+        }
+        Ok(result)
     }
 }
 
@@ -367,10 +398,15 @@ impl StateStore for Generation {
     }
 
     fn commit(&self, batch: Batch) -> Result<(), StoreError> {
-        let _one_at_a_time = self.commits.lock().unwrap_or_else(PoisonError::into_inner);
-        let store = self.store()?;
-        store.commit(batch)?;
-        write_batches(&self.world, &self.directory, store.batches())
+        self.write(|store| store.commit(batch))
+    }
+
+    fn needs_migration(&self) -> bool {
+        self.store().is_ok_and(PackedStore::needs_migration)
+    }
+
+    fn migrate(&self) -> Result<Migration, StoreError> {
+        self.write(PackedStore::migrate)
     }
 }
 

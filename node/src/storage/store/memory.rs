@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 
 use super::error::StoreError;
-use super::rows::{Obsolete, RawBatch, RawStore};
+use super::rows::{KeyRange, Obsolete, Piece, RawBatch, RawStore};
 use super::state_store::Rows;
 use crate::world::{OpenMode, World};
 
@@ -62,9 +62,8 @@ impl RawStore for MemoryStore {
         let map = Arc::make_mut(&mut map);
         for (key, value) in batch {
             let range = map.get(&key).and_then(|before| obsolete(&key, before, value.as_deref()));
-            if let Some((start, end)) = range {
-                let keys: Vec<_> = map.range(start..end).map(|(key, _)| key.clone()).collect();
-                keys.iter().for_each(|key| drop(map.remove(key)));
+            if let Some(range) = range {
+                remove_range(map, range);
             }
             match value {
                 // A copy, so that a small value does not keep a large buffer alive.
@@ -72,6 +71,16 @@ impl RawStore for MemoryStore {
                 None => drop(map.remove(&key)),
             }
         }
+        Ok(())
+    }
+
+    fn add(&self, pieces: Vec<Piece>) -> Result<(), StoreError> {
+        self.apply(Box::new(pieces.into_iter().map(Piece::into_raw)), |_, _, _| None)
+    }
+
+    fn remove(&self, ranges: Vec<KeyRange>) -> Result<(), StoreError> {
+        let mut map = self.map();
+        ranges.into_iter().for_each(|range| remove_range(Arc::make_mut(&mut map), range));
         Ok(())
     }
 
@@ -86,6 +95,10 @@ impl RawStore for MemoryStore {
         }
         Ok(self.world.fs.open(&self.path, OpenMode::Read)?.len()?)
     }
+}
+
+fn remove_range(map: &mut Map, (start, end): KeyRange) {
+    map.extract_if(start..end, |_, _| true).for_each(drop);
 }
 
 /// Encodes the map: magic number, rows as lengths and bytes, crc32c of everything before.

@@ -1,13 +1,14 @@
 //! The state as rows: keys and values, which this module does not interpret.
 //!
 //! An engine (sled, redb, or memory for small data) stores small values under raw keys. `rows.rs` adds a checksum to
-//! every row and splits values that are too large for a page of the engine. [`StateDir`] replaces a whole store by
-//! another when a snapshot is installed.
+//! every row and splits values that are too large for a page of the engine. `packed/` joins small rows, so that the engine gets
+//! few. [`StateDir`] replaces a whole store by another when a snapshot is installed.
 
 mod error;
 mod generation;
 mod guard;
 mod memory;
+mod packed;
 mod pages;
 mod rebuild;
 mod redb;
@@ -24,4 +25,4 @@ mod state_store;
 pub use self::error::StoreError;
 pub use self::generation::{NextGeneration, StateDir};
 pub use self::rebuild::Rebuild;
-pub use self::state_store::{Batch, DAMAGED_MAX, Rows, StateStore, Verified, verify_all};
+pub use self::state_store::{Batch, DAMAGED_MAX, Migration, Rows, StateStore, Verified, verify_all};

@@ -10,12 +10,12 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use redb::{Database, Durability, ReadableDatabase, TableDefinition, TableError};
+use redb::{Database, Durability, ReadableDatabase, ReadableTable, TableDefinition, TableError};
 
 use super::error::StoreError;
 use super::guard::guarded;
 use super::pages::CheckedFile;
-use super::rows::{Obsolete, RawBatch, RawStore};
+use super::rows::{KeyRange, Obsolete, Piece, RawBatch, RawStore};
 use super::state_store::Rows;
 use crate::storage::incremental_sync::IncrementalSync;
 use crate::world::{File, OpenMode, World};
@@ -144,8 +144,40 @@ impl RawStore for RedbStore {
         })
     }
 
+    fn add(&self, pieces: Vec<Piece>) -> Result<(), StoreError> {
+        self.call(|| {
+            let mut transaction = self.db()?.begin_write()?;
+            // The batch that refers to these pieces makes them durable.
+            transaction.set_durability(Durability::None)?;
+            {
+                let mut table = transaction.open_table(TABLE)?;
+                for piece in pieces {
+                    table.insert(&piece.key[..], &piece.value()[..])?;
+                }
+            }
+            Ok(transaction.commit()?)
+        })
+    }
+
+    fn remove(&self, ranges: Vec<KeyRange>) -> Result<(), StoreError> {
+        self.call(|| {
+            let transaction = begin_write(self.db()?)?;
+            {
+                let mut table = transaction.open_table(TABLE)?;
+                for (start, end) in ranges {
+                    // `retain_in` would copy a path of the tree for each key.
+                    let keys = table.range(&start[..]..&end[..])?.map(|row| row.map(|(key, _)| key.value().to_vec()));
+                    for key in keys.collect::<Result<Vec<_>, _>>()? {
+                        table.remove(&key[..])?;
+                    }
+                }
+            }
+            Ok(transaction.commit()?)
+        })
+    }
+
     fn sync(&self) -> Result<(), StoreError> {
-        // `apply` returns when the transaction is on stable storage.
+        // `apply` and `remove` return when the transaction is on stable storage.
         Ok(())
     }
 

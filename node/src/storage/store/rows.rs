@@ -16,7 +16,7 @@ use std::sync::{PoisonError, RwLock};
 use bytes::Bytes;
 
 use super::error::StoreError;
-use super::state_store::{Batch, DAMAGED_MAX, Rows, StateStore, Verified};
+use super::state_store::{Batch, Rows};
 
 /// Bytes of a value per piece: 24 KiB. sled keeps up to 16 values in a leaf, and moves a leaf that is larger than a
 /// quarter of a segment out of its log. With 24 KiB a leaf stays far below that limit, which is 2 MiB with our
@@ -25,71 +25,73 @@ pub(super) const PIECE_BYTES: usize = 24 << 10;
 
 const HEADER: usize = 12;
 const NUMBER_KEY: &[u8] = &[0];
-/// Longer than any key: this many bytes ff come after all keys.
-const KEY_BYTES_MAX: usize = 16 << 10;
+
+/// A range of keys, end exclusive.
+pub(super) type KeyRange = (Vec<u8>, Vec<u8>);
 
 /// Pieces to write (`Some`) and to delete (`None`), by raw key. They are made while the engine takes them, so that a
 /// checkpoint is not in memory twice.
 pub(super) type RawBatch = Box<dyn Iterator<Item = RawPiece>>;
 pub(super) type RawPiece = (Vec<u8>, Option<Bytes>);
 
+/// A piece to write. It shares the memory of its row until the engine needs the whole value.
+pub(super) struct Piece {
+    pub(super) key: Vec<u8>,
+    header: Option<[u8; HEADER]>,
+    data: Bytes,
+}
+
+impl Piece {
+    /// The value for the engine. It is not empty.
+    pub(super) fn value(&self) -> Bytes {
+        self.header.map_or_else(|| self.data.clone(), |header| [&header[..], &self.data].concat().into())
+    }
+
+    pub(super) fn into_raw(self) -> RawPiece {
+        let value = self.value();
+        (self.key, Some(value))
+    }
+}
+
 /// What to delete in addition when a batch changes a piece: a range of raw keys, end exclusive. The arguments are the raw
 /// key, the value that is replaced or deleted, and the new one.
-pub(super) type Obsolete = fn(&[u8], &[u8], Option<&[u8]>) -> Option<(Vec<u8>, Vec<u8>)>;
+pub(super) type Obsolete = fn(&[u8], &[u8], Option<&[u8]>) -> Option<KeyRange>;
 
-/// An engine. Keys have at most a few KiB, values a little more than [`PIECE_BYTES`].
+/// An engine. Keys have at most a few KiB. Values are not empty, and have at most a little more than [`PIECE_BYTES`].
 pub(super) trait RawStore: Send + Sync + 'static {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
     fn scan(&self, start: Vec<u8>, end: Vec<u8>) -> Rows<'_>;
     /// Writes the whole batch, and deletes what `obsolete` returns for the pieces that it changes, or does nothing. It
     /// may be written as late as in [`Self::sync`].
     fn apply(&self, batch: RawBatch, obsolete: Obsolete) -> Result<(), StoreError>;
-    /// Returns when all applied batches are on stable storage.
+    /// Writes pieces with new keys in ascending order. This need not be atomic, but a crash must not lose
+    /// them and keep a later batch.
+    fn add(&self, pieces: Vec<Piece>) -> Result<(), StoreError>;
+    /// Deletes all keys in these ranges. This need not be atomic.
+    fn remove(&self, ranges: Vec<KeyRange>) -> Result<(), StoreError>;
+    /// Returns when all changes are on stable storage.
     fn sync(&self) -> Result<(), StoreError>;
     /// Bytes that the files of the engine take on disk.
     fn disk_bytes(&self) -> Result<u64, StoreError>;
 }
 
-pub(super) struct RowStore<E> {
-    engine: E,
+pub(super) struct RowStore {
+    engine: Box<dyn RawStore>,
     /// Locked for writing while pieces change. A reader that finds inconsistent pieces reads them again with a read lock.
     pieces: RwLock<()>,
     /// The number of the last batch.
     batches: AtomicU64,
 }
 
-impl<E: RawStore> RowStore<E> {
-    pub(super) fn open(engine: E) -> Result<Self, StoreError> {
-        let number = read_number(&engine)?;
+impl RowStore {
+    pub(super) fn open(engine: Box<dyn RawStore>) -> Result<Self, StoreError> {
+        let number = read_number(&*engine)?;
         Ok(Self { engine, pieces: RwLock::new(()), batches: AtomicU64::new(number) })
     }
 
-    /// Reads all pieces of a row under a read lock. Fails if they do not verify.
-    fn verify_row(&self, key: &[u8]) -> Result<(), StoreError> {
-        let _unchanged = self.pieces.read().unwrap_or_else(PoisonError::into_inner);
-        let mut row = PiecesOfRow::new(key.to_vec());
-        for piece in self.engine.scan(piece_key(key, 0), piece_key_after(key)) {
-            let (raw_key, value) = piece?;
-            if let Some((_, piece)) = row_key(&raw_key) {
-                row.add(piece, &value);
-            }
-        }
-        row.verify()
-    }
-
-    /// Verifies one row of a scan. A row that does not verify is read again under the lock: it may have changed during
-    /// the scan.
-    fn finish_row(&self, row: Option<PiecesOfRow>, step: &mut Verified) -> Result<(), StoreError> {
-        let Some(row) = row else { return Ok(()) };
-        step.rows += 1;
-        if row.verify().is_ok() {
-            return Ok(());
-        }
-        match self.verify_row(&row.key) {
-            Err(StoreError::Corrupt { what }) => step.found(what),
-            result => result?,
-        }
-        Ok(())
+    /// The number of the last batch.
+    pub(super) fn batches(&self) -> u64 {
+        self.batches.load(Ordering::Acquire)
     }
 
     fn read(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
@@ -106,10 +108,9 @@ impl<E: RawStore> RowStore<E> {
         }
         header.verify(key, value.into()).map(Some)
     }
-}
 
-impl<E: RawStore> StateStore for RowStore<E> {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+    /// The value of a row, verified.
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         match self.read(key) {
             Err(StoreError::Corrupt { .. }) => {
                 // The pieces may have been replaced between two reads.
@@ -120,38 +121,68 @@ impl<E: RawStore> StateStore for RowStore<E> {
         }
     }
 
-    fn scan(&self, start: &[u8], end: &[u8]) -> Rows<'_> {
-        let pieces = self.engine.scan(piece_key(start, 0), piece_key(end, 0));
-        let rows = pieces.filter_map(|piece| {
+    /// The rows of `start..end`, verified, in the order of their keys.
+    pub(super) fn scan(
+        &self,
+        start: &[u8],
+        end: &[u8],
+    ) -> impl Iterator<Item = Result<(Vec<u8>, Bytes), ScanError>> + use<'_> {
+        let mut previous: Option<Vec<u8>> = None;
+        self.engine.scan(piece_key(start, 0), piece_key(end, 0)).filter_map(move |piece| {
             let (raw_key, value) = match piece {
                 Ok(piece) => piece,
-                Err(error) => return Some(Err(error)),
+                Err(error) => return Some(Err(ScanError { key: None, error })),
             };
             let Some((key, piece)) = row_key(&raw_key) else {
-                return Some(Err(StoreError::corrupt(format!("a key of {} bytes is invalid", raw_key.len()))));
+                let error = StoreError::corrupt(format!("a key of {} bytes is invalid", raw_key.len()));
+                return Some(Err(ScanError { key: None, error }));
             };
-            if piece != 0 {
-                return None;
+            let whole = match (piece, Header::read(&key, &value)) {
+                (0, Ok(header)) if header.pieces == 1 => header.verify(&key, value.slice(HEADER..)).map(Some),
+                (0, Err(error)) => Err(error),
+                _ if previous.as_ref() == Some(&key) => return None,
+                _ => {
+                    previous = Some(key.clone());
+                    self.get_scanned(&key, &raw_key)
+                }
+            };
+            match whole {
+                Ok(value) => value.map(|value| Ok((key, value))),
+                Err(error) => Some(Err(ScanError { key: Some(key), error })),
             }
-            let whole = match Header::read(&key, &value) {
-                Ok(header) if header.pieces == 1 => header.verify(&key, value.slice(HEADER..)).map(Some),
-                Ok(_) => self.get(&key),
-                Err(error) => Err(error),
-            };
-            // `None` if the row was deleted during the scan.
-            whole.map(|value| value.map(|value| (key, value))).transpose()
-        });
-        Box::new(rows)
+        })
     }
 
-    fn commit(&self, batch: Batch) -> Result<(), StoreError> {
-        if batch.iter().flat_map(|(_, value)| value).any(|value| u32::try_from(value.len()).is_err()) {
-            return Err(std::io::Error::other("a row of more than 4 GiB").into());
+    /// Reads a row of which a scan has found the piece `raw_key`. `None` if it was deleted during the scan.
+    fn get_scanned(&self, key: &[u8], raw_key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        let _unchanged = self.pieces.read().unwrap_or_else(PoisonError::into_inner);
+        match self.read(key)? {
+            None if self.engine.get(raw_key)?.is_some() => Err(damaged(key, "its first piece is missing")),
+            value => Ok(value),
         }
+    }
+
+    /// Writes rows of less than 4 GiB, whose keys are new and ascending. A crash before the next commit may leave any of
+    /// their pieces.
+    pub(super) fn add(&self, rows: Vec<(Vec<u8>, Bytes)>) -> Result<(), StoreError> {
+        self.engine.add(rows.iter().flat_map(|(key, value)| pieces_of(key, value.clone())).collect())
+    }
+
+    /// Removes all rows in these ranges. A crash may leave any of their pieces.
+    pub(super) fn remove(&self, ranges: Vec<KeyRange>) -> Result<(), StoreError> {
+        if ranges.is_empty() {
+            return Ok(());
+        }
+        self.engine.remove(ranges.iter().map(|(start, end)| (piece_key(start, 0), piece_key(end, 0))).collect())?;
+        self.engine.sync()
+    }
+
+    /// Writes the whole batch or nothing, and syncs. Its values are shorter than 4 GiB.
+    pub(super) fn commit(&self, batch: Batch) -> Result<(), StoreError> {
         let raw = last_values(batch).into_iter().flat_map(|(key, value)| match value {
             // With all further pieces (`obsolete_pieces`).
             None => vec![(piece_key(&key, 0), None)],
-            Some(value) => pieces_of(&key, &value),
+            Some(value) => pieces_of(&key, value).map(Piece::into_raw).collect(),
         });
         let number = self.batches.load(Ordering::Acquire) + 1;
         let crc = crc32c::crc32c(&number.to_le_bytes());
@@ -166,118 +197,32 @@ impl<E: RawStore> StateStore for RowStore<E> {
         Ok(())
     }
 
-    fn disk_bytes(&self) -> Result<u64, StoreError> {
+    pub(super) fn disk_bytes(&self) -> Result<u64, StoreError> {
         self.engine.disk_bytes()
-    }
-
-    fn verify(&self, start: &[u8], bytes_max: u64) -> Result<Verified, StoreError> {
-        let mut step = Verified::default();
-        if start.is_empty()
-            && let Err(StoreError::Corrupt { what }) = read_number(&self.engine)
-        {
-            step.found(what);
-        }
-        let mut row: Option<PiecesOfRow> = None;
-        for piece in self.engine.scan(piece_key(start, 0), vec![0xff; KEY_BYTES_MAX]) {
-            let (raw_key, value) = piece?;
-            let parsed = row_key(&raw_key);
-            let same = matches!((&row, &parsed), (Some(row), Some((key, _))) if row.key == *key);
-            if !same {
-                self.finish_row(row.take(), &mut step)?;
-            }
-            match parsed {
-                Some((key, _)) if !same && bytes_max <= step.bytes => {
-                    step.next = Some(key);
-                    return Ok(step);
-                }
-                Some((key, piece)) => row.get_or_insert_with(|| PiecesOfRow::new(key)).add(piece, &value),
-                None => step.found(format!("a key of {} bytes is invalid", raw_key.len())),
-            }
-            step.bytes += (raw_key.len() + value.len()) as u64;
-        }
-        self.finish_row(row, &mut step)?;
-        Ok(step)
     }
 }
 
-impl Verified {
-    fn found(&mut self, what: String) {
-        if self.damaged.len() < DAMAGED_MAX {
-            self.damaged.push(what);
-        }
+/// A row that a scan could not read.
+pub(super) struct ScanError {
+    /// `None` if the key is unknown, too.
+    pub(super) key: Option<Vec<u8>>,
+    pub(super) error: StoreError,
+}
+
+impl From<ScanError> for StoreError {
+    fn from(failed: ScanError) -> Self {
+        failed.error
     }
 }
 
 /// The number of the last batch. 0 if there was none.
-fn read_number(engine: &impl RawStore) -> Result<u64, StoreError> {
+fn read_number(engine: &dyn RawStore) -> Result<u64, StoreError> {
     match engine.get(NUMBER_KEY)?.as_deref().map(<[u8; HEADER]>::try_from) {
         None => Ok(0),
         Some(Ok([a, b, c, d, number @ ..])) if u32::from_le_bytes([a, b, c, d]) == crc32c::crc32c(&number) => {
             Ok(u64::from_le_bytes(number))
         }
         Some(_) => Err(StoreError::corrupt("the number of its last batch does not verify")),
-    }
-}
-
-/// Verifies the pieces of one row during a scan without keeping them.
-struct PiecesOfRow {
-    key: Vec<u8>,
-    header: Option<Header>,
-    found: u32,
-    bytes: u64,
-    crc: u32,
-    problem: Option<&'static str>,
-}
-
-impl PiecesOfRow {
-    fn new(key: Vec<u8>) -> Self {
-        Self { key, header: None, found: 0, bytes: 0, crc: 0, problem: None }
-    }
-
-    fn add(&mut self, piece: u32, value: &[u8]) {
-        if piece != self.found {
-            self.problem = Some("a piece is missing or belongs to no row");
-        }
-        self.found = piece.saturating_add(1);
-        let value = match piece {
-            0 => match Header::read(&self.key, value) {
-                Ok(header) => {
-                    self.crc = header.checksum_before_value(&self.key);
-                    self.header = Some(header);
-                    &value[HEADER..]
-                }
-                Err(_) => return self.problem = Some("it is truncated"),
-            },
-            _ => value,
-        };
-        self.bytes += value.len() as u64;
-        self.crc = crc32c::crc32c_append(self.crc, value);
-    }
-
-    fn verify(&self) -> Result<(), StoreError> {
-        let problem = match &self.header {
-            _ if self.problem.is_some() => self.problem,
-            // The row was deleted during the scan.
-            None if self.found == 0 => None,
-            None => Some("a piece belongs to no row"),
-            Some(header) if header.pieces != self.found => Some("the number of its pieces does not match its header"),
-            Some(header) if u64::from(header.length) != self.bytes || header.crc != self.crc => {
-                Some("its checksum does not match")
-            }
-            Some(_) => None,
-        };
-        problem.map_or(Ok(()), |problem| Err(damaged(&self.key, problem)))
-    }
-}
-
-pub(super) trait Counted: StateStore {
-    /// The number of the last batch.
-    fn batches(&self) -> u64;
-}
-
-impl<E: RawStore> Counted for RowStore<E> {
-    fn batches(&self) -> u64 {
-        self.batches.load(Ordering::Acquire)
     }
 }
 
@@ -297,12 +242,6 @@ impl Header {
         }
     }
 
-    /// The checksum of the key and the header; that of the value continues it.
-    fn checksum_before_value(&self, key: &[u8]) -> u32 {
-        let crc = crc32c::crc32c_append(crc32c::crc32c(key), &self.pieces.to_le_bytes());
-        crc32c::crc32c_append(crc, &self.length.to_le_bytes())
-    }
-
     fn verify(&self, key: &[u8], value: Bytes) -> Result<Bytes, StoreError> {
         if value.len() == self.length as usize && self.crc == checksum(key, self.pieces, &value) {
             return Ok(value);
@@ -318,7 +257,7 @@ fn checksum(key: &[u8], pieces: u32, value: &[u8]) -> u32 {
 
 /// Sorts a batch by key, because engines work faster then, and removes all but the last value for a key, whose pieces must
 /// not remain.
-fn last_values(mut batch: Batch) -> Batch {
+pub(super) fn last_values(mut batch: Batch) -> Batch {
     // Stable, and fast for the sorted parts of which a batch consists.
     batch.sort_by(|(a, _), (b, _)| a.cmp(b));
     batch.dedup_by(|later, earlier| {
@@ -332,7 +271,7 @@ fn last_values(mut batch: Batch) -> Batch {
 }
 
 /// The pieces of a row that remain when its first piece is replaced by that of a shorter row, or deleted.
-fn obsolete_pieces(raw_key: &[u8], before: &[u8], after: Option<&[u8]>) -> Option<(Vec<u8>, Vec<u8>)> {
+fn obsolete_pieces(raw_key: &[u8], before: &[u8], after: Option<&[u8]>) -> Option<KeyRange> {
     let row = raw_key.strip_suffix(&[0; 4]).filter(|row| row.ends_with(&[0, 0]))?;
     // A row that is damaged may have any number of pieces.
     let pieces = |first: &[u8]| Header::read(row, first).map_or(u32::MAX, |header| header.pieces);
@@ -341,21 +280,16 @@ fn obsolete_pieces(raw_key: &[u8], before: &[u8], after: Option<&[u8]>) -> Optio
 }
 
 /// The pieces of a row of less than 4 GiB.
-fn pieces_of(key: &[u8], value: &Bytes) -> Vec<RawPiece> {
-    let length = value.len() as u32;
+fn pieces_of(key: &[u8], value: Bytes) -> impl Iterator<Item = Piece> {
     let pieces = value.len().div_ceil(PIECE_BYTES).max(1) as u32;
-    let mut first = Vec::with_capacity(HEADER + value.len().min(PIECE_BYTES));
-    first.extend_from_slice(&checksum(key, pieces, value).to_le_bytes());
-    first.extend_from_slice(&pieces.to_le_bytes());
-    first.extend_from_slice(&length.to_le_bytes());
-    first.extend_from_slice(&value[..value.len().min(PIECE_BYTES)]);
-    let mut raw = vec![(piece_key(key, 0), Some(first.into()))];
-    for piece in 1..pieces {
+    let mut header = [0; HEADER];
+    let numbers = [checksum(key, pieces, &value), pieces, value.len() as u32];
+    header.copy_from_slice(numbers.map(u32::to_le_bytes).as_flattened());
+    (0..pieces).map(move |piece| {
         let start = piece as usize * PIECE_BYTES;
-        let end = value.len().min(start + PIECE_BYTES);
-        raw.push((piece_key(key, piece), Some(value.slice(start..end))));
-    }
-    raw
+        let data = value.slice(start..value.len().min(start + PIECE_BYTES));
+        Piece { key: piece_key(key, piece), header: (piece == 0).then_some(header), data }
+    })
 }
 
 fn piece_key(key: &[u8], piece: u32) -> Vec<u8> {
@@ -370,13 +304,6 @@ fn piece_key(key: &[u8], piece: u32) -> Vec<u8> {
     }
     raw.extend_from_slice(&[0, 0]);
     raw.extend_from_slice(&piece.to_be_bytes());
-    raw
-}
-
-/// A raw key after all pieces of this row and before all other rows.
-fn piece_key_after(key: &[u8]) -> Vec<u8> {
-    let mut raw = piece_key(key, u32::MAX);
-    raw.push(0);
     raw
 }
 

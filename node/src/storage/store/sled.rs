@@ -5,6 +5,12 @@
 //! stores a leaf that is larger than a quarter of a segment in a separate file. With segments of 8 MiB and values of 24
 //! KiB this does not happen; if it does, the commit fails. sled panics on some damage; a panic becomes an error here.
 //! Its background flush is off, so that only commits decide what is durable.
+//!
+//! sled logs up to nine changes of a leaf by themselves. It writes the whole leaf again with the tenth, and when it splits or merges
+//! leaves. To write a pack only once, this module first creates the leaves with empty values, among them *spacers*: keys that never
+//! get a value. A leaf then has four packs, which take four changes to write and four to empty before their keys are removed. None of
+//! this uses batches, because a batch keeps all pages that it touches in memory. Only the amount that is written depends on these
+//! details of sled.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -16,16 +22,23 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use sled::IVec;
 
 use super::error::StoreError;
 use super::guard;
-use super::rows::{Obsolete, RawBatch, RawStore};
+use super::rows::{KeyRange, Obsolete, Piece, RawBatch, RawStore};
 use super::state_store::Rows;
 
 /// Size of sled's segments: 8 MiB. With our size of pieces, leaves stay inside them.
 const SEGMENT_BYTES: usize = 8 << 20;
 /// 32 MiB. sled's resident memory is up to ten times this.
 const CACHE_BYTES: u64 = 32 << 20;
+
+/// A value counts as one more access to its leaf for each of this many bytes: see [`SledStore::hasten_eviction`].
+const BYTES_PER_ACCESS: usize = 1 << 10;
+
+/// The number of spacers after each of four new values. Together they are the nine keys that a leaf has after a split.
+const SPACERS: [u8; 4] = [1, 1, 1, 2];
 
 /// Time between two attempts to take sled's lock.
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
@@ -128,6 +141,12 @@ impl SledStore {
         Ok(())
     }
 
+    /// Accesses the leaf of a value again, more often for a larger value. sled evicts pages only after 64 accesses to one of its
+    /// 256 cache shards, so reads that visit each leaf once would keep 16,384 leaves in memory: gigabytes.
+    fn hasten_eviction(&self, key: &[u8], value: &[u8]) -> sled::Result<()> {
+        (0..value.len() / BYTES_PER_ACCESS).try_for_each(|_| self.tree.get(key).map(drop))
+    }
+
     /// Fails if sled has stored rows in files that it never syncs.
     fn check_blobs(&self) -> Result<(), StoreError> {
         match std::fs::read_dir(self.directory.join(BLOBS)).map(|mut blobs| blobs.next()) {
@@ -146,8 +165,11 @@ impl SledStore {
 
 impl RawStore for SledStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let found = guarded(|| self.tree.get(key))?;
-        Ok(found.map(|value| Bytes::copy_from_slice(&value)))
+        guarded(|| {
+            let Some(value) = self.tree.get(key)? else { return Ok(None) };
+            self.hasten_eviction(key, &value)?;
+            Ok(Some(Bytes::from_owner(value)))
+        })
     }
 
     fn scan(&self, start: Vec<u8>, end: Vec<u8>) -> Rows<'_> {
@@ -160,9 +182,15 @@ impl RawStore for SledStore {
             if failed {
                 return None;
             }
-            let found = guarded(|| range.next().transpose());
+            let found = guarded(|| {
+                let is_spacer =
+                    |row: &sled::Result<(IVec, IVec)>| row.as_ref().is_ok_and(|(_, value)| value.is_empty());
+                let Some((key, value)) = range.find(|row| !is_spacer(row)).transpose()? else { return Ok(None) };
+                self.hasten_eviction(&key, &value)?;
+                Ok(Some((key.to_vec(), Bytes::from_owner(value))))
+            });
             failed = found.is_err();
-            found.map(|row| row.map(|(key, value)| (key.to_vec(), Bytes::copy_from_slice(&value)))).transpose()
+            found.transpose()
         }))
     }
 
@@ -181,6 +209,33 @@ impl RawStore for SledStore {
             }
         }
         guarded(|| self.tree.apply_batch(changes))
+    }
+
+    fn add(&self, pieces: Vec<Piece>) -> Result<(), StoreError> {
+        guarded(|| {
+            for (piece, spacers) in pieces.iter().zip(SPACERS.into_iter().cycle()) {
+                self.tree.insert(&piece.key, &[])?;
+                for spacer in 0..spacers {
+                    self.tree.insert([&piece.key[..], &[spacer]].concat(), &[])?;
+                }
+            }
+            pieces.iter().try_for_each(|piece| self.tree.insert(&piece.key, &*piece.value()).map(drop))
+        })
+    }
+
+    fn remove(&self, ranges: Vec<KeyRange>) -> Result<(), StoreError> {
+        guarded(|| {
+            let mut keys = Vec::new();
+            for row in ranges.into_iter().flat_map(|(start, end)| self.tree.range(start..end)) {
+                let (key, value) = row?;
+                if !value.is_empty() {
+                    self.tree.insert(&key, &[])?;
+                }
+                keys.push(key);
+            }
+            // Backwards, because sled merges a small leaf into the one before it, and then writes that one again.
+            keys.into_iter().rev().try_for_each(|key| self.tree.remove(key).map(drop))
+        })
     }
 
     fn sync(&self) -> Result<(), StoreError> {

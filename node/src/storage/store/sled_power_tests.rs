@@ -110,14 +110,14 @@ fn batch(number: u64) -> Vec<RawPiece> {
     let first_kept = |number: u64| number.saturating_sub(if number % 8 < 4 { 3 } else { 1 });
     let mut changes = BTreeMap::from([(NUMBER.to_vec(), Some(Bytes::copy_from_slice(&number.to_be_bytes())))]);
     for block in 0..random(BLOCKS_PER_BATCH) {
-        let value = vec![random(256) as u8; random(200) as usize];
+        let value = vec![random(256) as u8; 1 + random(200) as usize];
         changes.insert(key(b"block", number * BLOCKS_PER_BATCH + block), Some(value.into()));
     }
     for block in first_kept(number - 1) * BLOCKS_PER_BATCH..first_kept(number) * BLOCKS_PER_BATCH {
         changes.insert(key(b"block", block), None);
     }
     for _ in 0..PAGES / 4 {
-        let value = vec![random(256) as u8; random(100) as usize];
+        let value = vec![random(256) as u8; 1 + random(100) as usize];
         changes.insert(key(b"page", random(PAGES)), Some(value.into()));
     }
     changes.into_iter().collect()

@@ -20,13 +20,21 @@ pub trait StateStore: Send + Sync + 'static {
     fn scan(&self, start: &[u8], end: &[u8]) -> Rows<'_>;
 
     /// Writes the whole batch or nothing. It is on stable storage when this returns. If a key occurs twice, the later value
-    /// counts.
+    /// counts. Keys have at most 8 KiB, and do not begin with `01 ef` or with nine bytes `ff`. After an error of the disk, all
+    /// further commits fail.
     fn commit(&self, batch: Batch) -> Result<(), StoreError>;
+
+    /// Whether some rows are stored in format 1.
+    fn needs_migration(&self) -> bool;
+
+    /// Converts the next few megabytes of a store of format 1 to the current format, durably. The rows do not change, but
+    /// versions before feature level 5 can no longer open the store.
+    fn migrate(&self) -> Result<Migration, StoreError>;
 
     /// Bytes that the files of the store take on disk.
     fn disk_bytes(&self) -> Result<u64, StoreError>;
 
-    /// One step of a scan that verifies the whole store: rows, their pieces, and pieces that belong to no row. Reads
+    /// One step of a scan that verifies all rows. Reads
     /// about `bytes_max` bytes from `start` on; [`Verified::next`] is the start of the next step. Fails only if the
     /// engine cannot read: damaged rows are listed in the result. May run during commits.
     fn verify(&self, start: &[u8], bytes_max: u64) -> Result<Verified, StoreError>;
@@ -36,12 +44,28 @@ pub trait StateStore: Send + Sync + 'static {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Verified {
     pub rows: u64,
-    /// Bytes of keys and values as they are stored in the engine.
+    /// Bytes of their keys and values.
     pub bytes: u64,
-    /// One sentence for each damaged row, at most [`DAMAGED_MAX`].
+    /// One sentence for each damaged row or pack, at most [`DAMAGED_MAX`].
     pub damaged: Vec<String>,
     /// Where the next step starts. `None` at the end.
     pub next: Option<Vec<u8>>,
+}
+
+impl Verified {
+    pub(super) fn add_damage(&mut self, what: String) {
+        if self.damaged.len() < DAMAGED_MAX {
+            self.damaged.push(what);
+        }
+    }
+}
+
+/// The result of [`StateStore::migrate`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Migration {
+    /// Another step is needed.
+    Incomplete,
+    Complete,
 }
 
 /// Limit of [`Verified::damaged`].

@@ -75,7 +75,7 @@ impl Cluster {
                 address: address(number),
                 data_dir: volume.path().join(format!("node-{number}")),
                 members: members.clone(),
-                engine: "redb".to_owned(),
+                engine: "sled".to_owned(),
                 arguments: Vec::new(),
                 log: directory.join(format!("host-{number}.log")),
             };

@@ -40,7 +40,7 @@ struct Cli {
     #[arg(long, default_value_t = 10)]
     cuts: u64,
     /// Engine of the state store
-    #[arg(long, default_value = "redb")]
+    #[arg(long, default_value = "sled")]
     engine: String,
     /// Seed of the victims, the times and the commands of the clients
     #[arg(long, default_value_t = 1)]
