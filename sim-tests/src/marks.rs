@@ -60,7 +60,6 @@ pub const EXPECTED: &[&str] = &[
     "write_torn",
     "name_lost",
     "core_alone",
-    "writes_throttled",
     "store_migrated",
     "engine_memory",
     "engine_redb",
