@@ -81,8 +81,7 @@ impl Checkpoints {
     /// A checkpoint is due from this many bytes of changed state on. That is before backpressure begins: it would never end
     /// otherwise.
     pub(super) fn dirty_bytes_due(&self) -> u64 {
-        staggered(self.shared.config.checkpoint.dirty_bytes, self.shared.node_id())
-            .min(self.backpressure.bytes_max() / 2)
+        dirty_bytes_due(self.shared.config.checkpoint.dirty_bytes, self.backpressure.bytes_max(), self.shared.node_id())
     }
 
     /// Records the bytes of changes in the state. Call it while the state is locked.
@@ -237,6 +236,11 @@ fn configured_limits(shared: &Shared) -> (u64, usize) {
     (options.dirty_bytes_max.max(options.dirty_bytes).max(1), options.deletions_max)
 }
 
+/// See [`Checkpoints::dirty_bytes_due`].
+fn dirty_bytes_due(dirty_bytes: u64, bytes_max: u64, node_id: NodeId) -> u64 {
+    staggered(dirty_bytes, node_id).min(bytes_max / 2)
+}
+
 /// A limit scaled by the node's factor, 0.75 to 1.25. The factors of neighbouring ids are far apart: they follow
 /// multiples of the golden ratio.
 pub(super) fn staggered(bound: u64, node_id: NodeId) -> u64 {
@@ -343,6 +347,16 @@ mod tests {
         assert_eq!(restored.range(&query).run(&cold, usize::MAX).unwrap().entries.len(), 50);
         assert_eq!(node.aborts.reasons(), [""; 0]);
         node.stop().await;
+    }
+
+    #[test]
+    fn a_checkpoint_is_due_before_backpressure_begins() {
+        for bytes_max in [1_000, 1_100, 4_000] {
+            for node_id in 1..=10 {
+                let due = dirty_bytes_due(1_000, bytes_max, node_id);
+                assert!(0 < due && due <= bytes_max / 2, "node {node_id}: {due} of {bytes_max}");
+            }
+        }
     }
 
     #[test]

@@ -179,7 +179,7 @@ fn purgeable_bytes(shared: &Shared) -> u64 {
     shared.log.bytes().saturating_sub(needed)
 }
 
-/// Approximate bytes that the store needs for the current state, rather too many than too few (docs/storage.md has
+/// Approximate bytes that the store needs for the current state, rather too many than too few (docs/performance.md has
 /// figures). Visits each stream.
 pub(crate) fn live_bytes(shared: &Shared) -> u64 {
     let entries = shared.machine().state.entry_bytes();
