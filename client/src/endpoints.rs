@@ -1,12 +1,13 @@
 //! The choice of a node for each attempt: the leader if it is known, else one of the endpoints.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use crate::Error;
+use crate::lock::Mutex;
 use crate::login::{self, Authorization};
 
 /// How long an unreachable address is not accepted as the leader's when a response of another node names it. A client
@@ -104,7 +105,7 @@ impl Endpoints {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

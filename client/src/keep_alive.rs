@@ -1,11 +1,13 @@
 //! Detects a node that has disappeared without closing its connection, with HTTP/2 pings while calls wait for it.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use h2::{Ping, PingPong};
 use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::lock::Mutex;
 
 /// Silence before a ping. With the timeout below, the loss of a node is detected within four seconds, which is about the
 /// duration of an election.
@@ -24,7 +26,7 @@ pub(crate) struct KeepAlive {
 
 impl KeepAlive {
     pub(crate) fn new() -> Arc<Self> {
-        Arc::new(Self { calls: 0.into(), received: Instant::now().into(), has_timed_out: false.into() })
+        Arc::new(Self { calls: 0.into(), received: Mutex::new(Instant::now()), has_timed_out: false.into() })
     }
 
     pub(crate) fn begin(self: &Arc<Self>) -> InProgress {
@@ -37,7 +39,7 @@ impl KeepAlive {
         let mut silent_since = Instant::now();
         loop {
             sleep_until(silent_since + INTERVAL).await;
-            let received = *self.received.lock().unwrap_or_else(PoisonError::into_inner);
+            let received = *self.received.lock();
             if silent_since < received {
                 silent_since = received;
                 continue;
@@ -58,7 +60,7 @@ pub(crate) struct InProgress(Arc<KeepAlive>);
 impl InProgress {
     /// Records that a part of the response has arrived.
     pub(crate) fn received(&self) {
-        *self.0.received.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *self.0.received.lock() = Instant::now();
     }
 
     /// Why the call failed with this error.

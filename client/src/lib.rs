@@ -49,6 +49,7 @@ mod error;
 mod groups;
 mod grpc;
 mod keep_alive;
+mod lock;
 mod login;
 mod message;
 mod pages;

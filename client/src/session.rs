@@ -10,10 +10,12 @@
 //! of the old one finish.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use millstream_proto::v1::RequestIdentity;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
+
+use crate::lock::Mutex;
 
 /// Length of the window, and number of concurrent calls of a lane. The store refuses more.
 pub(crate) const WINDOW: usize = 4096;
@@ -29,7 +31,7 @@ pub(crate) struct Session {
 
 impl Session {
     fn window(&self) -> MutexGuard<'_, Window> {
-        self.window.lock().unwrap_or_else(PoisonError::into_inner)
+        self.window.lock()
     }
 
     /// Takes the next number of the session `id`. Returns the permit if the window is exhausted.
@@ -166,7 +168,7 @@ impl Lane {
     }
 
     fn sessions(&self) -> MutexGuard<'_, Sessions> {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
+        self.sessions.lock()
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -20,6 +20,7 @@ use millstream_proto::Yielding;
 use crate::Connector;
 use crate::endpoints::Address;
 use crate::keep_alive::KeepAlive;
+use crate::lock::Mutex;
 
 /// With HTTP/2's default of 64 KiB, a page of entries would need additional round trips.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
@@ -112,7 +113,7 @@ impl Pool {
     }
 
     fn slots(&self) -> MutexGuard<'_, Slots> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+        self.slots.lock()
     }
 }
 

@@ -3,11 +3,12 @@
 use std::collections::HashMap;
 use std::fmt::{self, Write};
 use std::io::IsTerminal;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::ValueEnum;
 use millstream_node::world::{LOG_FILTER, Logging};
+use parking_lot::{Mutex, MutexGuard};
 use tracing::callsite::Identifier;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Metadata};
@@ -60,12 +61,12 @@ struct Program {
 
 impl Logging for Program {
     fn filter(&self) -> String {
-        self.filter.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.filter.lock().clone()
     }
 
     fn set_filter(&self, text: &str) -> Result<(), String> {
         let filter = EnvFilter::try_new(text).map_err(|error| error.to_string())?;
-        let mut current = self.filter.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.filter.lock();
         self.handle.reload(filter).map_err(|error| error.to_string())?;
         text.clone_into(&mut current);
         Ok(())
@@ -114,7 +115,7 @@ impl Repeats {
     }
 
     fn places(&self) -> MutexGuard<'_, HashMap<Identifier, Repeated>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -159,7 +160,7 @@ mod tests {
             }
             tracing::warn!("something else");
         });
-        let lines = String::from_utf8(logged.lock().expect("not poisoned").clone()).expect("text");
+        let lines = String::from_utf8(logged.lock().clone()).expect("text");
         assert_eq!(lines.matches("a connection was refused").count() as u64, REPEATS_MAX, "{lines}");
         assert_eq!(lines.matches("something else").count(), 1, "{lines}");
         assert_eq!(repeats.take(), [("a connection was refused".to_owned(), 3)]);
@@ -170,7 +171,7 @@ mod tests {
 
     impl std::io::Write for Lines {
         fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-            self.0.lock().expect("not poisoned").extend_from_slice(bytes);
+            self.0.lock().extend_from_slice(bytes);
             Ok(bytes.len())
         }
 

@@ -267,7 +267,7 @@ async fn of_a_dying_node(seen: &mut Seen) {
         }
         assert!(start.elapsed() < TIMEOUT, "it never stopped");
     }
-    assert!(!aborts.0.lock().expect("not poisoned").is_empty(), "the node was to end");
+    assert!(!aborts.0.lock().is_empty(), "the node was to end");
 }
 
 /// A node whose reserve is larger than any disk.

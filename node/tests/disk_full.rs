@@ -4,9 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use crate::resp_support::{Redis, with_resp};
 use crate::support::{Cluster, run};
@@ -55,10 +57,10 @@ impl Quota {
 
     /// Frees the space of the files at and below a path.
     fn forget(&self, path: &Path) {
-        self.files.lock().expect("not poisoned").retain(|file, pages| {
+        self.files.lock().retain(|file, pages| {
             let stays = !file.starts_with(path);
             if !stays {
-                self.give_back(pages.lock().expect("not poisoned").len() as u64);
+                self.give_back(pages.lock().len() as u64);
             }
             stays
         });
@@ -77,7 +79,7 @@ impl File for QuotaFile {
     }
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         {
-            let mut pages = self.pages.lock().expect("not poisoned");
+            let mut pages = self.pages.lock();
             let touched = offset / PAGE..(offset + buf.len() as u64).div_ceil(PAGE);
             let new: Vec<u64> = touched.filter(|page| !pages.contains(page)).collect();
             self.disk.take(new.len() as u64 * PAGE)?;
@@ -86,7 +88,7 @@ impl File for QuotaFile {
         self.file.write_all_at(buf, offset)
     }
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let cut = self.pages.lock().expect("not poisoned").split_off(&len.div_ceil(PAGE));
+        let cut = self.pages.lock().split_off(&len.div_ceil(PAGE));
         self.disk.give_back(cut.len() as u64);
         self.file.set_len(len)
     }
@@ -94,7 +96,7 @@ impl File for QuotaFile {
         self.file.len()
     }
     fn disk_bytes(&self) -> io::Result<u64> {
-        Ok(self.pages.lock().expect("not poisoned").len() as u64 * PAGE)
+        Ok(self.pages.lock().len() as u64 * PAGE)
     }
     fn sync(&self) -> io::Result<()> {
         Ok(())
@@ -104,7 +106,7 @@ impl File for QuotaFile {
 impl Fs for Quota {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         let file = RealFs.open(path, mode)?;
-        let pages = self.files.lock().expect("not poisoned").entry(path.to_owned()).or_default().clone();
+        let pages = self.files.lock().entry(path.to_owned()).or_default().clone();
         Ok(Arc::new(QuotaFile { file, pages, disk: self.clone() }))
     }
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -119,7 +121,7 @@ impl Fs for Quota {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.forget(to);
         RealFs.rename(from, to)?;
-        let mut files = self.files.lock().expect("not poisoned");
+        let mut files = self.files.lock();
         let moved: Vec<_> = files.extract_if(.., |file, _| file.starts_with(from)).collect();
         for (file, pages) in moved {
             let rest = file.strip_prefix(from).expect("it is below");
@@ -486,10 +488,10 @@ fn a_log_that_cannot_have_its_next_segment_waits_for_room() {
                 }
             });
             tokio::time::timeout(Duration::from_millis(700), &mut flushing).await.expect_err("there is no room");
-            assert!(wal.group(0).waits_for_room() && aborts.0.lock().expect("not poisoned").is_empty());
+            assert!(wal.group(0).waits_for_room() && aborts.0.lock().is_empty());
             disk.set_free(PLENTY);
             flushing.await;
-            assert!(!log.waits_for_room() && aborts.0.lock().expect("not poisoned").is_empty());
+            assert!(!log.waits_for_room() && aborts.0.lock().is_empty());
             wal.close().await;
             drop((wal, log));
             assert!(segments(directory.path()).iter().all(|name| name.ends_with(".wal")));
@@ -516,7 +518,7 @@ fn a_log_that_waits_for_room_can_be_closed() {
             tokio::time::sleep(Duration::from_millis(400)).await;
             assert!(log.waits_for_room());
             tokio::time::timeout(Duration::from_secs(10), wal.close()).await.expect("closes");
-            assert!(aborts.0.lock().expect("not poisoned").is_empty());
+            assert!(aborts.0.lock().is_empty());
             log.barrier().await.expect_err("is closed");
             drop((wal, log));
             disk.set_free(PLENTY);

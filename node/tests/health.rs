@@ -95,11 +95,7 @@ fn a_follower_serves_only_when_it_has_caught_up() {
     append(&cluster, leader);
 
     // It gets heartbeats, but no entries.
-    cluster
-        .cuts
-        .lock()
-        .expect("no panic under this lock")
-        .extend(others.iter().map(|id| (Some(RpcKind::Append), *id, follower)));
+    cluster.cuts.lock().extend(others.iter().map(|id| (Some(RpcKind::Append), *id, follower)));
     cluster.boot(follower).expect("it starts");
     let is_behind = || cluster.server(follower).replica().health() == Err(Unhealthy::Behind);
     cluster.eventually("a follower that is behind", || is_behind().then_some(()));
@@ -122,7 +118,7 @@ fn a_leader_whose_transfer_fails_leads_again() {
     let term = cluster.status(1).term;
 
     // The transfer request does not reach node 3.
-    cluster.cuts.lock().expect("no panic under this lock").insert((Some(RpcKind::Transfer), 1, 3));
+    cluster.cuts.lock().insert((Some(RpcKind::Transfer), 1, 3));
     let client = cluster.client([1]).with_deadline(Duration::from_secs(5));
     let error = run(client.transfer_leader(3)).expect_err("it does not take over");
     assert_eq!(error.reason(), Some(ErrorReason::MembershipNotReady), "{error}");

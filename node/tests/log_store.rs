@@ -32,12 +32,12 @@ type TestSnapshot = openraft::alias::SnapshotOf<TypeConfig, ()>;
 
 /// Shares its state with its snapshot builders.
 #[derive(Clone, Default)]
-struct Shared(Arc<std::sync::Mutex<Machine>>);
+struct Shared(Arc<parking_lot::Mutex<Machine>>);
 
 impl RaftSnapshotBuilder<TypeConfig> for Shared {
     type SnapshotData = ();
     async fn build_snapshot(&mut self) -> io::Result<TestSnapshot> {
-        let mut machine = self.0.lock().expect("not poisoned");
+        let mut machine = self.0.lock();
         machine.snapshot = Some(machine.covers.clone());
         Ok(TestSnapshot { meta: machine.covers.clone(), snapshot: () })
     }
@@ -48,7 +48,7 @@ impl RaftStateMachine<TypeConfig> for Shared {
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
-        let machine = self.0.lock().expect("not poisoned");
+        let machine = self.0.lock();
         Ok((machine.covers.last_log_id, machine.covers.last_membership.clone()))
     }
 
@@ -57,7 +57,7 @@ impl RaftStateMachine<TypeConfig> for Shared {
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send,
     {
         while let Some((entry, responder)) = entries.try_next().await? {
-            let mut machine = self.0.lock().expect("not poisoned");
+            let mut machine = self.0.lock();
             machine.covers.last_log_id = Some(entry.log_id);
             if let LogPayload::Membership(membership) = entry.payload {
                 machine.covers.last_membership = StoredMembership::new(Some(entry.log_id), membership);
@@ -74,14 +74,14 @@ impl RaftStateMachine<TypeConfig> for Shared {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, (): ()) -> io::Result<()> {
-        let mut machine = self.0.lock().expect("not poisoned");
+        let mut machine = self.0.lock();
         machine.covers = meta.clone();
         machine.snapshot = Some(meta.clone());
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<TestSnapshot>> {
-        let snapshot = self.0.lock().expect("not poisoned").snapshot.clone();
+        let snapshot = self.0.lock().snapshot.clone();
         Ok(snapshot.map(|meta| TestSnapshot { meta, snapshot: () }))
     }
 }

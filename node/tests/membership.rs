@@ -393,7 +393,7 @@ fn a_forwarded_change_needs_a_current_permission() {
     transfer().expect("permitted");
 
     // The follower gets heartbeats, but not the log entry that takes the permission away.
-    cluster.cuts.lock().expect("not poisoned").insert((Some(RpcKind::Append), leader, follower));
+    cluster.cuts.lock().insert((Some(RpcKind::Append), leader, follower));
     run(client.set_user("ada", ["-cluster|members"])).expect("changed");
     check_refused(transfer(), "NOT_READY", &[]);
     cluster.heal();

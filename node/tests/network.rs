@@ -6,9 +6,11 @@
 pub(crate) mod fakes;
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use crate::network::fakes::{FETCHED, Fake, Me, Node, Plain, Source, Wire, endless, entry, log_id, meta, patterned};
 use bytes::Bytes;
@@ -104,7 +106,7 @@ async fn replication_is_pipelined_and_answered_in_order() {
 
     let matched: Vec<_> = answers.into_iter().map(|answer| answer.unwrap().unwrap()).collect();
     assert_eq!(matched, (0..8).map(|index| Some(log_id(3, index))).collect::<Vec<_>>());
-    let received = node.fake.received.lock().unwrap();
+    let received = node.fake.received.lock();
     let expected: Vec<_> = (0..8).flat_map(|index| append(index).entries).collect();
     assert_eq!(*received, expected, "proposals arrive as they were sent");
 }
@@ -132,7 +134,7 @@ async fn at_most_two_small_requests_are_unanswered() {
         let mut answers = client.stream_append(stream::iter((0..8).map(request)), rpc(150)).await.unwrap();
         let answer = timeout(SOON, answers.next()).await.unwrap().unwrap();
         assert!(is_unreachable(&answer), "there is no answer in time: {answer:?}");
-        assert_eq!(node.fake.received.lock().unwrap().len(), expected, "{sizes:?}");
+        assert_eq!(node.fake.received.lock().len(), expected, "{sizes:?}");
     }
 }
 
@@ -280,7 +282,7 @@ async fn votes_and_the_small_calls() {
 
     let outcome = peers.register(2, &node.address, "one:7421".into(), "one:7420".into()).await;
     assert_eq!(outcome, Ok(RegisterOutcome { recorded: true, leader_id: 2, removed: false }));
-    let registered = node.fake.registered.lock().unwrap().clone();
+    let registered = node.fake.registered.lock().clone();
     assert_eq!(registered, [(1, 101, "one:7421".to_owned(), "one:7420".to_owned())]);
 }
 
@@ -376,7 +378,7 @@ async fn a_snapshot_arrives_whole() {
     for length in [0, 1, 3 * (512 << 10), (3 << 20) + 17] {
         let sent = client.full_snapshot(Vote::new_committed(3, 1), snapshot(length), std::future::pending(), rpc(200));
         assert_eq!(timeout(SOON, sent).await.unwrap().unwrap().vote, Vote::new_committed(3, 1));
-        let (covers, bytes) = node.fake.installed.lock().unwrap().pop().expect("installed");
+        let (covers, bytes) = node.fake.installed.lock().pop().expect("installed");
         assert_eq!(covers, meta());
         assert!(bytes == patterned(0, length as usize), "of {length} bytes, {} came or some have changed", bytes.len());
     }
@@ -398,7 +400,7 @@ async fn a_cancelled_snapshot_is_not_installed() {
 
     assert!(matches!(sent, Err(StreamingError::Closed(_))), "{sent:?}");
     timeout(SOON, node.fake.sink_dropped.notified()).await.expect("the receiver gives up its half");
-    assert!(node.fake.installed.lock().unwrap().is_empty());
+    assert!(node.fake.installed.lock().is_empty());
 }
 
 #[tokio::test]
@@ -420,9 +422,9 @@ async fn a_transfer_goes_on_where_the_connection_broke() {
 
     let sent = client.full_snapshot(Vote::new_committed(3, 1), snapshot(length), std::future::pending(), rpc(200));
     timeout(SOON, sent).await.unwrap().unwrap();
-    let (_, bytes) = node.fake.installed.lock().unwrap().pop().expect("installed");
+    let (_, bytes) = node.fake.installed.lock().pop().expect("installed");
     assert!(bytes == patterned(0, length as usize), "of {length} bytes, {} came or some have changed", bytes.len());
-    let resumed = node.fake.resumed.lock().unwrap().clone();
+    let resumed = node.fake.resumed.lock().clone();
     assert!(resumed[0] == 0 && 0 < resumed[1], "{resumed:?}");
 }
 
@@ -474,11 +476,11 @@ struct Shared {
 
 impl SnapshotSink for Shared {
     fn received(&self) -> u64 {
-        self.bytes.lock().unwrap().len() as u64
+        self.bytes.lock().len() as u64
     }
 
     fn write(&mut self, chunk: &[u8]) -> std::io::Result<()> {
-        let mut bytes = self.bytes.lock().unwrap();
+        let mut bytes = self.bytes.lock();
         bytes.extend_from_slice(chunk);
         if self.break_at <= bytes.len() {
             self.wire.cut();
@@ -503,7 +505,7 @@ async fn fetching_goes_on_by_id_where_the_connection_broke() {
     let place = |_, _| Ok(Box::new(shared(1 << 20)) as Box<dyn SnapshotSink>);
     let broken = timeout(SOON, peers.fetch_snapshot(2, &wire.address, None, place)).await.unwrap();
     assert!(broken.is_err());
-    let had = bytes.lock().unwrap().len() as u64;
+    let had = bytes.lock().len() as u64;
     assert!((1 << 20..LENGTH).contains(&had), "{had} bytes came before it broke");
 
     let place = |id, _| {
@@ -513,8 +515,8 @@ async fn fetching_goes_on_by_id_where_the_connection_broke() {
     let fetched = peers.fetch_snapshot(2, &wire.address, Some((LENGTH + 1, had)), place);
     // A repeated chunk would be refused.
     timeout(SOON, fetched).await.unwrap().unwrap();
-    assert!(*bytes.lock().unwrap() == patterned(0, LENGTH as usize));
-    assert_eq!(*node.fake.wanted.lock().unwrap(), [0, LENGTH + 1]);
+    assert!(*bytes.lock() == patterned(0, LENGTH as usize));
+    assert_eq!(*node.fake.wanted.lock(), [0, LENGTH + 1]);
 }
 
 #[tokio::test]
@@ -581,7 +583,7 @@ async fn a_damaged_snapshot_is_not_installed() {
     for (name, parts, expected) in cases {
         let requests = parts.into_iter().map(|part| pb::InstallSnapshotRequest { part: Some(part) });
         // Each transfer starts from the beginning.
-        *node.fake.kept.lock().unwrap() = None;
+        *node.fake.kept.lock() = None;
         let answer = async {
             let mut answers = client.install_snapshot(stream::iter(requests)).await?.into_inner();
             while answers.message().await?.is_some() {}
@@ -589,7 +591,7 @@ async fn a_damaged_snapshot_is_not_installed() {
         };
         let answer = timeout(SOON, answer).await.unwrap();
         assert_eq!(answer.map_err(|status| status.code()), expected, "{name}");
-        assert_eq!(node.fake.installed.lock().unwrap().drain(..).count(), usize::from(expected.is_ok()), "{name}");
+        assert_eq!(node.fake.installed.lock().drain(..).count(), usize::from(expected.is_ok()), "{name}");
     }
 }
 

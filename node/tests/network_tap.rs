@@ -3,9 +3,11 @@
 // A test may panic, and its helpers are as much its own as its functions.
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use crate::network::fakes::{Fake, Me, Node, entry, log_id};
 use bytes::Bytes;
@@ -27,7 +29,7 @@ struct Once(Mutex<Option<(RpcKind, OnRequest, OnAnswer)>>, AtomicUsize);
 impl Once {
     fn strike<T>(&self, kind: RpcKind, of: impl Fn(&(RpcKind, OnRequest, OnAnswer)) -> Option<T>) -> Option<T> {
         self.1.fetch_add(1, Ordering::SeqCst);
-        let mut fate = self.0.lock().unwrap();
+        let mut fate = self.0.lock();
         let struck = fate.as_ref().filter(|fate| fate.0 == kind).and_then(of);
         if struck.is_some() {
             *fate = None;
@@ -133,12 +135,12 @@ async fn stream_three(client: &mut PeerNetwork) -> (usize, Duration) {
 async fn what_follows_a_lost_item_of_a_stream_is_lost_too() {
     let (node, mut client) = tapped(RpcKind::Append, OnRequest::Drop, OnAnswer::Pass).await;
     assert_eq!(stream_three(&mut client).await.0, 0);
-    assert_eq!(node.fake.received.lock().unwrap().len(), 0);
+    assert_eq!(node.fake.received.lock().len(), 0);
     assert_eq!(stream_three(&mut client).await.0, 3, "the next stream is whole");
 
     let (node, mut client) = tapped(RpcKind::Append, OnRequest::Pass, OnAnswer::Drop).await;
     assert_eq!(stream_three(&mut client).await.0, 0);
-    assert_ne!(node.fake.received.lock().unwrap().len(), 0, "what was asked has been done");
+    assert_ne!(node.fake.received.lock().len(), 0, "what was asked has been done");
 }
 
 #[tokio::test]

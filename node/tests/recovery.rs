@@ -143,7 +143,7 @@ fn a_backup_contains_entries_that_the_node_did_not_know_to_be_committed() {
     assert_eq!(run(client.ask("XADD orders 1 a b")), "\"1-0\"");
     let committed = cluster.converged();
     // Heartbeats continue, so the leader takes the next entry, which reaches no other node.
-    cluster.cuts.lock().expect("no panic").extend((1..=3).map(|to| (Some(RpcKind::Append), leader, to)));
+    cluster.cuts.lock().extend((1..=3).map(|to| (Some(RpcKind::Append), leader, to)));
     run(client.send_lines(&["XADD orders 2 a b"]));
     cluster.eventually("a durable entry", || (committed < cluster.status(leader).durable_index).then_some(()));
     cluster.kill(leader);

@@ -128,7 +128,7 @@ fn a_failed_sync_or_write_ends_the_node_and_fails_everyone() {
             for wait in waits {
                 wait.await.expect_err("fails");
             }
-            let reasons = aborts.0.lock().expect("not poisoned").clone();
+            let reasons = aborts.0.lock().clone();
             assert_eq!(reasons.len(), 1, "{reasons:?}");
             assert!(reasons[0].contains("log"), "{reasons:?}");
             // The disk works again, but it is not known what the failure has lost.

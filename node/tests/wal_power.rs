@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::wal_support::{Disk, entry, run, world};
 use millstream_node::storage::{LogStore, Wal, WalOptions};
@@ -47,7 +49,7 @@ struct Fragile(Arc<Mutex<Drive>>);
 
 impl Fragile {
     fn lock(&self) -> MutexGuard<'_, Drive> {
-        self.0.lock().expect("not poisoned")
+        self.0.lock()
     }
 
     /// Counts an operation. Fails if the power has failed.

@@ -226,12 +226,12 @@ fn the_last_batch_is_written_and_synced_again_before_the_log_opens() {
         let mut log = wal.group(0);
         append(&mut log, entries(1, 0..3, 50)).await;
         log.barrier().await.expect("flushes");
-        disk.deeds.lock().expect("not poisoned").clear();
+        disk.deeds.lock().clear();
         // The sync fails: the batch can be read, but is not durable.
         disk.fail_syncs.store(true, Ordering::SeqCst);
         append(&mut log, entries(1, 3..5, 50)).await;
         log.barrier().await.expect_err("fails");
-        let written = disk.deeds.lock().expect("not poisoned").clone();
+        let written = disk.deeds.lock().clone();
         let [Deed::Write { offset, .. }] = &written[..] else { panic!("one write: {written:?}") };
         drop((wal, log));
         tokio::task::yield_now().await;
@@ -239,7 +239,7 @@ fn the_last_batch_is_written_and_synced_again_before_the_log_opens() {
         let disk = Disk::default();
         let (world, _) = crate::wal_support::world(&disk, false);
         let wal = Wal::open(&world, &path, small()).expect("opens");
-        let deeds = disk.deeds.lock().expect("not poisoned").clone();
+        let deeds = disk.deeds.lock().clone();
         let rewritten = deeds
             .iter()
             .position(|deed| matches!(deed, Deed::Write { offset: o, .. } if o == offset))

@@ -48,7 +48,7 @@ fn files_are_used_again_without_zeroing_and_few_are_kept() {
             let content = std::fs::read(path.join(last)).expect("reads");
             // The file of a new segment would be filled with zeros.
             let is_zeroing = |deed: &&Deed| matches!(deed, Deed::Write { offset: 64, length, .. } if 4000 < *length);
-            let zeroed = disk.deeds.lock().expect("not poisoned").iter().filter(is_zeroing).count();
+            let zeroed = disk.deeds.lock().iter().filter(is_zeroing).count();
             let sequence = u64::from_str_radix(last.trim_end_matches(".wal"), 16).expect("a number");
             assert!((zeroed as u64) < sequence / 2, "{zeroed} of {sequence} segments were zeroed");
             assert!(content[3000..].iter().any(|byte| *byte != 0), "the remains of another segment");
@@ -96,7 +96,7 @@ fn a_file_that_somebody_reads_is_not_used_again() {
         let found = reading.await.expect("no panic").expect("what was there is read");
         assert_eq!(found, entries(3, 0..10, 100));
 
-        let deeds = disk.deeds.lock().expect("not poisoned").clone();
+        let deeds = disk.deeds.lock().clone();
         let kept: BTreeSet<_> = deeds
             .into_iter()
             .filter_map(|deed| match deed {
@@ -325,7 +325,7 @@ fn a_segment_is_made_ready_only_behind_one_that_holds_a_synced_batch() {
             // after it.
             let (mut written, mut holds_a_batch) = (BTreeSet::new(), BTreeSet::new());
             let (mut opened_as, mut made) = (BTreeMap::new(), 0);
-            for deed in disk.deeds.lock().expect("not poisoned").iter() {
+            for deed in disk.deeds.lock().iter() {
                 let segment = match deed {
                     // Only a header. The old content of the file, zeros or batches, does not count.
                     Deed::Write { file, offset: 0, .. } => {

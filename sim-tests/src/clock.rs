@@ -4,10 +4,11 @@
 //! The monotonic clock keeps the difference and never goes back.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_node::world::Clock;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::entropy::{EPOCH, Time};
 use crate::plan::ClockFault;
@@ -54,7 +55,7 @@ impl NodeClock {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -12,10 +12,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::mem::ManuallyDrop;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use millstream_node::config::Config;
+use parking_lot::Mutex;
 use turmoil::Sim;
 
 use self::host::{Host, Stops, Timers};
@@ -275,7 +276,7 @@ impl Cluster {
 
     /// Peer address.
     pub fn peer_address(&self, node: &str) -> String {
-        self.node(node).config.lock().unwrap_or_else(PoisonError::into_inner).peer_advertise.clone()
+        self.node(node).config.lock().peer_advertise.clone()
     }
 
     /// Gives an operator's order, which the clients' host carries out. Returns its number.

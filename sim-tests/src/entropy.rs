@@ -142,18 +142,18 @@ impl Time {
 }
 
 /// The random source in a node's `World`.
-pub struct SimRandom(std::sync::Mutex<Rng>);
+pub struct SimRandom(parking_lot::Mutex<Rng>);
 
 impl SimRandom {
     pub fn new(rng: Rng) -> Self {
-        Self(std::sync::Mutex::new(rng))
+        Self(parking_lot::Mutex::new(rng))
     }
 }
 
 impl Random for SimRandom {
     fn next_u64(&self) -> u64 {
         // Any state is valid, also after a panic.
-        self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner).next_u64()
+        self.0.lock().next_u64()
     }
 }
 

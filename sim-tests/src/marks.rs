@@ -4,7 +4,9 @@
 //! it misses a kind of fault or one of the [`EXPECTED`] marks.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::plan::ACTIONS;
 
@@ -20,12 +22,12 @@ impl Marks {
     /// Adds `count`. A count of 0 does not create the mark.
     pub fn add(&self, name: &'static str, count: u64) {
         if 0 < count {
-            *self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(name).or_default() += count;
+            *self.0.lock().entry(name).or_default() += count;
         }
     }
 
     pub fn counts(&self) -> BTreeMap<String, u64> {
-        let counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let counts = self.0.lock();
         counts.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect()
     }
 }

@@ -13,9 +13,9 @@ use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use clap::Args;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use self::attempt::{Attempt, Ended};
@@ -225,7 +225,7 @@ fn each<T: Sync, U: Send>(items: &[T], jobs: usize, work: impl Fn(&T) -> io::Res
             && let Some(item) = items.get(place)
         {
             let result = work(item)?;
-            results.lock().unwrap_or_else(PoisonError::into_inner).insert(place, result);
+            results.lock().insert(place, result);
         }
         Ok(())
     };
@@ -236,7 +236,7 @@ fn each<T: Sync, U: Send>(items: &[T], jobs: usize, work: impl Fn(&T) -> io::Res
             Err(_) => Err(io::Error::other("a worker panicked")),
         })
     })?;
-    Ok(results.into_inner().unwrap_or_else(PoisonError::into_inner).into_values().collect())
+    Ok(results.into_inner().into_values().collect())
 }
 
 /// Seeds and scenarios for a mutant; the scenarios, which are most likely to kill it, come first.

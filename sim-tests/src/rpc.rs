@@ -5,10 +5,11 @@
 //! [`RpcFaults`], and each node asks its [`RpcTap`] about every call.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_node::world::{OnAnswer, OnRequest, RpcKind, RpcTap};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use crate::entropy::Rng;
@@ -180,7 +181,7 @@ impl RpcFaults {
     }
 
     fn lock(&self) -> MutexGuard<'_, Switches> {
-        self.switches.lock().unwrap_or_else(PoisonError::into_inner)
+        self.switches.lock()
     }
 }
 

@@ -1,7 +1,7 @@
 //! The log: appends of single entries, then one flush of all.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use futures::FutureExt;
 use millstream_node::storage::{Wal, WalOptions};
@@ -10,6 +10,7 @@ use millstream_node::world::{FlushTask, Job, Spawn, World};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use openraft::vote::RaftLeaderId;
+use parking_lot::Mutex;
 
 use crate::state::{Bench, append_command};
 use crate::{OPERATIONS, counted};
@@ -20,7 +21,7 @@ struct NoThreads(Mutex<Vec<Box<dyn FlushTask>>>);
 
 impl Spawn for NoThreads {
     fn spawn_flusher(&self, task: Box<dyn FlushTask>) -> std::io::Result<()> {
-        self.0.lock().expect("no panic").push(task);
+        self.0.lock().push(task);
         Ok(())
     }
 
@@ -37,7 +38,7 @@ pub(crate) fn append() {
     let options = WalOptions { segment_bytes: 1 << 20, ..WalOptions::default() };
     let wal = Wal::open(&world, directory.path(), options).expect("the log opens");
     let mut log = wal.group(0);
-    let flusher = tasks.0.lock().expect("no panic").pop().expect("the flusher is started last");
+    let flusher = tasks.0.lock().pop().expect("the flusher is started last");
 
     let proposal = Bench::new().proposal(append_command()).encode();
     let entries: Vec<_> = (0..OPERATIONS)

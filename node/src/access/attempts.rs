@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use millstream_streams::PasswordHash;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::rules::hash;
@@ -56,7 +56,7 @@ impl Attempts {
     }
 
     fn wrong(&self) -> MutexGuard<'_, Wrong> {
-        let mut wrong = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut wrong = self.0.lock();
         if wrong.since.is_none_or(|since| WINDOW <= since.elapsed()) {
             *wrong = Wrong { since: Some(Instant::now()), ..Wrong::default() };
         }

@@ -1,7 +1,6 @@
 //! Who calls: the user in the metadata `authorization`, with the rules of HTTP's Basic authentication.
 
 use std::net::IpAddr;
-use std::sync::PoisonError;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -98,7 +97,7 @@ async fn log_in(service: &Service, header: &HeaderValue, address: Option<IpAddr>
 
 /// Checks credentials. A connection remembers the last ones that were right, until the users change.
 fn authenticated(service: &Service, header: &HeaderValue, connection: &Connection) -> Result<Caller, Denied> {
-    let mut memory = connection.memory.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut memory = connection.memory.lock();
     let known = memory.as_ref().and_then(|memory| memory.downcast_ref::<Known>());
     if let Some(Known { header: known, caller }) = known
         && known == header

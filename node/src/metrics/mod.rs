@@ -7,8 +7,10 @@ mod memory;
 mod traces;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 pub(crate) use calls::{Calls, Outcome};
 pub(crate) use events::Counted;
@@ -46,6 +48,6 @@ impl Metrics {
 
     /// When the certificates in use expire.
     pub(crate) fn certificate_expiries(&self) -> MutexGuard<'_, CertificateExpiries> {
-        self.certificate_expiries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.certificate_expiries.lock()
     }
 }

@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::mem;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::world::Clock;
 
@@ -91,7 +93,7 @@ impl Traces {
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<u64, TracedEntry>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock()
     }
 }
 

@@ -3,9 +3,8 @@
 //! A unary call costs several times as much as a message on an open stream. So each channel keeps one stream open. A call
 //! takes the stream and returns it only after the answer, so an answer can never be taken for that of a later request.
 
-use std::sync::{Mutex, PoisonError};
-
 use millstream_proto::internal::v1 as pb;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Response, Status, Streaming};
@@ -27,7 +26,7 @@ impl IdleStream {
         open: impl FnOnce(UnboundedReceiverStream<pb::ConfirmRequest>) -> F,
     ) -> Result<Response<pb::ConfirmResponse>, Status> {
         let closed = || Status::aborted("the stream for confirmations has ended");
-        let idle = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let idle = self.0.lock().take();
         let mut stream = match idle.filter(|stream| !stream.requests.is_closed()) {
             Some(stream) => {
                 stream.requests.send(request).map_err(|_| closed())?;
@@ -41,7 +40,7 @@ impl IdleStream {
             }
         };
         let response = stream.responses.message().await?.ok_or_else(closed)?;
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(stream);
+        *self.0.lock() = Some(stream);
         Ok(Response::new(response))
     }
 }

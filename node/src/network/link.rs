@@ -1,6 +1,5 @@
 //! A gRPC channel to a peer.
 
-use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -10,6 +9,7 @@ use http::{HeaderName, Request, Response};
 use http_body_util::BodyExt;
 use hyper_util::rt::TokioIo;
 use millstream_proto::internal::v1::raft_service_client::RaftServiceClient;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::transport::{self, Endpoint, Uri};
@@ -108,11 +108,11 @@ impl Link {
 
     /// To be called for each answer.
     pub(super) fn touch(&self) {
-        *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *self.heard.lock() = Instant::now();
     }
 
     /// Time since the last answer, or since the creation of the channel if there was none.
     pub(super) fn silence(&self) -> Duration {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner).elapsed()
+        self.heard.lock().elapsed()
     }
 }

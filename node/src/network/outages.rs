@@ -1,9 +1,9 @@
 //! Limits the warnings about failed calls to a peer: heartbeats alone fail several times a second.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::types::NodeId;
@@ -66,7 +66,7 @@ impl Outages {
     }
 
     fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, Outage>> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.peers.lock()
     }
 }
 

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
 use millstream_proto::internal::v1 as pb;
 use millstream_proto::internal::v1::raft_service_client::RaftServiceClient;
 use openraft::raft::VoteRequest;
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tonic::{Code, Response, Status};
 
@@ -68,7 +69,7 @@ impl Peers {
 
     /// Sets the addresses of the members.
     pub fn set_addresses(&self, addresses: BTreeMap<NodeId, String>) {
-        *self.addresses.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
+        *self.addresses.lock() = addresses;
     }
 
     /// The last transfer of leadership that this node has requested.
@@ -82,7 +83,7 @@ impl Peers {
 
     /// `None` if the node is not a known member.
     pub(super) fn address_of(&self, node_id: NodeId) -> Option<String> {
-        self.addresses.lock().unwrap_or_else(PoisonError::into_inner).get(&node_id).cloned()
+        self.addresses.lock().get(&node_id).cloned()
     }
 
     /// Asks the leader for a log entry that covers every command acknowledged before the call. Returns `Other` if `to`
@@ -350,9 +351,9 @@ impl Peers {
         }
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<(NodeId, Lane), Arc<Link>>> {
+    fn lock(&self) -> parking_lot::MutexGuard<'_, BTreeMap<(NodeId, Lane), Arc<Link>>> {
         // A std mutex: it guards a few map operations and is never held across an await.
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
+        self.links.lock()
     }
 }
 

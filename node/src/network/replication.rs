@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use futures::{Stream, StreamExt};
 use millstream_proto::internal::v1 as pb;
 use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, Sleep};
 use tonic::Streaming;
 
@@ -285,7 +286,7 @@ impl<S> Guard<S> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Shared<S>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -321,7 +322,7 @@ impl<S: Stream<Item = Append> + Send + Unpin + 'static> Stream for Requests<S> {
         let Self { shared, peers, to, link, held } = self.get_mut();
         // The lock is held while openraft reads its log. The other side needs it only for a moment, to drop the input
         // or to record an answer.
-        let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = shared.lock();
         let shared = &mut *shared;
         if shared.is_over {
             return Poll::Ready(None);

@@ -4,7 +4,7 @@
 //! Status codes: `FAILED_PRECONDITION` is a refusal of the sender (see [`identity`](super::identity)),
 //! `INVALID_ARGUMENT` an invalid message, `DATA_LOSS` a damaged snapshot, `ABORTED` a failure of this node.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -16,6 +16,7 @@ use millstream_proto::internal::v1::execute_waiting_response::Step;
 use millstream_proto::internal::v1::raft_service_server::{RaftService, RaftServiceServer};
 use millstream_streams::Proposal;
 use openraft::raft::AppendEntriesRequest;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -157,7 +158,7 @@ impl RaftService for RaftApi {
             match append {
                 Ok((_, append)) => Some((append, (incoming, api, broken))),
                 Err(status) => {
-                    *broken.lock().unwrap_or_else(PoisonError::into_inner) = Some(status);
+                    *broken.lock() = Some(status);
                     None
                 }
             }
@@ -171,7 +172,7 @@ impl RaftService for RaftApi {
             Err(error) => Err(Status::aborted(error)),
         });
         let end = futures::stream::poll_fn(move |_| {
-            let status = broken.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let status = broken.lock().take();
             std::task::Poll::Ready(status.map(Err))
         });
         Ok(Response::new(Box::pin(answers.chain(end))))

@@ -1,9 +1,9 @@
 //! Limits the warnings about a peer that repeats the same mistake.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::types::NodeId;
@@ -24,7 +24,7 @@ impl Throttle {
 
     pub(super) fn admits(&self, peer: NodeId) -> bool {
         let now = Instant::now();
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         if last.get(&peer).is_some_and(|&last| now < last + self.interval) {
             return false;
         }

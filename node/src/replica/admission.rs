@@ -14,9 +14,9 @@
 //! small appends do not wait behind the megabytes of others, and large commands do not starve.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -177,7 +177,7 @@ impl Admission {
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 }
 
@@ -285,7 +285,7 @@ mod tests {
 
         async fn write(&self, bytes: usize) {
             let done = {
-                let mut free_at = self.free_at.lock().unwrap();
+                let mut free_at = self.free_at.lock();
                 let time = Duration::from_nanos((bytes as u64 * 1_000_000_000) / self.bytes_per_second as u64);
                 *free_at = (*free_at).max(Instant::now()) + time;
                 *free_at + self.sync
@@ -318,7 +318,7 @@ mod tests {
                 while Instant::now() < end {
                     let came = Instant::now();
                     let Ok(admitted) = admission.admit(bytes, Duration::from_secs(1)).await else {
-                        outcome.lock().unwrap().refused += 1;
+                        outcome.lock().refused += 1;
                         assert!(came < Instant::now() || UNIT < bytes, "a small command is not refused");
                         tokio::time::sleep(Duration::from_millis(100)).await;
                         continue;
@@ -327,7 +327,7 @@ mod tests {
                     disk.write(bytes).await;
                     admitted.committed();
                     {
-                        let mut outcome = outcome.lock().unwrap();
+                        let mut outcome = outcome.lock();
                         outcome.committed_bytes += bytes;
                         if settled < came {
                             outcome.slowest = outcome.slowest.max(since.elapsed());
@@ -345,7 +345,7 @@ mod tests {
         for task in tasks {
             task.await.unwrap();
         }
-        let outcome = std::mem::take(&mut *outcome.lock().unwrap());
+        let outcome = std::mem::take(&mut *outcome.lock());
         let queue = admission.queue();
         assert_eq!((queue.calls, queue.bytes, queue.in_progress), (0, 0, 0), "nothing is left in the queue");
         outcome
@@ -400,7 +400,7 @@ mod tests {
             let (admission, order) = (admission.clone(), order.clone());
             tasks.push(tokio::spawn(async move {
                 let admitted = admission.admit(bytes, LONG).await.unwrap();
-                order.lock().unwrap().push(name);
+                order.lock().push(name);
                 tokio::time::sleep(Duration::from_millis(10)).await;
                 admitted.committed();
             }));
@@ -410,7 +410,7 @@ mod tests {
         for task in tasks {
             task.await.unwrap();
         }
-        assert_eq!(*order.lock().unwrap(), ["first", "second", "third", "large", "larger"]);
+        assert_eq!(*order.lock(), ["first", "second", "third", "large", "larger"]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use millstream_streams::{Command, Refusal};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::types::NodeId;
 
@@ -79,7 +79,7 @@ impl FeatureLevels {
     }
 
     fn known(&self) -> MutexGuard<'_, BTreeMap<NodeId, u32>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 }
 

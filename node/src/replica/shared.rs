@@ -2,10 +2,11 @@
 //! blocks, newest checkpoint and the reason to stop. What only one subsystem needs belongs to that subsystem.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use millstream_streams::{Blocks, NodeRecord, State};
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::watch;
 
 use super::checkpoint::blocks::{StoredBlocks, Uncached};
@@ -120,11 +121,11 @@ impl Shared {
     }
 
     pub(crate) fn machine(&self) -> RwLockReadGuard<'_, Machine> {
-        self.machine.read().unwrap_or_else(PoisonError::into_inner)
+        self.machine.read()
     }
 
     pub(crate) fn machine_mut(&self) -> RwLockWriteGuard<'_, Machine> {
-        self.machine.write().unwrap_or_else(PoisonError::into_inner)
+        self.machine.write()
     }
 
     /// Coverage of the newest synced checkpoint; `None` before the first.
@@ -161,7 +162,7 @@ impl Shared {
     }
 
     pub(crate) fn identities(&self) -> RwLockReadGuard<'_, Identities> {
-        self.identities.read().unwrap_or_else(PoisonError::into_inner)
+        self.identities.read()
     }
 
     /// The users as of the last applied command.
@@ -193,7 +194,7 @@ impl Shared {
         if let Some(cluster_id) = &known {
             self.keep_cluster_id(cluster_id);
         }
-        let mut identities = self.identities.write().unwrap_or_else(PoisonError::into_inner);
+        let mut identities = self.identities.write();
         if let Some(cluster_id) = known {
             identities.cluster_id = cluster_id;
         }

@@ -3,8 +3,8 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use millstream_streams::{
     Append, Blocks, Command, Fields, FrozenBody, FrozenRows, NewId, Proposal, RowKey, State, StreamName,
 };
 use openraft::vote::RaftLeaderId;
+use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use super::checkpoint::blocks::StoredBlocks;
@@ -139,13 +140,13 @@ pub(super) struct Aborts(Mutex<Vec<String>>);
 
 impl Abort for Aborts {
     fn abort(&self, reason: &str) {
-        self.0.lock().unwrap().push(reason.to_owned());
+        self.0.lock().push(reason.to_owned());
     }
 }
 
 impl Aborts {
     pub(super) fn reasons(&self) -> Vec<String> {
-        self.0.lock().unwrap().clone()
+        self.0.lock().clone()
     }
 }
 

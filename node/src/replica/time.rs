@@ -4,8 +4,9 @@
 //! and idle times would not grow. So the leader then continues from the state's clock with its monotonic clock. It does
 //! not follow a wall clock that jumps far ahead, because the state's clock could not be set back.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use crate::world::Clock;
 
@@ -38,7 +39,7 @@ impl Stamper {
             return wall;
         }
         // A poisoned lock is harmless: only plain arithmetic is done under it.
-        let mut anchor = self.anchor.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut anchor = self.anchor.lock();
         let elapsed = now.saturating_sub(anchor.at).as_millis() as u64;
         let expected = anchor.ms.saturating_add(elapsed);
 

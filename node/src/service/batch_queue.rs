@@ -1,9 +1,9 @@
 //! The commands that wait to share a log entry, and their division into batches.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use millstream_streams::{Command, Growth};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use crate::access::Caller;
@@ -74,7 +74,7 @@ impl<R> BatchQueue<R> {
     }
 
     fn queued(&self) -> MutexGuard<'_, Vec<Queued<R>>> {
-        self.queued.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queued.lock()
     }
 }
 

@@ -3,11 +3,12 @@
 //! Each session has one command at a time, and the pool grows to the number of concurrent commands. So the window of a session
 //! never fills, and the state keeps one outcome for each.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_streams::RequestId;
 use millstream_streams::limits::SESSION_IDLE_MS_MAX;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// A session that was idle for longer is not used again: it may have expired.
@@ -64,7 +65,7 @@ impl Sessions {
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<Idle>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

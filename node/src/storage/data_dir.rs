@@ -6,8 +6,8 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::store::{StateDir, StoreError};
@@ -220,7 +220,7 @@ impl DataDir {
     }
 
     pub fn identity(&self) -> Identity {
-        self.identity.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.identity.lock().clone()
     }
 
     /// Whether the directory was created by this open.
@@ -230,7 +230,7 @@ impl DataDir {
 
     /// Records durably which cluster the node belongs to. Fails if the node belongs to another one.
     pub fn set_cluster_id(&self, cluster_id: &str) -> Result<(), DataDirError> {
-        let mut identity = self.identity.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut identity = self.identity.lock();
         match &identity.cluster_id {
             Some(found) if found == cluster_id => Ok(()),
             Some(found) => Err(DataDirError::OtherCluster {
@@ -250,7 +250,7 @@ impl DataDir {
     /// Records durably that the node has a log; from now on a missing log is an error. To be called after the log was
     /// opened and before the node promises anything.
     pub fn set_has_log(&self) -> Result<(), DataDirError> {
-        let mut identity = self.identity.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut identity = self.identity.lock();
         if !identity.has_log {
             let begun = Identity { has_log: true, ..identity.clone() };
             write(&self.world, &self.path.join(IDENTITY), &begun)?;

@@ -6,7 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::world::File;
 
@@ -25,7 +27,7 @@ impl IncrementalSync {
     }
 
     fn written(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner)
+        self.written.lock()
     }
 }
 
@@ -94,11 +96,11 @@ mod tests {
             Ok(0)
         }
         fn flush_range(&self, range: Range<u64>) -> io::Result<()> {
-            self.0.lock().unwrap().push(Some(range.start / STEP_BYTES..range.end / STEP_BYTES));
+            self.0.lock().push(Some(range.start / STEP_BYTES..range.end / STEP_BYTES));
             if range.contains(&(BAD_REGION * STEP_BYTES)) { Err(io::Error::other("bad sector")) } else { Ok(()) }
         }
         fn sync(&self) -> io::Result<()> {
-            self.0.lock().unwrap().push(None);
+            self.0.lock().push(None);
             Ok(())
         }
     }
@@ -111,7 +113,7 @@ mod tests {
             for region in regions {
                 file.write_all_at(&vec![1; STEP_BYTES as usize / 2], region * STEP_BYTES).unwrap();
             }
-            (file.sync().is_ok(), std::mem::take(&mut *recorder.0.lock().unwrap()))
+            (file.sync().is_ok(), std::mem::take(&mut *recorder.0.lock()))
         };
         assert_eq!(sync_after_halves(&[9, 0, 7, 3, 0]), (true, vec![Some(0..1), Some(1..8), None]));
         assert_eq!(sync_after_halves(&[9]), (true, vec![None]));

@@ -2,9 +2,10 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, RwLock};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::CryptoProvider;
@@ -218,7 +219,7 @@ impl Tls {
     /// Whether there were new certificates. Connections keep the ones that they began with.
     fn reload(&self) -> Result<bool, TlsError> {
         let (content, now) = (read(&*self.fs, &self.files)?, self.now());
-        let mut known = self.content.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.content.lock();
         if *known == content {
             return Ok(false);
         }
@@ -229,13 +230,13 @@ impl Tls {
         if let Some(error) = configs.too_early(now).or(refusal) {
             return Err(TlsError::Certificate { path: self.files.certificate.clone(), error });
         }
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(configs);
+        *self.current.write() = Arc::new(configs);
         *known = content;
         Ok(true)
     }
 
     fn current(&self) -> Arc<Configs> {
-        self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.current.read().clone()
     }
 
     /// Seconds since the Unix epoch.

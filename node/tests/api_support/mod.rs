@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -20,6 +20,7 @@ use millstream_proto::v1::batch_service_client::BatchServiceClient;
 use millstream_proto::v1::consumer_group_service_client::ConsumerGroupServiceClient;
 use millstream_proto::v1::session_service_client::SessionServiceClient;
 use millstream_proto::v1::stream_service_client::StreamServiceClient;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tonic::Status;
 use tonic::body::Body;
@@ -37,13 +38,13 @@ pub struct Network(Arc<Mutex<BTreeMap<String, mpsc::UnboundedSender<BoxedIo>>>>)
 impl Net for Network {
     fn listen(&self, address: &str) -> Pin<Box<dyn Future<Output = io::Result<Incoming>> + Send>> {
         let (sender, mut accepted) = mpsc::unbounded_channel();
-        self.0.lock().expect("no panic under this lock").insert(address.to_owned(), sender);
+        self.0.lock().insert(address.to_owned(), sender);
         let incoming = futures::stream::poll_fn(move |cx| accepted.poll_recv(cx).map(|io| io.map(Ok)));
         Box::pin(async move { Ok(Box::pin(incoming) as Incoming) })
     }
 
     fn connect(&self, address: &str) -> Connect {
-        let listeners = self.0.lock().expect("no panic under this lock");
+        let listeners = self.0.lock();
         let (near, far) = tokio::io::duplex(256 << 10);
         let is_sent = listeners.get(address).is_some_and(|listener| listener.send(BoxedIo::new(far)).is_ok());
         let connected = if is_sent { Ok(BoxedIo::new(near)) } else { Err(io::ErrorKind::ConnectionRefused.into()) };

@@ -3,8 +3,8 @@
 use std::any::Any;
 use std::io;
 use std::net::TcpListener;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -28,6 +28,7 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::vote::RaftLeaderId;
+use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 use tokio::sync::{Notify, watch};
 
@@ -162,12 +163,12 @@ impl RaftCalls for Served {
             let mut held = Vec::new();
             while let Some(request) = requests.next().await {
                 let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-                fake.received.lock().unwrap().extend(request.entries);
+                fake.received.lock().extend(request.entries);
                 held.push(match &fake.refuse {
                     Some((index, error)) if last.is_some_and(|last| last.index == *index) => Err(error.clone()),
                     _ => Ok(last),
                 });
-                if fake.hold_back <= fake.received.lock().unwrap().len() {
+                if fake.hold_back <= fake.received.lock().len() {
                     held.drain(..).for_each(|answer| drop(send.send(Ok(answer))));
                 }
             }
@@ -198,9 +199,9 @@ impl RaftCalls for Served {
     fn receive_snapshot(&self, offer: &SnapshotOffer) -> Result<Reception, String> {
         self.0.sinks.fetch_add(1, Ordering::SeqCst);
         // The bytes of an earlier attempt with the same snapshot.
-        let kept = self.0.kept.lock().unwrap().take().filter(|(id, _)| *id == offer.id);
+        let kept = self.0.kept.lock().take().filter(|(id, _)| *id == offer.id);
         let bytes = kept.map(|(_, bytes)| bytes).unwrap_or_default();
-        self.0.resumed.lock().unwrap().push(bytes.len());
+        self.0.resumed.lock().push(bytes.len());
         Ok(Reception::Wanted(Box::new(Sink { id: offer.id, bytes, fake: self.0.clone() })))
     }
 
@@ -213,13 +214,13 @@ impl RaftCalls for Served {
         Box::pin(async move {
             let mut sink = sink.into_any().downcast::<Sink>().map_err(|_| "not our sink")?;
             tokio::time::sleep(fake.install_time).await;
-            fake.installed.lock().unwrap().push((offer.meta, std::mem::take(&mut sink.bytes)));
+            fake.installed.lock().push((offer.meta, std::mem::take(&mut sink.bytes)));
             Ok(offer.vote)
         })
     }
 
     async fn newest_snapshot(&self, wanted: u64) -> Result<(SnapshotMeta, Box<dyn SnapshotBytes>), String> {
-        self.0.wanted.lock().unwrap().push(wanted);
+        self.0.wanted.lock().push(wanted);
         let (steps, step) = self.0.copying;
         for _ in 0..steps {
             tokio::time::sleep(step).await;
@@ -261,7 +262,7 @@ impl RaftCalls for Served {
         client_address: String,
     ) -> Result<RegisterOutcome, String> {
         self.0.small_calls.fetch_add(1, Ordering::SeqCst);
-        self.0.registered.lock().unwrap().push((node_id, incarnation, peer_address, client_address));
+        self.0.registered.lock().push((node_id, incarnation, peer_address, client_address));
         Ok(RegisterOutcome { recorded: true, leader_id: 2, removed: false })
     }
 }
@@ -290,7 +291,7 @@ impl SnapshotSink for Sink {
 
 impl Drop for Sink {
     fn drop(&mut self) {
-        *self.fake.kept.lock().unwrap() = Some((self.id, std::mem::take(&mut self.bytes)));
+        *self.fake.kept.lock() = Some((self.id, std::mem::take(&mut self.bytes)));
         self.fake.sink_dropped.notify_one();
     }
 }

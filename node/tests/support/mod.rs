@@ -7,8 +7,8 @@ use std::future::Future;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
@@ -19,6 +19,7 @@ use millstream_node::server::{Server, StartError};
 use millstream_node::world::{
     Abort, BoxedIo, Connect, Fs, Incoming, Net, OnAnswer, OnRequest, ProcessAbort, RpcKind, RpcTap, World,
 };
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tonic::transport::{Channel, Endpoint};
 
@@ -36,7 +37,7 @@ pub(crate) struct Network {
 
 impl Network {
     pub(crate) fn connect(&self, address: &str) -> io::Result<tokio::io::DuplexStream> {
-        let listeners = self.listeners.lock().expect("no panic under this lock");
+        let listeners = self.listeners.lock();
         let listener = listeners.get(address).ok_or(io::ErrorKind::ConnectionRefused)?;
         let (near, far) = tokio::io::duplex(PIPE_BYTES);
         listener.send(BoxedIo::new(far)).map_err(|_| io::ErrorKind::ConnectionRefused)?;
@@ -57,7 +58,7 @@ struct Lossy {
 
 impl RpcTap for Lossy {
     fn request(&self, kind: RpcKind, to: u64) -> OnRequest {
-        let cuts = self.cuts.lock().expect("no panic under this lock");
+        let cuts = self.cuts.lock();
         let lost = [Some(kind), None].into_iter().any(|kind| cuts.contains(&(kind, self.from, to)));
         if lost { OnRequest::Drop } else { OnRequest::Pass }
     }
@@ -81,7 +82,7 @@ impl Abort for UnlessKilled {
 impl Net for Port {
     fn listen(&self, address: &str) -> Pin<Box<dyn Future<Output = io::Result<Incoming>> + Send>> {
         let (sender, mut accepted) = mpsc::unbounded_channel();
-        let mut listeners = self.0.listeners.lock().expect("no panic under this lock");
+        let mut listeners = self.0.listeners.lock();
         let taken = listeners.get(address).is_some_and(|listener| !listener.is_closed());
         if !taken {
             listeners.insert(address.to_owned(), sender);
@@ -184,8 +185,8 @@ impl Cluster {
 
     /// Makes a node of another cluster reachable under the addresses of node `name` of this one.
     pub(crate) fn adopt(&mut self, other: &Self, id: u64, name: u64) {
-        let theirs = other.network.listeners.lock().expect("no panic under this lock");
-        let mut ours = self.network.listeners.lock().expect("no panic under this lock");
+        let theirs = other.network.listeners.lock();
+        let mut ours = self.network.listeners.lock();
         for (from, to) in [(peer(id), peer(name)), (client_address(id), client_address(name))] {
             if let Some(listener) = theirs.get(&from) {
                 ours.insert(to, listener.clone());
@@ -239,7 +240,7 @@ impl Cluster {
 
     /// Loses all calls between these nodes.
     pub(crate) fn cut(&self, nodes: &[u64]) {
-        let mut cuts = self.cuts.lock().expect("no panic under this lock");
+        let mut cuts = self.cuts.lock();
         for (from, to) in nodes.iter().flat_map(|from| nodes.iter().map(move |to| (*from, *to))) {
             cuts.insert((None, from, to));
         }
@@ -247,7 +248,7 @@ impl Cluster {
 
     /// Ends all losses.
     pub(crate) fn heal(&self) {
-        self.cuts.lock().expect("no panic under this lock").clear();
+        self.cuts.lock().clear();
     }
 
     pub(crate) fn running(&self) -> BTreeSet<u64> {

@@ -7,8 +7,8 @@ use std::future::Future;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex};
 
 use bytes::Bytes;
 use millstream_node::storage::{LogStore, Wal, WalError, WalOptions};
@@ -17,6 +17,7 @@ use millstream_node::world::{Abort, File, FlushTask, Fs, OpenMode, RealFs, Spawn
 use openraft::RaftLogReader;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::vote::RaftLeaderId;
+use parking_lot::{Condvar, Mutex};
 
 /// An operation on a file. They are recorded in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,12 +49,12 @@ pub(crate) struct Reads {
 impl Reads {
     /// New reads block from now on.
     pub(crate) fn hold(&self) {
-        *self.held.lock().expect("not poisoned") = true;
+        *self.held.lock() = true;
     }
 
     /// Continues the blocked reads.
     pub(crate) fn release(&self) {
-        *self.held.lock().expect("not poisoned") = false;
+        *self.held.lock() = false;
         self.released.notify_all();
     }
 
@@ -63,10 +64,10 @@ impl Reads {
     }
 
     fn pass(&self) {
-        let mut held = self.held.lock().expect("not poisoned");
+        let mut held = self.held.lock();
         self.waiting.fetch_add(1, Ordering::SeqCst);
         while *held {
-            held = self.released.wait(held).expect("not poisoned");
+            self.released.wait(&mut held);
         }
         self.waiting.fetch_sub(1, Ordering::SeqCst);
     }
@@ -88,7 +89,7 @@ impl File for DiskFile {
             return Err(io::Error::other("no space"));
         }
         let deed = Deed::Write { file: self.path.clone(), offset, length: buf.len() };
-        self.disk.deeds.lock().expect("not poisoned").push(deed);
+        self.disk.deeds.lock().push(deed);
         self.inner.write_all_at(buf, offset)
     }
     fn set_len(&self, len: u64) -> io::Result<()> {
@@ -102,7 +103,7 @@ impl File for DiskFile {
             return Err(io::Error::other("the disk is on fire"));
         }
         self.disk.syncs.fetch_add(1, Ordering::SeqCst);
-        self.disk.deeds.lock().expect("not poisoned").push(Deed::Sync { file: self.path.clone() });
+        self.disk.deeds.lock().push(Deed::Sync { file: self.path.clone() });
         Ok(())
     }
 }
@@ -114,7 +115,7 @@ impl Fs for Disk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         let inner = RealFs.open(path, mode)?;
         if mode == OpenMode::CreateNew {
-            self.deeds.lock().expect("not poisoned").push(Deed::Create { file: path.to_owned() });
+            self.deeds.lock().push(Deed::Create { file: path.to_owned() });
         }
         Ok(Arc::new(DiskFile { path: path.to_owned(), inner, disk: self.clone() }))
     }
@@ -128,7 +129,7 @@ impl Fs for Disk {
         RealFs.exists(path)
     }
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.deeds.lock().expect("not poisoned").push(Deed::Rename { from: from.to_owned(), to: to.to_owned() });
+        self.deeds.lock().push(Deed::Rename { from: from.to_owned(), to: to.to_owned() });
         RealFs.rename(from, to)
     }
     fn remove_file(&self, path: &Path) -> io::Result<()> {
@@ -164,7 +165,7 @@ pub(crate) struct Aborts(pub(crate) Mutex<Vec<String>>);
 
 impl Abort for Aborts {
     fn abort(&self, reason: &str) {
-        self.0.lock().expect("not poisoned").push(reason.to_owned());
+        self.0.lock().push(reason.to_owned());
     }
 }
 

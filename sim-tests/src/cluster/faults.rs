@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use turmoil::Sim;
@@ -28,7 +27,7 @@ impl Cluster {
         machine.id = id;
         machine.is_member = true;
         machine.excused_until = Duration::ZERO;
-        let mut config = machine.config.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut config = machine.config.lock();
         config.node_id = id;
         config.initial_members.clear();
         drop(config);
@@ -40,7 +39,7 @@ impl Cluster {
     pub fn use_directory(&mut self, node: &str, name: Option<&str>) {
         self.nemesis(format_args!("{node} uses the data directory {name:?} from its next start"));
         let directory = name.map_or_else(host::data_dir, |name| host::data_dir().with_file_name(name));
-        self.node(node).config.lock().unwrap_or_else(PoisonError::into_inner).data_dir = directory;
+        self.node(node).config.lock().data_dir = directory;
     }
 
     /// Excludes the node on this machine from all further checks.

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use millstream_node::config::{
@@ -16,6 +16,7 @@ use millstream_node::world::{
     Abort, FixedLogging, FlushTask, Fs, Look, NoProbe, NoTap, OpenMode, Probe, Random, Spawn, World,
 };
 use millstream_streams::{Blocks, Outcome, State};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::RngSeed;
 use tokio::sync::Notify;
 
@@ -148,7 +149,7 @@ impl Host {
     /// Runs the node's process. Never returns.
     pub(super) async fn live(self) -> Result<(), Box<dyn std::error::Error>> {
         let Self { name, disk, clock, timers, net, random, config, stops, witness, events, rpc } = self;
-        let config = config.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let config = config.lock().clone();
         let leaps = timers.new_life();
         let probe: Arc<dyn Probe> = match config.data_dir == data_dir() {
             true => Arc::new(Probes { witness: witness.probe(&name), events: events.listener(config.node_id) }),
@@ -211,7 +212,7 @@ impl Timers {
     }
 
     fn lock(&self) -> MutexGuard<'_, (Duration, Arc<Notify>)> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -238,7 +239,7 @@ impl Stops {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<(String, String)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

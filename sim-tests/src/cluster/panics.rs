@@ -2,14 +2,14 @@
 //!
 //! turmoil reports a panic in a detached task as a panic of its own, without the original message.
 
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 static FIRST: Mutex<Option<String>> = Mutex::new(None);
 
 /// Installs a panic hook that keeps the first message.
 pub(super) fn keep_first() {
     std::panic::set_hook(Box::new(|panic| {
-        let mut first = FIRST.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut first = FIRST.lock();
         first.get_or_insert_with(|| {
             // The backtrace is empty unless RUST_BACKTRACE is set.
             let problem = format!("{panic}\n{}", std::backtrace::Backtrace::capture());
@@ -21,6 +21,6 @@ pub(super) fn keep_first() {
 }
 
 pub(super) fn first() -> String {
-    let first = FIRST.lock().unwrap_or_else(PoisonError::into_inner);
+    let first = FIRST.lock();
     first.clone().unwrap_or_else(|| "unknown panic".into())
 }

@@ -2,9 +2,10 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use millstream_node::world::{File, Fs, OpenMode};
+use parking_lot::MutexGuard;
 
 use super::damage::elsewhere;
 use super::faults::{Operation, unreadable};

@@ -36,8 +36,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 pub use self::counters::Counters;
 pub use self::durable::{Durable, DurableName};
@@ -255,7 +257,7 @@ impl Disk {
 
     fn lock(&self) -> MutexGuard<'_, State> {
         // A panic elsewhere fails the simulation anyway.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Fails if `life` is not the current process.

@@ -1,9 +1,10 @@
 //! Events that nodes report through their probes.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use millstream_node::world::Probe;
 use millstream_streams::{Blocks, Outcome, State};
+use parking_lot::Mutex;
 
 use crate::trace::fingerprint;
 
@@ -38,12 +39,12 @@ pub struct Events(Arc<Mutex<Vec<Event>>>);
 
 impl Events {
     pub fn push(&self, node: u64, kind: EventKind) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(Event { node, kind });
+        self.0.lock().push(Event { node, kind });
     }
 
     /// Returns and removes all events.
     pub fn take(&self) -> Vec<Event> {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.0.lock())
     }
 
     pub fn listener(&self, node: u64) -> Listener {

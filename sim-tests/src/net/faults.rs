@@ -1,8 +1,10 @@
 //! Faults of links and machines.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// Current faults, written by the driver and read by connection attempts. Cheap to clone.
 #[derive(Clone, Default)]
@@ -120,7 +122,7 @@ impl Faults {
     }
 
     fn lock(&self) -> MutexGuard<'_, Broken> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

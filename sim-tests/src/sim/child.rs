@@ -3,10 +3,9 @@
 use std::io;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::Mutex;
-use std::sync::PoisonError;
 
 use millstream_sim_tests::run::Report;
+use parking_lot::Mutex;
 
 /// The arguments of a child process.
 #[derive(Debug, Clone)]
@@ -67,7 +66,7 @@ pub(crate) fn in_parallel<T: Send>(
     work: impl Fn(T) -> io::Result<()> + Sync,
 ) -> io::Result<()> {
     let items = Mutex::new(items);
-    let next = || items.lock().unwrap_or_else(PoisonError::into_inner).next();
+    let next = || items.lock().next();
     std::thread::scope(|scope| {
         let worker = || {
             while let Some(item) = next() {

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use millstream_sim_tests::marks;
+use parking_lot::Mutex;
 
 use super::Seeds;
 use super::child::{Task, cpu_seconds, in_parallel};
@@ -47,7 +47,7 @@ pub(crate) fn sweep(
     in_parallel(in_time, jobs, |seed| {
         let task = Task::seed(seed, None);
         let report = task.report()?;
-        let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = state.lock();
         let cpu = cpu_seconds();
         let result = SeedResult::new(seed, report, cpu - state.cpu);
         state.cpu = cpu;
@@ -65,7 +65,7 @@ pub(crate) fn sweep(
         }
         Ok(())
     })?;
-    let State { results, .. } = state.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let State { results, .. } = state.into_inner();
     let of_range = results.all.range(first..=last).map(|(_, result)| result);
     Ok(print_summary(&of_range.collect::<Vec<_>>(), start.elapsed()))
 }
@@ -153,12 +153,12 @@ fn run_all(tasks: Vec<Task>, jobs: usize) -> io::Result<ExitCode> {
             println!("passed in {took:.1} s: {command}");
             return Ok(());
         }
-        *failed.lock().unwrap_or_else(PoisonError::into_inner) += 1;
+        *failed.lock() += 1;
         let problems = result.problems.iter().map(|problem| format!("  {}: {}\n", problem.check, problem.problem));
         print!("FAILED in {took:.1} s: {command}\n{}", problems.collect::<String>());
         Ok(())
     })?;
-    let failed = failed.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let failed = failed.into_inner();
     println!("{} passed, {failed} failed", count - failed);
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -24,9 +24,10 @@ mod testing;
 mod time;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use millstream_node::world::{Look, Probe};
+use parking_lot::{Mutex, MutexGuard};
 
 pub use self::log::{Applied, Committed, Life};
 use self::probe::NodeProbe;
@@ -176,7 +177,7 @@ impl Witness {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -2,11 +2,12 @@
 //! the clients' host carries them out.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_client::{Client, Error};
 use millstream_node::world::Net;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::HOT;
@@ -179,7 +180,7 @@ impl Admin {
     }
 
     fn lock(&self) -> MutexGuard<'_, Desk> {
-        self.desk.lock().unwrap_or_else(PoisonError::into_inner)
+        self.desk.lock()
     }
 }
 

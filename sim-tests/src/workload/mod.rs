@@ -22,11 +22,12 @@ mod tailers;
 mod trimmers;
 mod worker;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use millstream_client::Error;
 use millstream_node::world::Net;
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 use crate::checks::{Ending, Evidence};
@@ -135,11 +136,11 @@ impl Workload {
 
     /// What the drain waits for, for error messages.
     pub fn waits_for(&self) -> String {
-        self.waits_for.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.waits_for.lock().clone()
     }
 
     fn wait_for(&self, what: String) {
-        *self.waits_for.lock().unwrap_or_else(PoisonError::into_inner) = what;
+        *self.waits_for.lock() = what;
     }
 
     /// The first read of everything; `None` until then.
@@ -256,8 +257,8 @@ impl Workload {
         }
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Vec<Ending>> {
-        self.endings.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, Vec<Ending>> {
+        self.endings.lock()
     }
 }
 

@@ -1,11 +1,12 @@
 //! Polls the status of the nodes for the driver.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_client::{Error, NodeStatus};
 use millstream_node::world::Net;
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 use super::worker::connect;
@@ -28,7 +29,7 @@ impl Observer {
             tasks.spawn(async move {
                 loop {
                     if let Ok(status) = client.status(&endpoint).await {
-                        let mut seen = observer.0.lock().unwrap_or_else(PoisonError::into_inner);
+                        let mut seen = observer.0.lock();
                         seen.insert(endpoint.clone(), (time.elapsed(), status));
                     }
                     tokio::time::sleep(Duration::from_millis(100)).await;
@@ -41,7 +42,7 @@ impl Observer {
 
     /// The node's status, unless it is older than `since`.
     pub fn status(&self, endpoint: &str, since: Duration) -> Option<NodeStatus> {
-        let seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = self.0.lock();
         seen.get(endpoint).filter(|(at, _)| since <= *at).map(|(_, status)| status.clone())
     }
 }

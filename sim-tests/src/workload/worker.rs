@@ -1,11 +1,12 @@
 //! A client of the workload. It makes calls and records them in the history.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use millstream_client::{Client, ClientOptions, Error};
 use millstream_node::world::Net;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::impatient::PATIENCE;
@@ -197,7 +198,7 @@ pub(super) fn connect(net: &Arc<dyn Net>, endpoints: Vec<String>, rng: Rng, sess
     let rng = Mutex::new(rng);
     Client::connect(ClientOptions {
         connector: Arc::new(move |address: String| net.connect(&address)),
-        random: Arc::new(move || rng.lock().unwrap_or_else(PoisonError::into_inner).next_u64()),
+        random: Arc::new(move || rng.lock().next_u64()),
         sessions,
         ..ClientOptions::new(endpoints)
     })

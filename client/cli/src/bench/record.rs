@@ -1,10 +1,10 @@
 //! Latencies and errors of a measurement.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use millstream_client::Error;
+use parking_lot::{Mutex, MutexGuard};
 
 /// Shared by all clients. The lock is held for less than a microsecond for each call.
 #[derive(Default)]
@@ -57,7 +57,7 @@ impl Record {
     }
 
     fn lock(&self) -> MutexGuard<'_, Totals> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -2,11 +2,12 @@
 //! stops this node.
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use lru::LruCache;
 use millstream_streams::{Block, BlockError, BlockKey, Blocks, FrozenBody};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::rows;
 use crate::replica::integrity::failure::NodeFailure;
@@ -95,13 +96,13 @@ impl StoredBlocks {
 
     /// The current store.
     pub(crate) fn store(&self) -> Arc<dyn StateStore> {
-        self.store.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.store.read().clone()
     }
 
     /// Replaces the store by that of an installed snapshot. Drop the old one where blocking is allowed: its last user
     /// closes it and removes its files.
     pub(crate) fn replace(&self, store: Arc<dyn StateStore>) -> Replaced {
-        let before = std::mem::replace(&mut *self.store.write().unwrap_or_else(PoisonError::into_inner), store);
+        let before = std::mem::replace(&mut *self.store.write(), store);
         let cache = std::mem::replace(&mut *self.cache(), Cache::new());
         Replaced { _store: before, _cache: cache }
     }
@@ -130,7 +131,7 @@ impl StoredBlocks {
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock()
     }
 
     /// Reads the rows of a body up to that number of entries.

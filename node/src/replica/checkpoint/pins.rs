@@ -6,8 +6,9 @@
 //! Most of a snapshot are block bodies. They are immutable, so checkpoints go on while they are copied. It is enough
 //! that none is deleted meanwhile: a task that copies bodies pins them.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 #[derive(Default)]
@@ -59,14 +60,14 @@ impl Pins {
     /// Keeps every block body in the store. Call it while holding a pin: a checkpoint has then deleted obsolete bodies
     /// before, or will see that they are held.
     pub(crate) fn hold_bodies(self: &Arc<Self>) -> HeldBodies {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).holders += 1;
+        self.state.lock().holders += 1;
         HeldBodies(self.clone())
     }
 
     /// Whether block bodies must stay. Check this during a [`WriteTurn`] before deleting any: no task can pin the store,
     /// and then hold its bodies, in between.
     pub(crate) fn bodies_held(&self) -> bool {
-        0 < self.state.lock().unwrap_or_else(PoisonError::into_inner).holders
+        0 < self.state.lock().holders
     }
 
     async fn wait_for(&self, mut enter: impl FnMut(&mut PinState) -> bool) {
@@ -75,7 +76,7 @@ impl Pins {
             let changed = self.changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
-            if enter(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner)) {
+            if enter(&mut self.state.lock()) {
                 return;
             }
             changed.await;
@@ -83,7 +84,7 @@ impl Pins {
     }
 
     fn leave(&self, exit: impl FnOnce(&mut PinState)) {
-        exit(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner));
+        exit(&mut self.state.lock());
         self.changed.notify_waiters();
     }
 }

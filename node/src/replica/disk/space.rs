@@ -11,7 +11,8 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::config::Engine;
 use crate::replica::checkpoint::backpressure::Backpressure;
@@ -96,12 +97,12 @@ impl FreeSpace {
 
     /// Whether another node has no free space, by its last message.
     pub(crate) fn is_without(&self, node_id: NodeId) -> bool {
-        self.without.lock().unwrap_or_else(PoisonError::into_inner).contains(&node_id)
+        self.without.lock().contains(&node_id)
     }
 
     /// The other nodes without free space.
     pub(super) fn others_without(&self) -> BTreeSet<NodeId> {
-        self.without.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.without.lock().clone()
     }
 
     /// Whether this node should free all the disk space that it can.
@@ -116,7 +117,7 @@ impl FreeSpace {
 
     /// Notes what another node says about its free space.
     pub(crate) fn note(&self, node_id: NodeId, short: bool) {
-        let mut without = self.without.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut without = self.without.lock();
         match short {
             true => without.insert(node_id),
             false => without.remove(&node_id),

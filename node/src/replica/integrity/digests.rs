@@ -1,9 +1,10 @@
 //! Digests of the state at certain log indexes, which replicas compare ([`super::compare`]).
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use millstream_streams::SAMPLE_VERSION;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::failure::NodeFailure;
 use crate::network::{Sample, StateDigest};
@@ -37,7 +38,7 @@ pub struct Comparison {
 
 impl Digests {
     fn lock(&self) -> MutexGuard<'_, Memory> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Records the digest and a sample of the state at the index that it has applied. The blocks of the sample are read

@@ -9,12 +9,13 @@
 //! stops the node as well. But a node whose log has lost acknowledged entries must not vote again, so a person has to
 //! decide.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_streams::BlockKey;
 use millstream_streams::rows::body_of;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::replica::checkpoint::{blocks, rows};
@@ -49,11 +50,11 @@ pub(crate) struct Scrub(Mutex<ScrubStatus>);
 
 impl Scrub {
     pub(crate) fn status(&self) -> ScrubStatus {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 
     fn note(&self, change: impl FnOnce(&mut ScrubStatus)) {
-        change(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.0.lock());
     }
 }
 

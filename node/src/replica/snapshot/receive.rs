@@ -4,9 +4,10 @@
 use std::any::Any;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -43,8 +44,8 @@ pub(crate) struct Incoming {
 /// A std lock, held for moments. Taken before that of a [`Partial`], never after.
 type Slot = Arc<Mutex<Option<Current>>>;
 
-fn lock(slot: &Slot) -> std::sync::MutexGuard<'_, Option<Current>> {
-    slot.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(slot: &Slot) -> parking_lot::MutexGuard<'_, Option<Current>> {
+    slot.lock()
 }
 
 pub(super) struct Current {
@@ -59,7 +60,7 @@ pub(super) enum Phase {
 }
 
 impl Incoming {
-    pub(super) fn current(&self) -> std::sync::MutexGuard<'_, Option<Current>> {
+    pub(super) fn current(&self) -> parking_lot::MutexGuard<'_, Option<Current>> {
         lock(&self.current)
     }
 
@@ -132,8 +133,8 @@ impl Partial {
         Ok(Arc::new(Self { spool, file, length, state: Mutex::new(state) }))
     }
 
-    fn state(&self) -> std::sync::MutexGuard<'_, PartialState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> parking_lot::MutexGuard<'_, PartialState> {
+        self.state.lock()
     }
 
     /// Fails if there is no free space for the rest of the file and for the store that is built from it.

@@ -8,13 +8,14 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use millstream_streams::BlockKey;
 use millstream_streams::rows::{Garbage, body_of, garbage_range};
 use openraft::storage::Snapshot;
+use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
@@ -103,8 +104,7 @@ impl CheckpointCopy {
     }
 
     fn is_kept(&self) -> bool {
-        0 < self.senders.load(Ordering::Acquire)
-            || self.used.lock().unwrap_or_else(PoisonError::into_inner).elapsed() < KEPT
+        0 < self.senders.load(Ordering::Acquire) || self.used.lock().elapsed() < KEPT
     }
 }
 
@@ -124,7 +124,7 @@ impl SnapshotBytes for Sending {
 
 impl Drop for Sending {
     fn drop(&mut self) {
-        *self.0.used.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *self.0.used.lock() = Instant::now();
         self.0.senders.fetch_sub(1, Ordering::AcqRel);
     }
 }
@@ -166,8 +166,8 @@ impl Outgoing {
         Self { checkpoints, copying, progress: Arc::default(), backup, state: Mutex::default() }
     }
 
-    fn state(&self) -> std::sync::MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> parking_lot::MutexGuard<'_, State> {
+        self.state.lock()
     }
 
     /// Bytes copied since the node started. A checkpoint that was written for a copy counts as one byte.

@@ -1,11 +1,11 @@
 //! Commands on keys, all of which are streams: DEL, UNLINK, EXISTS, TYPE, KEYS, SCAN, FLUSHALL, OBJECT ENCODING.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use millstream_streams::limits::BATCH_OPERATIONS_MAX;
 use millstream_streams::{Command, DeleteAll, DeleteStream, StreamName};
+use parking_lot::Mutex;
 
 use super::arguments::{Arguments, ErrorReply, Parsed, is_word};
 use super::call::{Call, Encoder};
@@ -178,7 +178,7 @@ impl Scans {
         let after = match scan.cursor {
             0 => None,
             cursor => {
-                let places = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+                let places = self.0.lock();
                 let after = places.after.get(&cursor).cloned();
                 Some(after.ok_or_else(|| ErrorReply::err("invalid cursor"))?)
             }
@@ -194,7 +194,7 @@ impl Scans {
     }
 
     fn remember(&self, after: StreamName) -> u64 {
-        let mut places = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut places = self.0.lock();
         places.last += 1;
         let cursor = places.last;
         places.after.insert(cursor, after);

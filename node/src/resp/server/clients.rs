@@ -3,12 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Context;
 
 use futures::task::AtomicWaker;
 use millstream_streams::DEFAULT_USER;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -200,14 +201,14 @@ impl Clients {
     }
 
     fn here(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Client>>> {
-        self.here.lock().unwrap_or_else(PoisonError::into_inner)
+        self.here.lock()
     }
 }
 
 impl Client {
     /// Reads or changes the facts.
     pub(crate) fn facts<R>(&self, f: impl FnOnce(&mut Facts) -> R) -> R {
-        f(&mut self.facts.lock().unwrap_or_else(PoisonError::into_inner))
+        f(&mut self.facts.lock())
     }
 
     pub(crate) fn kill(&self) {

@@ -4,14 +4,15 @@
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use millstream_streams::limits::{
     IDEMPOTENCY_DURATION_S_DEFAULT, IDEMPOTENCY_DURATION_S_MAX, IDEMPOTENCY_KEYS_DEFAULT, IDEMPOTENCY_KEYS_MAX,
 };
 use millstream_streams::{NodeSize, StreamDefaults};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::stream_settings::StreamSettings;
 use crate::access;
@@ -180,7 +181,7 @@ impl Settings {
     }
 
     fn settings(&self) -> MutexGuard<'_, BTreeMap<&'static str, String>> {
-        self.values.lock().unwrap_or_else(PoisonError::into_inner)
+        self.values.lock()
     }
 }
 

@@ -1,10 +1,10 @@
 //! Slow commands, for SLOWLOG. Each node has its own log, about the commands of its clients.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::clients::Client;
 use crate::resp::commands::arguments::{Arguments, ErrorReply, Parsed};
@@ -75,7 +75,7 @@ impl SlowLog {
     }
 
     fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

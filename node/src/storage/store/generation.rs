@@ -18,8 +18,10 @@
 //! sled opens it without an error, with an earlier state or with none (`tests/state_store`).
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::error::StoreError;
 use super::memory::MemoryStore;
@@ -232,7 +234,7 @@ impl StateDir {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Creates an empty generation beside the current one. It is removed when it is dropped. Blocks on files.
@@ -353,7 +355,7 @@ impl Generation {
 
     /// Calls `write`, and records the number of the batch if it has committed one.
     fn write<T>(&self, write: impl FnOnce(&PackedStore) -> Result<T, StoreError>) -> Result<T, StoreError> {
-        let _one_at_a_time = self.commits.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one_at_a_time = self.commits.lock();
         let store = self.store()?;
         let before = store.batches();
         let result = write(store)?;

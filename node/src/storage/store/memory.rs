@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::error::StoreError;
 use super::rows::{KeyRange, Obsolete, Piece, RawBatch, RawStore};
@@ -35,7 +36,7 @@ impl MemoryStore {
     }
 
     fn map(&self) -> MutexGuard<'_, Arc<Map>> {
-        self.map.lock().unwrap_or_else(PoisonError::into_inner)
+        self.map.lock()
     }
 }
 

@@ -11,9 +11,9 @@
 //! Each batch also stores its number under the raw key 00, which comes before all others: crc32c u32, number u64.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock};
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 
 use super::error::StoreError;
 use super::state_store::{Batch, Rows};
@@ -114,7 +114,7 @@ impl RowStore {
         match self.read(key) {
             Err(StoreError::Corrupt { .. }) => {
                 // The pieces may have been replaced between two reads.
-                let _unchanged = self.pieces.read().unwrap_or_else(PoisonError::into_inner);
+                let _unchanged = self.pieces.read();
                 self.read(key)
             }
             result => result,
@@ -155,7 +155,7 @@ impl RowStore {
 
     /// Reads a row of which a scan has found the piece `raw_key`. `None` if it was deleted during the scan.
     fn get_scanned(&self, key: &[u8], raw_key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let _unchanged = self.pieces.read().unwrap_or_else(PoisonError::into_inner);
+        let _unchanged = self.pieces.read();
         match self.read(key)? {
             None if self.engine.get(raw_key)?.is_some() => Err(damaged(key, "its first piece is missing")),
             value => Ok(value),
@@ -189,7 +189,7 @@ impl RowStore {
         let numbered = [&crc.to_le_bytes()[..], &number.to_le_bytes()].concat();
         let raw = Box::new(raw.chain([(NUMBER_KEY.to_vec(), Some(numbered.into()))]));
         {
-            let _changing = self.pieces.write().unwrap_or_else(PoisonError::into_inner);
+            let _changing = self.pieces.write();
             self.engine.apply(raw, obsolete_pieces)?;
         }
         self.engine.sync()?;

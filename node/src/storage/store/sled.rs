@@ -18,10 +18,10 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use sled::IVec;
 
 use super::error::StoreError;
@@ -111,7 +111,7 @@ impl SledStore {
 
     /// Syncs the files that sled writes besides its log: its settings and its own snapshots. They change rarely.
     fn sync_other_files(&self) -> io::Result<()> {
-        let mut synced = self.synced.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut synced = self.synced.lock();
         let mut found = BTreeMap::new();
         for entry in std::fs::read_dir(&self.directory)? {
             let entry = entry?;
@@ -294,7 +294,7 @@ mod tests {
             store.sync().expect("syncs");
             assert_eq!(store.log_syncs.load(Ordering::Relaxed), before + u64::from(round));
         }
-        let synced = store.synced.lock().expect("not poisoned");
+        let synced = store.synced.lock();
         assert!(synced.keys().any(|path| path.ends_with("conf")), "the settings are synced: {synced:?}");
     }
 

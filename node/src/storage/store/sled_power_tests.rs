@@ -7,10 +7,11 @@ use std::fs::File;
 use std::os::fd::BorrowedFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::error::StoreError;
 use super::rows::{RawPiece, RawStore};
@@ -31,7 +32,7 @@ static WATCHED: Mutex<BTreeMap<u64, Arc<Power>>> = Mutex::new(BTreeMap::new());
 fn watched(file: c_int) -> Option<Arc<Power>> {
     // SAFETY: sled keeps the file open during the call.
     let file = File::from(unsafe { BorrowedFd::borrow_raw(file) }.try_clone_to_owned().ok()?);
-    WATCHED.lock().unwrap_or_else(PoisonError::into_inner).get(&file.metadata().ok()?.ino()).cloned()
+    WATCHED.lock().get(&file.metadata().ok()?.ino()).cloned()
 }
 
 /// Simulates the sync of a watched file. `None` for other files.
@@ -78,7 +79,7 @@ impl Power {
     }
 
     fn take_image(&self) {
-        let mut taken = self.taken.lock().expect("not poisoned");
+        let mut taken = self.taken.lock();
         let acknowledged = self.acknowledged.load(Ordering::SeqCst);
         let image = self.images.join(taken.len().to_string());
         std::fs::create_dir_all(&image).expect("creates");
@@ -139,7 +140,7 @@ fn lost_images(syncs_length: bool) -> (usize, usize) {
         taken: Mutex::default(),
     });
     SIMULATED_SYNC.get_or_init(|| sync_watched);
-    WATCHED.lock().unwrap_or_else(PoisonError::into_inner).insert(log.ino(), power.clone());
+    WATCHED.lock().insert(log.ino(), power.clone());
 
     let mut states = vec![BTreeMap::new()];
     for number in 1..=BATCHES {
@@ -159,10 +160,10 @@ fn lost_images(syncs_length: bool) -> (usize, usize) {
             power.acknowledged.store(number, Ordering::SeqCst);
         }
     }
-    WATCHED.lock().unwrap_or_else(PoisonError::into_inner).remove(&log.ino());
+    WATCHED.lock().remove(&log.ino());
     drop(store);
 
-    let taken = std::mem::take(&mut *power.taken.lock().expect("not poisoned"));
+    let taken = std::mem::take(&mut *power.taken.lock());
     let is_whole = |(image, acknowledged): &&(PathBuf, u64)| {
         let rows = open(image).and_then(|store| store.scan(Vec::new(), vec![0xff]).collect());
         let Ok(rows): Result<BTreeMap<_, _>, _> = rows else { return false };

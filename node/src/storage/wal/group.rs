@@ -6,7 +6,8 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::frame;
 use super::index::{Index, Place, Span};
@@ -58,7 +59,7 @@ impl Group {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Log> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+        self.log.lock()
     }
 
     /// To be called when the entries `first..next` are on stable storage, from `place` on.

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 use openraft::storage::IOFlushed;
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::counters::{Counters, LogCounts};

@@ -10,7 +10,9 @@ use std::future::Future;
 use std::io;
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::segment::{self, Fill, Segment, SegmentHeader};
 use crate::world::{FlushTask, World, is_disk_full};
@@ -76,7 +78,7 @@ impl Chores {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Creates a segment. Reuses a spare file if there is one of this size.
@@ -107,7 +109,7 @@ impl Chores {
     pub(super) fn segment(&self, sequence: u64, size: u64) -> io::Result<Segment> {
         let mut state = self.lock();
         while state.is_running && matches!(state.next, Next::Wanted(..)) {
-            state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+            self.changed.wait(&mut state);
         }
         let ready = std::mem::replace(&mut state.next, Next::Nothing);
         drop(state);
@@ -187,7 +189,7 @@ impl Chores {
         state.closed = true;
         self.changed.notify_all();
         while state.is_running {
-            state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+            self.changed.wait(&mut state);
         }
     }
 }
@@ -224,7 +226,7 @@ impl FlushTask for Janitor {
                 state = chores.retire_next(state);
             } else {
                 state.removal_failed = false;
-                state = chores.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+                chores.changed.wait(&mut state);
             }
         }
         // A flusher that waits for a segment creates it itself now.

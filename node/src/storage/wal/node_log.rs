@@ -1,8 +1,9 @@
 //! The log of a node: opens it, starts its flusher, and hands out the logs of its groups.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::error::WalError;
@@ -48,7 +49,7 @@ impl Wal {
 
     /// The log of one group. Empty if nothing was written for the group.
     pub fn group(&self, group: u32) -> LogStore {
-        let mut groups = self.shared.groups.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut groups = self.shared.groups.lock();
         let log =
             groups.entry(group).or_insert_with(|| Arc::new(Group::new(group, self.shared.options.tail_bytes_max)));
         LogStore::new(GroupLog { shared: Arc::clone(&self.shared), group: Arc::clone(log), cursor: None })

@@ -5,10 +5,11 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use openraft::storage::IOFlushed;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 
 use super::frame::BATCH_HEADER;
@@ -155,7 +156,7 @@ impl Queue {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Locks the queue to add frames. Fails if the log is closed or has failed.
@@ -197,7 +198,7 @@ impl Queue {
         while !state.closed
             && let Some(left) = until.checked_duration_since(Instant::now())
         {
-            state = self.arrived.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
+            self.arrived.wait_for(&mut state, left);
         }
     }
 
@@ -233,7 +234,7 @@ impl Queue {
             match take(&mut state) {
                 Taken::Chunk(chunk) => return Some(chunk),
                 Taken::Closed => return None,
-                Taken::Nothing => state = self.arrived.wait(state).unwrap_or_else(PoisonError::into_inner),
+                Taken::Nothing => self.arrived.wait(&mut state),
             }
         }
     }

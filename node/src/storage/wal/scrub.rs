@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
 
 use super::frame::{self, BATCH_HEADER};
 use super::segment::{SEGMENT_HEADER, Segment};
@@ -34,14 +36,14 @@ pub(super) struct Registry(Mutex<BTreeMap<u64, Weak<Segment>>>);
 
 impl Registry {
     pub(super) fn add(&self, segment: &Arc<Segment>) {
-        let mut segments = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut segments = self.0.lock();
         segments.retain(|_, segment| 0 < segment.strong_count());
         segments.insert(segment.sequence, Arc::downgrade(segment));
     }
 
     /// The first segment from `sequence` on.
     fn from(&self, sequence: u64) -> Option<Arc<Segment>> {
-        let segments = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let segments = self.0.lock();
         segments.range(sequence..).find_map(|(_, segment)| segment.upgrade())
     }
 

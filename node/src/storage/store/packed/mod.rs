@@ -25,9 +25,10 @@ mod write;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::{Mutex, RwLock};
 
 use self::index::{Index, Sizes};
 use self::manifest::Manifest;
@@ -93,7 +94,7 @@ impl PackedStore {
     }
 
     fn version(&self) -> Arc<Version> {
-        self.version.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.version.read().clone()
     }
 
     /// Calls `read` until no commit has interfered with it. `has_failed` examines the result.
@@ -171,7 +172,7 @@ impl PackedStore {
 
     /// Runs one commit at a time, and none after one has failed.
     fn exclusively<T>(&self, commit: impl FnOnce(&Version, Commits) -> Result<T, StoreError>) -> Result<T, StoreError> {
-        let mut commits = self.commits.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut commits = self.commits.lock();
         let before = std::mem::replace(&mut *commits, Commits::Failed);
         if before == Commits::Failed {
             return Err(io::Error::other("an earlier commit has failed").into());
@@ -209,7 +210,7 @@ impl PackedStore {
         rows.commit(unpacked)?;
 
         let obsolete = manifest.obsolete_rows(&old.manifest.packed_end);
-        *self.version.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(Version { manifest, index });
+        *self.version.write() = Arc::new(Version { manifest, index });
         rows.remove(obsolete)
     }
 }

@@ -1,10 +1,11 @@
 //! Reads packs, and the rows of several runs in the order of their keys.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use lru::LruCache;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::super::error::StoreError;
 use super::super::rows::RowStore;
@@ -41,7 +42,7 @@ impl Packs {
     }
 
     fn cache(&self) -> MutexGuard<'_, LruCache<u64, Arc<Pack>>> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock()
     }
 
     fn read(&self, pack: &PackRef) -> Result<Bytes, Unreadable> {

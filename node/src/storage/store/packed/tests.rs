@@ -26,8 +26,8 @@ struct Recorded {
 }
 
 impl Engine {
-    fn recorded(&self) -> std::sync::MutexGuard<'_, Recorded> {
-        self.0.lock().unwrap()
+    fn recorded(&self) -> parking_lot::MutexGuard<'_, Recorded> {
+        self.0.lock()
     }
 
     fn change(&self, pieces: Vec<RawPiece>) {
