@@ -14,7 +14,7 @@ use openraft::raft::{
 
 use super::handle::{Inner, Replica};
 use super::outcome::{Leadership, Unavailable};
-use super::read;
+use super::read::barrier;
 use super::snapshot::incoming;
 use super::subsystems::Subsystems;
 use crate::network::{
@@ -169,7 +169,7 @@ impl RaftCalls for Calls {
             return Err(ReadIndexRefused::Unavailable(format!("node {node_id} was removed from the cluster")));
         }
         let Inner { shared, raft, peers, .. } = &*self.0.inner;
-        match read::as_leader(shared, raft, peers, vote.map(|vote| (node_id, vote))).await {
+        match barrier::as_leader(shared, raft, peers, vote.map(|vote| (node_id, vote))).await {
             Ok(log_id) => Ok(log_id),
             Err(Unavailable::NotLeader(leader)) => Err(ReadIndexRefused::NotLeader { leader_id: Some(leader.node_id) }),
             Err(Unavailable::NoLeader) => Err(ReadIndexRefused::NotLeader { leader_id: None }),

@@ -11,18 +11,18 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::RaftError;
 use tokio::sync::{Semaphore, watch};
 
-use super::admission::Admitted;
 use super::checkpoint::blocks::Cached;
 use super::disk::pressure;
-use super::feature_levels::{WITH_PIPELINES, WITH_USERS, without_newer_fields, without_pipelines};
 use super::integrity::scrub;
-use super::leadership::{View, is_alone, leadership_of, not_written};
+use super::leader::leadership::{View, is_alone, leadership_of, not_written};
+use super::membership::feature_levels::{WITH_PIPELINES, WITH_USERS, without_newer_fields, without_pipelines};
 use super::outcome::{Committed, Freshness, Leadership, Unavailable};
-use super::proposer::Proposer;
-use super::read::{self, ReadIndex};
+use super::read::barrier::{self, ReadIndex};
 use super::state_machine::Raft;
 use super::subsystems::Subsystems;
-use super::time::Stamper;
+use super::write::admission::Admitted;
+use super::write::proposer::Proposer;
+use super::write::time::Stamper;
 use crate::access::Users;
 use crate::config::Config;
 use crate::metrics::Recorded;
@@ -220,7 +220,7 @@ impl Replica {
             (Freshness::Linearizable, Leadership::Follower { .. }) => Duration::from_millis(2 * raft.election_ms_max),
             _ => limits.call_time_max,
         };
-        read::applied_at_least(&self.inner.shared, index, timeout).await
+        barrier::applied_at_least(&self.inner.shared, index, timeout).await
     }
 
     /// Reads the state under its lock. Keep it short: apply waits.

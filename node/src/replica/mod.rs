@@ -1,6 +1,6 @@
 //! One Raft group's replica on this node.
 //!
-//! A write: [`Replica::propose`] stamps the leader's time, encodes the proposal once and passes it through [`proposer`] to
+//! A write: [`Replica::propose`] stamps the leader's time, encodes the proposal once and passes it through [`write`] to
 //! openraft, which appends it to the log of this node ([`crate::storage`]) and to those of the followers ([`crate::network`]).
 //! When a majority has it on stable storage, [`state_machine`] applies it and the caller gets the outcome. A read:
 //! [`Replica::read_barrier`], then [`Replica::with_state`].
@@ -12,30 +12,18 @@
 //! subsystem owns its state; [`subsystems`] puts these together; [`state_machine`] and [`handle`] use them; background
 //! tasks work with the handle; [`lifecycle`] starts them all.
 
-mod acknowledgements;
-mod admission;
-mod bootstrap;
 mod calls;
 mod checkpoint;
-mod confirmation;
-mod contact;
 mod disk;
-mod feature_levels;
-mod formation;
 mod handle;
 mod health;
-mod identity;
 mod integrity;
-mod join;
-mod leadership;
+mod leader;
 mod lifecycle;
 mod membership;
-mod other_clusters;
 mod outcome;
-mod proposer;
 mod read;
 mod remote;
-mod removed;
 mod retention;
 mod shared;
 mod snapshot;
@@ -46,23 +34,22 @@ mod subsystems;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 pub(crate) mod testing;
-mod time;
-mod transfer;
 mod users;
+mod write;
 
-pub(crate) use admission::SMALL_BYTES_MAX;
-pub(crate) use feature_levels::without_pipelines;
 pub use handle::Replica;
 pub use health::Unhealthy;
 pub use integrity::digests::Comparison;
 pub(crate) use integrity::inspect;
 pub use integrity::scrub::ScrubStatus;
-pub use join::choose_id;
 pub use lifecycle::{ReplicaParts, check_times};
-pub use membership::MembershipError;
+pub use membership::change::MembershipError;
+pub(crate) use membership::feature_levels::without_pipelines;
+pub use membership::join::choose_id;
 pub use outcome::{Committed, Freshness, LeaderHint, Leadership, Unavailable};
 pub use snapshot::backup::{Backup, BackupError, Restore, RestoreError, Restored, restore};
 pub use snapshot::replay::Replayed;
 pub(crate) use snapshot::replay::replay_to_file;
 pub use start_error::StartError;
 pub use status::{MemberStatus, Position, Role, Status};
+pub(crate) use write::admission::SMALL_BYTES_MAX;

@@ -6,7 +6,7 @@ use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
 use super::handle::Replica;
-use super::leadership::{leader_hint, peer_address};
+use super::leader::leadership::{leader_hint, peer_address};
 use super::outcome::{Leadership, Unavailable};
 use crate::network::{ChangeOutcome, Execute, Executed, MemberChange, MembershipError, PeerError, Stored};
 use crate::types::NodeId;

@@ -8,16 +8,16 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use super::admission::Admission;
 use super::checkpoint::write::Checkpoints;
-use super::contact::{Contact, OtherClusters, Removal};
 use super::disk::space::FreeSpace;
-use super::feature_levels::FeatureLevels;
 use super::integrity::digests::Digests;
 use super::integrity::scrub::Scrub;
+use super::leader::contact::{Contact, OtherClusters, Removal};
+use super::membership::feature_levels::FeatureLevels;
 use super::shared::Shared;
 use super::snapshot::receive::Incoming;
 use super::snapshot::send::Outgoing;
+use super::write::admission::Admission;
 use crate::network::StateDigest;
 
 pub(crate) struct Subsystems {

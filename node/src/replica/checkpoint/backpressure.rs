@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, Notify};
 use tokio::time::Instant;
 
-use crate::replica::admission::{CLASSES, class_of};
+use crate::replica::write::admission::{CLASSES, class_of};
 
 /// One part in this many of the limit is reserved for small commands.
 const RESERVED_SHARE: u64 = 8;

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use super::write::Checkpoints;
-use crate::replica::feature_levels::WITH_PACKS;
 use crate::replica::handle::Replica;
+use crate::replica::membership::feature_levels::WITH_PACKS;
 use crate::storage::{Migration, StoreError};
 use crate::world::{is_disk_full, spawn};
 

@@ -15,7 +15,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-use crate::replica::leadership::leadership_of;
+use crate::replica::leader::leadership::leadership_of;
 use crate::replica::outcome::{Leadership, Unavailable};
 use crate::replica::state_machine::Raft;
 use crate::replica::subsystems::Subsystems;

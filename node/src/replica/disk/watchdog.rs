@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::replica::handle::Replica;
+use crate::replica::leader::transfer;
 use crate::replica::outcome::Leadership;
-use crate::replica::transfer;
 use crate::world::spawn;
 
 /// Time between two checks.

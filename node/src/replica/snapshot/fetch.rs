@@ -15,8 +15,8 @@ use crate::config::Config;
 use crate::network::{
     IdentityError, JoinRequest, NetworkOptions, PeerContext, PeerError, Peers, SnapshotSink, ask_to_join,
 };
-use crate::replica::feature_levels::FEATURE_LEVEL;
-use crate::replica::identity::GROUP;
+use crate::replica::membership::feature_levels::FEATURE_LEVEL;
+use crate::replica::membership::identity::GROUP;
 use crate::storage::{DataDir, Identity, StateDir, StateStore};
 use crate::types::{NodeId, SnapshotMeta};
 use crate::world::World;

@@ -12,9 +12,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::Instant;
 
-use super::handle::Replica;
-use super::leadership::initial_members;
-use super::start_error::StartError;
+use crate::replica::handle::Replica;
+use crate::replica::leader::leadership::initial_members;
+use crate::replica::start_error::StartError;
 use crate::types::{NodeId, PeerNode};
 use crate::world::spawn;
 

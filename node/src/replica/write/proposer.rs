@@ -13,7 +13,7 @@ use openraft::raft::{WriteResponse, WriteResult};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use super::state_machine::Raft;
+use crate::replica::state_machine::Raft;
 use crate::types::{Proposal, TypeConfig};
 use crate::world::spawn;
 
@@ -27,7 +27,7 @@ const FULL_BYTES: usize = 32 << 10;
 const IDLE_YIELDS: u32 = 3;
 
 /// The log id and the outcome of a proposal, or why openraft has none.
-pub(super) type Written = Result<WriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
+pub(crate) type Written = Result<WriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
 
 type Queued = (Proposal, oneshot::Sender<Written>);
 type Queue = mpsc::UnboundedReceiver<Queued>;
@@ -35,11 +35,11 @@ type Queue = mpsc::UnboundedReceiver<Queued>;
 type Results = BoxStream<'static, Result<WriteResult<TypeConfig>, Fatal<TypeConfig>>>;
 
 /// The queue of proposals. [`admission`](super::admission) limits its length.
-pub(super) struct Proposer(mpsc::UnboundedSender<Queued>);
+pub(crate) struct Proposer(mpsc::UnboundedSender<Queued>);
 
 impl Proposer {
     /// Starts the task that passes on the proposals. It ends when this is dropped. `timeout` limits the wait for a commit.
-    pub(super) fn start(raft: Raft, timeout: Duration) -> Self {
+    pub(crate) fn start(raft: Raft, timeout: Duration) -> Self {
         let (sender, queue) = mpsc::unbounded_channel();
         spawn(async move { run(|batch| raft.client_write_many(batch), queue, timeout).await });
         Self(sender)
@@ -47,7 +47,7 @@ impl Proposer {
 
     /// Proposals enter the log in the order of these calls. The result fails if the proposal was not committed in time; it may
     /// still be.
-    pub(super) fn propose(&self, proposal: Proposal) -> oneshot::Receiver<Written> {
+    pub(crate) fn propose(&self, proposal: Proposal) -> oneshot::Receiver<Written> {
         let (caller, written) = oneshot::channel();
         // Without the task, `caller` is dropped.
         let _ = self.0.send((proposal, caller));

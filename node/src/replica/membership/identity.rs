@@ -6,8 +6,8 @@ use std::sync::Arc;
 use millstream_proto::internal::v1 as pb;
 
 use super::feature_levels::FEATURE_LEVEL;
-use super::subsystems::Subsystems;
 use crate::network::{IdentityError, PeerContext, Stamp};
+use crate::replica::subsystems::Subsystems;
 use crate::types::{LeaderId, NodeId};
 
 /// The id of the only Raft group.

@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-use super::handle::Replica;
-use super::leadership::peer_address;
-use super::membership::MembershipError;
-use super::outcome::Leadership;
+use super::change::MembershipError;
 use crate::config::Config;
 use crate::network::{JoinOutcome, JoinRequest, ask_to_join};
+use crate::replica::handle::Replica;
+use crate::replica::leader::leadership::peer_address;
+use crate::replica::outcome::Leadership;
 use crate::storage::{DataDir, DataDirError, Identity};
 use crate::types::NodeId;
 use crate::world::{World, spawn};
@@ -140,7 +140,7 @@ impl Replica {
     }
 
     /// Answers a node that wants to join. Only the leader adds it.
-    pub(super) async fn admit(&self, request: JoinRequest) -> JoinOutcome {
+    pub(crate) async fn admit(&self, request: JoinRequest) -> JoinOutcome {
         let JoinRequest { node_id, incarnation, peer_address: address, only_ask } = request;
         let is_used =
             self.with_state(|state| state.node(node_id).is_some_and(|known| known.incarnation != incarnation));

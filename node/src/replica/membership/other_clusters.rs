@@ -10,8 +10,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 
-use super::handle::Replica;
 use crate::network::{JoinRequest, ask_to_join};
+use crate::replica::handle::Replica;
 use crate::types::NodeId;
 use crate::world::spawn;
 

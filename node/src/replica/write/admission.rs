@@ -20,15 +20,15 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::outcome::Unavailable;
 use crate::config::Limits;
+use crate::replica::outcome::Unavailable;
 
 /// The size of commands is counted in units of this many bytes, rounded up.
 const UNIT: usize = 4 << 10;
 /// Commands of at most this many bytes are small.
 pub(crate) const SMALL_BYTES_MAX: usize = UNIT;
 /// The first class has the commands of one unit, the last all from 2 MiB on.
-pub(super) const CLASSES: usize = 10;
+pub(crate) const CLASSES: usize = 10;
 /// The smallest window, in units: 4 MiB. The window starts with this size, and is smaller only if the configuration
 /// says so. Commits are also late when the processors are busy, and then a smaller window does not help.
 const WINDOW_MIN: u64 = 1_024;
@@ -187,7 +187,7 @@ fn units(bytes: usize) -> u64 {
 }
 
 /// The class of a command of this size. Small commands have class 0.
-pub(super) fn class_of(bytes: usize) -> usize {
+pub(crate) fn class_of(bytes: usize) -> usize {
     class(units(bytes))
 }
 

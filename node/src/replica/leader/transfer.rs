@@ -11,8 +11,8 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::VoteRequest;
 use tokio::sync::watch;
 
-use super::handle::Replica;
 use crate::network::Transfer;
+use crate::replica::handle::Replica;
 use crate::types::Vote;
 use crate::world::spawn;
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 
-use super::handle::Replica;
-use super::leadership::{initial_members, peer_address};
-use super::outcome::Leadership;
+use crate::replica::handle::Replica;
+use crate::replica::leader::leadership::{initial_members, peer_address};
+use crate::replica::outcome::Leadership;
 use crate::world::spawn;
 
 /// Time between two checks, in longest election timeouts.

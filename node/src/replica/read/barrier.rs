@@ -6,7 +6,7 @@
 //!
 //! The leader first asks just enough voters for a majority: see [`confirmation`]. If they do not
 //! answer soon, openraft sends heartbeats to all. Its confirmation alone is not sufficient: the read also waits
-//! for [`Acknowledgements`](super::acknowledgements::Acknowledgements) of requests that were sent after it began.
+//! for [`Acknowledgements`](crate::replica::leader::acknowledgements::Acknowledgements) of requests that were sent after it began.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,12 +17,12 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::sync::{mpsc, oneshot};
 
 use super::confirmation;
-use super::leadership::{is_alone, leadership_of, not_leader, peer_address};
-use super::outcome::{Leadership, Unavailable};
-use super::shared::Shared;
-use super::state_machine::Raft;
-use super::subsystems::Subsystems;
 use crate::network::{PeerError, Peers};
+use crate::replica::leader::leadership::{is_alone, leadership_of, not_leader, peer_address};
+use crate::replica::outcome::{Leadership, Unavailable};
+use crate::replica::shared::Shared;
+use crate::replica::state_machine::Raft;
+use crate::replica::subsystems::Subsystems;
 use crate::types::{LeaderId, LogId, NodeId};
 use crate::world::spawn;
 

@@ -23,7 +23,7 @@ use crate::types::{LogId, NodeId, TypeConfig};
 pub(crate) struct Contact {
     pub(crate) acknowledgements: Acknowledgements,
     /// The position among the voters of the one that is asked first to confirm a read.
-    pub(super) first_asked: AtomicUsize,
+    pub(crate) first_asked: AtomicUsize,
     /// This node was elected and has lost the majority. Every envelope says so to the others.
     lost_quorum: AtomicBool,
     /// The term in which this node has asked another to take over; 0 if it has not. openraft accepts no proposals from
@@ -53,7 +53,7 @@ impl Heard {
     }
 }
 
-/// The members that belong to another cluster: see [`super::other_clusters`].
+/// The members that belong to another cluster: see [`crate::replica::membership::other_clusters`].
 #[derive(Default)]
 pub(crate) struct OtherClusters {
     members: watch::Sender<BTreeSet<NodeId>>,
@@ -65,7 +65,7 @@ impl OtherClusters {
         self.members.borrow().clone()
     }
 
-    pub(super) fn set_members(&self, members: BTreeSet<NodeId>) {
+    pub(crate) fn set_members(&self, members: BTreeSet<NodeId>) {
         self.members.send_replace(members);
     }
 
@@ -75,7 +75,7 @@ impl OtherClusters {
     }
 
     /// Resolves if [`suspect`](Self::suspect) was called since this last resolved.
-    pub(super) async fn suspected(&self) {
+    pub(crate) async fn suspected(&self) {
         self.suspicion.notified().await;
     }
 }
@@ -96,12 +96,12 @@ impl Removal {
     }
 
     /// Resolves when the removal is known.
-    pub(super) async fn learn(&self) {
+    pub(crate) async fn learn(&self) {
         // The sender is in `self`.
         let _ = self.known.subscribe().wait_for(|known| *known).await;
     }
 
-    pub(super) fn set_known(&self) {
+    pub(crate) fn set_known(&self) {
         self.known.send_replace(true);
     }
 
@@ -111,7 +111,7 @@ impl Removal {
     }
 
     /// Whether a leader has sent a message since the last call.
-    pub(super) fn take_heard(&self) -> bool {
+    pub(crate) fn take_heard(&self) -> bool {
         self.heard.swap(false, Ordering::Relaxed)
     }
 }

@@ -12,15 +12,15 @@ use futures::future::try_join_all;
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
 
-use super::feature_levels::WITH_PIPELINES;
-use super::state_machine::Raft;
-use super::subsystems::Subsystems;
 use crate::network::Peers;
+use crate::replica::membership::feature_levels::WITH_PIPELINES;
+use crate::replica::state_machine::Raft;
+use crate::replica::subsystems::Subsystems;
 use crate::types::{LeaderId, LogId, NodeId};
 
 /// The read index; `None` if this node does not lead, or one of the voters that it has asked does not confirm that.
 /// `known` is the vote of a member as of a time after the read began.
-pub(super) async fn read_index(
+pub(crate) async fn read_index(
     shared: &Subsystems,
     raft: &Raft,
     peers: &Peers,
@@ -56,7 +56,7 @@ pub(super) async fn read_index(
 }
 
 /// Notes that the chosen voters were not the first to answer.
-pub(super) fn ask_others_next(shared: &Subsystems) {
+pub(crate) fn ask_others_next(shared: &Subsystems) {
     shared.contact.first_asked.fetch_add(1, Ordering::Relaxed);
 }
 

@@ -9,11 +9,11 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
 use tokio::sync::watch;
 
-use super::outcome::{LeaderHint, Leadership, Unavailable};
-use super::shared::Shared;
-use super::state_machine::Raft;
-use super::subsystems::Subsystems;
 use crate::config::Config;
+use crate::replica::outcome::{LeaderHint, Leadership, Unavailable};
+use crate::replica::shared::Shared;
+use crate::replica::state_machine::Raft;
+use crate::replica::subsystems::Subsystems;
 use crate::types::{NodeId, PeerNode, TypeConfig};
 use crate::world::spawn;
 
@@ -109,7 +109,7 @@ pub(crate) fn is_alone(raft: &Raft) -> bool {
     metrics.state == ServerState::Leader && metrics.membership_config.voter_ids().count() == 1
 }
 
-pub(super) fn leader_hint(shared: &Shared, node_id: NodeId) -> LeaderHint {
+pub(crate) fn leader_hint(shared: &Shared, node_id: NodeId) -> LeaderHint {
     let client_address =
         shared.identities().nodes.get(&node_id).map(|node| node.client_address.clone()).unwrap_or_default();
     LeaderHint { node_id, client_address }

@@ -17,13 +17,13 @@ pub(crate) const FEATURE_LEVEL: u32 = WITH_PACKS;
 /// The first level with owners of sessions, and with releases that skip released entries.
 const WITH_ALL_FIELDS: u32 = 1;
 /// The first level with users.
-pub(super) const WITH_USERS: u32 = 2;
+pub(crate) const WITH_USERS: u32 = 2;
 /// The first level whose commands can have settings of the node that received them.
 const WITH_NODE_SETTINGS: u32 = 3;
 /// The first level with pipelines and queries for a length in the log, and with the call Confirm.
-pub(super) const WITH_PIPELINES: u32 = 4;
+pub(crate) const WITH_PIPELINES: u32 = 4;
 /// The first level whose state stores have packs.
-pub(super) const WITH_PACKS: u32 = 5;
+pub(crate) const WITH_PACKS: u32 = 5;
 
 /// The refusal of a command that [needs pipelines](Command::needs_pipelines) while a member may run a version without them.
 pub(crate) fn without_pipelines() -> Refusal {
@@ -33,7 +33,7 @@ pub(crate) fn without_pipelines() -> Refusal {
 
 /// The command without the fields that a member would ignore; `None` if it has no such fields. `level` returns the level of the
 /// cluster, and is not called for most commands.
-pub(super) fn without_newer_fields(command: &Command, level: impl FnOnce() -> u32) -> Option<Command> {
+pub(crate) fn without_newer_fields(command: &Command, level: impl FnOnce() -> u32) -> Option<Command> {
     if !command.is_newer_than_first_release() {
         return None;
     }
@@ -73,7 +73,7 @@ impl FeatureLevels {
 
     /// The lowest level of this node and of `others`. A node that has sent no message yet may be of the first release, and
     /// apply the log later.
-    pub(super) fn lowest(&self, others: impl Iterator<Item = NodeId>) -> u32 {
+    pub(crate) fn lowest(&self, others: impl Iterator<Item = NodeId>) -> u32 {
         let known = self.known();
         others.map(|id| known.get(&id).copied().unwrap_or(0)).fold(FEATURE_LEVEL, u32::min)
     }

@@ -7,12 +7,12 @@ use std::time::Duration;
 use millstream_streams::{ChangeUsers, Command, CreateCluster, DEFAULT_USER, RegisterNode, User};
 use openraft::async_runtime::WatchReceiver;
 
-use super::handle::Replica;
-use super::leadership::{initial_members, peer_address};
-use super::membership;
-use super::outcome::Leadership;
+use super::change;
 use crate::access;
 use crate::network::PeerError;
+use crate::replica::handle::Replica;
+use crate::replica::leader::leadership::{initial_members, peer_address};
+use crate::replica::outcome::Leadership;
 use crate::world::spawn;
 
 /// Time between two attempts to register.
@@ -165,11 +165,11 @@ pub(crate) fn maintain_membership(replica: &Replica) {
                 stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
                 () = tokio::time::sleep(MEMBERS_INTERVAL) => {}
             }
-            membership::complete_change(&replica).await;
+            change::complete_change(&replica).await;
             pause = match pause.checked_sub(1) {
                 Some(pause) => pause,
                 // A node that does not answer at its registered address will probably not do so soon.
-                None if 0 < membership::update_addresses(&replica).await => READDRESS_PAUSE,
+                None if 0 < change::update_addresses(&replica).await => READDRESS_PAUSE,
                 None => 0,
             };
         }

@@ -20,11 +20,11 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::time::Instant;
 
-use super::handle::{Inner, Replica};
-use super::leadership::not_leader;
-use super::outcome::{Freshness, Leadership, Unavailable};
 use crate::network::AddressError;
 pub use crate::network::MembershipError;
+use crate::replica::handle::{Inner, Replica};
+use crate::replica::leader::leadership::not_leader;
+use crate::replica::outcome::{Freshness, Leadership, Unavailable};
 use crate::types::{NodeId, PeerNode, StoredMembership, TypeConfig};
 
 /// A node that is at most this many entries behind may become a voter or the leader: it will catch up soon.
@@ -285,17 +285,17 @@ impl Replica {
     }
 
     /// Whether a node is in the newest membership of the log, committed or not.
-    pub(super) fn is_member(&self, node_id: NodeId) -> bool {
+    pub(crate) fn is_member(&self, node_id: NodeId) -> bool {
         self.members().node(node_id).is_some()
     }
 
     /// The voters of the newest membership of the log, committed or not.
-    pub(super) fn voters(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
         self.members().voters
     }
 
     /// The members that have registered this address for other nodes.
-    pub(super) fn members_at(&self, peer_address: &str) -> BTreeSet<NodeId> {
+    pub(crate) fn members_at(&self, peer_address: &str) -> BTreeSet<NodeId> {
         let members = self.applied_members().nodes.into_iter().filter(|(_, node)| node.peer_address == peer_address);
         let is_registered = |node_id: &NodeId| {
             self.with_state(|state| state.node(*node_id).is_some_and(|node| node.peer_address == peer_address))

@@ -1,0 +1,6 @@
+//! Which node leads, whether it is in contact with a majority, and transfers of leadership.
+
+pub(super) mod acknowledgements;
+pub(super) mod contact;
+pub(super) mod leadership;
+pub(super) mod transfer;
