@@ -18,6 +18,9 @@ const LAYERS: [&[&str]; 9] = [
     &["main", "lib"],
 ];
 
+/// The sources in which no two files import each other.
+const WITHOUT_CYCLES: [&str; 1] = ["src"];
+
 /// Libraries and the only modules that may use them.
 const WRAPPERS: [(&str, &[&str]); 4] = [
     ("openraft", &["types", "storage", "network", "replica"]),
@@ -252,9 +255,9 @@ impl File {
         file
     }
 
-    /// The path below `src`.
+    /// The path from the folder of this crate.
     fn name(&self) -> String {
-        self.path.strip_prefix(root().join("src")).unwrap_or(&self.path).to_string_lossy().into_owned()
+        self.path.strip_prefix(root()).unwrap_or(&self.path).to_string_lossy().into_owned()
     }
 }
 
@@ -265,13 +268,13 @@ type Module = Vec<String>;
 /// such an import is one of the item alone.
 type Part = (Module, String);
 
-/// The files of the server.
-struct Server(BTreeMap<Module, File>);
+/// The files of a crate.
+struct Crate(BTreeMap<Module, File>);
 
-impl Server {
+impl Crate {
     /// All files, without the code that only tests compile.
-    fn read() -> Self {
-        let src = root().join("src");
+    fn read(src: &str) -> Self {
+        let src = root().join(src);
         let mut paths = Vec::new();
         sources(&src, &mut paths);
         assert!(10 < paths.len(), "the sources are found");
@@ -356,7 +359,7 @@ impl Server {
         parts.collect()
     }
 
-    /// The sets of files that import each other, directly or through others, as paths below `src`.
+    /// The sets of files that import each other, directly or through others.
     fn cycles(&self) -> BTreeSet<Vec<String>> {
         let parts = self.0.iter().flat_map(|(module, file)| {
             file.items.keys().cloned().chain([String::new()]).map(|item| (module.clone(), item))
@@ -425,7 +428,7 @@ fn modules_import_only_from_lower_layers() {
 
 #[test]
 fn no_two_files_import_each_other() {
-    let cycles = Server::read().cycles();
+    let cycles: Vec<_> = WITHOUT_CYCLES.iter().flat_map(|src| Crate::read(src).cycles()).collect();
     assert!(cycles.is_empty(), "these files import each other; move what they share to a file of its own: {cycles:#?}");
 }
 
@@ -495,7 +498,7 @@ fn the_scanner_follows_reexports() {
     let server = |files: &[(&str, &str)]| {
         let module = |name: &str| name.split('/').filter(|part| !part.is_empty()).map(str::to_owned).collect();
         let file = |name, code| File::parse(Path::new(name), &tokens(code));
-        Server::new(files.iter().map(|(name, code)| (module(name), file(*name, code))).collect())
+        Crate::new(files.iter().map(|(name, code)| (module(name), file(*name, code))).collect())
     };
     let (root, parent) = (("", "mod a;"), ("a", "mod b; mod c; mod d; pub use b::B; pub use c::C;"));
     // Through the parent, which only re-exports.

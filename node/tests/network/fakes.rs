@@ -32,21 +32,21 @@ use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 use tokio::sync::{Notify, watch};
 
-pub fn log_id(term: u64, index: u64) -> LogId {
+pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(term, 1), index)
 }
 
-pub fn entry(term: u64, index: u64, proposal: Bytes) -> LogEntry {
+pub(crate) fn entry(term: u64, index: u64, proposal: Bytes) -> LogEntry {
     LogEntry { log_id: log_id(term, index), payload: LogPayload::Normal(Proposal(proposal)) }
 }
 
-pub fn meta() -> SnapshotMeta {
+pub(crate) fn meta() -> SnapshotMeta {
     SnapshotMeta { last_log_id: Some(log_id(2, 40)), last_membership: StoredMembership::default() }
 }
 
 /// The identity of a node. The incarnation of node `n` is `100 + n`.
 #[derive(Clone)]
-pub struct Me {
+pub(crate) struct Me {
     pub id: NodeId,
     pub cluster: &'static str,
     pub incarnation: u64,
@@ -55,11 +55,11 @@ pub struct Me {
 }
 
 impl Me {
-    pub fn new(id: NodeId) -> Self {
+    pub(crate) fn new(id: NodeId) -> Self {
         Self { id, cluster: "cluster", incarnation: 100 + id, gullible: false }
     }
 
-    pub fn to(&self, to: NodeId) -> pb::Envelope {
+    pub(crate) fn to(&self, to: NodeId) -> pb::Envelope {
         pb::Envelope {
             cluster_id: self.cluster.to_owned(),
             group_id: 0,
@@ -100,7 +100,7 @@ impl PeerContext for Me {
 
 /// The behaviour of a fake, and the requests that it got.
 #[derive(Default)]
-pub struct Fake {
+pub(crate) struct Fake {
     /// The number of requests on a replication stream before the first answer.
     pub hold_back: usize,
     /// The index at which a replication stream is answered with an error.
@@ -135,7 +135,7 @@ pub struct Fake {
 
 impl Fake {
     /// The number of all calls.
-    pub fn heard(&self) -> usize {
+    pub(crate) fn heard(&self) -> usize {
         [&self.streams, &self.appends, &self.small_calls, &self.sinks].iter().map(|n| n.load(Ordering::SeqCst)).sum()
     }
 }
@@ -297,7 +297,7 @@ impl Drop for Sink {
 }
 
 /// Bytes in memory.
-pub struct Plain(pub Vec<u8>);
+pub(crate) struct Plain(pub Vec<u8>);
 
 impl SnapshotSink for Plain {
     fn received(&self) -> u64 {
@@ -315,20 +315,20 @@ impl SnapshotSink for Plain {
 }
 
 /// The default length of a fake's snapshot.
-pub const FETCHED: u64 = (2 << 20) + 5;
+pub(crate) const FETCHED: u64 = (2 << 20) + 5;
 
 /// Byte `i` of every snapshot.
-pub fn patterned(offset: u64, length: usize) -> Vec<u8> {
+pub(crate) fn patterned(offset: u64, length: usize) -> Vec<u8> {
     (offset..offset + length as u64).map(|i| (i % 251) as u8).collect()
 }
 
 /// Longer than any test waits.
-pub fn endless() -> u64 {
+pub(crate) fn endless() -> u64 {
     1 << 50
 }
 
 /// A snapshot whose bytes are [`patterned`].
-pub struct Source {
+pub(crate) struct Source {
     pub length: u64,
 }
 
@@ -359,19 +359,19 @@ impl SnapshotBytes for Source {
 }
 
 /// A fake that listens. It has its own runtime, so that stopping it closes its connections as a crash does.
-pub struct Node {
+pub(crate) struct Node {
     pub address: String,
     pub fake: Arc<Fake>,
     runtime: Option<Runtime>,
 }
 
 impl Node {
-    pub async fn start(me: Me, fake: Fake, options: &NetworkOptions) -> Self {
+    pub(crate) async fn start(me: Me, fake: Fake, options: &NetworkOptions) -> Self {
         let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         Self::start_at(free.to_string(), me, fake, options).await
     }
 
-    pub async fn start_at(address: String, me: Me, fake: Fake, options: &NetworkOptions) -> Self {
+    pub(crate) async fn start_at(address: String, me: Me, fake: Fake, options: &NetworkOptions) -> Self {
         let fake = Arc::new(fake);
         let world = World::real();
         let service =
@@ -391,7 +391,7 @@ impl Node {
     }
 
     /// Stops listening and closes all connections.
-    pub async fn stop(mut self) {
+    pub(crate) async fn stop(mut self) {
         let runtime = self.runtime.take();
         // Waits until the sockets are closed. This blocks, so it needs another thread.
         tokio::task::spawn_blocking(|| drop(runtime)).await.unwrap();
@@ -407,13 +407,13 @@ impl Drop for Node {
 }
 
 /// A connection that can be cut without notifying either end.
-pub struct Wire {
+pub(crate) struct Wire {
     pub address: String,
     cut: watch::Sender<u32>,
 }
 
 impl Wire {
-    pub async fn to(node: &Node) -> Self {
+    pub(crate) async fn to(node: &Node) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let (cut, cuts) = watch::channel(0);
@@ -436,7 +436,7 @@ impl Wire {
     }
 
     /// Cuts the existing connections. New ones work.
-    pub fn cut(&self) {
+    pub(crate) fn cut(&self) {
         self.cut.send_modify(|cuts| *cuts += 1);
     }
 }

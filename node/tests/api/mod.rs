@@ -1,0 +1,10 @@
+//! The gRPC API.
+
+mod batch;
+mod forward;
+mod pending;
+mod reasons;
+mod requests;
+mod streams;
+pub(crate) mod support;
+mod waits;

@@ -1,0 +1,11 @@
+//! Clusters of several nodes: failures, membership and load.
+
+mod compare;
+mod failover;
+mod health;
+mod large_commands;
+mod membership;
+mod no_majority;
+mod overload;
+mod recovery;
+mod snapshots;

@@ -1,0 +1,160 @@
+//! What pipelines and blocked reads experience on a node without a majority.
+
+use std::time::Duration;
+
+use millstream_client::{Append, Read};
+use millstream_node::config::Config;
+use millstream_proto::v1 as pb;
+use millstream_proto::v1::stream_service_client::StreamServiceClient;
+
+use crate::api::support::{facts, id, seconds};
+use crate::resp::support::{Redis, blocked, request, with_resp};
+use crate::support::{Cluster, channel, run};
+
+const CLUSTERDOWN: &str = "-CLUSTERDOWN no leader was found in time; nothing was done";
+
+fn waiting(wait: Duration) -> impl Fn(&mut Config) {
+    move |config| {
+        with_resp(config);
+        config.resp.wait = wait;
+    }
+}
+
+/// Returns a follower, and the two other nodes.
+fn follower_and_others(cluster: &Cluster) -> (u64, Vec<u64>) {
+    let leader = cluster.leader();
+    let follower = if leader == 1 { 2 } else { 1 };
+    (follower, (1..=3).filter(|id| *id != follower).collect())
+}
+
+/// Repeats a request until a leader answers it.
+async fn when_served(client: &mut Redis, line: &str) -> String {
+    loop {
+        let reply = client.ask(line).await;
+        if !reply.starts_with('-') {
+            return reply;
+        }
+    }
+}
+
+#[test]
+fn the_requests_of_a_pipeline_share_one_deadline() {
+    let mut cluster = Cluster::start(3, waiting(Duration::from_secs(1)));
+    let (survivor, others) = follower_and_others(&cluster);
+    others.iter().for_each(|id| cluster.kill(*id));
+    cluster.eventually("a node without a leader", || cluster.status(survivor).leader_id.is_none().then_some(()));
+
+    // Each of these would wait by itself, for hours in total. They do not fit into one read from the socket.
+    let lines = ["XADD out * a b", "XACK in g 1-1", "XLEN out", "KEYS *", "XREAD STREAMS out 0", "DEL in"];
+    let lines = [&lines[..], &["XREADGROUP GROUP g c BLOCK 0 STREAMS in >"]].concat().repeat(500);
+    let mut client = Redis::connect(&cluster, survivor);
+    run(async {
+        let replies = client.ask_all(&[&["PING"], &lines[..], &["PING", "MULTI", "DEL out", "EXEC"]].concat()).await;
+        assert_eq!(replies[0], "PONG");
+        assert_eq!(replies[1..=lines.len()], vec![CLUSTERDOWN; lines.len()]);
+        assert_eq!(replies[lines.len() + 1..], ["PONG", "OK", "QUEUED", CLUSTERDOWN]);
+    });
+
+    others.iter().for_each(|id| cluster.boot(*id).expect("it starts"));
+    assert_eq!(run(when_served(&mut client, "XLEN out")), ":0", "later requests have a new deadline");
+}
+
+#[test]
+fn finished_replies_are_sent_before_a_request_waits() {
+    // The only node that runs waits for a leader until the test ends.
+    let mut cluster = Cluster::prepare(3, waiting(Duration::from_secs(3_600)));
+    cluster.boot(2).expect("it starts");
+    for waits in ["XADD s * a b", "XLEN s", "DBSIZE"] {
+        let mut client = Redis::connect(&cluster, 2);
+        run(async {
+            client.send_lines(&["PING", waits]).await;
+            assert_eq!(client.reply().await, "PONG");
+            assert!(client.is_silent().await);
+        });
+    }
+}
+
+#[test]
+fn a_client_that_half_closes_gets_all_its_work_done() {
+    let cluster = Cluster::start(1, with_resp);
+    cluster.leader();
+    let mut client = Redis::connect(&cluster, 1);
+    run(async {
+        let pair = |n: u64| [request(&["XADD", "s", &n.to_string(), "a", "b"]), request(&["XLEN", "s"])].concat();
+        client.send(&(1..=200).flat_map(pair).collect::<Vec<_>>()).await;
+        client.hang_up().await;
+        for n in 1..=200 {
+            assert_eq!([client.reply().await, client.reply().await], [format!("\"{n}-0\""), format!(":{n}")]);
+        }
+        assert_eq!(client.reply().await, "closed");
+    });
+}
+
+#[test]
+fn blocked_reads_end_on_a_node_that_is_cut_off() {
+    let cluster = Cluster::start(3, waiting(Duration::from_secs(3)));
+    let (alone, others) = follower_and_others(&cluster);
+    let [mut forever, mut limited, mut observer] = [(); 3].map(|()| Redis::connect(&cluster, alone));
+    run(async {
+        assert_eq!(when_served(&mut observer, "XLEN events").await, ":0");
+        forever.send_lines(&["XREAD BLOCK 0 STREAMS events $"]).await;
+        blocked(&mut observer, 1).await;
+    });
+    // Without the client library, which would repeat the call.
+    let network = cluster.network.clone();
+    let position = Some(pb::read_position::Position::After(id(0, 0)));
+    let streams = vec![pb::ReadPosition { stream: "events".into(), position }];
+    let read = pb::ReadRequest { streams, wait: seconds(3_600), ..Default::default() };
+    let grpc =
+        std::thread::spawn(move || run(async { StreamServiceClient::new(channel(network, alone)).read(read).await }));
+    let watch = cluster.server(alone).replica().watch();
+    cluster.eventually("two readers", || (watch.places_taken() == 2).then_some(()));
+    run(async {
+        // Ends before the node has been without a leader for long, and must not report that there are no entries.
+        limited.send_lines(&["XREAD BLOCK 2000 STREAMS events $"]).await;
+        blocked(&mut observer, 2).await;
+    });
+    others.iter().for_each(|other| cluster.cut(&[alone, *other]));
+    run(async {
+        cluster.client(others).append(Append::to("events").field("a", "b")).await.expect("appended");
+        assert_eq!(forever.reply().await, CLUSTERDOWN);
+        assert_eq!(limited.reply().await, CLUSTERDOWN);
+    });
+    let error = grpc.join().expect("no panic").expect_err("it ends");
+    assert_eq!((error.code(), facts(&error).0.as_str()), (tonic::Code::Unavailable, "NO_LEADER"));
+}
+
+#[test]
+fn a_reader_of_new_entries_misses_none_when_its_wait_is_repeated() {
+    let cluster = Cluster::start(3, waiting(Duration::from_secs(1)));
+    let reader = cluster.client([cluster.leader()]);
+    let read = Read::new().new_entries("events").wait(Duration::from_secs(30));
+    let reader = std::thread::spawn(move || run(reader.read(read)));
+    let waits_at = |id: &u64| cluster.server(*id).replica().watch().places_taken() == 1;
+    let at = cluster.eventually("a reader", || (1..=3).find(waits_at));
+    let others: Vec<u64> = (1..=3).filter(|id| *id != at).collect();
+    others.iter().for_each(|other| cluster.cut(&[at, *other]));
+    let id = run(cluster.client(others).append(Append::to("events").field("a", "b"))).expect("appended").id;
+    cluster.eventually("the end of the wait", || (!waits_at(&at)).then_some(()));
+    cluster.heal();
+    let found = reader.join().expect("no panic").expect("read");
+    assert_eq!(found[0].entries.iter().map(|entry| entry.id).collect::<Vec<_>>(), [id]);
+}
+
+#[test]
+fn blocked_reads_do_not_notice_a_failover() {
+    let mut cluster = Cluster::start(3, waiting(Duration::from_secs(30)));
+    let (follower, _) = follower_and_others(&cluster);
+    let [mut forever, mut limited, mut writer] = [(); 3].map(|()| Redis::connect(&cluster, follower));
+    run(async {
+        forever.send_lines(&["XREAD BLOCK 0 STREAMS events $"]).await;
+        blocked(&mut writer, 1).await;
+        limited.send_lines(&["XREAD BLOCK 1000 STREAMS quiet $"]).await;
+    });
+    cluster.kill(cluster.leader());
+    run(async {
+        assert_eq!(limited.reply().await, "nil[]");
+        assert_eq!(writer.ask("XADD events 1 a b").await, "\"1-0\"");
+        assert_eq!(forever.reply().await, r#"[["events" [["1-0" ["a" "b"]]]]]"#);
+    });
+}

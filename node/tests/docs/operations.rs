@@ -1,0 +1,58 @@
+//! `docs/operations.md` has every flag of the node with its default, and quotes only messages that exist.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+const PAGE: &str = include_str!("../../../docs/operations.md");
+
+/// The cells of the rows below the table head that starts with this cell.
+fn rows(head: &str) -> Vec<Vec<&'static str>> {
+    let lines = PAGE.lines().skip_while(|line| !line.starts_with(&format!("| {head} |"))).skip(2);
+    let rows = lines.map_while(|line| line.strip_prefix('|')?.strip_suffix('|'));
+    rows.map(|row| row.split(" | ").map(|cell| cell.trim().trim_matches('`')).collect()).collect()
+}
+
+#[test]
+fn every_flag_is_there_with_its_default() {
+    let help = Command::new(env!("CARGO_BIN_EXE_millstream-node")).arg("--help").output().expect("it runs").stdout;
+    let help = String::from_utf8(help).expect("text");
+    let options = help.split_once("\nOptions:").expect("options").1;
+    let rows = rows("flag");
+    let mut flags = 0;
+    for option in options.split("\n      --").skip(1) {
+        let name = option.split([' ', '\n']).next().expect("a name");
+        let value = |key: &str| option.split_once(key)?.1.split([']', '=']).next();
+        let row = rows.iter().find(|row| row[0] == format!("--{name}"));
+        let row = row.unwrap_or_else(|| panic!("the page does not describe --{name}"));
+        // Others are described in words.
+        if let Some(default) = value("[default: ").filter(|default| !default.contains(' ')) {
+            assert_eq!(row[1], default, "--{name}");
+        }
+        let variable = value("[env: ").expect("each flag has a variable");
+        let by_name = format!("MILLSTREAM_{}", name.replace('-', "_").to_uppercase());
+        assert!(variable == by_name || PAGE.contains(variable), "the page does not name {variable}");
+        flags += 1;
+    }
+    assert_eq!(flags, rows.len(), "the page describes a flag that does not exist");
+}
+
+/// All source files below a directory, with strings that continue on the next line joined.
+fn sources(directory: &Path) -> String {
+    let paths = fs::read_dir(directory).expect("readable").map(|entry| entry.expect("readable").path());
+    let text = |path: &Path| {
+        let text = fs::read_to_string(path).expect("UTF-8");
+        text.split("\\\n").map(str::trim_start).collect::<String>()
+    };
+    paths.map(|path| if path.is_dir() { sources(&path) } else { text(&path) }).collect()
+}
+
+#[test]
+fn quoted_messages_exist() {
+    let sources = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
+    let rows = rows("message contains");
+    assert!(10 < rows.len());
+    let missing: Vec<_> =
+        rows.iter().flat_map(|row| row[0].split("`, `")).filter(|message| !sources.contains(message)).collect();
+    assert!(missing.is_empty(), "no message of the node contains {missing:?}");
+}

@@ -1,0 +1,206 @@
+//! Health checks, metrics and traces over HTTP.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, UNIX_EPOCH};
+
+use futures::StreamExt;
+use millstream_client::{Append, CreateGroup, EntryId, GroupPosition, ReadGroup};
+use millstream_node::config::TraceOptions;
+use millstream_node::world::{BoxedIo, Net};
+use serde_json::Value;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use crate::resp::support::{Redis, with_resp};
+use crate::security::tls::Ca;
+use crate::support::{Cluster, Port, run};
+
+const ADDRESS: &str = "metrics:1";
+
+/// The status line and the body of the response.
+async fn ask(cluster: &Cluster, request: &str) -> (String, String) {
+    let mut io = cluster.client_options([1]).connector.connect(ADDRESS).await.expect("somebody listens");
+    let request = format!("{request} HTTP/1.1\r\nHost: metrics\r\nConnection: close\r\n\r\n");
+    io.write_all(request.as_bytes()).await.expect("sent");
+    let mut response = String::new();
+    io.read_to_string(&mut response).await.expect("received");
+    let (head, body) = response.split_once("\r\n\r\n").expect("a head");
+    (head.lines().next().unwrap_or_default().to_owned(), body.to_owned())
+}
+
+#[test]
+fn a_node_reports_its_health_and_what_it_does() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+    });
+    run(async {
+        let client = cluster.client([1]);
+        for _ in 0..3 {
+            client.append(Append::to("orders").field("a", "b")).await.expect("appended");
+        }
+        client
+            .create_group(CreateGroup::new("orders", "billing", GroupPosition::After(EntryId::MIN)))
+            .await
+            .expect("created");
+        client.read_group(ReadGroup::new("billing", "ada").new_entries("orders").count(2)).await.expect("read");
+        let mut redis = Redis::connect(&cluster, 1);
+        assert!(redis.ask("XRANGE orders - +").await.starts_with('['));
+        assert!(redis.ask("XADD orders 1-1 a b").await.starts_with("-ERR"));
+
+        assert_eq!(ask(&cluster, "GET /livez").await.0, "HTTP/1.1 200 OK");
+        assert_eq!(ask(&cluster, "GET /readyz").await.0, "HTTP/1.1 200 OK");
+        assert_eq!(ask(&cluster, "GET /").await.0, "HTTP/1.1 404 Not Found");
+        assert_eq!(ask(&cluster, "POST /metrics").await.0, "HTTP/1.1 405 Method Not Allowed");
+        let (status, text) = ask(&cluster, "GET /metrics").await;
+        assert_eq!(status, "HTTP/1.1 200 OK");
+        for line in [
+            "millstream_is_leader 1.0",
+            "millstream_members{role=\"voter\"} 1.0",
+            "millstream_calls_total{operation=\"append\",outcome=\"ok\"} 3",
+            "millstream_calls_total{operation=\"append\",outcome=\"refused\"} 1",
+            "millstream_calls_total{operation=\"range\",outcome=\"ok\"} 1",
+            "millstream_redis_clients 1.0",
+            "millstream_call_seconds_count{operation=\"append\"} 4",
+            "millstream_events_total{event=\"cluster_formed\"} 1",
+            "millstream_stream_entries{stream=\"orders\"} 3.0",
+            "millstream_stream_appended_total{stream=\"orders\"} 3",
+            "millstream_group_lag_entries{stream=\"orders\",group=\"billing\"} 1.0",
+            "millstream_group_pending_entries{stream=\"orders\",group=\"billing\"} 2.0",
+        ] {
+            assert!(text.lines().any(|found| found == line), "{line} is missing:\n{text}");
+        }
+
+        // The table of docs/operations.md has the same metrics.
+        let names = text.lines().filter_map(|line| line.strip_prefix("# TYPE millstream_")?.split(' ').next());
+        let names: BTreeSet<_> = names.map(|name| name.trim_end_matches("_total").to_owned()).collect();
+        let page = std::fs::read_to_string("../docs/operations.md").expect("readable");
+        let (_, page) = page.split_once("| metric | labels | meaning |").expect("the table");
+        let rows = page.lines().skip(2).map_while(|line| line.strip_prefix("| ")?.split(" | ").next());
+        let documented = rows.flat_map(|row| row.split(", ").map(|name| name.trim_matches('`').to_owned()));
+        assert_eq!(documented.collect::<BTreeSet<_>>(), names);
+    });
+}
+
+async fn assert_metrics(cluster: &Cluster, lines: &[&str]) {
+    let (_, text) = ask(cluster, "GET /metrics").await;
+    for line in lines {
+        assert!(text.lines().any(|found| found == *line), "{line} is missing:\n{text}");
+    }
+}
+
+#[test]
+fn a_node_reports_refusals_changes_of_users_and_the_expiry_of_certificates() {
+    let ca = Ca::new("ours");
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+        config.security.peer_tls = Some(ca.sign("n1", true, UNIX_EPOCH + Duration::from_secs(4_000_000_000)));
+    });
+    run(async {
+        let mut redis = Redis::connect(&cluster, 1);
+        let lines =
+            ["ACL SETUSER ada on >pw", "ACL SETUSER ada +nope", "AUTH ada x", "AUTH bob x", "AUTH ada pw", "PING"];
+        redis.ask_all(&lines).await;
+        let expected = [
+            "millstream_user_changes_total 1",
+            "millstream_failed_logins_total 2",
+            "millstream_denied_calls_total 1",
+            "millstream_certificate_expiry_timestamp_seconds{port=\"peers\",kind=\"certificate\"} 4000000000.0",
+            // The year 4096, the default of rcgen.
+            "millstream_certificate_expiry_timestamp_seconds{port=\"peers\",kind=\"ca\"} 67090118400.0",
+        ];
+        assert_metrics(&cluster, &expected).await;
+    });
+}
+
+#[test]
+fn a_group_has_a_lag_after_an_entry_was_deleted() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+    });
+    run(async {
+        let mut redis = Redis::connect(&cluster, 1);
+        redis.ask_all(&["XADD s 1-* a b"; 350]).await;
+        // The entries are 1-0 to 1-349.
+        let groups = ["XGROUP CREATE s new 0", "XGROUP CREATE s slow 1-119", "XGROUP CREATE s fast 1-348"];
+        assert_eq!(redis.ask_all(&groups).await, ["OK"; 3]);
+        assert_eq!(redis.ask("XDEL s 1-110 1-130 1-349").await, ":3");
+        assert_eq!(redis.ask("XINFO GROUPS s").await.matches("\"lag\" nil").count(), 3, "as in Redis");
+        let expected = [
+            "millstream_group_lag_entries{stream=\"s\",group=\"new\"} 347.0",
+            "millstream_group_lag_entries{stream=\"s\",group=\"slow\"} 228.0",
+            "millstream_group_lag_entries{stream=\"s\",group=\"fast\"} 0.0",
+        ];
+        assert_metrics(&cluster, &expected).await;
+    });
+}
+
+#[test]
+fn an_entry_that_is_delivered_again_and_again_shows_behind_an_older_one() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+    });
+    run(async {
+        let mut redis = Redis::connect(&cluster, 1);
+        redis
+            .ask_all(&["XADD s 1 a b", "XADD s 2 a b", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >"])
+            .await;
+        redis.ask_all(&["XCLAIM s g c 0 2"; 11]).await;
+        let expected = [
+            "millstream_group_oldest_pending_deliveries{stream=\"s\",group=\"g\"} 1.0",
+            "millstream_group_pending_deliveries_max{stream=\"s\",group=\"g\"} 12.0",
+        ];
+        assert_metrics(&cluster, &expected).await;
+    });
+}
+
+/// Accepts a request, and returns its body.
+async fn accept(mut io: BoxedIo) -> String {
+    let mut request = String::new();
+    loop {
+        let mut bytes = [0; 4_096];
+        let count = io.read(&mut bytes).await.expect("received");
+        request.push_str(std::str::from_utf8(&bytes[..count]).expect("text"));
+        if let Some((head, body)) = request.split_once("\r\n\r\n") {
+            let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).expect("a length");
+            if body.len() == length.parse::<usize>().expect("a number") {
+                io.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}").await.expect("sent");
+                return body.to_owned();
+            }
+        }
+    }
+}
+
+#[test]
+fn traces_follow_a_command_through_the_cluster() {
+    const COLLECTOR: &str = "collector:4318";
+    let cluster = Cluster::start(3, |config| {
+        config.traces = Some(TraceOptions { collector: COLLECTOR.into(), every: 5 });
+    });
+    run(async {
+        let mut connections = Port(cluster.network.clone()).listen(COLLECTOR).await.expect("the address is free");
+        let client = cluster.client([1]);
+        for _ in 0..10 {
+            client.append(Append::to("orders").field("a", "b")).await.expect("appended");
+        }
+        let all = (1..=3).flat_map(|node| ["apply", "commit", "sync"].map(|name| (node.to_string(), name.to_owned())));
+        let all: BTreeSet<_> = all.collect();
+        let mut traces: BTreeMap<String, BTreeSet<(String, String)>> = BTreeMap::new();
+        let is_complete = |spans: &BTreeSet<(String, String)>| {
+            all.is_subset(spans) && spans.difference(&all).any(|(_, name)| name == "append")
+        };
+        while !traces.values().any(is_complete) {
+            let connection = connections.next().await.expect("it listens").expect("accepted");
+            let body: Value = serde_json::from_str(&accept(connection).await).expect("JSON");
+            let resource = &body["resourceSpans"][0];
+            let node = resource["resource"]["attributes"][2]["value"]["stringValue"].as_str().expect("the node's id");
+            for span in resource["scopeSpans"][0]["spans"].as_array().expect("spans") {
+                let text = |name: &str| span[name].as_str().unwrap_or_default().to_owned();
+                assert!(text("startTimeUnixNano") <= text("endTimeUnixNano"), "{span}");
+                traces.entry(text("traceId")).or_default().insert((node.to_owned(), text("name")));
+            }
+        }
+    });
+}

@@ -1,0 +1,6 @@
+//! The program `millstream-node` as an operator sees it.
+
+mod help_and_log;
+mod http;
+mod offline;
+mod start_errors;

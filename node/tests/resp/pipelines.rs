@@ -1,0 +1,141 @@
+//! Pipelines over RESP: they share log entries, and each request has the reply that it would have had alone.
+
+use futures::future::join_all;
+
+use super::support::{Redis, with_resp};
+use crate::support::{Cluster, run};
+
+/// Reads and writes of every kind, with refusals. No reply depends on the time.
+fn mixed_requests() -> Vec<String> {
+    let mut lines = vec!["XLEN s".to_owned(), "XGROUP CREATE s g 0 MKSTREAM".to_owned()];
+    for n in 1..=40 {
+        lines.extend([
+            format!("XADD s {n} field value-{n}"),
+            "XLEN s".to_owned(),
+            format!("XADD s {n} again no"),
+            "XRANGE s - +".to_owned(),
+            "XREAD COUNT 30 STREAMS s 0".to_owned(),
+            "XREADGROUP GROUP g ada COUNT 5 STREAMS s >".to_owned(),
+            "XREADGROUP GROUP g ada STREAMS s >".to_owned(),
+            "XREADGROUP GROUP none ada STREAMS s >".to_owned(),
+            format!("XCLAIM s g bob 0 {}", (1..=n).map(|id| id.to_string()).collect::<Vec<_>>().join(" ")),
+            "XREADGROUP GROUP g bob COUNT 100 STREAMS s 0".to_owned(),
+            "XPENDING s g".to_owned(),
+            "PING".to_owned(),
+            "MULTI".to_owned(),
+            format!("XADD other {n} from s"),
+            "XLEN other".to_owned(),
+            "XREVRANGE other + - COUNT 1".to_owned(),
+            "EXEC".to_owned(),
+            "EXISTS s other none".to_owned(),
+            "NOSUCH command".to_owned(),
+            "DEL other none".to_owned(),
+            "TYPE other".to_owned(),
+            "XTRIM s MAXLEN 30".to_owned(),
+        ]);
+    }
+    lines.extend(["XACK s g 39 40", "XPENDING s g", "XLEN s"].map(str::to_owned));
+    lines
+}
+
+/// Sends the requests one by one and then as a pipeline, compares the replies, and returns the number of entries that the
+/// pipeline took.
+async fn entries_of_pipeline(cluster: &Cluster, node: u64, leader: u64) -> u64 {
+    let lines = mixed_requests();
+    let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
+    let mut client = Redis::connect(cluster, node);
+    assert_eq!(client.ask("FLUSHALL").await, "OK");
+    let mut alone = Vec::new();
+    for line in &lines {
+        alone.push(client.ask(line).await);
+    }
+    assert_eq!(alone.last().map(String::as_str), Some(":30"));
+    assert_eq!(client.ask("FLUSHALL").await, "OK");
+    let before = cluster.status(leader).last_log_index;
+    for ((line, alone), together) in lines.iter().zip(alone).zip(client.ask_all(&lines).await) {
+        assert_eq!(together, alone, "{line}");
+    }
+    cluster.status(leader).last_log_index - before
+}
+
+#[test]
+fn a_mixed_pipeline_takes_one_entry_at_the_leader_and_at_a_follower() {
+    let cluster = Cluster::start(3, with_resp);
+    let leader = cluster.leader();
+    cluster.converged();
+    for node in [leader, leader % 3 + 1] {
+        let entries = run(entries_of_pipeline(&cluster, node, leader));
+        // The requests may arrive in several pieces.
+        assert!(entries <= 3, "{entries} entries at node {node}");
+    }
+}
+
+#[test]
+fn a_request_with_a_large_reply_is_completed_before_the_next_one() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.limits.response_bytes_max = 200;
+    });
+    assert!(40 < run(entries_of_pipeline(&cluster, 1, 1)), "large requests end their entries");
+}
+
+#[test]
+fn pipelines_are_not_written_to_the_log_while_a_member_may_lack_them() {
+    let mut cluster = Cluster::start(3, with_resp);
+    cluster.converged();
+    (1..=3).for_each(|id| cluster.stop(id));
+    // These nodes have not heard from the third one since their start.
+    (1..=2).for_each(|id| cluster.boot(id).expect("started"));
+    let leader = cluster.leader();
+    assert!(200 < run(entries_of_pipeline(&cluster, 3 - leader, leader)), "most writes have their own entries");
+}
+
+#[test]
+fn a_refused_request_does_not_affect_the_others() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        assert_eq!(client.ask("ACL SETUSER ada on >secret ~s +xadd +xlen").await, "OK");
+        let lines = ["AUTH ada secret", "XADD s 1 a b", "DEL s", "XADD t 1 a b", "XLEN s", "XADD s 2 a b", "XLEN s"];
+        let replies = client.ask_all(&lines).await;
+        let codes: Vec<_> = replies.iter().filter_map(|reply| reply.split(' ').next()).collect();
+        assert_eq!(codes, ["OK", "\"1-0\"", "-NOPERM", "-NOPERM", ":1", "\"2-0\"", ":2"]);
+    });
+}
+
+#[test]
+fn small_writes_of_several_connections_share_entries() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut clients: Vec<Redis> = (0..64).map(|_| Redis::connect(&cluster, 1)).collect();
+        let before = cluster.status(1).last_log_index;
+        let work = clients.iter_mut().enumerate().map(async |(n, client)| {
+            for _ in 0..10 {
+                assert_eq!(client.ask(&format!("XGROUP CREATE s{n} g 0 MKSTREAM")).await, "OK");
+                assert_eq!(client.ask(&format!("XTRIM s{n} MAXLEN 0")).await, ":0");
+                assert_eq!(client.ask(&format!("DEL s{n} none")).await, ":1");
+            }
+        });
+        join_all(work).await;
+        let entries = cluster.status(1).last_log_index - before;
+        assert!(entries < 64 * 30, "{entries} entries");
+    });
+}
+
+#[test]
+fn a_request_that_arrives_during_a_group_read_is_answered() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        assert_eq!(client.ask("XGROUP CREATE s g 0 MKSTREAM").await, "OK");
+        for n in 1..=50 {
+            client.ask(&format!("XADD s {n} a b")).await;
+            client.send_lines(&["XREADGROUP GROUP g ada STREAMS s >"]).await;
+            // Different pauses, so that some of the requests arrive while the delivery is being committed.
+            std::thread::sleep(std::time::Duration::from_micros(40 * n));
+            client.send_lines(&["PING"]).await;
+            assert_eq!(client.reply().await, format!(r#"[["s" [["{n}-0" ["a" "b"]]]]]"#));
+            assert_eq!(client.reply().await, "PONG");
+        }
+    });
+}

@@ -1,0 +1,4 @@
+//! TLS, the cluster secret, and users.
+
+pub(crate) mod tls;
+mod users;

@@ -1,0 +1,221 @@
+//! TLS and the cluster secret, with real certificates over channels.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use millstream_client::{Append, Client, ClientOptions, Connector, TlsConnector};
+use millstream_node::config::{ClientCertificates, Secret, TlsFiles};
+use millstream_node::server::StartError;
+use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use crate::resp::support::with_resp;
+use crate::support::{Cluster, peer, run};
+
+pub(crate) const DAY: Duration = Duration::from_secs(86_400);
+
+/// A CA, and the folder with its certificates.
+pub(crate) struct Ca {
+    folder: tempfile::TempDir,
+    issuer: Issuer<'static, KeyPair>,
+}
+
+impl Ca {
+    pub(crate) fn new(name: &str) -> Self {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (mut params, key) = (CertificateParams::default(), KeyPair::generate().expect("a key"));
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let certificate = params.self_signed(&key).expect("signed");
+        fs::write(folder.path().join("ca.pem"), certificate.pem()).expect("written");
+        Self { folder, issuer: Issuer::new(params, key) }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    /// Creates the certificate of a node, or of a client.
+    pub(crate) fn sign(&self, name: &str, is_node: bool, not_after: SystemTime) -> TlsFiles {
+        let key = KeyPair::generate().expect("a key");
+        let mut params = CertificateParams::new(["n1", "n2", "n3"].map(str::to_owned)).expect("names");
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        params.extended_key_usages.extend(is_node.then_some(ExtendedKeyUsagePurpose::ServerAuth));
+        (params.not_before, params.not_after) = ((SystemTime::now() - 30 * DAY).into(), not_after.into());
+        let certificate = params.signed_by(&key, &self.issuer).expect("signed");
+        let files = TlsFiles {
+            certificate: self.path(&format!("{name}.pem")),
+            key: self.path(&format!("{name}-key.pem")),
+            ca: Some(self.path("ca.pem")),
+        };
+        fs::write(&files.key, key.serialize_pem()).expect("written");
+        fs::write(&files.certificate, certificate.pem()).expect("written");
+        files
+    }
+
+    fn node(&self, name: &str) -> TlsFiles {
+        self.sign(name, true, SystemTime::now() + DAY)
+    }
+}
+
+fn read(path: &Path) -> Vec<u8> {
+    fs::read(path).expect("readable")
+}
+
+/// A client over the channels of the cluster.
+fn client(cluster: &Cluster, connector: TlsConnector) -> Client {
+    let options = cluster.client_options([1, 2, 3]);
+    let connector = std::sync::Arc::new(connector.over(options.connector.clone()));
+    Client::connect(ClientOptions { connector, deadline: Duration::from_secs(20), ..options }).expect("valid options")
+}
+
+#[test]
+fn three_nodes_and_their_clients_speak_tls() {
+    let (ca, strangers) = (Ca::new("ours"), Ca::new("theirs"));
+    let cluster = Cluster::start(3, |config| {
+        let files = ca.node(&format!("n{}", config.node_id));
+        config.security.client_tls = Some(files.clone());
+        config.security.client_certificates = ClientCertificates::Required;
+        config.security.peer_tls = Some(files);
+    });
+    run(async {
+        let ca_pem = read(&ca.path("ca.pem"));
+        let own = ca.sign("client", false, SystemTime::now() + DAY);
+        let (certificate, key) = (read(&own.certificate), read(&own.key));
+        let good = client(&cluster, TlsConnector::with_certificate(&ca_pem, &certificate, &key).expect("valid"));
+        good.append(Append::to("orders").field("a", "b")).await.expect("appended");
+
+        let fails = async |connector: Result<TlsConnector, _>| {
+            let client = client(&cluster, connector.expect("valid")).with_deadline(Duration::from_millis(700));
+            client.append(Append::to("orders").field("a", "b")).await.expect_err("refused").to_string()
+        };
+        let unknown = fails(TlsConnector::with_certificate(&read(&strangers.path("ca.pem")), &certificate, &key)).await;
+        assert!(unknown.contains("UnknownIssuer") || unknown.contains("unknown issuer"), "{unknown}");
+        fails(TlsConnector::new(&ca_pem)).await;
+        let expired = ca.sign("expired", false, SystemTime::now() - DAY);
+        fails(TlsConnector::with_certificate(&ca_pem, &read(&expired.certificate), &read(&expired.key))).await;
+        assert!(TlsConnector::new(b"no certificate").is_err());
+    });
+}
+
+#[test]
+fn certificates_are_replaced_without_a_restart() {
+    let (old, new) = (Ca::new("old"), Ca::new("new"));
+    let files = old.node("n1");
+    let cluster = Cluster::start(1, |config| config.security.client_tls = Some(files.clone()));
+    run(async {
+        let clients =
+            [&old, &new].map(|ca| client(&cluster, TlsConnector::new(&read(&ca.path("ca.pem"))).expect("valid")));
+        let appends = async |client: &Client| {
+            let client = client.clone().with_deadline(Duration::from_millis(500));
+            client.append(Append::to("orders").field("a", "b")).await.is_ok()
+        };
+        assert!(appends(&clients[0]).await && !appends(&clients[1]).await);
+        let next = new.node("next");
+        fs::write(old.path("ca.pem"), [read(&old.path("ca.pem")), read(&new.path("ca.pem"))].concat())
+            .expect("written");
+        // Between the two, the files do not belong together, and the node continues with the old certificate.
+        fs::write(&files.key, read(&next.key)).expect("written");
+        tokio::time::sleep(Duration::from_secs(11)).await;
+        let late = client(&cluster, TlsConnector::new(&read(&old.path("ca.pem"))).expect("valid"));
+        assert!(appends(&late).await);
+        fs::write(&files.certificate, read(&next.certificate)).expect("written");
+        while !appends(&clients[1]).await {}
+        assert!(appends(&clients[0]).await, "open connections continue");
+    });
+}
+
+/// The certificate of a client is signed by the same CA, and is not enough for a node.
+#[test]
+fn a_node_needs_the_certificate_of_a_node() {
+    let ca = Ca::new("ours");
+    let cluster = Cluster::start(1, |config| config.security.peer_tls = Some(ca.node("n1")));
+    let dial = |files: &TlsFiles| {
+        let own = (read(&files.certificate), read(&files.key));
+        let connector = TlsConnector::with_certificate(&read(&ca.path("ca.pem")), &own.0, &own.1).expect("valid");
+        let connector = connector.over(cluster.client_options([1]).connector);
+        run(async {
+            // With TLS 1.3, the node checks the certificate after the client has finished its handshake.
+            let Ok(mut io) = connector.connect(&peer(1)).await else { return false };
+            io.read_u8().await.is_ok()
+        })
+    };
+    assert!(dial(&ca.node("n2")));
+    assert!(!dial(&ca.sign("client", false, SystemTime::now() + DAY)));
+    assert!(!dial(&ca.sign("expired", true, SystemTime::now() - DAY)));
+    assert!(!dial(&Ca::new("theirs").node("n2")));
+}
+
+#[test]
+fn nodes_know_the_secret_of_their_cluster() {
+    let mut cluster =
+        Cluster::start(3, |config| config.security.cluster_secret = Some(Secret::new("sixteen letters!")));
+    run(async { cluster.client([1, 2, 3]).append(Append::to("orders").field("a", "b")).await.expect("appended") });
+    // Without the secret, a node cannot take part.
+    cluster.join(4, |_| {}).expect("it starts");
+    run(async {
+        let client = cluster.client([1, 2, 3]).with_deadline(Duration::from_secs(2));
+        let refused = client.add_learner(4, peer(4)).await.expect_err("not a member").to_string();
+        assert!(refused.contains("does not use the cluster's secret"), "{refused}");
+    });
+}
+
+#[test]
+fn certificates_that_cannot_be_used_prevent_the_start() {
+    let ca = Ca::new("ours");
+    let files = ca.node("n1");
+    let start = |files: TlsFiles| {
+        let mut cluster = Cluster::prepare(1, |config| config.security.peer_tls = Some(files.clone()));
+        match cluster.boot(1) {
+            Err(StartError::Tls(error)) => error.to_string(),
+            other => panic!("{:?}", other.err()),
+        }
+    };
+    let missing = start(TlsFiles { key: ca.path("nowhere.pem"), ..files.clone() });
+    assert!(missing.contains("nowhere.pem"), "{missing}");
+    let other_key = start(TlsFiles { key: ca.node("other").key, ..files.clone() });
+    assert!(other_key.contains("n1.pem"), "{other_key}");
+    let expired = start(ca.sign("expired", true, SystemTime::now() - DAY));
+    assert!(expired.contains("expired.pem cannot be used: it expired at"), "{expired}");
+    let no_ca = start(TlsFiles { ca: None, ..files });
+    assert!(no_ca.contains("--peer-tls-ca is needed"), "{no_ca}");
+}
+
+#[test]
+fn the_redis_port_accepts_any_alpn_offer_and_ends_with_close_notify() {
+    let ca = Ca::new("ours");
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.security.client_tls = Some(ca.node("n1"));
+    });
+    let connect = async |offer: &[&str]| {
+        let mut roots = rustls::RootCertStore::empty();
+        roots.add(CertificateDer::from_pem_slice(&read(&ca.path("ca.pem"))).expect("PEM")).expect("a CA");
+        #[allow(deprecated, reason = "the node uses the same provider")]
+        let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
+        let builder = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let mut config = builder.expect("supported").with_root_certificates(roots).with_no_client_auth();
+        config.alpn_protocols = offer.iter().map(|name| name.as_bytes().to_vec()).collect();
+        let io = cluster.network.connect(cluster.configs[&1].resp.listen.as_ref().expect("set")).expect("it listens");
+        let connector = tokio_rustls::TlsConnector::from(std::sync::Arc::new(config));
+        let mut stream = connector.connect("n1".try_into().expect("a name"), io).await.expect("accepted");
+        assert_eq!(stream.get_ref().1.alpn_protocol(), None);
+        stream.write_all(b"PING\r\n").await.expect("sent");
+        stream.read_exact(&mut [0; b"+PONG\r\n".len()]).await.expect("answered");
+        stream
+    };
+    run(async {
+        let (idle, mut blocked) = (connect(&[]).await, connect(&["h2"]).await);
+        blocked.write_all(b"WAIT 1 0\r\n").await.expect("sent");
+        let mut admin = connect(&["redis", "http/1.1"]).await;
+        admin.write_all(b"CLIENT KILL TYPE normal\r\nQUIT\r\n").await.expect("sent");
+        for (mut stream, expected) in [(admin, ":2\r\n+OK\r\n"), (idle, ""), (blocked, "")] {
+            let mut rest = String::new();
+            stream.read_to_string(&mut rest).await.expect("rustls reports an end without close_notify as an error");
+            assert_eq!(rest, expected);
+        }
+    });
+}

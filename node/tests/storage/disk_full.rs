@@ -1,0 +1,530 @@
+//! Full disks: commands that make the state larger are refused in time, all others work, no node stops, and everything
+//! works again when there is free space.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::resp::support::{Redis, with_resp};
+use crate::support::{Cluster, run};
+use crate::wal::support::{Disk, entries, log_id, segments, small, world};
+use millstream_client::{
+    Append, Client, CreateGroup, EntryId, Error, ErrorReason, GroupPosition, Range, ReadGroup, Trim,
+};
+use millstream_node::config::{Config, Engine};
+use millstream_node::storage::{Wal, WalOptions};
+use millstream_node::world::{File, Fs, OpenMode, RealFs, World};
+use openraft::RaftLogReader;
+use openraft::storage::RaftLogStorage;
+
+/// Bytes of a page. Files use whole pages.
+const PAGE: u64 = 4096;
+
+/// The pages of a file that were written to. Others use no space.
+type Pages = Arc<Mutex<BTreeSet<u64>>>;
+
+/// The file system of the machine with a limited free space: the first write to a page uses it, and removing, replacing or
+/// truncating a file frees it.
+#[derive(Clone)]
+struct Quota {
+    free: Arc<AtomicU64>,
+    files: Arc<Mutex<BTreeMap<PathBuf, Pages>>>,
+}
+
+impl Quota {
+    fn new(free: u64) -> Self {
+        Self { free: Arc::new(AtomicU64::new(free)), files: Arc::default() }
+    }
+
+    /// Changes the free space, as another program would do.
+    fn set_free(&self, free: u64) {
+        self.free.store(free, Ordering::SeqCst);
+    }
+
+    fn take(&self, bytes: u64) -> io::Result<()> {
+        let taken = self.free.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |free| free.checked_sub(bytes));
+        taken.map(drop).map_err(|_| io::Error::from(io::ErrorKind::StorageFull))
+    }
+
+    fn give_back(&self, pages: u64) {
+        self.free.fetch_add(pages * PAGE, Ordering::SeqCst);
+    }
+
+    /// Frees the space of the files at and below a path.
+    fn forget(&self, path: &Path) {
+        self.files.lock().retain(|file, pages| {
+            let stays = !file.starts_with(path);
+            if !stays {
+                self.give_back(pages.lock().len() as u64);
+            }
+            stays
+        });
+    }
+}
+
+struct QuotaFile {
+    file: Arc<dyn File>,
+    pages: Pages,
+    disk: Quota,
+}
+
+impl File for QuotaFile {
+    fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
+        self.file.read_exact_at(buf, offset)
+    }
+    fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
+        {
+            let mut pages = self.pages.lock();
+            let touched = offset / PAGE..(offset + buf.len() as u64).div_ceil(PAGE);
+            let new: Vec<u64> = touched.filter(|page| !pages.contains(page)).collect();
+            self.disk.take(new.len() as u64 * PAGE)?;
+            pages.extend(new);
+        }
+        self.file.write_all_at(buf, offset)
+    }
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        let cut = self.pages.lock().split_off(&len.div_ceil(PAGE));
+        self.disk.give_back(cut.len() as u64);
+        self.file.set_len(len)
+    }
+    fn len(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+    fn disk_bytes(&self) -> io::Result<u64> {
+        Ok(self.pages.lock().len() as u64 * PAGE)
+    }
+    fn sync(&self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Fs for Quota {
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        let file = RealFs.open(path, mode)?;
+        let pages = self.files.lock().entry(path.to_owned()).or_default().clone();
+        Ok(Arc::new(QuotaFile { file, pages, disk: self.clone() }))
+    }
+    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        RealFs.create_dir_all(path)
+    }
+    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
+        RealFs.list(path)
+    }
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        RealFs.exists(path)
+    }
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.forget(to);
+        RealFs.rename(from, to)?;
+        let mut files = self.files.lock();
+        let moved: Vec<_> = files.extract_if(.., |file, _| file.starts_with(from)).collect();
+        for (file, pages) in moved {
+            let rest = file.strip_prefix(from).expect("it is below");
+            files.insert(if rest == Path::new("") { to.to_owned() } else { to.join(rest) }, pages);
+        }
+        Ok(())
+    }
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.forget(path);
+        RealFs.remove_file(path)
+    }
+    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.forget(path);
+        RealFs.remove_dir_all(path)
+    }
+    fn sync_dir(&self, _path: &Path) -> io::Result<()> {
+        Ok(())
+    }
+    fn free_bytes(&self, _path: &Path) -> io::Result<u64> {
+        Ok(self.free.load(Ordering::SeqCst))
+    }
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
+        RealFs.lock(path)
+    }
+}
+
+const MIB: u64 = 1 << 20;
+/// The reserve of the nodes in these tests: the disk counts as full at 8 MiB, with segments of 1 MiB.
+const RESERVE: u64 = 32 * MIB;
+const PLENTY: u64 = 1 << 30;
+/// Longer than a node takes to check its disk and inform the others.
+const NOTICED: Duration = Duration::from_secs(3);
+
+/// Starts nodes with redb, because sled does not use the file system that it is given. The suite `hosts` fills its disks.
+fn start_on(nodes: u64, adjust: impl Fn(&mut Config), disk: impl Fn(u64) -> Arc<dyn Fs>) -> Cluster {
+    let adjust = |config: &mut Config| {
+        config.engine = Engine::Redb;
+        adjust(config);
+    };
+    Cluster::start_on(nodes, adjust, disk)
+}
+
+async fn append(client: &Client) -> Result<EntryId, Error> {
+    let entry = Append::to("s").field("f", vec![7; 1000]);
+    client.with_deadline(Duration::from_millis(300)).append(entry).await.map(|appended| appended.id)
+}
+
+fn is_refused<T>(answer: &Result<T, Error>) -> bool {
+    matches!(answer, Err(Error::Unavailable { reason: Some(ErrorReason::DiskFull), .. }))
+}
+
+/// Appends until an append is refused because of full disks.
+async fn until_refused(client: &Client) {
+    refuses(async || append(client).await).await;
+}
+
+/// Repeats a call until it is refused because of full disks: the outcome is unknown if the deadline interrupts an attempt.
+async fn refuses<T>(call: impl AsyncFn() -> Result<T, Error>) {
+    let start = std::time::Instant::now();
+    while !is_refused(&call().await) {
+        assert!(start.elapsed() < crate::support::TIMEOUT, "never refused");
+    }
+}
+
+async fn until_served(client: &Client) {
+    let start = std::time::Instant::now();
+    while append(client).await.is_err() {
+        assert!(start.elapsed() < crate::support::TIMEOUT, "never served again");
+    }
+}
+
+/// The operations that must work on a full disk.
+async fn shrink(client: &Client, ids: &[EntryId]) {
+    let acked = client.ack("s", "g", ids[..5].iter().copied()).await.expect("acknowledged");
+    assert_eq!(acked.acknowledged, 5);
+    let trimmed = client.trim("s", Trim::max_length(ids.len() as u64 - 5)).await.expect("trimmed");
+    assert!(5 <= trimmed.trimmed);
+    client.delete_stream("other").await.expect("deleted");
+    client.delete_group("s", "h").await.expect("deleted");
+}
+
+async fn prepare(client: &Client) -> Vec<EntryId> {
+    for group in ["g", "h"] {
+        let create = CreateGroup::new("s", group, GroupPosition::After(EntryId::MIN)).create_stream();
+        client.create_group(create).await.expect("created");
+    }
+    client.append(Append::to("other").field("f", "v")).await.expect("appended");
+    let mut ids = Vec::new();
+    for _ in 0..20 {
+        ids.push(client.append(Append::to("s").field("f", "v")).await.expect("appended").id);
+    }
+    let read = ReadGroup::new("g", "ada").new_entries("s").count(10);
+    client.read_group(read).await.expect("delivered");
+    ids
+}
+
+#[test]
+fn a_migration_waits_for_free_space() {
+    let disk = Quota::new(RESERVE * 7 / 4);
+    let adjust = |config: &mut Config| (config.log.reserve_bytes, config.checkpoint.entries) = (RESERVE, 5);
+    let mut cluster = start_on(1, adjust, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
+    let client = cluster.client([1]);
+    let ids = run(prepare(&client));
+    cluster.stop(1);
+    cluster.boot(1).expect("it starts");
+    std::thread::sleep(NOTICED);
+    assert_eq!(cluster.status(1).store_format, 1);
+
+    disk.set_free(PLENTY);
+    cluster.eventually("a migrated store", || (cluster.status(1).store_format == 2).then_some(()));
+    cluster.kill(1);
+    cluster.boot(1).expect("it starts");
+    let found = run(cluster.client([1]).range(Range::of("s"))).expect("readable").entries;
+    assert_eq!(found.iter().map(|entry| entry.id).collect::<Vec<_>>(), ids);
+}
+
+#[test]
+fn a_single_node_refuses_growth_and_serves_the_rest() {
+    let disk = Quota::new(PLENTY);
+    let cluster = start_on(1, |config| config.log.reserve_bytes = RESERVE, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
+    let client = cluster.client([1]);
+    run(async {
+        let ids = prepare(&client).await;
+        assert!(cluster.status(1).nodes_without_room.is_empty());
+        disk.set_free(RESERVE - 1);
+        until_refused(&client).await;
+        assert_eq!(cluster.status(1).nodes_without_room, [1]);
+        let create = CreateGroup::new("s", "new", GroupPosition::After(EntryId::MIN));
+        let short = client.with_deadline(Duration::from_millis(300));
+        refuses(async || short.create_group(create.clone()).await).await;
+        // Old and new consumers can process the existing entries.
+        let read = |consumer| client.read_group(ReadGroup::new("g", consumer).new_entries("s").count(2));
+        for consumer in ["ada", "bob"] {
+            assert_eq!(read(consumer).await.expect("delivered").streams[0].entries.len(), 2);
+        }
+        disk.set_free(RESERVE / 4 - 1);
+        tokio::time::sleep(NOTICED).await;
+        refuses(async || short.read_group(ReadGroup::new("g", "ada").new_entries("s")).await).await;
+        shrink(&client, &ids).await;
+        disk.set_free(PLENTY);
+        until_served(&client).await;
+        assert!(cluster.status(1).nodes_without_room.is_empty());
+    });
+}
+
+#[test]
+fn a_refused_append_does_not_stop_the_deletions_of_its_pipeline() {
+    let disk = Quota::new(PLENTY);
+    let adjust = |config: &mut Config| {
+        with_resp(config);
+        config.log.reserve_bytes = RESERVE;
+    };
+    let cluster = start_on(1, adjust, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
+    let client = cluster.client([1]);
+    run(async {
+        prepare(&client).await;
+        disk.set_free(RESERVE - 1);
+        until_refused(&client).await;
+        let lines = ["DEL other", "XADD s * a b", "XTRIM s MAXLEN 7 LIMIT", "XLEN other", "XADD s * a b", "DEL s"];
+        let replies = Redis::connect(&cluster, 1).ask_all(&lines).await;
+        let codes: Vec<_> = replies.iter().filter_map(|reply| reply.split(' ').next()).collect();
+        assert_eq!(codes, [":1", "-OOM", "-ERR", ":0", "-OOM", ":1"]);
+    });
+}
+
+#[test]
+fn a_node_without_any_room_ends_neither_at_work_nor_at_the_start() {
+    let disk = Quota::new(PLENTY);
+    let mut cluster =
+        start_on(1, |config| config.log.reserve_bytes = RESERVE, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
+    let client = cluster.client([1]);
+    let ids = run(async {
+        let ids = prepare(&client).await;
+        disk.set_free(0);
+        until_refused(&client).await;
+        ids
+    });
+    // The restart needs no more space than the next segment frees.
+    cluster.kill(1);
+    disk.set_free(4 * MIB);
+    cluster.boot(1).expect("the node starts");
+    run(async {
+        cluster.leader();
+        until_refused(&client).await;
+        shrink(&client, &ids).await;
+        disk.set_free(PLENTY);
+        until_served(&client).await;
+    });
+}
+
+#[test]
+fn three_nodes_go_on_while_two_have_room() {
+    let disks = [(); 3].map(|()| Quota::new(PLENTY));
+    let cluster = start_on(
+        3,
+        |config| config.log.reserve_bytes = RESERVE,
+        |id| Arc::new(disks[id as usize - 1].clone()) as Arc<dyn Fs>,
+    );
+    let disk = |id: u64| &disks[id as usize - 1];
+    let leader = cluster.leader();
+    let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
+    let client = cluster.client([1, 2, 3]);
+    run(async {
+        let ids = prepare(&client).await;
+        // One follower is full: it accepts no entries, the others continue.
+        disk(others[0]).set_free(MIB);
+        tokio::time::sleep(NOTICED).await;
+        let before = cluster.status(others[0]).last_log_index;
+        for _ in 0..50 {
+            client.append(Append::to("s").field("f", "v")).await.expect("appended");
+        }
+        assert_eq!(cluster.status(leader).nodes_without_room, [others[0]]);
+        assert_eq!(cluster.status(others[0]).last_log_index, before, "a full follower takes nothing");
+        assert_eq!(cluster.status(others[0]).leader_id, Some(leader), "and still follows");
+
+        // A second one has only its reserve: there is no majority with free space.
+        disk(others[1]).set_free(RESERVE - 1);
+        until_refused(&client).await;
+        shrink(&client, &ids).await;
+        assert_eq!(cluster.status(others[0]).last_log_index, before);
+
+        // There is free space again: the full node catches up.
+        disk(others[0]).set_free(PLENTY);
+        until_served(&client).await;
+        disk(others[1]).set_free(PLENTY);
+    });
+    cluster.converged();
+}
+
+#[test]
+fn deletions_are_committed_while_every_disk_is_full() {
+    let disks = [(); 3].map(|()| Quota::new(PLENTY));
+    let cluster = start_on(
+        3,
+        |config| config.log.reserve_bytes = RESERVE,
+        |id| Arc::new(disks[id as usize - 1].clone()) as Arc<dyn Fs>,
+    );
+    let client = cluster.client([1, 2, 3]);
+    run(async {
+        let ids = prepare(&client).await;
+        for disk in &disks {
+            disk.set_free(RESERVE / 8);
+        }
+        tokio::time::sleep(NOTICED).await;
+        until_refused(&client).await;
+        shrink(&client, &ids).await;
+    });
+    cluster.converged();
+}
+
+/// Fills the disks of a cluster with entries and deletes them, twice, without a restart or other help. Another stream
+/// does not change, not even by a restart afterwards.
+fn fill_and_delete_twice(nodes: u64) {
+    let (reserve_bytes, disk_bytes) = (16 * MIB, 64 * MIB);
+    let disks: Vec<_> = (0..nodes).map(|_| Quota::new(disk_bytes)).collect();
+    let mut cluster = start_on(
+        nodes,
+        |config| config.log.reserve_bytes = reserve_bytes,
+        |id| Arc::new(disks[id as usize - 1].clone()) as Arc<dyn Fs>,
+    );
+    let client = cluster.client(1..=nodes);
+    let hurried = client.with_deadline(Duration::from_secs(5));
+    let value = vec![7; 200_000];
+    let kept = run(async {
+        for n in 0..100 {
+            client.append(Append::to("kept").field("n", n.to_string())).await.expect("appended");
+        }
+        client.range(Range::of("kept")).await.expect("read").entries
+    });
+    assert_eq!(kept.len(), 100);
+    for round in 1..=2 {
+        run(async {
+            let mut bytes = 0;
+            loop {
+                match hurried.append(Append::to("s").field("f", value.clone())).await {
+                    Ok(_) => bytes += value.len() as u64,
+                    refused if is_refused(&refused) => break,
+                    // A leader with a full disk hands over the leadership while appends are in progress.
+                    Err(Error::OutcomeUnknown { .. }) => {}
+                    Err(error) => panic!("{error}"),
+                }
+                assert!(bytes < disk_bytes, "never refused");
+            }
+            assert!(disk_bytes / 4 < bytes, "round {round}: refused after {bytes} bytes");
+            client.delete_stream("s").await.expect("deleted");
+            until_served(&client).await;
+        });
+        // Only the leader knows the free space of all nodes.
+        cluster.eventually("room on every node", || {
+            cluster.status(cluster.leader()).nodes_without_room.is_empty().then_some(())
+        });
+        for disk in &disks {
+            let is_free = || disk_bytes / 2 < disk.free.load(Ordering::SeqCst);
+            cluster.eventually("most of the disk free", || is_free().then_some(()));
+        }
+    }
+    for id in 1..=nodes {
+        cluster.kill(id);
+    }
+    for id in 1..=nodes {
+        cluster.boot(id).expect("the node starts");
+    }
+    cluster.converged();
+    assert_eq!(run(client.range(Range::of("kept"))).expect("read").entries, kept);
+}
+
+#[test]
+fn a_node_takes_appends_again_when_all_was_deleted() {
+    fill_and_delete_twice(1);
+}
+
+#[test]
+fn three_nodes_take_appends_again_when_all_was_deleted() {
+    fill_and_delete_twice(3);
+}
+
+#[test]
+fn a_full_leader_hands_over() {
+    let disks = [(); 3].map(|()| Quota::new(PLENTY));
+    let cluster = start_on(
+        3,
+        |config| config.log.reserve_bytes = RESERVE,
+        |id| Arc::new(disks[id as usize - 1].clone()) as Arc<dyn Fs>,
+    );
+    let leader = cluster.leader();
+    let client = cluster.client([1, 2, 3]);
+    run(async {
+        prepare(&client).await;
+        disks[leader as usize - 1].set_free(0);
+    });
+    cluster.eventually("another leader", || Some(cluster.leader()).filter(|now| *now != leader));
+    run(async {
+        for _ in 0..20 {
+            client.append(Append::to("s").field("f", "v")).await.expect("appended");
+        }
+        disks[leader as usize - 1].set_free(PLENTY);
+    });
+    cluster.converged();
+}
+
+// --- the log alone ---
+
+fn quota_world(disk: &Quota, threads: bool) -> (World, Arc<crate::wal::support::Aborts>) {
+    let (world, aborts) = world(&Disk::default(), threads);
+    (World { fs: Arc::new(disk.clone()), ..world }, aborts)
+}
+
+#[test]
+fn a_log_that_cannot_have_its_next_segment_waits_for_room() {
+    for threads in [false, true] {
+        crate::wal::support::run(async {
+            let directory = tempfile::tempdir().expect("a temporary directory");
+            let disk = Quota::new(PLENTY);
+            let (world, aborts) = quota_world(&disk, threads);
+            let wal = Wal::open(&world, directory.path(), WalOptions { spares_max: 0, ..small() }).expect("opens");
+            let mut log = wal.group(0);
+            crate::wal::support::append(&mut log, entries(1, 0..5, 100)).await;
+            log.barrier().await.expect("flushes");
+            disk.set_free(1000);
+            let mut flushing = Box::pin(async {
+                for first in (5..105).step_by(5) {
+                    crate::wal::support::append(&mut log.clone(), entries(1, first..first + 5, 100)).await;
+                    log.barrier().await.expect("flushes");
+                }
+            });
+            tokio::time::timeout(Duration::from_millis(700), &mut flushing).await.expect_err("there is no room");
+            assert!(wal.group(0).waits_for_room() && aborts.0.lock().is_empty());
+            disk.set_free(PLENTY);
+            flushing.await;
+            assert!(!log.waits_for_room() && aborts.0.lock().is_empty());
+            wal.close().await;
+            drop((wal, log));
+            assert!(segments(directory.path()).iter().all(|name| name.ends_with(".wal")));
+            let wal = Wal::open(&world, directory.path(), small()).expect("opens");
+            assert_eq!(wal.group(0).try_get_log_entries(..).await.expect("reads"), entries(1, 0..105, 100));
+            wal.close().await;
+        });
+    }
+}
+
+#[test]
+fn a_log_that_waits_for_room_can_be_closed() {
+    for threads in [false, true] {
+        crate::wal::support::run(async {
+            let directory = tempfile::tempdir().expect("a temporary directory");
+            let disk = Quota::new(PLENTY);
+            let (world, aborts) = quota_world(&disk, threads);
+            let wal = Wal::open(&world, directory.path(), small()).expect("opens");
+            let mut log = wal.group(0);
+            crate::wal::support::append(&mut log, entries(1, 0..5, 100)).await;
+            log.barrier().await.expect("flushes");
+            disk.set_free(0);
+            crate::wal::support::append(&mut log, entries(1, 5..6, 9000)).await;
+            tokio::time::sleep(Duration::from_millis(400)).await;
+            assert!(log.waits_for_room());
+            tokio::time::timeout(Duration::from_secs(10), wal.close()).await.expect("closes");
+            assert!(aborts.0.lock().is_empty());
+            log.barrier().await.expect_err("is closed");
+            drop((wal, log));
+            disk.set_free(PLENTY);
+            let wal = Wal::open(&world, directory.path(), small()).expect("opens");
+            assert_eq!(wal.group(0).get_log_state().await.expect("reads").last_log_id, Some(log_id(1, 4)));
+            wal.close().await;
+        });
+    }
+}

@@ -1,0 +1,8 @@
+//! The data of a whole node: backups, damage, full and slow disks.
+
+mod backup;
+mod corruption;
+mod disk_full;
+mod earlier_data;
+mod slow_checkpoints;
+mod state_rebuild;
