@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use millstream_streams::*;
 
+use crate::arguments::check;
+use crate::outcome::{Step, Stop, is_same_refusal};
 use crate::state::{Model, Stream};
-use crate::step::{Step, Stop, check, is_same_refusal};
 
 impl Model {
     pub(crate) fn batch(&mut self, index: u64, command: &Batch, observed: Option<&Outcome>) -> Step<Batched> {

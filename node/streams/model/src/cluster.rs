@@ -12,7 +12,7 @@ use millstream_streams::limits::{
 use millstream_streams::*;
 
 use crate::Model;
-use crate::step::{invalid, is_same_refusal, too_large};
+use crate::outcome::{invalid, is_same_refusal, too_large};
 
 /// The state that results from a log.
 #[derive(Debug, Clone, Default)]

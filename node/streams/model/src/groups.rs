@@ -3,85 +3,10 @@
 use millstream_streams::limits::{AUTOCLAIM_SCAN_FACTOR, COUNT_MAX, DELIVERY_COUNT_MAX};
 use millstream_streams::*;
 
+use crate::budget::Budget;
 use crate::lag::entries_read_after;
+use crate::outcome::Step;
 use crate::state::{Corners, Group, Model, Pending, Stream};
-use crate::step::Step;
-
-/// A limit in bytes, and what was used of it.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Level {
-    /// 0: no limit.
-    max: u64,
-    spent: u64,
-    /// The first element is always returned.
-    started: bool,
-    /// Something did not fit: nothing more is returned.
-    pub(crate) full: bool,
-}
-
-impl Level {
-    /// 0: no limit.
-    pub(crate) fn new(max: u64) -> Level {
-        Level { max, ..Level::default() }
-    }
-
-    fn has_room(&mut self, bytes: u64) -> bool {
-        if self.max > 0 && self.started && bytes > self.max.saturating_sub(self.spent) {
-            self.full = true;
-        }
-        !self.full
-    }
-
-    fn spend(&mut self, bytes: u64) {
-        self.spent += bytes;
-        self.started = true;
-    }
-}
-
-/// The limits of a reply, and that of all replies of a batch.
-pub(crate) struct Budget<'a> {
-    entries: u64,
-    /// 0: no limit.
-    entries_max: u64,
-    own: Level,
-    shared: &'a mut Level,
-    /// The limit in bytes was reached.
-    pub(crate) cut: bool,
-}
-
-impl Budget<'_> {
-    /// 0: no limit.
-    pub(crate) fn new(entries_max: u64, bytes_max: u64, shared: &mut Level) -> Budget<'_> {
-        Budget { entries: 0, entries_max, own: Level::new(bytes_max), shared, cut: false }
-    }
-
-    /// Counts an entry and returns true, unless a limit is reached.
-    pub(crate) fn admit(&mut self, bytes: u64) -> bool {
-        let has_all = self.entries_max > 0 && self.entries == self.entries_max;
-        if has_all || !self.take(bytes) {
-            return false;
-        }
-        self.entries += 1;
-        true
-    }
-
-    /// Counts a row with this name and returns true, unless a limit is reached.
-    pub(crate) fn admit_row(&mut self, name: &str) -> bool {
-        self.take(64 + name.len() as u64)
-    }
-
-    fn take(&mut self, bytes: u64) -> bool {
-        // Reaching the limit of one command does not mean that the limit of the batch is reached.
-        let fits = self.own.has_room(bytes) && self.shared.has_room(bytes);
-        if fits {
-            self.own.spend(bytes);
-            self.shared.spend(bytes);
-        } else {
-            self.cut = true;
-        }
-        fits
-    }
-}
 
 fn packed_len(entry: &Entry) -> u64 {
     entry.fields.packed_len() as u64
@@ -330,7 +255,7 @@ impl Model {
 
         self.corners.reach_if(last_id.is_some_and(|id| id > group.last_id), "4.16 LASTID moved the group");
         group.last_id = group.last_id.max(last_id.unwrap_or_default());
-        // "If < 0 or > now: now."
+        // As in XCLAIM, a delivery time in the future or before 1970 is replaced by the current time.
         let delivered_ms = match *delivery_time {
             DeliveryTime::Now => now_ms,
             DeliveryTime::IdleMs(idle_ms) => now_ms.checked_sub(idle_ms).unwrap_or(now_ms),

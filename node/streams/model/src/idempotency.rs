@@ -15,7 +15,7 @@ pub(crate) fn key_of(idempotency: &Idempotency, fields: &Fields) -> Key {
     }
 }
 
-/// "An iid dies when `id.ms <= now_ms - duration * 1000`."
+/// A key expires when the time in its entry's id is at least the stream's idempotency duration in the past.
 pub(crate) fn is_expired(stream: &Stream, id: EntryId, now_ms: u64) -> bool {
     let duration_ms = u64::from(stream.config.idempotency_duration_s) * 1000;
     now_ms.checked_sub(duration_ms).is_some_and(|limit| id.ms <= limit)

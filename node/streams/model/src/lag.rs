@@ -7,12 +7,12 @@ use crate::state::{Group, Stream};
 
 const ZERO: EntryId = EntryId::MIN;
 
-/// `tombstones_after`: whether entries after `after` may have been deleted.
+/// Whether entries after `after` may have been deleted.
 fn tombstones_after(stream: &Stream, after: EntryId) -> bool {
     stream.length() > 0 && stream.max_deleted_id != ZERO && after <= stream.max_deleted_id
 }
 
-/// `estimate`: the logical position of an id. `None`: unknown.
+/// The number of entries appended up to and including `id`, as Redis estimates it. `None`: unknown.
 fn estimate(stream: &Stream, id: EntryId) -> Option<u64> {
     if stream.entries_added == 0 {
         return Some(0);
@@ -41,7 +41,7 @@ fn estimate(stream: &Stream, id: EntryId) -> Option<u64> {
     None
 }
 
-/// `deliver`: the new value of `entries_read` when `id` is delivered, before the group's position changes.
+/// The new value of `entries_read` when `id` is delivered, before the group's position changes.
 pub(crate) fn entries_read_after(stream: &Stream, group: &Group, id: EntryId) -> Option<u64> {
     assert!(id > group.last_id);
     match group.entries_read {
@@ -54,7 +54,7 @@ pub(crate) fn entries_read_after(stream: &Stream, group: &Group, id: EntryId) ->
     }
 }
 
-/// `lag`. `None`: unknown.
+/// The `lag` of XINFO GROUPS. `None`: unknown.
 pub(crate) fn lag(stream: &Stream, group: &Group) -> Option<u64> {
     if stream.entries_added == 0 || stream.length() == 0 {
         return Some(0);

@@ -14,11 +14,14 @@
 
 #![allow(clippy::unwrap_used, reason = "a model that contradicts itself must not go on")]
 
+mod arguments;
 mod batch;
+mod budget;
 mod cluster;
 mod groups;
 mod idempotency;
 mod lag;
+mod outcome;
 mod pipeline;
 mod queries;
 mod state;

@@ -2,8 +2,8 @@
 
 use millstream_streams::*;
 
+use crate::outcome::{Step, Stop, is_same_refusal};
 use crate::state::Model;
-use crate::step::{Step, Stop, is_same_refusal};
 
 impl Model {
     /// The model does not count what a request examines, so it takes the number of applied requests from the observed

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use millstream_streams::*;
 
-use crate::groups::{Budget, Level};
+use crate::budget::{Budget, ByteLimit};
 use crate::lag::lag;
+use crate::outcome::Step;
 use crate::state::{Group, Model, Pending, Stream};
-use crate::step::Step;
 
 impl Model {
     pub(crate) fn query(&mut self, query: &Query) -> Step<Answer> {
@@ -18,7 +18,7 @@ impl Model {
         answer
     }
 
-    fn answer(&mut self, query: &Query, shared: &mut Level) -> Step<Answer> {
+    fn answer(&mut self, query: &Query, shared: &mut ByteLimit) -> Step<Answer> {
         let mut budget = Budget::new(0, 0, shared);
         Ok(match query {
             Query::Range(range) => self.range(range, &mut budget),
@@ -174,7 +174,7 @@ impl Model {
 
     /// XINFO STREAM FULL.
     pub fn details(&self, stream: &StreamName, count: u32) -> Result<StreamDetails, Refusal> {
-        self.details_within(stream, count, &mut Budget::new(0, 0, &mut Level::default()))
+        self.details_within(stream, count, &mut Budget::new(0, 0, &mut ByteLimit::default()))
     }
 
     /// As [`Model::details`], within the budget: each group, its pending entries, then its consumers with theirs.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use millstream_streams::*;
 
-use crate::groups::Level;
+use crate::budget::ByteLimit;
 
 #[derive(Debug, Clone, Default)]
 pub struct Model {
@@ -17,7 +17,7 @@ pub struct Model {
     /// The expected payloads of the last reply; `None` for a deleted entry.
     pub payloads: Vec<Option<Entry>>,
     /// The limit in bytes of everything that the command, or its whole batch, returns.
-    pub(crate) shared: Level,
+    pub(crate) shared: ByteLimit,
 }
 
 /// How often each rule was applied, by a short description after a number that groups related rules.

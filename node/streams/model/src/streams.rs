@@ -4,8 +4,8 @@ use millstream_streams::limits::ENTRIES_ADDED_MAX;
 use millstream_streams::*;
 
 use crate::idempotency::{expire, is_expired, key_of};
+use crate::outcome::{Step, Stop};
 use crate::state::{Corners, Key, Model, Stream};
-use crate::step::{Step, Stop};
 use crate::trimming;
 
 impl Model {

@@ -1,0 +1,137 @@
+//! Checks the arguments of a command, without regard to the state.
+
+use millstream_streams::limits::*;
+use millstream_streams::*;
+
+use crate::outcome::{invalid, too_large};
+
+/// The refusals that are correct for the command in every state. Empty if its arguments are valid.
+pub(crate) fn check(command: &Command) -> Vec<Refusal> {
+    let mut wrong = Vec::new();
+    let mut require = |holds: bool, refusal: Refusal| {
+        if !holds {
+            wrong.push(refusal);
+        }
+    };
+    let ids_fit = |ids: &[EntryId]| ids.len() <= IDS_MAX;
+    match command {
+        Command::Append(Append { id, trim, idempotency, .. }) => {
+            require(*id != NewId::Explicit(EntryId::MIN), Refusal::IdZero);
+            require(trim.is_none_or(|policy| is_well_formed(&policy)), invalid());
+            require(idempotency.is_none() || *id == NewId::Auto, invalid());
+        }
+        Command::Trim(Trim { policy, .. }) => require(is_well_formed(policy), invalid()),
+        Command::DeleteEntries(DeleteEntries { ids, .. })
+        | Command::Ack(Ack { ids, .. })
+        | Command::AckAndDelete(AckAndDelete { ids, .. }) => {
+            require(!ids.is_empty(), invalid());
+            require(ids_fit(ids), too_large(IDS_MAX as u64));
+        }
+        Command::Nack(Nack { ids, delivery_count, .. }) => {
+            require(!ids.is_empty(), invalid());
+            require(ids_fit(ids), too_large(IDS_MAX as u64));
+            require(delivery_count.unwrap_or(0) <= DELIVERY_COUNT_MAX, too_large(DELIVERY_COUNT_MAX));
+        }
+        Command::Claim(Claim { ids, delivery_count, .. }) => {
+            require(ids_fit(ids), too_large(IDS_MAX as u64));
+            require(delivery_count.unwrap_or(0) <= DELIVERY_COUNT_MAX, too_large(DELIVERY_COUNT_MAX));
+        }
+        Command::AutoClaim(AutoClaim { count, .. }) => {
+            require(*count > 0, invalid());
+            require(*count <= COUNT_MAX, too_large(COUNT_MAX.into()));
+        }
+        Command::ReadGroup(ReadGroup { streams, count, total_max, .. }) => {
+            // MAXCOUNT is not smaller than COUNT.
+            require(*total_max == 0 || count <= total_max, invalid());
+            require(!streams.is_empty(), invalid());
+            require(streams.len() <= GROUP_READ_STREAMS_MAX, too_large(GROUP_READ_STREAMS_MAX as u64));
+            require(*count <= COUNT_MAX, too_large(COUNT_MAX.into()));
+        }
+        Command::SetLastId(SetLastId { entries_added, .. }) => {
+            require(entries_added.unwrap_or(0) <= ENTRIES_ADDED_MAX, too_large(ENTRIES_ADDED_MAX));
+        }
+        Command::ConfigureStream(ConfigureStream {
+            idempotency_duration_s: duration,
+            idempotency_keys_max: keys,
+            retention,
+            ..
+        }) => {
+            require(duration.is_some() || keys.is_some() || retention.is_some(), invalid());
+            require(duration.is_none_or(|duration| duration >= 1), invalid());
+            require(keys.is_none_or(|keys| keys >= 1), invalid());
+            let max_age_ms = retention.and_then(|retention| retention.max_age_ms);
+            require(max_age_ms.is_none_or(|age| age >= 1), invalid());
+            for (value, limit) in [(duration, IDEMPOTENCY_DURATION_S_MAX), (keys, IDEMPOTENCY_KEYS_MAX)] {
+                require(value.is_none_or(|value| value <= limit), too_large(limit.into()));
+                require(value.is_none_or(|value| value <= limit), invalid());
+            }
+        }
+        Command::EnforceRetention(EnforceRetention { streams }) => {
+            require(!streams.is_empty(), invalid());
+            require(streams.len() <= RETENTION_STREAMS_MAX, too_large(RETENTION_STREAMS_MAX as u64));
+        }
+        Command::Batch(Batch { operations, guards, mode }) => {
+            require(!operations.is_empty(), invalid());
+            require(operations.len() <= BATCH_OPERATIONS_MAX, too_large(BATCH_OPERATIONS_MAX as u64));
+            require(guards.len() <= BATCH_GUARDS_MAX, too_large(BATCH_GUARDS_MAX as u64));
+            require(operations.iter().all(may_be_in_batch), invalid());
+            // With `ContinueOnError`, an invalid operation is refused on its own; otherwise it refuses the batch before
+            // anything is applied.
+            if *mode == BatchMode::AllOrNothing {
+                for (operation, number) in operations.iter().zip(0..) {
+                    for refusal in check(operation) {
+                        require(false, Refusal::OperationRefused { operation: number, refusal: Box::new(refusal) });
+                    }
+                }
+            }
+        }
+        Command::Pipeline(Pipeline { requests }) => {
+            require(!requests.is_empty(), invalid());
+            require(requests.len() <= BATCH_OPERATIONS_MAX, too_large(BATCH_OPERATIONS_MAX as u64));
+            require(requests.iter().all(|it| matches!(it, Command::Batch(_)) || may_be_in_batch(it)), invalid());
+        }
+        Command::Query(query) => {
+            if let Query::Read(ReadStreams { streams, count, total_max, .. }) = query {
+                require(*total_max == 0 || count <= total_max, invalid());
+                require(!streams.is_empty(), invalid());
+                require(streams.len() <= READ_STREAMS_MAX, too_large(READ_STREAMS_MAX as u64));
+            }
+            require(count_of(query) <= COUNT_MAX, too_large(COUNT_MAX.into()));
+        }
+        _ => {}
+    }
+    wrong
+}
+
+/// The requested maximum of rows or entries.
+fn count_of(query: &Query) -> u32 {
+    match query {
+        Query::Range(RangeQuery { count, .. })
+        | Query::Read(ReadStreams { count, .. })
+        | Query::Details { count, .. }
+        | Query::Pending(PendingQuery { count, .. })
+        | Query::Groups { count, .. }
+        | Query::Consumers { count, .. } => *count,
+        Query::Stream(_) | Query::Length(_) | Query::PendingSummary { .. } => 0,
+    }
+}
+
+/// LIMIT requires `~`.
+fn is_well_formed(policy: &TrimPolicy) -> bool {
+    policy.approximate || policy.limit.is_none()
+}
+
+/// Commands that only the leader proposes are not allowed in a batch.
+fn may_be_in_batch(command: &Command) -> bool {
+    !matches!(
+        command,
+        Command::Batch(_)
+            | Command::Pipeline(_)
+            | Command::EnforceRetention(_)
+            | Command::OpenSession(_)
+            | Command::CloseSession(_)
+            | Command::CreateCluster(_)
+            | Command::RegisterNode(_)
+            | Command::ChangeUsers(_)
+    )
+}
