@@ -5,8 +5,8 @@ use millstream_proto::admin::v1 as admin;
 use millstream_proto::v1 as pb;
 use prost::Message as _;
 
-use crate::Error;
 use crate::message::Request;
+use crate::{Error, grpc};
 
 mod sealed {
     pub trait Sealed {}
@@ -38,6 +38,32 @@ pub trait Rpc: sealed::Sealed + prost::Message + Clone + Sync + 'static {
     #[doc(hidden)]
     fn wait(&mut self) -> Option<&mut Option<prost_types::Duration>> {
         None
+    }
+}
+
+impl<R: Rpc> Request for R {
+    fn path(&self) -> &'static str {
+        R::PATH
+    }
+
+    fn mutates(&self) -> bool {
+        R::MUTATES
+    }
+
+    fn identity(&mut self) -> Option<&mut Option<pb::RequestIdentity>> {
+        Rpc::identity(self)
+    }
+
+    fn options(&mut self) -> Option<&mut Option<pb::ReadOptions>> {
+        Rpc::options(self)
+    }
+
+    fn wait(&mut self) -> Option<&mut Option<prost_types::Duration>> {
+        Rpc::wait(self)
+    }
+
+    fn body(&self) -> Vec<u8> {
+        grpc::body(self)
     }
 }
 

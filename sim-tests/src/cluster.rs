@@ -33,6 +33,8 @@ use crate::trace::Trace;
 use crate::witness::Witness;
 use crate::workload::{Admin, Load, Observer, Order, OrderResult, Workload};
 
+/// Time limit for the election of a leader.
+pub const ELECTION: Duration = Duration::from_secs(20);
 /// The host of all clients.
 pub const CLIENTS: &str = "clients";
 const OBSERVER: &str = "observer";

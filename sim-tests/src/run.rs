@@ -13,7 +13,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::checks::{self, Violation};
-use crate::cluster::{Cluster, Failure, Life, Setup, failure};
+use crate::cluster::{Cluster, ELECTION, Failure, Life, Setup, failure};
 use crate::entropy::Time;
 use crate::history::Tally;
 use crate::marks::Marks;
@@ -22,8 +22,6 @@ use crate::plan::{EnginePlan, Heal, Plan};
 use crate::scenarios::Scenario;
 use crate::trace::{self, Trace};
 
-/// Time limit for the election of a leader.
-pub const ELECTION: Duration = Duration::from_secs(20);
 /// Time for which clients work before the first fault.
 const PEACE: Duration = Duration::from_secs(2);
 /// Number of operations of each kind that prove progress after the last fault.

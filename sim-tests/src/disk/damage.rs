@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use super::State;
-use super::faults::Area;
+use super::area::Area;
+use super::images::ROOT;
 use super::images::{Inode, SECTOR};
-use super::names::ROOT;
 use crate::entropy::Rng;
 
 /// A sector of a durable file.

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use super::images::Inode;
-use super::names::{ROOT, names};
+use super::images::ROOT;
+use super::names::names;
 use super::{Disk, State};
 
 /// The content after a power loss in which all unsynced changes are lost. Borrowed, so that no copy is needed.

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::area::Area;
 use super::steps::Step;
 
 /// A disk fault. `nth` counts from 1 at the time of the injection.
@@ -65,29 +66,6 @@ impl DiskFault {
     /// Whether the fault changes durable content permanently.
     pub fn is_damage(&self) -> bool {
         matches!(self, Self::FlipBits { .. } | Self::MisdirectWrite { .. } | Self::LoseSectors { .. })
-    }
-}
-
-/// The files that a fault affects, by a directory in their path.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Area {
-    #[default]
-    Anywhere,
-    /// Files below a directory `wal`.
-    Log,
-    /// Files below a directory `state`.
-    State,
-}
-
-impl Area {
-    pub(super) fn holds(self, path: &std::path::Path) -> bool {
-        let below = |name: &str| path.components().any(|component| component.as_os_str() == name);
-        match self {
-            Area::Anywhere => true,
-            Area::Log => below("wal"),
-            Area::State => below("state"),
-        }
     }
 }
 

@@ -9,16 +9,16 @@ use parking_lot::MutexGuard;
 
 use super::damage::elsewhere;
 use super::faults::{Operation, unreadable};
-use super::images::{Images, Inode, Rename, SECTOR, Write};
-use super::names::{ROOT, names};
+use super::images::{Images, Inode, ROOT, Rename, SECTOR, Write};
+use super::names::names;
 use super::steps::{Step, broken, no_room};
 use super::{Disk, State};
 use crate::trace::fingerprint;
 
 /// The disk as seen by one process of the node.
 pub struct SimFs {
-    pub(super) disk: Disk,
-    pub(super) life: u64,
+    disk: Disk,
+    life: u64,
 }
 
 struct SimFile {
@@ -33,6 +33,13 @@ struct FileLock {
     disk: Disk,
     life: u64,
     path: PathBuf,
+}
+
+impl Disk {
+    /// The file system for the node's current process.
+    pub fn mount(&self) -> SimFs {
+        SimFs { disk: self.clone(), life: self.lock().life }
+    }
 }
 
 impl SimFs {

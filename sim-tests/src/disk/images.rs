@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use super::counters::Counters;
 use crate::entropy::Rng;
 
+/// The inode of `/`.
+pub(super) const ROOT: u64 = 0;
+
 /// Bytes that a disk writes atomically.
 pub const SECTOR: usize = 512;
 

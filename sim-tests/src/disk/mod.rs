@@ -18,6 +18,7 @@
 //! The disk does not simulate syncs that report success without an effect, which no program could survive. Its
 //! operations take no time; the tasks that call them sleep instead (`stall.rs`).
 
+mod area;
 mod counters;
 mod damage;
 mod durable;
@@ -41,14 +42,14 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
+pub use self::area::Area;
 pub use self::counters::Counters;
 pub use self::durable::{Durable, DurableName};
-pub use self::faults::{Area, DiskFault};
+pub use self::faults::DiskFault;
 use self::faults::{Injected, Operation};
 pub use self::fs::SimFs;
 pub use self::images::SECTOR;
-use self::images::{Images, Inode};
-use self::names::ROOT;
+use self::images::{Images, Inode, ROOT};
 pub use self::steps::{Faults, Step};
 use self::steps::{PlannedCrash, Progress, Verdict, broken};
 use crate::entropy::Rng;
@@ -204,11 +205,6 @@ impl Disk {
         state.damaged = false;
         state.version += 1;
         state.replacements += 1;
-    }
-
-    /// The file system for the node's current process.
-    pub fn mount(&self) -> SimFs {
-        SimFs { disk: self.clone(), life: self.lock().life }
     }
 
     /// Ends the process: its locks are released and its handles fail. Unsynced data stays readable and unsynced.

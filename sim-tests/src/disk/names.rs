@@ -4,11 +4,8 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use super::State;
-use super::images::{Images, Inode, Names, Rename, Write};
+use super::images::{Images, Inode, Names, ROOT, Rename, Write};
 use super::steps::Step;
-
-/// The inode of `/`.
-pub(super) const ROOT: u64 = 0;
 
 impl State {
     /// Drops inodes that are not open and that no name refers to, including names that a power loss might restore.

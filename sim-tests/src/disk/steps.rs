@@ -6,7 +6,7 @@
 
 use std::io;
 
-use super::faults::Area;
+use super::area::Area;
 
 /// The planned faults. None by default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

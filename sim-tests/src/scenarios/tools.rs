@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use crate::cluster::ELECTION;
 use crate::cluster::{CLIENTS, Cluster, Failure, Life, Setup, failure};
 use crate::net::Links;
-use crate::run::ELECTION;
 use crate::workload::{Order, OrderResult};
 
 /// Time limit for consuming and reading everything.

@@ -26,11 +26,10 @@ mod time;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use millstream_node::world::{Look, Probe};
+use millstream_node::world::Look;
 use parking_lot::{Mutex, MutexGuard};
 
 pub use self::log::{Applied, Committed, Life};
-use self::probe::NodeProbe;
 use self::queries::Queries;
 use self::replay::Replay;
 pub use self::replay::{Commands, Replayed};
@@ -69,14 +68,6 @@ impl Witness {
         let (looks, marks, marks_of) = Default::default();
         let inner = Inner { trace, log, states, looks, marks, marks_of, queries: 0, violation: None };
         Self(Arc::new(Mutex::new(inner)))
-    }
-
-    /// Creates the probe for a new process of a node.
-    pub fn probe(&self, node: &str) -> Arc<dyn Probe> {
-        let mut inner = self.lock();
-        inner.looks.remove(node);
-        inner.log.begin(node);
-        Arc::new(NodeProbe { node: node.to_owned(), witness: self.clone() })
     }
 
     /// The first violation, if there is one. To be called after each step.

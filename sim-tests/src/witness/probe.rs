@@ -1,6 +1,6 @@
 //! The probe that reports the events of a node to the witness.
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use millstream_node::world::{Look, Probe};
@@ -10,9 +10,19 @@ use super::Witness;
 use super::log::Applied;
 
 /// The probe of one process.
-pub(super) struct NodeProbe {
-    pub(super) node: String,
-    pub(super) witness: Witness,
+struct NodeProbe {
+    node: String,
+    witness: Witness,
+}
+
+impl Witness {
+    /// Creates the probe for a new process of a node.
+    pub fn probe(&self, node: &str) -> Arc<dyn Probe> {
+        let mut inner = self.lock();
+        inner.looks.remove(node);
+        inner.log.begin(node);
+        Arc::new(NodeProbe { node: node.to_owned(), witness: self.clone() })
+    }
 }
 
 impl Probe for NodeProbe {

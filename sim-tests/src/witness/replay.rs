@@ -78,8 +78,9 @@ pub(super) fn replay(log: &Committed, states: &States, ask: &mut Ask<'_>) -> Rep
         if !applied.proposal.is_empty() {
             match step(&mut fresh, &mut cluster, index, applied) {
                 Ok(done) => {
-                    if replay.permissions.is_none() {
-                        replay.permissions = permissions::check(index, &cluster, &done).err();
+                    let took_effect = done.done == Done::Now && done.outcome.is_ok();
+                    if took_effect && replay.permissions.is_none() {
+                        replay.permissions = permissions::check(index, &cluster, &done.command).err();
                     }
                     replay.commands.insert(index, done);
                 }

@@ -9,8 +9,6 @@ use super::worker::Worker;
 use super::{IMPATIENT, Stage};
 use crate::history::{Action, Outcome};
 
-/// Time limit of an append.
-pub(super) const PATIENCE: Duration = Duration::from_millis(300);
 /// Pause after an acknowledged append.
 const PAUSE: Duration = Duration::from_millis(50);
 

@@ -9,7 +9,6 @@ use millstream_node::world::Net;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::impatient::PATIENCE;
 use super::perform::{failed, perform};
 use super::resp::RespClient;
 use super::{Stage, Workload};
@@ -19,6 +18,8 @@ use crate::history::{Action, Outcome, PIPELINE_SIGN, Put};
 /// Deadline of calls, and the short deadline of some clients.
 const DEADLINE: Duration = Duration::from_secs(10);
 const HURRY: Duration = Duration::from_millis(1_500);
+/// Time limit of an append by an impatient client.
+const PATIENCE: Duration = Duration::from_millis(300);
 /// Longest pause between two calls during the drain.
 const HASTE: Duration = Duration::from_millis(40);
 /// Interval of the regular pauses of all clients.
