@@ -10,12 +10,12 @@ use futures_util::future::BoxFuture;
 use millstream_proto::v1 as pb;
 use tokio::time::Instant;
 
-use crate::call;
-use crate::endpoints::Endpoints;
+use crate::call::message::Request;
+use crate::call::retry;
+use crate::call::session::Lane;
 use crate::login;
-use crate::message::Request;
-use crate::session::Lane;
-use crate::transport::Pool;
+use crate::transport::endpoints::Endpoints;
+use crate::transport::pool::Pool;
 use crate::types::Response;
 use crate::{Connector, Error, Freshness, Rpc, TcpConnector};
 
@@ -143,7 +143,7 @@ impl Client {
     /// otherwise compile its code again in each program.
     pub(crate) fn call_any(&self, mut request: Box<dyn Request>) -> BoxFuture<'_, Result<Bytes, Error>> {
         Box::pin(async move {
-            let wait = call::wait(&mut *request);
+            let wait = retry::wait(&mut *request);
             let deadline = Instant::now() + self.deadline + wait.unwrap_or_default();
             if let Some(options) = request.options() {
                 *options = Some(self.freshness.into());

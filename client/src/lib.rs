@@ -17,9 +17,8 @@
 //! The library has no global state, starts no threads and uses the clock of tokio. Connections and random numbers come
 //! from [`ClientOptions`], so that a simulation can replace them.
 //!
-//! Modules, from the lowest layer: `backoff`, `keep_alive`, `transport` (one HTTP/2 connection for each address), `grpc` (one
-//! attempt), `endpoints` (which node to call), `session` and `call` (the retry loop). The others contain the typed requests and
-//! results; [`Client::call`] takes the messages of [`proto`] directly.
+//! The source has three folders: `transport` (connections, the choice of a node, and one attempt), `call` (sessions and the
+//! retry loop) and `requests` (the typed requests and results). [`Client::call`] takes the messages of [`proto`] directly.
 
 #![warn(missing_docs)]
 
@@ -34,57 +33,35 @@ macro_rules! mutant {
 #[macro_use]
 extern crate millstream_streams;
 
-mod backoff;
-mod backup;
-mod batch;
 mod call;
 mod client;
-mod cluster;
-mod connect;
-mod deliveries;
-mod describe;
-mod endpoints;
 mod entry_id;
 mod error;
-mod groups;
-mod grpc;
-mod keep_alive;
 mod lock;
 mod login;
-mod message;
-mod pages;
-mod pending;
-mod reads;
 mod requests;
-mod rpc;
-mod session;
-mod settings;
-mod streams;
-#[cfg(feature = "tls")]
-mod tls;
 mod transport;
 mod types;
-mod users;
 
-pub use backup::*;
-pub use batch::*;
+pub use call::rpc::Rpc;
 pub use client::*;
-pub use cluster::*;
-pub use connect::*;
-pub use deliveries::*;
-pub use describe::*;
 pub use entry_id::*;
 pub use error::*;
-pub use groups::*;
 pub use millstream_proto::admin::v1::{GetStatusResponse as NodeStatus, Member, NodeRole, User};
 pub use millstream_proto::v1::{ConsumerInfo, ConsumerPending, ErrorReason};
-pub use pending::*;
-pub use reads::*;
-pub use rpc::Rpc;
-pub use settings::*;
-pub use streams::*;
+pub use requests::backup::*;
+pub use requests::batch::*;
+pub use requests::cluster::*;
+pub use requests::deliveries::*;
+pub use requests::describe::*;
+pub use requests::groups::*;
+pub use requests::pending::*;
+pub use requests::reads::*;
+pub use requests::settings::*;
+pub use requests::streams::*;
+pub use transport::connect::*;
 #[cfg(feature = "tls")]
-pub use tls::*;
+pub use transport::tls::*;
 pub use types::*;
 
 /// The protobuf messages, for [`Client::call`].

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use millstream_proto::v1 as pb;
 
+use super::messages;
 use crate::types::{Response, entry, ms, receipt, removals, to_id, to_ids};
-use crate::{Client, Entry, EntryId, Error, Receipt, References, Removal, requests};
+use crate::{Client, Entry, EntryId, Error, Receipt, References, Removal};
 
 /// Streams to read as a consumer of a group (XREADGROUP).
 #[derive(Debug, Clone, PartialEq)]
@@ -271,7 +272,7 @@ impl Client {
         group: impl Into<String>,
         ids: impl IntoIterator<Item = EntryId>,
     ) -> Result<Acked, Error> {
-        self.send(requests::ack(stream, group, ids)).await
+        self.send(messages::ack(stream, group, ids)).await
     }
 
     /// Acknowledges entries and deletes them from the stream. In a stream or group that does not exist, none is found.

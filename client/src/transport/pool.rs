@@ -17,9 +17,9 @@ use http::Uri;
 use http::uri::{Authority, InvalidUriParts, Parts, PathAndQuery, Scheme};
 use millstream_proto::Yielding;
 
+use super::endpoints::Address;
+use super::keep_alive::KeepAlive;
 use crate::Connector;
-use crate::endpoints::Address;
-use crate::keep_alive::KeepAlive;
 use crate::lock::Mutex;
 
 /// With HTTP/2's default of 64 KiB, a page of entries would need additional round trips.

@@ -6,8 +6,9 @@ use std::time::Duration;
 use futures_util::Stream;
 use millstream_proto::v1 as pb;
 
+use super::pages;
 use crate::types::{Response, bound, entries, id, to_id};
-use crate::{Client, Entry, EntryId, Error, pages};
+use crate::{Client, Entry, EntryId, Error};
 
 /// A range of entries (XRANGE, XREVRANGE).
 #[derive(Debug, Clone, PartialEq)]

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use millstream_proto::v1 as pb;
 
+use super::messages;
 use crate::types::{Response, id, receipt};
-use crate::{Client, ConsumerInfo, EntryId, Error, GroupPosition, Receipt, requests};
+use crate::{Client, ConsumerInfo, EntryId, Error, GroupPosition, Receipt};
 
 /// A group to create (XGROUP CREATE).
 #[derive(Debug, Clone, PartialEq)]
@@ -178,7 +179,7 @@ impl Client {
         position: GroupPosition,
         entries_read: Option<u64>,
     ) -> Result<Receipt, Error> {
-        self.send(requests::set_group_position(stream, group, position, entries_read)).await
+        self.send(messages::set_group_position(stream, group, position, entries_read)).await
     }
 
     /// Removes a group with its pending entries.
@@ -187,7 +188,7 @@ impl Client {
         stream: impl Into<String>,
         group: impl Into<String>,
     ) -> Result<GroupDeleted, Error> {
-        self.send(requests::delete_group(stream, group)).await
+        self.send(messages::delete_group(stream, group)).await
     }
 
     /// Creates a consumer. Reading as a new consumer also creates it.
@@ -197,7 +198,7 @@ impl Client {
         group: impl Into<String>,
         consumer: impl Into<String>,
     ) -> Result<ConsumerCreated, Error> {
-        self.send(requests::create_consumer(stream, group, consumer)).await
+        self.send(messages::create_consumer(stream, group, consumer)).await
     }
 
     /// Removes a consumer and its pending entries. Claim them first if another consumer should process them.
@@ -207,12 +208,12 @@ impl Client {
         group: impl Into<String>,
         consumer: impl Into<String>,
     ) -> Result<ConsumerDeleted, Error> {
-        self.send(requests::delete_consumer(stream, group, consumer)).await
+        self.send(messages::delete_consumer(stream, group, consumer)).await
     }
 
     /// Lists up to 1,000 groups of a stream by name. `page` is the [`GroupPage::next`] of the previous page, or `None`.
     pub async fn list_groups(&self, stream: impl Into<String>, page: Option<Bytes>) -> Result<GroupPage, Error> {
-        self.send(requests::list_groups(stream, page)).await
+        self.send(messages::list_groups(stream, page)).await
     }
 
     /// Lists all groups of a stream by name. The pages are read at different times, so groups created or removed in the
@@ -238,7 +239,7 @@ impl Client {
         group: impl Into<String>,
         page: Option<Bytes>,
     ) -> Result<ConsumerPage, Error> {
-        self.send(requests::list_consumers(stream, group, page)).await
+        self.send(messages::list_consumers(stream, group, page)).await
     }
 
     /// Lists all consumers of a group by name. The pages are read at different times, so consumers created or removed

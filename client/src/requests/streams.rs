@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use millstream_proto::v1 as pb;
 
+use super::messages;
 use crate::types::{Response, id, receipt, removals, to_id, to_ids};
-use crate::{Client, EntryId, Error, Receipt, References, Removal, Trim, requests};
+use crate::{Client, EntryId, Error, Receipt, References, Removal, Trim};
 
 /// An entry to append (XADD).
 #[derive(Debug, Clone, PartialEq)]
@@ -259,7 +260,7 @@ impl Client {
 
     /// Removes old entries. A stream that does not exist is empty.
     pub async fn trim(&self, stream: impl Into<String>, trim: Trim) -> Result<Trimmed, Error> {
-        self.send(requests::trim(stream, trim)).await
+        self.send(messages::trim(stream, trim)).await
     }
 
     /// Sets a stream's last id and counters. Waiting reads are not woken.
@@ -276,7 +277,7 @@ impl Client {
 
     /// Removes a stream with its entries and groups.
     pub async fn delete_stream(&self, stream: impl Into<String>) -> Result<StreamDeleted, Error> {
-        self.send(requests::delete_stream(stream)).await
+        self.send(messages::delete_stream(stream)).await
     }
 
     /// Removes all streams. Sessions are kept.

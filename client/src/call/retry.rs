@@ -11,11 +11,11 @@ use tokio::time::Instant;
 use tonic::Code;
 use tonic_types::StatusExt;
 
-use crate::backoff::Backoff;
-use crate::endpoints::Address;
-use crate::grpc::{self, CallError};
-use crate::message::Request;
-use crate::session::{Lane, Ticket};
+use super::backoff::Backoff;
+use super::message::Request;
+use super::session::{Lane, Ticket};
+use crate::transport::endpoints::Address;
+use crate::transport::grpc::{self, CallError};
 use crate::{Client, Error, Rpc as _};
 
 /// Response metadata in which a follower that forwarded a call names the leader.

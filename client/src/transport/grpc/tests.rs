@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use super::*;
-use crate::transport::Pool;
+use crate::transport::pool::Pool;
 use crate::{BoxedIo, Connector};
 
 const LONG: Duration = Duration::from_secs(60);

@@ -5,8 +5,9 @@ use millstream_proto::admin::v1 as admin;
 use millstream_proto::v1 as pb;
 use prost::Message as _;
 
-use crate::message::Request;
-use crate::{Error, grpc};
+use super::message::Request;
+use crate::Error;
+use crate::transport::grpc;
 
 mod sealed {
     pub trait Sealed {}

@@ -5,8 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use millstream_proto::v1 as pb;
 
+use super::messages;
 use crate::types::{Response, id, ms, receipt, to_id};
-use crate::{Client, EntryId, Error, Receipt, References, requests};
+use crate::{Client, EntryId, Error, Receipt, References};
 
 /// Limits beyond which the oldest entries of a stream are removed, within about a second. All limits that are set
 /// apply; the default has none. Entries that are kept because a group refers to them are checked again after a second,
@@ -150,7 +151,7 @@ impl Client {
         key: impl Into<Bytes>,
         id: EntryId,
     ) -> Result<IdempotencyRecorded, Error> {
-        self.send(requests::record_idempotency(stream, producer, key, id)).await
+        self.send(messages::record_idempotency(stream, producer, key, id)).await
     }
 }
 

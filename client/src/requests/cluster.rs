@@ -7,7 +7,9 @@ use millstream_proto::admin::v1 as admin;
 use prost::Message;
 use tokio::time::Instant;
 
-use crate::{Client, Error, Member, NodeStatus, Rpc, endpoints, rpc};
+use crate::call::rpc;
+use crate::transport::endpoints;
+use crate::{Client, Error, Member, NodeStatus, Rpc};
 
 /// All that a node reports about itself and its cluster. See [`Client::status_report`].
 #[derive(Debug, Clone, Default, PartialEq)]

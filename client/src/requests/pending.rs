@@ -6,8 +6,9 @@ use std::time::Duration;
 use futures_util::Stream;
 use millstream_proto::v1 as pb;
 
+use super::{messages, pages};
 use crate::types::{Response, bound, entries, id, ms, receipt, to_id, to_ids};
-use crate::{Client, ConsumerPending, Entry, EntryId, Error, Receipt, pages, requests};
+use crate::{Client, ConsumerPending, Entry, EntryId, Error, Receipt};
 
 /// Pending entries to claim for a consumer (XCLAIM).
 #[derive(Debug, Clone, PartialEq)]
@@ -288,7 +289,7 @@ impl Client {
         stream: impl Into<String>,
         group: impl Into<String>,
     ) -> Result<PendingSummary, Error> {
-        self.send(requests::get_pending(stream, group)).await
+        self.send(messages::get_pending(stream, group)).await
     }
 
     /// Lists pending entries by id: the first page.

@@ -11,8 +11,8 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE, TE, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use tonic::{Code, Status};
 
-use crate::keep_alive::InProgress;
-use crate::transport::Connection;
+use super::keep_alive::InProgress;
+use super::pool::Connection;
 
 /// Bytes before each message: whether it is compressed, and its length as a big-endian `u32`.
 const PREFIX_BYTES: usize = 5;

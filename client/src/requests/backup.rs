@@ -8,9 +8,9 @@ use millstream_proto::admin::v1::backup_response::Part;
 use prost::Message;
 use tokio::time::Instant;
 
-use crate::backoff::Backoff;
-use crate::call::query_error;
-use crate::grpc::{self, Messages};
+use crate::call::backoff::Backoff;
+use crate::call::retry::query_error;
+use crate::transport::grpc::{self, Messages};
 use crate::{Client, Error};
 
 /// A node that prepares a backup sends a message every second.
@@ -54,7 +54,7 @@ impl Client {
         }
     }
 
-    async fn begin_backup(&self, address: &crate::endpoints::Address) -> Result<Backup, Error> {
+    async fn begin_backup(&self, address: &crate::transport::endpoints::Address) -> Result<Backup, Error> {
         let connection = tokio::time::timeout(self.deadline, self.shared.pool.get(address)).await;
         let connection =
             connection.map_err(|_| Error::Deadline)?.map_err(|message| Error::Unavailable { reason: None, message })?;

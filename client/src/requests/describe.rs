@@ -2,8 +2,9 @@
 
 use millstream_proto::v1 as pb;
 
+use super::messages;
 use crate::types::{Response, entries, entry, id};
-use crate::{Client, Entry, EntryId, Error, StreamConfig, requests};
+use crate::{Client, Entry, EntryId, Error, StreamConfig};
 
 /// The description of a stream (XINFO STREAM).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -188,7 +189,7 @@ fn pending(details: pb::PendingDetails) -> PendingDetails {
 impl Client {
     /// Describes a stream.
     pub async fn get_stream(&self, stream: impl Into<String>) -> Result<StreamInfo, Error> {
-        self.send(requests::get_stream(stream)).await
+        self.send(messages::get_stream(stream)).await
     }
 
     /// Describes a stream with its groups, consumers and pending entries.

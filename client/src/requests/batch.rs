@@ -5,13 +5,14 @@ use millstream_proto::v1 as pb;
 use millstream_proto::v1::batch_operation::Operation as Sent;
 use millstream_proto::v1::batch_result::Result as Received;
 
+use super::messages;
 use crate::types::{Response, receipt};
 use crate::{
     AckAndDelete, Acked, AckedAndDeleted, AllDeleted, Append, Appended, AutoClaim, AutoClaimed, Claim, Claimed, Client,
     ConfigureStream, ConsumerCreated, ConsumerDeleted, ConsumerPage, CreateGroup, DeleteEntries, Delivered,
     EntriesDeleted, EntryId, Error, ErrorReason, GroupDeleted, GroupPage, GroupPosition, IdempotencyRecorded,
     InspectStream, ListPending, Nack, Nacked, PendingPage, PendingSummary, Range, RangePage, Read, ReadGroup, Receipt,
-    SetLastId, StreamConfigured, StreamDeleted, StreamDetails, StreamEntries, StreamInfo, Trim, Trimmed, requests,
+    SetLastId, StreamConfigured, StreamDeleted, StreamDetails, StreamEntries, StreamInfo, Trim, Trimmed,
 };
 
 /// Several operations that are executed as one command of the log: atomically, and stored together. Queries among them
@@ -101,12 +102,12 @@ pub struct Operation(Sent);
 impl Operation {
     /// See [`Client::trim`].
     pub fn trim(stream: impl Into<String>, trim: Trim) -> Self {
-        Self(Sent::Trim(requests::trim(stream, trim)))
+        Self(Sent::Trim(messages::trim(stream, trim)))
     }
 
     /// See [`Client::delete_stream`].
     pub fn delete_stream(stream: impl Into<String>) -> Self {
-        Self(Sent::DeleteStream(requests::delete_stream(stream)))
+        Self(Sent::DeleteStream(messages::delete_stream(stream)))
     }
 
     /// See [`Client::delete_all`].
@@ -121,7 +122,7 @@ impl Operation {
         key: impl Into<Bytes>,
         id: EntryId,
     ) -> Self {
-        Self(Sent::RecordIdempotency(requests::record_idempotency(stream, producer, key, id)))
+        Self(Sent::RecordIdempotency(messages::record_idempotency(stream, producer, key, id)))
     }
 
     /// See [`Client::set_group_position`].
@@ -131,47 +132,47 @@ impl Operation {
         position: GroupPosition,
         entries_read: Option<u64>,
     ) -> Self {
-        Self(Sent::SetGroupPosition(requests::set_group_position(stream, group, position, entries_read)))
+        Self(Sent::SetGroupPosition(messages::set_group_position(stream, group, position, entries_read)))
     }
 
     /// See [`Client::delete_group`].
     pub fn delete_group(stream: impl Into<String>, group: impl Into<String>) -> Self {
-        Self(Sent::DeleteGroup(requests::delete_group(stream, group)))
+        Self(Sent::DeleteGroup(messages::delete_group(stream, group)))
     }
 
     /// See [`Client::create_consumer`].
     pub fn create_consumer(stream: impl Into<String>, group: impl Into<String>, consumer: impl Into<String>) -> Self {
-        Self(Sent::CreateConsumer(requests::create_consumer(stream, group, consumer)))
+        Self(Sent::CreateConsumer(messages::create_consumer(stream, group, consumer)))
     }
 
     /// See [`Client::delete_consumer`].
     pub fn delete_consumer(stream: impl Into<String>, group: impl Into<String>, consumer: impl Into<String>) -> Self {
-        Self(Sent::DeleteConsumer(requests::delete_consumer(stream, group, consumer)))
+        Self(Sent::DeleteConsumer(messages::delete_consumer(stream, group, consumer)))
     }
 
     /// See [`Client::ack`].
     pub fn ack(stream: impl Into<String>, group: impl Into<String>, ids: impl IntoIterator<Item = EntryId>) -> Self {
-        Self(Sent::Ack(requests::ack(stream, group, ids)))
+        Self(Sent::Ack(messages::ack(stream, group, ids)))
     }
 
     /// See [`Client::get_stream`].
     pub fn get_stream(stream: impl Into<String>) -> Self {
-        Self(Sent::GetStream(requests::get_stream(stream)))
+        Self(Sent::GetStream(messages::get_stream(stream)))
     }
 
     /// See [`Client::get_pending`].
     pub fn get_pending(stream: impl Into<String>, group: impl Into<String>) -> Self {
-        Self(Sent::GetPending(requests::get_pending(stream, group)))
+        Self(Sent::GetPending(messages::get_pending(stream, group)))
     }
 
     /// See [`Client::list_groups`].
     pub fn list_groups(stream: impl Into<String>, page: Option<Bytes>) -> Self {
-        Self(Sent::ListGroups(requests::list_groups(stream, page)))
+        Self(Sent::ListGroups(messages::list_groups(stream, page)))
     }
 
     /// See [`Client::list_consumers`].
     pub fn list_consumers(stream: impl Into<String>, group: impl Into<String>, page: Option<Bytes>) -> Self {
-        Self(Sent::ListConsumers(requests::list_consumers(stream, group, page)))
+        Self(Sent::ListConsumers(messages::list_consumers(stream, group, page)))
     }
 }
 

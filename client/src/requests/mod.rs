@@ -1,0 +1,15 @@
+//! The typed requests and their results, with the methods of the client that send them.
+
+pub(crate) mod backup;
+pub(crate) mod batch;
+pub(crate) mod cluster;
+pub(crate) mod deliveries;
+pub(crate) mod describe;
+pub(crate) mod groups;
+mod messages;
+mod pages;
+pub(crate) mod pending;
+pub(crate) mod reads;
+pub(crate) mod settings;
+pub(crate) mod streams;
+mod users;

@@ -1,0 +1,9 @@
+//! Connections to nodes, the choice of a node, and single gRPC calls.
+
+pub(crate) mod connect;
+pub(crate) mod endpoints;
+pub(crate) mod grpc;
+mod keep_alive;
+pub(crate) mod pool;
+#[cfg(feature = "tls")]
+pub(crate) mod tls;
