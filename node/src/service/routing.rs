@@ -1,17 +1,23 @@
-//! Leader routing: commands are executed by the leader, wherever it is, and once each.
+//! Leader routing: sends each command to the leader, which executes it once.
 //!
 //! A command with a request id is sent again under the same id after a lost answer or a change of leaders, until its outcome is
 //! known. The outcome stays unknown only if no leader can be reached for longer than [`Timeouts::outcome`](super::Timeouts). A
 //! command without an id is not sent again once it may have been proposed.
+//!
+//! A command passes through four steps: `route` chooses the request id, `send_with_retries` repeats attempts under that id,
+//! `attempt` limits the time of one attempt, and `send_to_leader` executes the command here or forwards it. For a group read,
+//! `wait_for_entries` and `send_group_read` come between the first two steps.
 
 use std::borrow::Cow;
+use std::ops::ControlFlow;
+use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use millstream_streams::{Command, CreateConsumer, OpenSession, ReadGroup, Refusal, Reply, RequestId};
 use tokio::time::Instant;
 
-use super::sessions::{LEASE_MAX, Lease, Sessions};
+use super::sessions::{BORROW_TIME_MAX, BorrowedSession, Sessions};
 use super::{Error, Result, Service, remote_calls_max};
 use crate::access::Caller;
 use crate::network::{Committed, Execute, PeerError};
@@ -37,16 +43,33 @@ enum Failed {
     Final(Error),
 }
 
-/// A command under way.
-struct Call<'a> {
+/// A command on its way to the leader, with what its attempts have in common.
+struct Routed<'a> {
     execute: Execute<'a>,
-    /// An attempt may have been proposed, and this is why its outcome is unknown.
+    /// Set if an attempt may have been proposed: the reason why its outcome is unknown.
     outcome_unknown: Option<Cow<'static, str>>,
     /// Called when a group read begins to wait.
     on_blocked: &'a (dyn Fn() + Sync),
 }
 
-/// Whether a session of this node cannot be used any more: it has expired, or somebody else has used its id.
+/// How long a group read waits for entries.
+struct Wait<'a, C> {
+    deadline: Instant,
+    /// Resolves when the client ends the wait before the deadline.
+    cancel: Pin<&'a mut C>,
+    /// Whether `cancel` has resolved, after which it must not be polled.
+    is_cancelled: bool,
+    /// Called when the read begins to wait.
+    on_blocked: &'a (dyn Fn() + Sync),
+}
+
+impl<'a, C> Wait<'a, C> {
+    fn new(deadline: Instant, cancel: Pin<&'a mut C>, on_blocked: &'a (dyn Fn() + Sync)) -> Self {
+        Self { deadline, cancel, is_cancelled: false, on_blocked }
+    }
+}
+
+/// Whether a session of this node cannot be used any more: it has expired, or a client has used its id.
 fn ends_session(refusal: &Refusal) -> bool {
     matches!(refusal, Refusal::SessionNotFound { .. } | Refusal::SequenceOutOfWindow { .. })
 }
@@ -64,35 +87,19 @@ impl Service {
         measured.end(self.execute_permitted(request, caller, command).await)
     }
 
-    /// The same, without counting the call.
+    /// Executes a command like [`Service::execute`], but does not count it in the metrics.
     pub(super) async fn execute_permitted(
         &self,
         request: Option<RequestId>,
         caller: &Caller,
         command: &Command,
     ) -> Result<Committed> {
-        // Here and below, rare branches are boxed. The future of every command would otherwise be as large as theirs.
-        if let Command::ReadGroup(_) = command {
-            let call = self.route(request, caller, command, Instant::now(), std::future::pending(), &|| {});
-            return Box::pin(call).await?.ok_or(NO_OUTCOME);
-        }
-        command.check()?;
-        let mut renewed = None;
-        loop {
-            let lease = self.lease(request).await?;
-            let request = lease.as_ref().map(|lease| lease.request).or(request);
-            let mut call = Call::new(request, command, renewed.as_ref().unwrap_or(caller).users_at);
-            match (self.repeat(&mut call, Instant::now()).await, lease) {
-                // A change of the users depends on what they were, so the caller repeats it.
-                (Err(Error::Refused(Refusal::UsersChanged { changed_at })), _)
-                    if !matches!(command, Command::ChangeUsers(_)) =>
-                {
-                    renewed = Some(Box::pin(self.renewed(caller, changed_at, command)).await?);
-                }
-                (Err(Error::Refused(refusal)), Some(lease)) if ends_session(&refusal) => lease.lose(),
-                (result, _) => return result?.ok_or(NO_OUTCOME),
-            }
-        }
+        let mut never = std::future::pending();
+        let wait = match command {
+            Command::ReadGroup(_) => Some(Wait::new(Instant::now(), Pin::new(&mut never), &|| {})),
+            _ => None,
+        };
+        self.route(request, caller, command, wait).await?.ok_or(NO_OUTCOME)
     }
 
     /// Delivers entries of a group, and waits for the first until `deadline` or until `cancel` resolves; calls `on_blocked`
@@ -111,71 +118,100 @@ impl Service {
             measured.waits();
             on_blocked();
         };
-        let result = self.route(request, caller, &read.into(), deadline, cancel, &on_blocked).await;
+        let cancel = pin!(cancel);
+        let wait = Wait::new(deadline, cancel, &on_blocked);
+        let result = self.route(request, caller, &read.into(), Some(wait)).await;
         measured.end(result)
     }
 
+    /// Gives a command a request id if it has none, and executes it. The command starts again, with a new id if it was given
+    /// one here, after an outcome that had no effect and that the client need not see. Only group reads have a `wait`.
     async fn route(
         &self,
         request: Option<RequestId>,
         caller: &Caller,
         command: &Command,
-        deadline: Instant,
-        cancel: impl Future<Output = ()>,
-        on_blocked: &(dyn Fn() + Sync),
+        mut wait: Option<Wait<'_, impl Future<Output = ()>>>,
     ) -> Result<Option<Committed>> {
         command.check()?;
-        let mut cancel = std::pin::pin!(cancel);
-        let mut call = Call { on_blocked, ..Call::new(request, command, caller.users_at) };
-        let mut may_wait = true;
+        let mut users_at = caller.users_at;
         loop {
-            let lease = self.lease(request).await?;
-            call.execute.request = lease.as_ref().map(|lease| lease.request).or(request);
-            call.outcome_unknown = None;
-            let until = if lease.is_some() { deadline.min(Instant::now() + LEASE_MAX) } else { deadline };
-            let mut result = None;
-            if may_wait {
-                tokio::select! {
-                    biased;
-                    found = self.settle(&mut call, until) => result = Some(found),
-                    () = &mut cancel => may_wait = false,
+            let session = self.borrow_session(request).await?;
+            let request = session.as_ref().map(|session| session.request).or(request);
+            // Here and below, rare branches are boxed. The future of every command would otherwise be as large as theirs.
+            let result = match &mut wait {
+                None => self.send_with_retries(&mut Routed::new(request, command, users_at), Instant::now()).await,
+                Some(wait) => {
+                    let read = Routed { on_blocked: wait.on_blocked, ..Routed::new(request, command, users_at) };
+                    match Box::pin(self.wait_for_entries(read, wait, session.is_some())).await {
+                        ControlFlow::Break(result) => result,
+                        ControlFlow::Continue(()) => continue,
+                    }
                 }
-            }
-            let result = match result {
-                Some(result) => result,
-                // An attempt may be delivering. Under the same request id, its delivery is the answer to this one.
-                None => Box::pin(self.settle(&mut call, Instant::now())).await,
             };
-            let lease_ended = may_wait && (until..deadline).contains(&Instant::now());
-            match (result, lease) {
-                (Err(Error::Refused(Refusal::UsersChanged { changed_at })), _) => {
-                    call.execute.users_at = Box::pin(self.renewed(caller, changed_at, command)).await?.users_at;
+            match (result, session) {
+                // A change of the users depends on what they were, so the caller repeats it.
+                (Err(Error::Refused(Refusal::UsersChanged { changed_at })), _)
+                    if !matches!(command, Command::ChangeUsers(_)) =>
+                {
+                    users_at = Box::pin(self.renewed(caller, changed_at, command)).await?.users_at;
                 }
-                (Err(Error::Refused(refusal)), Some(lease)) if ends_session(&refusal) => lease.lose(),
-                (Ok(None), Some(_)) if may_wait && until < deadline => {}
-                (Ok(committed), Some(_)) if lease_ended && delivers_nothing(&committed) => {}
+                (Err(Error::Refused(refusal)), Some(session)) if ends_session(&refusal) => session.discard(),
                 (result, _) => return result,
             }
         }
     }
 
-    /// A session for one command, if it needs one; opens one if none is idle.
-    async fn lease(&self, request: Option<RequestId>) -> Result<Option<Lease>> {
+    /// Executes a group read under one request id. Returns `Continue` if the read found no entries and must continue its wait
+    /// under another id, because a borrowed session would expire before the deadline.
+    async fn wait_for_entries(
+        &self,
+        mut read: Routed<'_>,
+        wait: &mut Wait<'_, impl Future<Output = ()>>,
+        is_session_borrowed: bool,
+    ) -> ControlFlow<Result<Option<Committed>>> {
+        let deadline = wait.deadline;
+        let until = if is_session_borrowed { deadline.min(Instant::now() + BORROW_TIME_MAX) } else { deadline };
+        let finished = if wait.is_cancelled {
+            None
+        } else {
+            tokio::select! {
+                biased;
+                result = self.send_group_read(&mut read, until) => Some(result),
+                () = &mut wait.cancel => None,
+            }
+        };
+        let Some(result) = finished else {
+            wait.is_cancelled = true;
+            // An earlier attempt may be delivering entries. A read with the same request id returns that delivery.
+            return ControlFlow::Break(Box::pin(self.send_group_read(&mut read, Instant::now())).await);
+        };
+        match &result {
+            Ok(None) if until < deadline => ControlFlow::Continue(()),
+            Ok(committed) if delivers_nothing(committed) && (until..deadline).contains(&Instant::now()) => {
+                ControlFlow::Continue(())
+            }
+            _ => ControlFlow::Break(result),
+        }
+    }
+
+    /// Borrows a session for a command without a request id. Opens a session if none is idle.
+    async fn borrow_session(&self, request: Option<RequestId>) -> Result<Option<BorrowedSession>> {
         let Some(sessions) = self.sessions.as_ref().filter(|_| request.is_none()) else { return Ok(None) };
         match sessions.take() {
-            Some(lease) => Ok(Some(lease)),
+            Some(session) => Ok(Some(session)),
             None => Box::pin(self.open_session(sessions)).await.map(Some),
         }
     }
 
-    async fn open_session(&self, sessions: &Sessions) -> Result<Lease> {
+    async fn open_session(&self, sessions: &Sessions) -> Result<BorrowedSession> {
         let command = OpenSession { owner: Some(String::new()) }.into();
-        match self.repeat(&mut Call::new(None, &command, 0), Instant::now()).await {
+        match self.send_with_retries(&mut Routed::new(None, &command, 0), Instant::now()).await {
             Ok(Some(Committed { outcome: Ok(Reply::SessionOpened(opened)), .. })) => {
                 Ok(sessions.opened(opened.session))
             }
             Ok(_) => Err(Error::Internal("the reply does not fit the command")),
-            // The client's command was not proposed, and a session too many expires.
+            // The client's command was not proposed, and an unused session expires.
             Err(Error::Unavailable(Unavailable::CommitUnknown(_))) if self.replica.makes_progress() => {
                 Err(Unavailable::Overloaded { limit: self.limits.proposals_max as u64 }.into())
             }
@@ -184,18 +220,18 @@ impl Service {
         }
     }
 
-    /// Executes a command, and makes sure that an answer without entries stays true. A group read that finds nothing is not on
-    /// record: if an earlier attempt was lost and arrives late, it could still deliver, and no client would receive the
-    /// entries. So after a lost attempt, another command uses up the request id before the empty answer is returned.
-    async fn settle(&self, call: &mut Call<'_>, until: Instant) -> Result<Option<Committed>> {
-        let result = self.repeat(call, until).await;
-        let command = replacement(call.execute.command).filter(|_| call.execute.request.is_some());
+    /// Sends a group read, and ensures that an empty result stays true. Sessions do not record a read that finds nothing, so
+    /// a lost attempt that arrives late could still deliver entries, which no client would receive. After a lost attempt,
+    /// another command therefore uses up the request id before the empty result is returned.
+    async fn send_group_read(&self, routed: &mut Routed<'_>, until: Instant) -> Result<Option<Committed>> {
+        let result = self.send_with_retries(routed, until).await;
+        let command = replacement(routed.execute.command).filter(|_| routed.execute.request.is_some());
         let Some(command) = command else { return result };
-        let is_on_record = match &result {
+        let is_recorded = match &result {
             Ok(committed) => !delivers_nothing(committed),
             Err(Error::Refused(Refusal::SequenceReused { .. })) => {
                 // Either an earlier call for this request has used up the id, or the client has used it for another command.
-                return match Box::pin(self.repeat(&mut call.with(&command), Instant::now())).await {
+                return match Box::pin(self.send_with_retries(&mut routed.with(&command), Instant::now())).await {
                     Err(Error::Refused(Refusal::SequenceReused { .. })) => result,
                     Ok(_) | Err(Error::Refused(_)) => Ok(None),
                     Err(error) => Err(error),
@@ -206,12 +242,14 @@ impl Service {
             Err(Error::Refused(_)) => false,
             Err(_) => return result,
         };
-        if call.outcome_unknown.is_none() || is_on_record || millstream_streams::mutant!(LateDeliveryNotRuledOut) {
+        if routed.outcome_unknown.is_none() || is_recorded || millstream_streams::mutant!(LateDeliveryNotRuledOut) {
             return result;
         }
-        match Box::pin(self.repeat(&mut call.with(&command), Instant::now())).await {
-            // The late attempt was first, and its delivery is on record.
-            Err(Error::Refused(Refusal::SequenceReused { .. })) => Box::pin(self.repeat(call, Instant::now())).await,
+        match Box::pin(self.send_with_retries(&mut routed.with(&command), Instant::now())).await {
+            // The late attempt was first, and its delivery is recorded.
+            Err(Error::Refused(Refusal::SequenceReused { .. })) => {
+                Box::pin(self.send_with_retries(routed, Instant::now())).await
+            }
             Ok(_) | Err(Error::Refused(_)) => {
                 self.replica.mark("late_delivery_ruled_out");
                 result
@@ -222,18 +260,18 @@ impl Service {
 
     /// Sends a command to the leader until its outcome is known; a group read waits for entries until `until`. Gives up after
     /// the service's timeouts.
-    async fn repeat(&self, call: &mut Call<'_>, until: Instant) -> Result<Option<Committed>> {
+    async fn send_with_retries(&self, routed: &mut Routed<'_>, until: Instant) -> Result<Option<Committed>> {
         let mut pause = PAUSE_MIN;
-        // No leader has had the command since then.
+        // The timeouts count from the last time at which a leader had the command.
         let mut idle_since = Instant::now();
         loop {
             // Subscribed before the attempt, so that a change during it ends the pause.
             let leadership_changed = self.replica.leadership_changed();
             let answer_by = until.max(idle_since) + self.timeouts.answer;
             let was_accepted = AtomicBool::new(false);
-            let failed = match self.attempt_until(call, until, answer_by, &was_accepted).await {
+            let failed = match self.attempt(routed, until, answer_by, &was_accepted).await {
                 Ok(committed) => {
-                    if call.outcome_unknown.is_some() {
+                    if routed.outcome_unknown.is_some() {
                         self.replica.mark("asked_again");
                     }
                     return Ok(committed);
@@ -244,29 +282,22 @@ impl Service {
                 (idle_since, pause) = (Instant::now(), PAUSE_MIN);
             }
             let error = match failed {
-                Failed::Final(Error::Refused(refusal)) => {
-                    let is_open = leaves_outcome_open(&refusal, call.execute.command);
-                    return Err(match call.outcome_unknown.take_if(|_| is_open) {
-                        Some(problem) => unknown(problem),
-                        None => refusal.into(),
-                    });
-                }
-                Failed::Final(error) => return Err(call.outcome_unknown.take().map_or(error, unknown)),
+                Failed::Final(error) => return Err(routed.final_error(error)),
                 Failed::NotProposed(unavailable) => unavailable.into(),
-                Failed::OutcomeUnknown(problem) if !call.may_repeat() => return Err(unknown(problem)),
+                Failed::OutcomeUnknown(problem) if !routed.may_repeat() => return Err(unknown(problem)),
                 Failed::OutcomeUnknown(problem) => {
                     // A client that repeats calls itself limits the time for an answer, and only the rest is limited here.
-                    if call.outcome_unknown.is_none() && self.sessions.is_none() {
+                    if routed.outcome_unknown.is_none() && self.sessions.is_none() {
                         idle_since = Instant::now();
                     }
-                    call.outcome_unknown = Some(problem.clone().into());
+                    routed.outcome_unknown = Some(problem.clone().into());
                     if millstream_streams::mutant!(RespRenumbers) {
-                        call.execute.request = None;
+                        routed.execute.request = None;
                     }
                     unknown(problem)
                 }
             };
-            let timeout = if call.outcome_unknown.is_some() { self.timeouts.outcome } else { self.timeouts.leader };
+            let timeout = if routed.outcome_unknown.is_some() { self.timeouts.outcome } else { self.timeouts.leader };
             let end = match error {
                 // The command has waited in the leader's queue, and would start again at its end.
                 Error::Unavailable(Unavailable::Overloaded { .. }) => idle_since + timeout / 2,
@@ -276,13 +307,13 @@ impl Service {
                 if millstream_streams::mutant!(RespLostMeansNothing) {
                     return Err(Unavailable::NoLeader.into());
                 }
-                return Err(call.outcome_unknown.take().map_or(error, unknown));
+                return Err(routed.final_error(error));
             }
             tokio::select! {
                 () = tokio::time::sleep_until((Instant::now() + pause).min(end)) => {}
                 () = leadership_changed => {
                     if millstream_streams::mutant!(RespRenumbersForNextLeader) {
-                        call.execute.request = None;
+                        routed.execute.request = None;
                     }
                 }
             }
@@ -290,32 +321,32 @@ impl Service {
         }
     }
 
-    /// One attempt. It ends at `answer_by`, or later if the command was proposed on this node and the node still commits
+    /// Makes one attempt. It ends at `answer_by`, or later if the command was proposed on this node and the node still commits
     /// commands: then the outcome will be known.
-    async fn attempt_until(
+    async fn attempt(
         &self,
-        call: &mut Call<'_>,
+        routed: &mut Routed<'_>,
         until: Instant,
         answer_by: Instant,
         was_accepted: &AtomicBool,
     ) -> std::result::Result<Option<Committed>, Failed> {
         let now = Instant::now();
-        call.execute.wait = until.saturating_duration_since(now);
+        routed.execute.wait = until.saturating_duration_since(now);
         let leadership = self.replica.leadership();
         let is_here = matches!(leadership, Leadership::Leader { .. });
         // The rest of the time is for the commit, of which another leader needs more.
         let time = answer_by.saturating_duration_since(now);
         let queue_timeout = if is_here { time / 4 * 3 } else { time / 2 };
-        call.execute.queue_timeout = Some(queue_timeout).filter(|_| !self.timeouts.leader.is_zero());
+        routed.execute.queue_timeout = Some(queue_timeout).filter(|_| !self.timeouts.leader.is_zero());
         let on_blocked = || {
             was_accepted.store(true, Ordering::Relaxed);
-            (call.on_blocked)();
+            (routed.on_blocked)();
         };
         // If the caller drops this future, the attempt may still be proposed.
-        let before = call.outcome_unknown.replace("the call was cancelled".into());
+        let before = routed.outcome_unknown.replace("the call was cancelled".into());
         let mut end = answer_by;
         let result = {
-            let mut attempt = std::pin::pin!(self.attempt(call.execute, leadership, &on_blocked));
+            let mut attempt = pin!(self.send_to_leader(routed.execute, leadership, &on_blocked));
             loop {
                 match tokio::time::timeout_at(end, &mut attempt).await {
                     Ok(result) => break result,
@@ -324,12 +355,12 @@ impl Service {
                 }
             }
         };
-        call.outcome_unknown = before;
+        routed.outcome_unknown = before;
         result
     }
 
     /// Executes the command here if this node leads, or else sends it to the leader.
-    async fn attempt(
+    async fn send_to_leader(
         &self,
         execute: Execute<'_>,
         leadership: Leadership,
@@ -374,8 +405,8 @@ impl Service {
     }
 }
 
-impl<'a> Call<'a> {
-    /// A call that does not wait.
+impl<'a> Routed<'a> {
+    /// Creates a command that does not wait for entries.
     fn new(request: Option<RequestId>, command: &'a Command, users_at: u64) -> Self {
         Self { execute: Execute::new(request, command, users_at), outcome_unknown: None, on_blocked: &|| {} }
     }
@@ -386,10 +417,19 @@ impl<'a> Call<'a> {
         self.execute.request.is_some() || matches!(self.execute.command, Command::OpenSession(_))
     }
 
-    /// Another command under the same request id.
-    fn with<'b>(&'b self, command: &'b Command) -> Call<'b> {
+    /// Returns the error for the client after the last attempt has failed with `error`. An earlier attempt with an unknown
+    /// outcome takes precedence, unless `error` is a refusal that proves that the attempt had no effect.
+    fn final_error(&mut self, error: Error) -> Error {
+        match &error {
+            Error::Refused(refusal) if !leaves_outcome_open(refusal, self.execute.command) => error,
+            _ => self.outcome_unknown.take().map_or(error, unknown),
+        }
+    }
+
+    /// Returns another command with the same request id.
+    fn with<'b>(&'b self, command: &'b Command) -> Routed<'b> {
         let execute = Execute::new(self.execute.request, command, self.execute.users_at);
-        Call { outcome_unknown: self.outcome_unknown.clone(), execute, on_blocked: &|| {} }
+        Routed { outcome_unknown: self.outcome_unknown.clone(), execute, on_blocked: &|| {} }
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 /// A session that was idle for longer is not used again: it may have expired.
 const IDLE_MAX: Duration = Duration::from_millis(SESSION_IDLE_MS_MAX / 2);
 /// A group read that waits for longer continues in another session, as this one would expire.
-pub(super) const LEASE_MAX: Duration = Duration::from_millis(SESSION_IDLE_MS_MAX / 4);
+pub(super) const BORROW_TIME_MAX: Duration = Duration::from_millis(SESSION_IDLE_MS_MAX / 4);
 
 #[derive(Debug)]
 struct Idle {
@@ -27,19 +27,19 @@ struct Idle {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sessions(Arc<Mutex<Vec<Idle>>>);
 
-/// The use of a session for one command. Dropping it returns the session to the pool; the number is never used again, whatever
+/// A session that one command uses. Dropping it returns the session to the pool; the number is never used again, whatever
 /// the outcome of the command.
 #[derive(Debug)]
-pub(super) struct Lease {
+pub(super) struct BorrowedSession {
     sessions: Sessions,
     taken: Instant,
     pub(super) request: RequestId,
-    is_lost: bool,
+    is_discarded: bool,
 }
 
 impl Sessions {
-    /// The session that was used last; `None`: another must be opened.
-    pub(super) fn take(&self) -> Option<Lease> {
+    /// Borrows the session that was used last. Returns `None` if a new one must be opened.
+    pub(super) fn take(&self) -> Option<BorrowedSession> {
         let mut idle = self.idle();
         let newest = idle.pop().filter(|newest| newest.since.elapsed() < IDLE_MAX);
         let Some(Idle { session, next, since }) = newest else {
@@ -51,17 +51,17 @@ impl Sessions {
             idle.push(Idle { session, next, since });
         }
         drop(idle);
-        Some(self.lease(session, next))
+        Some(self.lend(session, next))
     }
 
-    /// A session that was just opened.
-    pub(super) fn opened(&self, session: u64) -> Lease {
-        self.lease(session, 1)
+    /// Adds a session that was just opened, and borrows it.
+    pub(super) fn opened(&self, session: u64) -> BorrowedSession {
+        self.lend(session, 1)
     }
 
-    fn lease(&self, session: u64, sequence: u64) -> Lease {
+    fn lend(&self, session: u64, sequence: u64) -> BorrowedSession {
         let request = RequestId { session, sequence, completed_below: sequence };
-        Lease { sessions: self.clone(), taken: Instant::now(), request, is_lost: false }
+        BorrowedSession { sessions: self.clone(), taken: Instant::now(), request, is_discarded: false }
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<Idle>> {
@@ -69,16 +69,16 @@ impl Sessions {
     }
 }
 
-impl Lease {
+impl BorrowedSession {
     /// Does not return the session to the pool, as it has expired.
-    pub(super) fn lose(mut self) {
-        self.is_lost = true;
+    pub(super) fn discard(mut self) {
+        self.is_discarded = true;
     }
 }
 
-impl Drop for Lease {
+impl Drop for BorrowedSession {
     fn drop(&mut self) {
-        if !self.is_lost {
+        if !self.is_discarded {
             let RequestId { session, sequence, .. } = self.request;
             // A group read may only have waited: then the session has been idle since it was taken.
             self.sessions.idle().push(Idle { session, next: sequence + 1, since: self.taken });
@@ -94,22 +94,22 @@ mod tests {
     async fn a_session_has_one_command_at_a_time_and_numbers_are_not_used_twice() {
         let sessions = Sessions::default();
         assert!(sessions.take().is_none());
-        let lease = sessions.opened(7);
-        assert_eq!(lease.request, RequestId { session: 7, sequence: 1, completed_below: 1 });
+        let borrowed = sessions.opened(7);
+        assert_eq!(borrowed.request, RequestId { session: 7, sequence: 1, completed_below: 1 });
         assert!(sessions.take().is_none(), "it is in use");
-        drop(lease);
-        let lease = sessions.take().expect("given back");
-        assert_eq!(lease.request, RequestId { session: 7, sequence: 2, completed_below: 2 });
-        lease.lose();
-        assert!(sessions.take().is_none(), "lost");
+        drop(borrowed);
+        let borrowed = sessions.take().expect("given back");
+        assert_eq!(borrowed.request, RequestId { session: 7, sequence: 2, completed_below: 2 });
+        borrowed.discard();
+        assert!(sessions.take().is_none(), "discarded");
 
         drop(sessions.opened(8));
         let waited = sessions.opened(10);
         tokio::time::advance(IDLE_MAX).await;
         drop(waited);
-        assert!(sessions.take().is_none(), "nothing was done in it for as long");
+        assert!(sessions.take().is_none(), "the session was idle during the wait");
         drop(sessions.opened(9));
-        assert_eq!(sessions.take().map(|lease| lease.request.session), Some(9));
+        assert_eq!(sessions.take().map(|borrowed| borrowed.request.session), Some(9));
         tokio::time::advance(IDLE_MAX).await;
         assert!(sessions.take().is_none(), "both are too old");
     }
