@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::State;
 use super::area::Area;
-use super::images::ROOT;
-use super::images::{Inode, SECTOR};
+use super::images::{Inode, ROOT, SECTOR};
 use crate::entropy::Rng;
 
 /// A sector of a durable file.

@@ -2,8 +2,7 @@
 
 use std::path::Path;
 
-use super::images::Inode;
-use super::images::ROOT;
+use super::images::{Inode, ROOT};
 use super::names::names;
 use super::{Disk, State};
 

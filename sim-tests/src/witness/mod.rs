@@ -11,6 +11,7 @@
 //! Entries that no node has applied are not checked here. The [`invariants`](crate::invariants) check logs on disks.
 
 mod canonical;
+mod coverage;
 mod log;
 mod order;
 mod permissions;
@@ -29,6 +30,8 @@ use std::sync::{Arc, Weak};
 use millstream_node::world::Look;
 use parking_lot::{Mutex, MutexGuard};
 
+use self::coverage::AFTER_RESTART;
+pub use self::coverage::marks;
 pub use self::log::{Applied, Committed, Life};
 use self::queries::Queries;
 use self::replay::Replay;
@@ -52,14 +55,6 @@ struct Inner {
     queries: u64,
     violation: Option<Violation>,
 }
-
-/// All marks of nodes and probes, with their descriptions.
-pub fn marks() -> BTreeMap<&'static str, &'static str> {
-    millstream_node::world::MARKS.into_iter().chain(probe::MARKS).chain([AFTER_RESTART]).collect()
-}
-
-const AFTER_RESTART: (&str, &str) =
-    ("dedup_hit_after_restart", "a session answered from a record that the node had read from its store");
 
 impl Witness {
     /// Applied entries are also traced.

@@ -4,9 +4,10 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use millstream_node::world::{Look, Probe};
-use millstream_streams::{Blocks, Outcome, Refusal, Reply, State};
+use millstream_streams::{Blocks, Outcome, State};
 
 use super::Witness;
+use super::coverage::mark_outcome;
 use super::log::Applied;
 
 /// The probe of one process.
@@ -31,7 +32,7 @@ impl Probe for NodeProbe {
             self.mark("dedup_hit");
         }
         if let Some(outcome) = outcome {
-            noteworthy(outcome, &mut |mark| self.mark(mark));
+            mark_outcome(outcome, &mut |mark| self.mark(mark));
         }
         let applied = Applied { term, proposal: Bytes::copy_from_slice(proposal), outcome: outcome.cloned(), repeated };
         let mut inner = self.witness.lock();
@@ -71,31 +72,3 @@ impl Probe for NodeProbe {
         self.witness.lock().mark(&self.node, name);
     }
 }
-
-/// Sets the marks that follow from an outcome.
-fn noteworthy(outcome: &Outcome, mark: &mut impl FnMut(&'static str)) {
-    match outcome {
-        Err(Refusal::SessionNotFound { .. } | Refusal::SequenceOutOfWindow { .. } | Refusal::SequenceReused { .. }) => {
-            mark("session_refused");
-        }
-        Err(Refusal::OperationRefused { .. }) => mark("batch_undone"),
-        Err(Refusal::GuardFailed { .. }) => mark("guard_failed"),
-        Ok(Reply::Claimed(claimed)) if !claimed.ids.is_empty() => mark("claim_took"),
-        Ok(Reply::AutoClaimed(claimed)) if !claimed.ids.is_empty() => mark("claim_took"),
-        Ok(Reply::Appended(appended)) if appended.duplicate => mark("idempotency_hit"),
-        Ok(Reply::RetentionEnforced(enforced)) if 0 < enforced.trimmed => mark("retention_trimmed"),
-        Ok(Reply::Batched(batched)) => batched.results.iter().for_each(|outcome| noteworthy(outcome, mark)),
-        _ => {}
-    }
-}
-
-/// The marks that [`NodeProbe`] sets in addition to those of the node.
-pub(super) const MARKS: [(&str, &str); 7] = [
-    ("batch_undone", "a batch was refused as a whole because of one operation"),
-    ("claim_took", "a claim moved entries to another consumer"),
-    ("dedup_hit", "a session answered a repeated request from its record"),
-    ("guard_failed", "a batch was refused because its guard did not hold"),
-    ("idempotency_hit", "an append was found to have been done before, by its idempotency key"),
-    ("retention_trimmed", "retention removed entries"),
-    ("session_refused", "a request was refused because of its session or sequence number"),
-];

@@ -1,0 +1,41 @@
+//! The marks that the witness adds to those of the nodes.
+
+use std::collections::BTreeMap;
+
+use millstream_streams::{Outcome, Refusal, Reply};
+
+/// All marks of nodes and probes, with their descriptions.
+pub fn marks() -> BTreeMap<&'static str, &'static str> {
+    millstream_node::world::MARKS.into_iter().chain(MARKS).chain([AFTER_RESTART]).collect()
+}
+
+pub(super) const AFTER_RESTART: (&str, &str) =
+    ("dedup_hit_after_restart", "a session answered from a record that the node had read from its store");
+
+/// Sets the marks that follow from an outcome.
+pub(super) fn mark_outcome(outcome: &Outcome, mark: &mut impl FnMut(&'static str)) {
+    match outcome {
+        Err(Refusal::SessionNotFound { .. } | Refusal::SequenceOutOfWindow { .. } | Refusal::SequenceReused { .. }) => {
+            mark("session_refused");
+        }
+        Err(Refusal::OperationRefused { .. }) => mark("batch_undone"),
+        Err(Refusal::GuardFailed { .. }) => mark("guard_failed"),
+        Ok(Reply::Claimed(claimed)) if !claimed.ids.is_empty() => mark("claim_took"),
+        Ok(Reply::AutoClaimed(claimed)) if !claimed.ids.is_empty() => mark("claim_took"),
+        Ok(Reply::Appended(appended)) if appended.duplicate => mark("idempotency_hit"),
+        Ok(Reply::RetentionEnforced(enforced)) if 0 < enforced.trimmed => mark("retention_trimmed"),
+        Ok(Reply::Batched(batched)) => batched.results.iter().for_each(|outcome| mark_outcome(outcome, mark)),
+        _ => {}
+    }
+}
+
+/// The marks that a probe sets in addition to those of the node.
+const MARKS: [(&str, &str); 7] = [
+    ("batch_undone", "a batch was refused as a whole because of one operation"),
+    ("claim_took", "a claim moved entries to another consumer"),
+    ("dedup_hit", "a session answered a repeated request from its record"),
+    ("guard_failed", "a batch was refused because its guard did not hold"),
+    ("idempotency_hit", "an append was found to have been done before, by its idempotency key"),
+    ("retention_trimmed", "retention removed entries"),
+    ("session_refused", "a request was refused because of its session or sequence number"),
+];
