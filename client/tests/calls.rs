@@ -96,8 +96,8 @@ async fn a_lost_batch_is_asked_for_again_under_the_same_number() {
 #[tokio::test(start_paused = true)]
 async fn a_guard_that_does_not_hold_is_a_refusal_with_its_facts() {
     let cluster = Cluster::new(&["a:1"]);
-    let facts: &[_] = &[("guard", "0"), ("last_change_index", "9")];
-    cluster.script("a:1", "batch", [Step::Refuse(ErrorReason::GuardFailed, facts)]);
+    let details: &[_] = &[("guard", "0"), ("last_change_index", "9")];
+    cluster.script("a:1", "batch", [Step::Refuse(ErrorReason::GuardFailed, details)]);
     let batch = Batch::new().unchanged("orders", 5).add(Operation::delete_stream("orders"));
     let error = cluster.client(&["a:1"]).batch(batch).await.expect_err("refused");
     assert_eq!((error.reason(), error.metadata("last_change_index")), (Some(ErrorReason::GuardFailed), Some("9")));

@@ -110,7 +110,7 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     let failure = tokio::select! {
         _ = terminate.recv() => None,
         _ = interrupt.recv() => None,
-        sentence = server.failed() => Some(sentence),
+        message = server.failed() => Some(message),
     };
     tracing::info!("stopping");
     let stopped = server.shutdown().await.map_err(|error| format!("did not stop cleanly: {error}"));

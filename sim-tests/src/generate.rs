@@ -120,10 +120,10 @@ fn steps(setup: &SetupPlan, rng: &mut Rng) -> Vec<Step> {
         return Vec::new();
     }
     let lanes = 1 + rng.below(LANES_MAX);
-    let peace_ms = 500 + rng.below(6_000);
+    let warm_up_ms = 500 + rng.below(6_000);
     let mut steps = Vec::new();
     for _ in 0..lanes {
-        let mut at_ms = rng.below(2 * peace_ms);
+        let mut at_ms = rng.below(2 * warm_up_ms);
         loop {
             let (action, (min, max)) = classes[rng.below(classes.len() as u64) as usize](rng, &victims);
             let for_ms = min + rng.below(max - min + 1);
@@ -131,7 +131,7 @@ fn steps(setup: &SetupPlan, rng: &mut Rng) -> Vec<Step> {
                 break;
             }
             steps.push(Step { at_ms, for_ms, action });
-            at_ms += for_ms + rng.below(2 * peace_ms);
+            at_ms += for_ms + rng.below(2 * warm_up_ms);
         }
     }
     steps.sort_by_key(|step| step.at_ms);

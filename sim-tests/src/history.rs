@@ -193,9 +193,9 @@ impl History {
         self.lock().calls.clone()
     }
 
-    /// What `look` returns for all calls so far, without copying them. No call can be recorded meanwhile.
-    pub fn look<T>(&self, look: impl FnOnce(&[Call]) -> T) -> T {
-        look(&self.lock().calls)
+    /// What `read` returns for all calls so far, without copying them. No call can be recorded meanwhile.
+    pub fn with_calls<T>(&self, read: impl FnOnce(&[Call]) -> T) -> T {
+        read(&self.lock().calls)
     }
 
     pub fn tally(&self) -> Tally {

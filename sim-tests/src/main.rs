@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 use millstream_sim_tests::mutants;
-use millstream_sim_tests::run::What;
+use millstream_sim_tests::run::Simulation;
 use millstream_sim_tests::scenarios::SCENARIOS;
 
 use crate::sim::child::Task;
@@ -156,14 +156,14 @@ fn main() -> io::Result<ExitCode> {
             if show {
                 println!("{}", plan.to_json());
             }
-            one::run(What::Plan(plan), output, &Task::seed(seed, tick_ms).command_line())
+            one::run(Simulation::Plan(plan), output, &Task::seed(seed, tick_ms).command_line())
         }
         Verb::Plan { seed } => {
             println!("{}", one::plan(seed, None).to_json());
             Ok(ExitCode::SUCCESS)
         }
         Verb::Replay { file, output } => {
-            one::run(What::Plan(one::read_plan(&file)?), output, &Task::plan(&file).command_line())
+            one::run(Simulation::Plan(one::read_plan(&file)?), output, &Task::plan(&file).command_line())
         }
         Verb::Sweep { seeds, jobs, results, seconds } => {
             sweep::sweep(seeds, jobs, results, seconds.map(Duration::from_secs))

@@ -23,7 +23,7 @@ use crate::scenarios::Scenario;
 use crate::trace::{self, Trace};
 
 /// Time for which clients work before the first fault.
-const PEACE: Duration = Duration::from_secs(2);
+const WARM_UP: Duration = Duration::from_secs(2);
 /// Number of operations of each kind that prove progress after the last fault.
 const FRESH_WORK: u64 = 5;
 /// Time limit for the replacement of a member after the repair, with retries by the operator.
@@ -31,17 +31,17 @@ const CHANGE: Duration = Duration::from_secs(60);
 /// Time limit for consuming and reading everything.
 const DRAIN: Duration = Duration::from_secs(60);
 /// Duration of the final power cut.
-const DARK: Duration = Duration::from_millis(500);
+const POWER_CUT: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
-pub enum What {
+pub enum Simulation {
     Plan(Plan),
     Scenario(&'static Scenario, Setup),
 }
 
 #[derive(Clone)]
 pub struct Options {
-    pub what: What,
+    pub what: Simulation,
     /// File for the lines of the trace; `None`: only their hash is computed.
     pub trace_file: Option<PathBuf>,
     /// Filter for the logs of nodes and clients, in the syntax of `RUST_LOG`; `None`: no logs.
@@ -96,15 +96,15 @@ pub fn run(options: &Options) -> io::Result<Report> {
     let subscriber = trace::subscriber(&trace, options.log.as_deref(), time.clone());
     tracing::subscriber::with_default(subscriber, || {
         let setup = match &options.what {
-            What::Plan(plan) => Setup::of(plan),
-            What::Scenario(_, setup) => setup.clone(),
+            Simulation::Plan(plan) => Setup::of(plan),
+            Simulation::Scenario(_, setup) => setup.clone(),
         };
         let marks = Marks::default();
         let mut phases = BTreeMap::new();
         let mut cluster = Cluster::new(&setup, time, trace.clone(), marks.clone())?;
         let outcome = match &options.what {
-            What::Plan(plan) => Run::new(&mut cluster, plan, &mut phases).and_then(|run| run.whole(plan)),
-            What::Scenario(scenario, _) => (scenario.run)(&mut cluster).map_err(|failure| vec![failure.into()]),
+            Simulation::Plan(plan) => Run::new(&mut cluster, plan, &mut phases).and_then(|run| run.whole(plan)),
+            Simulation::Scenario(scenario, _) => (scenario.run)(&mut cluster).map_err(|failure| vec![failure.into()]),
         };
         let evidence = cluster.evidence();
         let problems = match outcome {
@@ -194,7 +194,7 @@ impl<'a> Run<'a> {
         let mut boot = || {
             cluster.phase("a cluster forms, and clients start to work");
             cluster.run_until("a cluster forms", ELECTION, |cluster| cluster.leader().is_some())?;
-            cluster.run_for(PEACE)
+            cluster.run_for(WARM_UP)
         };
         boot().map_err(|failure: Failure| vec![failure.into()])?;
         let nemesis = Nemesis::new(plan, cluster.elapsed());
@@ -236,12 +236,12 @@ impl<'a> Run<'a> {
             }
             self.note("members settle", start);
         }
-        let able = self.able();
+        let undamaged = self.undamaged();
         if let Heal::Core { first, dark } = heal {
             self.cluster.phase("a majority recovers alone");
             let all = self.cluster.nodes();
             let start = usize::from(first).saturating_sub(1);
-            let round = (0..all.len()).map(|n| &all[(start + n) % all.len()]).filter(|node| able.contains(node));
+            let round = (0..all.len()).map(|n| &all[(start + n) % all.len()]).filter(|node| undamaged.contains(node));
             let core: Vec<_> = round.take(all.len() / 2 + 1).cloned().collect();
             self.nemesis.leave_alone(self.cluster, &core, dark)?;
             self.recovered(&core, "core")?;
@@ -249,7 +249,7 @@ impl<'a> Run<'a> {
             self.nemesis.heal(self.cluster)?;
         }
         self.cluster.phase("everything recovers");
-        self.recovered(&able, "all")
+        self.recovered(&undamaged, "all")
     }
 
     /// Requires a leader, agreement and progress.
@@ -273,15 +273,15 @@ impl<'a> Run<'a> {
         let start = self.cluster.elapsed();
         self.cluster.stop_appending();
         self.until("everything is consumed and read", DRAIN, Cluster::has_read)?;
-        self.level()?;
-        self.cluster.all_serve(&self.able())?;
+        self.wait_for_catch_up()?;
+        self.cluster.all_serve(&self.undamaged())?;
         self.note("drain", start);
         Ok(())
     }
 
-    fn level(&mut self) -> Result<(), Failure> {
-        let able = self.able();
-        self.until("all nodes are level", self.settle, |cluster| cluster.is_level(&able))
+    fn wait_for_catch_up(&mut self) -> Result<(), Failure> {
+        let undamaged = self.undamaged();
+        self.until("all nodes are level", self.settle, |cluster| cluster.have_caught_up(&undamaged))
     }
 
     fn power_cycle(&mut self) -> Result<(), Failure> {
@@ -290,19 +290,19 @@ impl<'a> Run<'a> {
         let lives = |life| self.cluster.nodes().into_iter().map(|node| (node, life)).collect();
         let (off, on) = (lives(Life::Dark), lives(Life::Runs));
         self.cluster.set_lives(&off)?;
-        self.cluster.run_for(DARK)?;
+        self.cluster.run_for(POWER_CUT)?;
         self.cluster.set_lives(&on)?;
-        let able = self.able();
-        self.until("one leader, and all agree on it and on the members", self.settle, |c| c.agree(&able))?;
+        let undamaged = self.undamaged();
+        self.until("one leader, and all agree on it and on the members", self.settle, |c| c.agree(&undamaged))?;
         self.cluster.read_again();
         self.until("everything is read once more", DRAIN, Cluster::has_read)?;
-        self.level()?;
+        self.wait_for_catch_up()?;
         self.note("power cycle", start);
         Ok(())
     }
 
     /// The nodes without permanent disk damage.
-    fn able(&self) -> Vec<String> {
+    fn undamaged(&self) -> Vec<String> {
         self.cluster.nodes().into_iter().filter(|node| !self.cluster.is_damaged(node)).collect()
     }
 

@@ -11,7 +11,7 @@ use crate::Outcome;
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Interval between two requests for the status.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The nodes 1, 2, 3, and the folder for requests to kill and start them.
 pub(crate) struct Nodes {
@@ -80,13 +80,13 @@ impl Nodes {
     }
 }
 
-async fn wait_for<T>(what: &str, look: impl AsyncFn() -> Outcome<Option<T>>) -> Outcome<T> {
+async fn wait_for<T>(what: &str, poll: impl AsyncFn() -> Outcome<Option<T>>) -> Outcome<T> {
     let looking = async {
         loop {
-            if let Some(found) = look().await? {
+            if let Some(found) = poll().await? {
                 return Ok(found);
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     tokio::time::timeout(WAIT_MAX, looking).await.map_err(|_| format!("{what} did not come within {WAIT_MAX:?}"))?

@@ -8,7 +8,7 @@ use millstream_streams::limits::{BATCH_GUARDS_MAX, BATCH_OPERATIONS_MAX};
 use millstream_streams::{Batch, BatchMode, Command, Guard, Refusal, Reply};
 use prost::Message;
 
-use super::call::{Answer, Api, Call, Encoded, Envelope, Rpcs};
+use super::call::{Api, Call, Encoded, Envelope, RpcResult, Rpcs};
 use super::codec::decode;
 use super::errors::{ApiError, Result};
 use super::response::{self, Payloads};
@@ -111,7 +111,7 @@ fn guard((n, guard): (usize, &pb::Guard)) -> Result<Guard> {
 }
 
 impl Api {
-    async fn execute_batch(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+    async fn execute_batch(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let mut request: pb::BatchRequest = decode(request)?;
         let identity = values::request_id(request.request.take())?;
         let (batch, operations) = self::batch(request, &self.service.limits)?;

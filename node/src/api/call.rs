@@ -28,13 +28,13 @@ const SESSION_WAIT: Duration = Duration::from_secs(1);
 const LEADER: &str = "millstream-leader";
 
 /// The result of a handler.
-pub(super) type Answer<T> = std::result::Result<Response<T>, Status>;
+pub(super) type RpcResult<T> = std::result::Result<Response<T>, Status>;
 
 /// An encoded response.
 pub(super) type Encoded = Vec<u8>;
 
 /// Handles an encoded request.
-pub(super) type Rpc = for<'a> fn(&'a Api, &'a Caller, Bytes) -> BoxFuture<'a, Answer<Encoded>>;
+pub(super) type Rpc = for<'a> fn(&'a Api, &'a Caller, Bytes) -> BoxFuture<'a, RpcResult<Encoded>>;
 
 /// The RPCs of a service, with their names.
 pub(super) type Rpcs = &'static [(&'static str, Rpc)];
@@ -115,7 +115,7 @@ macro_rules! query_call {
 pub(super) use {query_call, write_call};
 
 /// The handler of an RPC that is one command or query. Only the conversions are compiled for each of them.
-pub(super) fn call<'a, C: Call>(api: &'a Api, caller: &'a Caller, request: Bytes) -> BoxFuture<'a, Answer<Encoded>> {
+pub(super) fn call<'a, C: Call>(api: &'a Api, caller: &'a Caller, request: Bytes) -> BoxFuture<'a, RpcResult<Encoded>> {
     let converted =
         decode(request).map(|mut request: C| (request.take_envelope(), request.command(&api.service.limits)));
     api.call(caller, converted, respond::<C>)
@@ -144,7 +144,7 @@ impl Api {
         caller: &'a Caller,
         request: Result<(Envelope, Result<Command>)>,
         respond: Respond,
-    ) -> BoxFuture<'a, Answer<Encoded>> {
+    ) -> BoxFuture<'a, RpcResult<Encoded>> {
         Box::pin(async move {
             let (Envelope { request: identity, options, .. }, command) = request?;
             let (identity, freshness) = (values::request_id(identity)?, values::freshness(options)?);
@@ -216,7 +216,7 @@ impl Api {
     }
 
     /// The response to a query.
-    pub(super) fn answered(&self, command: &Command, answered: Answered, respond: Respond) -> Answer<Encoded> {
+    pub(super) fn answered(&self, command: &Command, answered: Answered, respond: Respond) -> RpcResult<Encoded> {
         let Answered { answer, entries } = answered;
         let payloads = Payloads::new(entries.into_iter().map(Some).collect());
         Ok(Response::new(respond(command, answer.into(), payloads, self.header(), None)?))
@@ -228,7 +228,7 @@ impl Api {
         &self,
         receipt: Option<pb::Receipt>,
         encode: impl FnOnce(pb::ResponseHeader) -> Result<Encoded>,
-    ) -> Answer<Encoded> {
+    ) -> RpcResult<Encoded> {
         let mut header = self.header();
         let leader = self.service.remote_leader();
         if let Some(leader) = &leader {

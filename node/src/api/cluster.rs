@@ -17,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::server::Grpc;
 use tonic::{Request, Response, Status};
 
-use super::call::{Answer, Api, Encoded, Rpcs};
+use super::call::{Api, Encoded, RpcResult, Rpcs};
 use super::codec::{BytesCodec, decode};
 use super::errors::ApiError;
 use super::values;
@@ -50,14 +50,14 @@ pub(super) const RPCS: Rpcs = &[
 pub(super) const BACKUP: &str = "/millstream.admin.v1.ClusterService/Backup";
 
 impl Api {
-    fn get_status(&self, request: Bytes) -> Answer<Encoded> {
+    fn get_status(&self, request: Bytes) -> RpcResult<Encoded> {
         let pb::GetStatusRequest {} = decode(request)?;
         let (status, extension) = status(self.service.replica.status());
         // Protobuf reads two messages in a row as one with the fields of both.
         Ok(Response::new([status.encode_to_vec(), extension.encode_to_vec()].concat()))
     }
 
-    async fn add_learner(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+    async fn add_learner(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let pb::AddLearnerRequest { node_id, peer_address } = decode(request)?;
         let node_id = self::node_id("node_id", node_id)?;
         let is_address = matches!(peer_address.rsplit_once(':'), Some((host, port))
@@ -74,7 +74,7 @@ impl Api {
         self.executed(None, |_| Ok(pb::AddLearnerResponse { members }.encode_to_vec()))
     }
 
-    async fn change_voters(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+    async fn change_voters(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let pb::ChangeVotersRequest { add_node_ids, remove_node_ids, wait } = decode(request)?;
         let add = node_ids("add_node_ids", &add_node_ids)?;
         let remove = node_ids("remove_node_ids", &remove_node_ids)?;
@@ -90,7 +90,7 @@ impl Api {
         self.executed(None, |_| Ok(pb::ChangeVotersResponse { members }.encode_to_vec()))
     }
 
-    async fn transfer_leader(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+    async fn transfer_leader(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let pb::TransferLeaderRequest { node_id } = decode(request)?;
         let change = MemberChange::TransferLeader { node_id: self::node_id("node_id", node_id)? };
         let term = self.change_members(caller, "TransferLeader", change).await?.term;

@@ -121,7 +121,7 @@ impl ApiError {
 
     /// The reason, and the field it is about.
     #[cfg(test)]
-    pub(crate) fn facts(&self) -> (ErrorReason, Option<&str>) {
+    pub(crate) fn details(&self) -> (ErrorReason, Option<&str>) {
         (self.reason, self.metadata.get("field").map(String::as_str))
     }
 }
@@ -539,13 +539,13 @@ mod tests {
                 &[("stream", "orders"), ("user", "ada")],
             ),
         ];
-        for (failure, reason, code, facts) in cases {
+        for (failure, reason, code, details) in cases {
             let status = Status::from(failure);
             let info = status.get_details_error_info().expect("always there");
             assert_eq!((info.reason.as_str(), info.domain.as_str()), (reason, "millstream"));
             assert_eq!(status.code(), code, "{reason}");
             let metadata: BTreeMap<_, _> = info.metadata.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
-            assert_eq!(metadata, facts.iter().copied().collect(), "{reason}");
+            assert_eq!(metadata, details.iter().copied().collect(), "{reason}");
             let delay = status.get_details_retry_info().and_then(|info| info.retry_delay);
             let expected = match reason {
                 "OVERLOADED" => Some(OVERLOAD_DELAY),

@@ -4,14 +4,14 @@ use bytes::Bytes;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::GROUP_READ_STREAMS_MAX;
 use millstream_streams::{
-    Ack, AckAndDelete, Answer as QueryAnswer, AutoClaim, Claim, Command, ConsumerName, ConsumerPending, CreateConsumer,
-    CreateGroup, DeleteConsumer, DeleteGroup, Delivery, DeliveryTime, EntryId, GroupName, GroupRead, GroupReadFrom,
-    Nack, NackMode, PendingEntry, PendingQuery, Query, ReadGroup, Redelivery, Reply, SetGroupPosition,
+    Ack, AckAndDelete, Answer, AutoClaim, Claim, Command, ConsumerName, ConsumerPending, CreateConsumer, CreateGroup,
+    DeleteConsumer, DeleteGroup, Delivery, DeliveryTime, EntryId, GroupName, GroupRead, GroupReadFrom, Nack, NackMode,
+    PendingEntry, PendingQuery, Query, ReadGroup, Redelivery, Reply, SetGroupPosition,
 };
 use prost::Message;
 use tokio::time::Instant;
 
-use super::call::{Answer, Api, Call, Encoded, Envelope, Rpcs, call, query_call, respond, write_call};
+use super::call::{Api, Call, Encoded, Envelope, RpcResult, Rpcs, call, query_call, respond, write_call};
 use super::codec::decode;
 use super::credentials;
 use super::errors::{ApiError, Result};
@@ -323,7 +323,7 @@ impl Call for pb::GetPendingRequest {
     }
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::GetPendingResponse> {
-        let Reply::Answer(QueryAnswer::PendingSummary(summary)) = reply else { return Err(ApiError::mismatched()) };
+        let Reply::Answer(Answer::PendingSummary(summary)) = reply else { return Err(ApiError::mismatched()) };
         let show = |row: &ConsumerPending| pb::ConsumerPending { consumer: row.consumer.to_string(), count: row.count };
         let consumers = summary.consumers.iter().map(show).collect();
         Ok(pb::GetPendingResponse {
@@ -354,8 +354,7 @@ impl Call for pb::ListPendingRequest {
     }
 
     fn response(command: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::ListPendingResponse> {
-        let (Command::Query(Query::Pending(query)), Reply::Answer(QueryAnswer::Pending(page))) = (command, reply)
-        else {
+        let (Command::Query(Query::Pending(query)), Reply::Answer(Answer::Pending(page))) = (command, reply) else {
             return Err(ApiError::mismatched());
         };
         let show = |row: &PendingEntry| pb::PendingEntry {
@@ -385,7 +384,7 @@ impl Call for pb::ListGroupsRequest {
     }
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::ListGroupsResponse> {
-        let Reply::Answer(QueryAnswer::Groups { groups, more }) = reply else { return Err(ApiError::mismatched()) };
+        let Reply::Answer(Answer::Groups { groups, more }) = reply else { return Err(ApiError::mismatched()) };
         let next_page_token = groups.last().filter(|_| more).map(|last| token_after(last.group.as_str()));
         let groups = groups.into_iter().map(|info| pb::GroupInfo {
             group: info.group.to_string(),
@@ -416,7 +415,7 @@ impl Call for pb::ListConsumersRequest {
     }
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::ListConsumersResponse> {
-        let Reply::Answer(QueryAnswer::Consumers { consumers, more }) = reply else {
+        let Reply::Answer(Answer::Consumers { consumers, more }) = reply else {
             return Err(ApiError::mismatched());
         };
         let next_page_token = consumers.last().filter(|_| more).map(|last| token_after(last.consumer.as_str()));
@@ -433,7 +432,7 @@ impl Call for pb::ListConsumersRequest {
 
 impl Api {
     /// ReadGroup, which may wait for the first entry. The response has a receipt only if entries were delivered.
-    async fn deliver(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+    async fn deliver(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let (arrived, mut request) = (Instant::now(), decode::<pb::ReadGroupRequest>(request)?);
         let Envelope { request: identity, wait, .. } = request.take_envelope();
         let deadline = arrived + values::wait(wait)?;

@@ -6,7 +6,7 @@ use millstream_streams::limits::SESSION_IDLE_MS_MAX;
 use millstream_streams::{CloseSession, OpenSession, Reply};
 use prost::Message;
 
-use super::call::{Answer, Api, Encoded, Rpcs};
+use super::call::{Api, Encoded, RpcResult, Rpcs};
 use super::codec::decode;
 use super::errors::ApiError;
 use crate::access::Caller;
@@ -17,7 +17,7 @@ pub(super) const RPCS: Rpcs = &[
 ];
 
 impl Api {
-    async fn open(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+    async fn open(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let pb::OpenSessionRequest {} = decode(request)?;
         let command = OpenSession { owner: Some(caller.name().to_owned()) }.into();
         let committed = self.service.execute(None, caller, &command).await.map_err(ApiError::from)?;
@@ -27,7 +27,7 @@ impl Api {
         self.executed(None, |header| Ok(response(Some(header)).encode_to_vec()))
     }
 
-    async fn close(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+    async fn close(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let pb::CloseSessionRequest { session_id: session } = decode(request)?;
         self.permit_session(caller, Some(session)).await?;
         let committed =

@@ -4,15 +4,15 @@ use bytes::Bytes;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::{NAME_BYTES_MAX, READ_STREAMS_MAX};
 use millstream_streams::{
-    Answer as QueryAnswer, Append, Command, ConfigureStream, ConsumerDetails, DeleteAll, DeleteEntries, DeleteStream,
-    Found, GroupDetails, PendingDetails, Query, RangeQuery, ReadFrom, ReadStreams, RecordIdempotency, References,
-    Removal, Reply, Retention, SetLastId, StreamConfig, StreamInfo, StreamName, StreamRead, StreamSummary, Trim,
+    Answer, Append, Command, ConfigureStream, ConsumerDetails, DeleteAll, DeleteEntries, DeleteStream, Found,
+    GroupDetails, PendingDetails, Query, RangeQuery, ReadFrom, ReadStreams, RecordIdempotency, References, Removal,
+    Reply, Retention, SetLastId, StreamConfig, StreamInfo, StreamName, StreamRead, StreamSummary, Trim,
 };
 use prost::Message;
 use tokio::time::Instant;
 use tonic::Response;
 
-use super::call::{Answer, Api, Call, Encoded, Envelope, Rpcs, call, query_call, respond, write_call};
+use super::call::{Api, Call, Encoded, Envelope, RpcResult, Rpcs, call, query_call, respond, write_call};
 use super::codec::decode;
 use super::credentials;
 use super::errors::{ApiError, Result};
@@ -88,7 +88,7 @@ impl Call for pb::RangeRequest {
     }
 
     fn response(_: &Command, reply: Reply, payloads: &mut Payloads) -> Result<pb::RangeResponse> {
-        let Reply::Answer(QueryAnswer::Entries { ids, more }) = reply else { return Err(ApiError::mismatched()) };
+        let Reply::Answer(Answer::Entries { ids, more }) = reply else { return Err(ApiError::mismatched()) };
         Ok(pb::RangeResponse { entries: payloads.entries(&ids)?, more, ..Default::default() })
     }
 }
@@ -103,7 +103,7 @@ impl Call for pb::ReadRequest {
     }
 
     fn response(command: &Command, reply: Reply, payloads: &mut Payloads) -> Result<pb::ReadResponse> {
-        let (Command::Query(Query::Read(read)), Reply::Answer(QueryAnswer::Read(found))) = (command, reply) else {
+        let (Command::Query(Query::Read(read)), Reply::Answer(Answer::Read(found))) = (command, reply) else {
             return Err(ApiError::mismatched());
         };
         let stream = |(read, found): (&StreamRead, Found)| {
@@ -178,8 +178,7 @@ impl Call for pb::GetStreamRequest {
     }
 
     fn response(command: &Command, reply: Reply, payloads: &mut Payloads) -> Result<pb::GetStreamResponse> {
-        let (Command::Query(Query::Stream(stream)), Reply::Answer(QueryAnswer::Stream { info, ids })) =
-            (command, reply)
+        let (Command::Query(Query::Stream(stream)), Reply::Answer(Answer::Stream { info, ids })) = (command, reply)
         else {
             return Err(ApiError::mismatched());
         };
@@ -250,7 +249,7 @@ impl Call for pb::InspectStreamRequest {
     }
 
     fn response(command: &Command, reply: Reply, payloads: &mut Payloads) -> Result<pb::InspectStreamResponse> {
-        let (Command::Query(Query::Details { stream, .. }), Reply::Answer(QueryAnswer::Details { details, ids })) =
+        let (Command::Query(Query::Details { stream, .. }), Reply::Answer(Answer::Details { details, ids })) =
             (command, reply)
         else {
             return Err(ApiError::mismatched());
@@ -386,7 +385,7 @@ impl Call for pb::DeleteAllRequest {
 
 impl Api {
     /// Read, which may wait for the first entry.
-    async fn read_streams(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+    async fn read_streams(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let (arrived, mut request) = (Instant::now(), decode::<pb::ReadRequest>(request)?);
         let Envelope { options, wait, .. } = request.take_envelope();
         let (wait, freshness) = (values::wait(wait)?, values::freshness(options)?);
@@ -404,7 +403,7 @@ impl Api {
         self.answered(&command, answered.map_err(ApiError::from)?, respond::<pb::ReadRequest>)
     }
 
-    async fn list_all_streams(&self, caller: &Caller, request: Bytes) -> Answer<Encoded> {
+    async fn list_all_streams(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let pb::ListStreamsRequest { prefix, page_size, page_token: token, options } = decode(request)?;
         let freshness = values::freshness(options)?;
         if NAME_BYTES_MAX < prefix.len() {

@@ -276,7 +276,7 @@ fn what_the_protocol_forbids_is_refused_by_the_path_of_the_field() {
     ];
     for (case, failure, expected) in cases {
         let expected = expected.map(|(reason, field)| (reason, Some(field)));
-        assert_eq!(failure.as_ref().map(ApiError::facts), expected, "{case}");
+        assert_eq!(failure.as_ref().map(ApiError::details), expected, "{case}");
     }
 }
 
@@ -399,7 +399,7 @@ fn what_a_batch_may_not_hold_is_refused_by_the_path_of_the_field() {
     for (case, request, expected) in cases {
         let failure = failed(batch(request, &Limits::default()));
         let expected = expected.map(|(reason, field)| (reason, Some(field)));
-        assert_eq!(failure.as_ref().map(ApiError::facts), expected, "{case}");
+        assert_eq!(failure.as_ref().map(ApiError::details), expected, "{case}");
     }
 }
 

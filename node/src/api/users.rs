@@ -5,14 +5,14 @@ use millstream_proto::admin::v1::user_service_server::UserService;
 use millstream_streams::{ChangeUsers, User};
 use tonic::{Request, Response};
 
-use super::call::{Answer, Api};
+use super::call::{Api, RpcResult};
 use super::credentials;
 use super::errors::ApiError;
 use crate::access::{self, Users};
 
 #[tonic::async_trait]
 impl UserService for Api {
-    async fn set_user(&self, request: Request<pb::SetUserRequest>) -> Answer<pb::SetUserResponse> {
+    async fn set_user(&self, request: Request<pb::SetUserRequest>) -> RpcResult<pb::SetUserResponse> {
         let caller = credentials::of(&request)?;
         let pb::SetUserRequest { name, rules } = request.into_inner();
         let change = |users: &Users| {
@@ -25,7 +25,7 @@ impl UserService for Api {
         Ok(Response::new(pb::SetUserResponse { user }))
     }
 
-    async fn delete_users(&self, request: Request<pb::DeleteUsersRequest>) -> Answer<pb::DeleteUsersResponse> {
+    async fn delete_users(&self, request: Request<pb::DeleteUsersRequest>) -> RpcResult<pb::DeleteUsersResponse> {
         let caller = credentials::of(&request)?;
         let mut names = request.into_inner().names;
         names.sort_unstable();
@@ -35,7 +35,7 @@ impl UserService for Api {
         Ok(Response::new(pb::DeleteUsersResponse { deleted: changed.deleted }))
     }
 
-    async fn list_users(&self, request: Request<pb::ListUsersRequest>) -> Answer<pb::ListUsersResponse> {
+    async fn list_users(&self, request: Request<pb::ListUsersRequest>) -> RpcResult<pb::ListUsersResponse> {
         let caller = credentials::of(&request)?;
         self.service.update_users().await;
         let users = self.service.replica.users();

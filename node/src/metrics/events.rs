@@ -7,7 +7,7 @@ use std::time::Duration;
 use millstream_streams::{Blocks, Outcome, State};
 
 use super::{Metrics, Traces};
-use crate::world::{Look, MARKS, Probe};
+use crate::world::{MARKS, Probe, StateAccess};
 
 /// Counts marks, records what traces need, and passes everything on to another probe.
 pub(crate) struct Counted {
@@ -57,8 +57,8 @@ impl Probe for Counted {
         self.next.checkpoint(index, state, blocks);
     }
 
-    fn started(&self, look: Weak<dyn Look>) {
-        self.next.started(look);
+    fn started(&self, access: Weak<dyn StateAccess>) {
+        self.next.started(access);
     }
 
     fn mark(&self, name: &'static str) {

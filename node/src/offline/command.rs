@@ -140,12 +140,12 @@ fn backup(world: &World, data_dir: &Path, arguments: &BackupArguments) -> u8 {
 
 fn restore(world: &World, data_dir: &Path, arguments: RestoreArguments) -> u8 {
     match block_on(run_restore(world, data_dir, arguments)).map_err(|error| error.to_string()).flatten() {
-        Ok(sentence) => {
-            println!("{sentence}");
+        Ok(message) => {
+            println!("{message}");
             EXIT_OK
         }
-        Err(sentence) => {
-            eprintln!("millstream-node: {sentence}");
+        Err(message) => {
+            eprintln!("millstream-node: {message}");
             EXIT_FAILED
         }
     }

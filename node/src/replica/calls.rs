@@ -45,7 +45,7 @@ fn hear(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) {
 /// deletions free space. It also takes all entries of a leader without free space: that one accepts no more data, and
 /// deletions wait behind what it accepted before.
 fn refuses(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) -> bool {
-    if request.entries.is_empty() || !shared.room.is_full() {
+    if request.entries.is_empty() || !shared.free_space.is_full() {
         return false;
     }
     let grows = |entry: &LogEntry| match &entry.payload {
@@ -54,8 +54,8 @@ fn refuses(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) -> b
         }
         LogPayload::Blank | LogPayload::Membership(_) => false,
     };
-    let may_grow = shared.room.has_last_bytes() && shared.room.is_without(request.vote.leader_id.node_id);
-    shared.log.waits_for_room() || !may_grow && request.entries.iter().any(grows)
+    let may_grow = shared.free_space.has_last_bytes() && shared.free_space.is_without(request.vote.leader_id.node_id);
+    shared.log.waits_for_disk_space() || !may_grow && request.entries.iter().any(grows)
 }
 
 /// Whether a request is a heartbeat that names only entries which are on stable storage. openraft would answer it after
@@ -65,7 +65,7 @@ fn needs_no_sync(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>
     let log = &shared.log;
     request.entries.is_empty()
         && request.prev_log_id.is_none_or(|prev| prev.index <= log.durable_index() && !log.contradicts(&prev))
-        && !log.waits_for_room()
+        && !log.waits_for_disk_space()
         && !shared.disk_hangs.load(Ordering::Relaxed)
         && !millstream_streams::mutant!(HeartbeatsWaitForSync)
 }

@@ -329,7 +329,7 @@ impl Replica {
 
     /// Free disk space when last checked, in bytes.
     pub(crate) fn free_bytes(&self) -> u64 {
-        self.inner.shared.room.free_bytes()
+        self.inner.shared.free_space.free_bytes()
     }
 
     /// How long the syncs of the log took.
@@ -365,7 +365,7 @@ mod tests {
     use millstream_streams::{Append, Batch, BatchMode, Fields, NewId, Refusal};
 
     use super::*;
-    use crate::replica::testing::{Lone, stream};
+    use crate::replica::testing::{SingleNode, stream};
 
     /// A batch that appends entries with this many bytes in total.
     fn batch(bytes: usize) -> Command {
@@ -381,7 +381,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_has_readers_for_a_while_after_a_read() {
-        let node = Lone::start().await;
+        let node = SingleNode::start().await;
         node.append("orders", 1).await;
         node.until(|_| !node.shared().has_readers()).await;
         node.replica.read_barrier(Freshness::Local { min_applied_index: 0 }).await.unwrap();
@@ -392,7 +392,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_command_of_one_byte_too_many_is_refused_before_the_log() {
-        let node = Lone::start().await;
+        let node = SingleNode::start().await;
         let bytes_max = node.shared().config.limits.response_bytes_max as u64;
         let at_ms = node.replica.stamp_ms();
         let encoded = |bytes| encode_proposal(at_ms, None, &batch(bytes), bytes_max, 0).len();

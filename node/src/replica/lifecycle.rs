@@ -33,7 +33,7 @@ use crate::config::Config;
 use crate::network::{NetworkFactory, NetworkOptions, PeerContext, Peers, RaftCalls};
 use crate::storage::{DataDir, LogStore};
 use crate::watch::Watch;
-use crate::world::{Look, World};
+use crate::world::{StateAccess, World};
 
 /// How long an orderly stop may take: 60 s.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(60);
@@ -82,7 +82,7 @@ impl Replica {
             world.probe.restored(machine.applied_index(), &machine.state, &Uncached(&shared.blocks));
         }
         let backpressure = &shared.checkpoints.backpressure;
-        shared.room.check(&shared, backpressure);
+        shared.free_space.check(&shared, backpressure);
         let context: Arc<dyn PeerContext> = Arc::new(Identity(shared.clone()));
         let peers = Peers::new(world, context, options);
         let network = NetworkFactory(peers.clone());
@@ -109,8 +109,8 @@ impl Replica {
     /// Starts everything that runs until the replica stops.
     fn start_tasks(&self) {
         let Inner { shared, raft, ready, .. } = &*self.inner;
-        let look: Arc<dyn Look> = shared.data.clone();
-        shared.world.probe.started(Arc::downgrade(&look));
+        let access: Arc<dyn StateAccess> = shared.data.clone();
+        shared.world.probe.started(Arc::downgrade(&access));
         bootstrap::abort_with_raft(self);
         bootstrap::register(self);
         join::join_cluster(self);

@@ -16,7 +16,7 @@ use crate::config::Config;
 use crate::storage::{DataDir, DataDirError, LogStore, StateDir, StateStore};
 use crate::types::{LogId, NodeId, SnapshotMeta, StoredMembership};
 use crate::watch::Watch;
-use crate::world::{Look, World, is_disk_full};
+use crate::world::{StateAccess, World, is_disk_full};
 
 /// A node counts as having readers for so long after a read, in milliseconds.
 const READERS_MS: u64 = 1_000;
@@ -78,8 +78,8 @@ pub(crate) struct Parts {
     pub(crate) watch: Arc<Watch>,
 }
 
-impl Look for Shared {
-    fn look(&self, see: &mut dyn FnMut(u64, &State, &dyn Blocks)) {
+impl StateAccess for Shared {
+    fn with_state(&self, see: &mut dyn FnMut(u64, &State, &dyn Blocks)) {
         let machine = self.machine();
         see(machine.applied_index(), &machine.state, &Uncached(&self.blocks));
     }

@@ -24,7 +24,7 @@ pub(crate) struct Subsystems {
     pub(crate) data: Arc<Shared>,
     pub(crate) admission: Arc<Admission>,
     pub(crate) checkpoints: Arc<Checkpoints>,
-    pub(crate) room: Arc<FreeSpace>,
+    pub(crate) free_space: Arc<FreeSpace>,
     /// No sync of the log has returned for several seconds.
     pub(crate) disk_hangs: AtomicBool,
     pub(crate) outgoing: Arc<Outgoing>,
@@ -40,14 +40,14 @@ pub(crate) struct Subsystems {
 impl Subsystems {
     pub(crate) fn new(data: Arc<Shared>) -> Arc<Self> {
         let admission = Arc::new(Admission::new(&data.config.limits));
-        let room = Arc::new(FreeSpace::new(data.config.log.reserve_bytes));
-        let checkpoints = Checkpoints::new(data.clone(), room.clone());
+        let free_space = Arc::new(FreeSpace::new(data.config.log.reserve_bytes));
+        let checkpoints = Checkpoints::new(data.clone(), free_space.clone());
         Arc::new(Self {
             outgoing: Arc::new(Outgoing::new(checkpoints.clone())),
             data,
             admission,
             checkpoints,
-            room,
+            free_space,
             disk_hangs: AtomicBool::new(false),
             incoming: Incoming::default(),
             contact: Contact::default(),

@@ -29,7 +29,7 @@ use crate::watch::Watch;
 use crate::world::{Abort, File, Fs, OpenMode, RealFs, World};
 
 /// A state and its store.
-pub(super) struct Story {
+pub(super) struct StoredState {
     pub(super) state: State,
     pub(super) blocks: StoredBlocks,
     index: u64,
@@ -37,7 +37,7 @@ pub(super) struct Story {
     _directory: TempDir,
 }
 
-impl Story {
+impl StoredState {
     pub(super) fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let (state_dir, store) = StateDir::open(&World::real(), directory.path(), Engine::Memory).unwrap();
@@ -151,7 +151,7 @@ impl Aborts {
 }
 
 /// A node that is a cluster of its own. It has no listeners, and writes no checkpoint by itself.
-pub(crate) struct Lone {
+pub(crate) struct SingleNode {
     pub(crate) replica: Replica,
     pub(super) aborts: Arc<Aborts>,
     pub(super) disk: Arc<Disk>,
@@ -159,7 +159,7 @@ pub(crate) struct Lone {
     _directory: TempDir,
 }
 
-impl Lone {
+impl SingleNode {
     /// Starts the node, and waits until it leads and has registered.
     pub(crate) async fn start() -> Self {
         let directory = tempfile::tempdir().unwrap();
@@ -173,9 +173,9 @@ impl Lone {
         let wal = Wal::open(&world, &data_dir.wal_path(), WalOptions::default()).unwrap();
         let parts = ReplicaParts { world, config, data_dir, log: wal.group(0), watch: Watch::new(10) };
         let replica = Replica::start(parts).await.unwrap();
-        let lone = Self { replica, aborts, disk, wal, _directory: directory };
-        lone.until(|lone| lone.shared().identities().nodes.contains_key(&1)).await;
-        lone
+        let node = Self { replica, aborts, disk, wal, _directory: directory };
+        node.until(|node| node.shared().identities().nodes.contains_key(&1)).await;
+        node
     }
 
     pub(super) fn shared(&self) -> &Arc<Subsystems> {

@@ -66,7 +66,7 @@ impl Service {
             let leadership_changed = self.replica.leadership_changed();
             // A barrier may have succeeded although this node became a follower meanwhile.
             self.require_leader()?;
-            begin_look(&mut waiter, call)?;
+            begin_check(&mut waiter, call)?;
             if let Some(waiter) = &waiter {
                 tokio::select! {
                     biased;
@@ -110,7 +110,7 @@ impl Service {
                 };
                 if !is_empty || !may_wait {
                     attempt.iter().for_each(Attempt::record);
-                    end_look(&mut waiter);
+                    end_check(&mut waiter);
                     return Ok(Some(done));
                 }
                 // Another consumer was faster, or only the consumer was created. The call keeps its place in the queue.
@@ -120,7 +120,7 @@ impl Service {
                 }
             }
 
-            end_look(&mut waiter);
+            end_check(&mut waiter);
             let Some(waiter) = &waiter else { return Ok(None) };
             if attempt.is_none()
                 && let Some(identity) = &identity
@@ -223,15 +223,15 @@ async fn recorded(attempt: &mut Option<Attempt>) {
     }
 }
 
-fn begin_look(waiter: &mut Option<GroupWaiter>, call: &ReadGroup) -> Result<()> {
-    match waiter.as_mut().and_then(GroupWaiter::begin_look) {
+fn begin_check(waiter: &mut Option<GroupWaiter>, call: &ReadGroup) -> Result<()> {
+    match waiter.as_mut().and_then(GroupWaiter::begin_check) {
         None => Ok(()),
         Some(stream) => Err(Refusal::GroupNotFound { stream, group: call.group.clone() }.into()),
     }
 }
 
-fn end_look(waiter: &mut Option<GroupWaiter>) {
+fn end_check(waiter: &mut Option<GroupWaiter>) {
     if let Some(waiter) = waiter {
-        waiter.end_look();
+        waiter.end_check();
     }
 }

@@ -11,10 +11,10 @@ use super::{Error, Result, Service};
 use crate::access::{Access, Caller, Users};
 use crate::config::{Limits, RaftTimes};
 use crate::replica::Committed;
-use crate::replica::testing::{Lone, stream};
+use crate::replica::testing::{SingleNode, stream};
 
-async fn start() -> (Lone, Service, Caller) {
-    let node = Lone::start().await;
+async fn start() -> (SingleNode, Service, Caller) {
+    let node = SingleNode::start().await;
     let service = Service::new(node.replica.clone(), Limits::default(), &RaftTimes::default(), Access::new(false));
     let caller = service.anonymous().unwrap();
     (node, service.with_sessions(Duration::from_secs(30)), caller)

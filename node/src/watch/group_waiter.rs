@@ -23,7 +23,7 @@ pub struct GroupWaiter {
     notify: Arc<Notify>,
     turn: Arc<Notify>,
     claims: bool,
-    /// It was woken and has not called [`GroupWaiter::end_look`] since. If it is dropped now, another one has to be woken.
+    /// It was woken and has not called [`GroupWaiter::end_check`] since. If it is dropped now, another one has to be woken.
     wake_unused: bool,
 }
 
@@ -61,14 +61,14 @@ impl GroupWaiter {
     /// To be called before each read of the state: changes from now on wake the waiter again. Returns the stream whose
     /// group was deleted since the registration, if there is one. A group of that name may exist again, but it is
     /// another group.
-    pub fn begin_look(&mut self) -> Option<StreamName> {
+    pub fn begin_check(&mut self) -> Option<StreamName> {
         let mut waiting = self.watch.waiting();
-        self.wake_unused |= waiting.queues.begin_look(self.ticket);
+        self.wake_unused |= waiting.queues.begin_check(self.ticket);
         waiting.queues.waiter(self.ticket)?.deleted.clone()
     }
 
     /// To be called after the state was read: there was nothing to deliver, or it has been delivered.
-    pub fn end_look(&mut self) {
+    pub fn end_check(&mut self) {
         self.wake_unused = false;
         self.passed();
     }
@@ -106,7 +106,7 @@ impl GroupWaiter {
         before.max().unwrap_or(0)
     }
 
-    /// Resolves when the waiter was woken since the last [`GroupWaiter::begin_look`]. It may also resolve without a
+    /// Resolves when the waiter was woken since the last [`GroupWaiter::begin_check`]. It may also resolve without a
     /// reason, so the caller has to read the state again.
     pub async fn woken(&self) {
         self.notify.notified().await;

@@ -179,7 +179,7 @@ impl Queues {
     }
 
     /// The waiter is about to read the state: later changes have to wake it again. Returns whether it had been woken.
-    pub(super) fn begin_look(&mut self, ticket: u64) -> bool {
+    pub(super) fn begin_check(&mut self, ticket: u64) -> bool {
         let Some(waiter) = self.waiter(ticket).filter(|waiter| waiter.woken) else { return false };
         waiter.woken = false;
         let (group, streams, claims) = (waiter.group.clone(), waiter.streams.clone(), waiter.claims);

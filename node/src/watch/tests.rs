@@ -52,20 +52,20 @@ fn those_who_were_woken_together_ask_in_the_order_of_the_queue() {
     assert!(has_turn(&third), "nobody was woken");
     watch.notify(&appended("s", 3));
     assert!(has_turn(&first) && !has_turn(&second) && !has_turn(&third));
-    first.begin_look();
+    first.begin_check();
     assert!(!has_turn(&second), "it looks, and may ask");
     first.passed();
     assert!(has_turn(&second) && !has_turn(&third));
-    second.begin_look();
-    second.end_look();
+    second.begin_check();
+    second.end_check();
     assert!(has_turn(&third));
     // Somebody who has just come waits for those who were woken, too.
     let newcomer = queue(&watch, "g", &["t"]);
     watch.notify(&appended("t", 1));
     let mut turn = Box::pin(newcomer.turn());
     assert!(turn.as_mut().now_or_never().is_none());
-    first.begin_look();
-    first.end_look();
+    first.begin_check();
+    first.end_check();
     assert!(turn.now_or_never().is_some());
     // Woken again, and gone.
     watch.notify(&appended("t", 1));
@@ -116,8 +116,8 @@ fn who_finds_nothing_keeps_the_place() {
     let bob = queue(&watch, "billing", &["orders"]);
     watch.notify(&appended("orders", 1));
     assert!(is_woken(&ada));
-    assert_eq!(ada.begin_look(), None);
-    ada.end_look();
+    assert_eq!(ada.begin_check(), None);
+    ada.end_check();
     watch.notify(&appended("orders", 1));
     assert!(is_woken(&ada) && !is_woken(&bob), "ada still stands before bob");
 }
@@ -133,14 +133,14 @@ fn a_wake_that_led_to_no_look_goes_to_the_next() {
     drop(ada);
     assert!(is_woken(&bob) && !is_woken(&eve));
     // Bob looks, proposes, and is gone before the delivery came.
-    bob.begin_look();
+    bob.begin_check();
     drop(bob);
     assert!(is_woken(&eve));
     // Eve is served, and another entry came meanwhile: that wake is not lost either.
-    eve.begin_look();
+    eve.begin_check();
     let zoe = queue(&watch, "billing", &["orders"]);
     watch.notify(&appended("orders", 1));
-    eve.end_look();
+    eve.end_check();
     assert!(!is_woken(&zoe));
     drop(eve);
     assert!(is_woken(&zoe));
@@ -154,8 +154,8 @@ fn who_was_served_wakes_nobody() {
     let mut ada = queue(&watch, "billing", &["orders"]);
     let bob = queue(&watch, "billing", &["orders"]);
     watch.notify(&appended("orders", 1));
-    ada.begin_look();
-    ada.end_look();
+    ada.begin_check();
+    ada.end_check();
     drop(ada);
     assert!(!is_woken(&bob));
 }
@@ -167,10 +167,10 @@ fn those_who_wait_for_what_is_gone_are_told() {
     let mut audit = queue(&watch, "audit", &["orders"]);
     watch.notify(&[Change::GroupDeleted { stream: stream("mail"), group: group("billing") }]);
     assert!(is_woken(&billing) && !is_woken(&audit));
-    assert_eq!(billing.begin_look(), Some(stream("mail")));
+    assert_eq!(billing.begin_check(), Some(stream("mail")));
     watch.notify(&[Change::StreamDeleted { stream: stream("orders") }]);
-    assert_eq!(audit.begin_look(), Some(stream("orders")));
-    assert_eq!(billing.begin_look(), Some(stream("mail")), "the first loss stands");
+    assert_eq!(audit.begin_check(), Some(stream("orders")));
+    assert_eq!(billing.begin_check(), Some(stream("mail")), "the first loss stands");
 }
 
 #[test]
@@ -182,8 +182,8 @@ fn the_first_append_after_a_group_was_moved_back_wakes_all_its_waiters() {
     watch.notify(&appended("orders", 1));
     assert_eq!(waiters.each_ref().map(is_woken), [true, true, true, false]);
     for waiter in &mut waiters {
-        waiter.begin_look();
-        waiter.end_look();
+        waiter.begin_check();
+        waiter.end_check();
     }
     watch.notify(&appended("orders", 1));
     assert_eq!(waiters.each_ref().map(is_woken), [true, false, true, false]);
@@ -224,7 +224,7 @@ fn when_everything_goes_all_consumers_are_told_and_readers_stay() {
     let mut audit = claiming(&watch, "audit", "mail");
     watch.notify(&[Change::AllDeleted]);
     assert!(is_woken(&billing) && is_woken(&audit));
-    assert_eq!((billing.begin_look(), audit.begin_look()), (Some(stream("orders")), Some(stream("mail"))));
+    assert_eq!((billing.begin_check(), audit.begin_check()), (Some(stream("orders")), Some(stream("mail"))));
     assert!(reader.changed().now_or_never().is_none(), "the stream may come back");
 }
 
@@ -237,10 +237,10 @@ fn costs(count: u64) -> [u64; 3] {
         let mut waiter = queue(&watch, "billing", &["orders"]);
         // As a read does: the first look may be at an old state.
         for _ in 0..2 {
-            waiter.begin_look();
+            waiter.begin_check();
             assert!(waiter.turn().now_or_never().is_some());
         }
-        waiter.end_look();
+        waiter.end_check();
         waiter
     };
     let waiters: Vec<_> = (0..count).map(|_| wait()).collect();
@@ -258,8 +258,8 @@ fn costs(count: u64) -> [u64; 3] {
     }
     drop(turns);
     for mut waiter in waiters {
-        waiter.begin_look();
-        waiter.end_look();
+        waiter.begin_check();
+        waiter.end_check();
     }
     let served = lookups();
     drop((0..count).map(|_| wait()).collect::<Vec<_>>());

@@ -26,7 +26,7 @@ pub use clock::{Clock, SystemClock};
 pub use fs::{File, Fs, OpenMode, RealFs, is_disk_full};
 pub use logging::{FixedLogging, LOG_FILTER, Logging};
 pub use net::{BoxedIo, Connect, Connection, Incoming, Listen, Net, TcpNet};
-pub use probe::{Look, MARKS, NoProbe, Probe};
+pub use probe::{MARKS, NoProbe, Probe, StateAccess};
 pub use random::{OsRandom, Random};
 pub use rpc::{NoTap, OnAnswer, OnRequest, RpcKind, RpcTap};
 pub use spawn::{FlushTask, Job, Spawn, ThreadSpawn, spawn};

@@ -45,9 +45,9 @@ pub trait Probe: Send + Sync + 'static {
         let _ = (index, state, blocks);
     }
 
-    /// The replica has started. `look` gives access to its state while it runs.
-    fn started(&self, look: Weak<dyn Look>) {
-        let _ = look;
+    /// The replica has started. `access` gives access to its state while it runs.
+    fn started(&self, access: Weak<dyn StateAccess>) {
+        let _ = access;
     }
 
     /// An event that tests may require to have happened: see [`MARKS`].
@@ -57,10 +57,10 @@ pub trait Probe: Send + Sync + 'static {
 }
 
 /// Access to the state of a node from outside.
-pub trait Look: Send + Sync {
+pub trait StateAccess: Send + Sync {
     /// Calls `see` with the index of the last applied entry, the state, and the source of its stored blocks. Holds the
     /// lock of the state during the call.
-    fn look(&self, see: &mut dyn FnMut(u64, &State, &dyn Blocks));
+    fn with_state(&self, see: &mut dyn FnMut(u64, &State, &dyn Blocks));
 }
 
 /// Ignores all events.

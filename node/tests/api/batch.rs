@@ -202,7 +202,7 @@ async fn a_batch_depends_on_its_guards() {
     for (condition, stream) in [(absent, "orders"), (unchanged(1), "none")] {
         let answer = c.batches.clone().batch(guarded(vec![guard(stream, condition)])).await;
         let status = answer.expect_err("does not hold");
-        let (reason, metadata) = super::support::facts(&status);
+        let (reason, metadata) = super::support::error_details(&status);
         assert_eq!(reason, "GUARD_FAILED");
         assert_eq!(metadata.contains_key("last_change_index"), stream == "orders", "{metadata:?}");
     }

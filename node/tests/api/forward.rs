@@ -206,7 +206,7 @@ async fn when_the_leader_stops_followers_find_the_next() {
     eventually("a waiter at the leader", || watch.places_taken() == 1).await;
     cluster.servers.remove(&leader).expect("it runs").shutdown().await.expect("cleanly");
     // The command was not proposed, so the client may repeat it.
-    let (reason, _) = super::support::facts(&waiting.await.expect("not aborted").expect_err("the leader went"));
+    let (reason, _) = super::support::error_details(&waiting.await.expect("not aborted").expect_err("the leader went"));
     assert!(["NOT_READY", "NOT_LEADER", "NO_LEADER"].contains(&reason.as_str()), "{reason}");
 
     let start = tokio::time::Instant::now();
@@ -215,7 +215,7 @@ async fn when_the_leader_stops_followers_find_the_next() {
         match c.streams.append(append).await {
             Ok(_) => break,
             Err(status) => {
-                let (reason, _) = super::support::facts(&status);
+                let (reason, _) = super::support::error_details(&status);
                 let traits = millstream_proto::reasons::by_name(&reason).expect("in the table");
                 assert!(traits.retryable, "{reason}");
                 assert!(start.elapsed() < super::support::TIMEOUT, "no leader in time");
@@ -244,7 +244,7 @@ async fn numbered_writes_through_a_follower_survive_the_leader() {
                 let request = Some(identity);
                 let append = pb::AppendRequest { fields: vec![field("f", "v")], request, ..append_to("orders") };
                 while let Err(status) = streams.append(append.clone()).await {
-                    let (reason, _) = super::support::facts(&status);
+                    let (reason, _) = super::support::error_details(&status);
                     let traits = millstream_proto::reasons::by_name(&reason).expect("in the table");
                     assert!(traits.no_side_effects, "{reason}: the outcome is known in the end");
                     tokio::time::sleep(Duration::from_millis(20)).await;
@@ -279,7 +279,7 @@ fn a_call_whose_leader_dies_is_unavailable_with_a_reason() {
     cluster.eventually("a waiter", || (cluster.server(leader).replica().watch().places_taken() == 1).then_some(()));
     cluster.kill(leader);
     let status = runtime.block_on(waiting).expect("not aborted").expect_err("the leader died");
-    let (reason, _) = super::support::facts(&status);
+    let (reason, _) = super::support::error_details(&status);
     assert_eq!((status.code(), reason.as_str()), (tonic::Code::Unavailable, "COMMIT_UNKNOWN"));
     assert_eq!(
         status.message(),

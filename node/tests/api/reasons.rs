@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::support::{
-    Clients, Network, Node, TIMEOUT, append_to, eventually, facts, field, id, new_entries, op, seconds,
+    Clients, Network, Node, TIMEOUT, append_to, error_details, eventually, field, id, new_entries, op, seconds,
 };
 use millstream_node::config::Config;
 use millstream_node::replica::Leadership;
@@ -120,14 +120,14 @@ async fn of_requests_and_states(seen: &mut Seen) {
     let remove = |node_id| admin::ChangeVotersRequest { remove_node_ids: vec![node_id], ..Default::default() };
     seen.refused(c.cluster.change_voters(remove(9)).await, "MEMBER_NOT_FOUND", &[("node_id", "9")]);
     let problem = "no voter would remain: promote another node first";
-    let facts = [("node_id", "1"), ("problem", problem)];
-    seen.refused(c.cluster.change_voters(remove(1)).await, "MEMBERSHIP_REFUSED", &facts);
+    let error_details = [("node_id", "1"), ("problem", problem)];
+    seen.refused(c.cluster.change_voters(remove(1)).await, "MEMBERSHIP_REFUSED", &error_details);
     let absent = admin::AddLearnerRequest { node_id: 9, peer_address: "nowhere:1".into() };
     let status = c.cluster.add_learner(absent).await.expect_err("nobody is there");
-    let (_, problem) = super::support::facts(&status);
+    let (_, problem) = super::support::error_details(&status);
     assert!(problem["problem"].contains("--join"), "{problem:?}");
-    let facts = [("node_id", "9"), ("problem", problem["problem"].as_str())];
-    seen.refused(Err::<(), _>(status), "MEMBERSHIP_NOT_READY", &facts);
+    let error_details = [("node_id", "9"), ("problem", problem["problem"].as_str())];
+    seen.refused(Err::<(), _>(status), "MEMBERSHIP_NOT_READY", &error_details);
 
     let position = Some(pb::read_position::Position::NewEntries(true));
     let streams = vec![pb::ReadPosition { stream: "s".into(), position }];
@@ -237,7 +237,7 @@ async fn of_a_cluster(seen: &mut Seen) {
     loop {
         let Err(status) = c.streams.append(append("s", None)).await else { continue };
         // The leader proposes until it notices the loss; then it reports that there is no leader.
-        let (reason, _) = facts(&status);
+        let (reason, _) = error_details(&status);
         match reason.as_str() {
             "COMMIT_UNKNOWN" => break seen.refused(Err::<(), _>(status), "COMMIT_UNKNOWN", &[]),
             "NO_LEADER" | "NOT_LEADER" | "NOT_READY" => {}
@@ -260,7 +260,7 @@ async fn of_a_dying_node(seen: &mut Seen) {
     let start = tokio::time::Instant::now();
     loop {
         let status = c.streams.append(append("s", None)).await.expect_err("the disk is gone");
-        match facts(&status).0.as_str() {
+        match error_details(&status).0.as_str() {
             "NODE_STOPPED" => break seen.refused(Err::<(), _>(status), "NODE_STOPPED", &[]),
             "COMMIT_UNKNOWN" => {}
             other => panic!("{other}: {status:?}"),

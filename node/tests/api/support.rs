@@ -259,7 +259,7 @@ pub fn op(operation: pb::batch_operation::Operation) -> pb::BatchOperation {
 }
 
 /// The reason and the metadata of an error. Every error has them.
-pub fn facts(status: &Status) -> (String, BTreeMap<String, String>) {
+pub fn error_details(status: &Status) -> (String, BTreeMap<String, String>) {
     let info = status.get_details_error_info().unwrap_or_else(|| panic!("{status:?} has no reason"));
     assert_eq!(info.domain, "millstream");
     (info.reason, info.metadata.into_iter().collect())
@@ -268,7 +268,7 @@ pub fn facts(status: &Status) -> (String, BTreeMap<String, String>) {
 #[track_caller]
 pub fn check_refused<T: std::fmt::Debug>(answer: Result<T, Status>, reason: &str, expected: &[(&str, &str)]) {
     let status = answer.expect_err(reason);
-    let (found, metadata) = facts(&status);
+    let (found, metadata) = error_details(&status);
     assert_eq!(found, reason, "{status:?}");
     let traits = millstream_proto::reasons::by_name(reason).expect("in the table");
     assert_eq!(status.code() as i32, traits.code, "{reason}");

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::support::{
-    Clients, Node, check_refused, delivered_ids, eventually, facts, id, millis, new_entries, seconds,
+    Clients, Node, check_refused, delivered_ids, error_details, eventually, id, millis, new_entries, seconds,
 };
 use millstream_proto::v1 as pb;
 use pb::read_position::Position;
@@ -242,7 +242,7 @@ async fn only_so_many_may_wait() {
     let first = spawn_read(c, read("orders", Position::NewEntries(true), seconds(60)));
     node.waiting(1).await;
     let second = spawn_read_group(c, waiting("billing", "ada", "orders")).await.unwrap().unwrap_err();
-    let (reason, metadata) = facts(&second);
+    let (reason, metadata) = error_details(&second);
     assert_eq!((reason.as_str(), metadata["limit"].as_str()), ("OVERLOADED", "1"));
     assert!(second.get_details_retry_info().is_some_and(|info| info.retry_delay.is_some()));
     // A call that does not wait does not count.

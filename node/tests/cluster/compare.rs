@@ -61,8 +61,8 @@ fn a_replica_that_differs_from_the_majority_stops() {
     cluster.boot(wrong).expect("nothing tells it yet");
 
     run(append(&cluster.client([leader]), "orders", 1_100));
-    let sentence = run(cluster.server(wrong).failed());
-    assert!(sentence.contains("differs from the state that a majority of the nodes has"), "{sentence}");
+    let message = run(cluster.server(wrong).failed());
+    assert!(message.contains("differs from the state that a majority of the nodes has"), "{message}");
     cluster.eventually("end of its service", || (!cluster.server(wrong).replica().is_ready()).then_some(()));
     // The others go on.
     cluster.stop(wrong);
@@ -103,7 +103,7 @@ fn a_replica_whose_entries_have_changed_stops() {
         };
         tokio::select! {
             () = appends => panic!("it was not noticed"),
-            sentence = cluster.server(wrong).failed() => assert!(sentence.contains("differs"), "{sentence}"),
+            message = cluster.server(wrong).failed() => assert!(message.contains("differs"), "{message}"),
         }
     });
     assert_eq!(cluster.status(leader).comparison.disputed, None);

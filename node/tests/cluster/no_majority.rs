@@ -7,7 +7,7 @@ use millstream_node::config::Config;
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::stream_service_client::StreamServiceClient;
 
-use crate::api::support::{facts, id, seconds};
+use crate::api::support::{error_details, id, seconds};
 use crate::resp::support::{Redis, blocked, request, with_resp};
 use crate::support::{Cluster, channel, run};
 
@@ -121,7 +121,7 @@ fn blocked_reads_end_on_a_node_that_is_cut_off() {
         assert_eq!(limited.reply().await, CLUSTERDOWN);
     });
     let error = grpc.join().expect("no panic").expect_err("it ends");
-    assert_eq!((error.code(), facts(&error).0.as_str()), (tonic::Code::Unavailable, "NO_LEADER"));
+    assert_eq!((error.code(), error_details(&error).0.as_str()), (tonic::Code::Unavailable, "NO_LEADER"));
 }
 
 #[test]

@@ -166,12 +166,12 @@ fn every_sentence_says_what_to_do() {
     ];
     let ours = start_errors().iter().map(ToString::to_string).collect::<Vec<_>>();
     let all = ours.into_iter().chain(restore_errors().iter().map(ToString::to_string)).collect::<Vec<_>>();
-    for sentence in &all {
-        let tells = REMEDIES.iter().any(|remedy| sentence.contains(remedy))
-            || sentence.contains("stop that one")
-            || sentence.contains("name the directory");
-        assert!(tells, "{sentence}");
-        assert!(!sentence.ends_with('.') && !sentence.contains('\n') && !sentence.contains("  "), "{sentence}");
+    for message in &all {
+        let tells = REMEDIES.iter().any(|remedy| message.contains(remedy))
+            || message.contains("stop that one")
+            || message.contains("name the directory");
+        assert!(tells, "{message}");
+        assert!(!message.ends_with('.') && !message.contains('\n') && !message.contains("  "), "{message}");
     }
     assert!(30 < all.len());
 }

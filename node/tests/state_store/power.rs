@@ -162,7 +162,7 @@ fn cut_again_and_again(engine: Engine) {
         disk.unmount().expect("unmounts");
         disk.mount().expect("mounts again");
 
-        match look(&disk.state(), engine, churn, &noise) {
+        match inspect(&disk.state(), engine, churn, &noise) {
             // Sometimes starts with a new store: its file grows while free space in it is reused.
             Ok(found) if (found == acknowledged || found == acknowledged + 1) && random.below(4) == 0 => {
                 std::fs::remove_dir_all(disk.state()).expect("removes");
@@ -188,7 +188,7 @@ fn cut_again_and_again(engine: Engine) {
 
 /// Opens and checks the store. Returns the number of its last batch, or an error and whether the store itself has
 /// reported it.
-fn look(state: &Path, engine: Engine, churn: Churn, noise: &Noise) -> Result<u64, String> {
+fn inspect(state: &Path, engine: Engine, churn: Churn, noise: &Noise) -> Result<u64, String> {
     if !state.join("CURRENT").exists() {
         // The power failed before the store was created.
         return Ok(0);

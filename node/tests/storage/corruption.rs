@@ -46,7 +46,7 @@ fn flip(content: &mut [u8], at: usize) {
 
 // --- the log ---
 
-async fn look(path: &Path) -> Result<Seen, WalError> {
+async fn inspect(path: &Path) -> Result<Seen, WalError> {
     let (world, _) = world(&Disk::default(), false);
     let wal = Wal::open(&world, path, small())?;
     let mut log = wal.group(0);
@@ -113,7 +113,7 @@ fn log_survives_changes(orderly: bool) {
                     crate::support::wipe(&path);
                 }
                 write_image(&path, &changed);
-                match look(&path).await {
+                match inspect(&path).await {
                     Ok(seen) if seen == expected => same += 1,
                     Ok(seen) => {
                         let in_last = *name == last_file && last_at <= at;
@@ -288,8 +288,8 @@ fn a_node_with_a_damaged_log_refuses_to_start() {
     std::fs::write(&file, &bytes).expect("writes");
     match cluster.boot(2) {
         Err(StartError::Wal(error @ WalError::Corrupt { .. })) => {
-            let sentence = error.to_string();
-            assert!(sentence.contains("remove this node's data directory and let it rejoin"), "{sentence}");
+            let message = error.to_string();
+            assert!(message.contains("remove this node's data directory and let it rejoin"), "{message}");
         }
         Err(other) => panic!("{other}"),
         Ok(()) => panic!("it starts on a damaged log"),
@@ -367,8 +367,8 @@ fn with_damaged_bodies(adjust: impl Fn(&mut Config)) -> Cluster {
 
 /// Node 2 has stopped because of its corrupt state: the next start rebuilds it.
 fn heals_at_the_next_start(mut cluster: Cluster) {
-    let sentence = crate::support::run(cluster.server(2).failed());
-    assert!(sentence.contains("is corrupt") && sentence.contains("start the node again"), "{sentence}");
+    let message = crate::support::run(cluster.server(2).failed());
+    assert!(message.contains("is corrupt") && message.contains("start the node again"), "{message}");
     cluster.eventually("end of its service", || (!cluster.server(2).replica().is_ready()).then_some(()));
     cluster.stop(2);
     let expected = crate::support::run(content(&cluster.client([1, 3]))).expect("is served");
@@ -412,8 +412,8 @@ fn the_scrub_goes_round_and_finds_damage_in_a_log() {
     let mut bytes = std::fs::read(&file).expect("reads");
     flip(&mut bytes, 400);
     std::fs::write(&file, &bytes).expect("writes");
-    let sentence = crate::support::run(cluster.server(1).failed());
-    assert!(sentence.contains("is damaged at byte") && sentence.contains("rejoin under a new node id"), "{sentence}");
+    let message = crate::support::run(cluster.server(1).failed());
+    assert!(message.contains("is damaged at byte") && message.contains("rejoin under a new node id"), "{message}");
 }
 
 #[test]

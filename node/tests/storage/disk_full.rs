@@ -488,10 +488,10 @@ fn a_log_that_cannot_have_its_next_segment_waits_for_room() {
                 }
             });
             tokio::time::timeout(Duration::from_millis(700), &mut flushing).await.expect_err("there is no room");
-            assert!(wal.group(0).waits_for_room() && aborts.0.lock().is_empty());
+            assert!(wal.group(0).waits_for_disk_space() && aborts.0.lock().is_empty());
             disk.set_free(PLENTY);
             flushing.await;
-            assert!(!log.waits_for_room() && aborts.0.lock().is_empty());
+            assert!(!log.waits_for_disk_space() && aborts.0.lock().is_empty());
             wal.close().await;
             drop((wal, log));
             assert!(segments(directory.path()).iter().all(|name| name.ends_with(".wal")));
@@ -516,7 +516,7 @@ fn a_log_that_waits_for_room_can_be_closed() {
             disk.set_free(0);
             crate::wal::support::append(&mut log, entries(1, 5..6, 9000)).await;
             tokio::time::sleep(Duration::from_millis(400)).await;
-            assert!(log.waits_for_room());
+            assert!(log.waits_for_disk_space());
             tokio::time::timeout(Duration::from_secs(10), wal.close()).await.expect("closes");
             assert!(aborts.0.lock().is_empty());
             log.barrier().await.expect_err("is closed");

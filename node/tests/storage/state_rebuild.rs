@@ -127,12 +127,12 @@ fn without_the_whole_log_a_node_does_not_take_part_until_it_has_a_state() {
         }
         for attempt in 0..3 {
             let error = cluster.boot(1).expect_err("it must not start");
-            let sentence = error.to_string();
+            let message = error.to_string();
             assert!(
                 matches!(error, StartError::Replica(replica::StartError::Rebuild { .. })),
-                "{lost}, attempt {attempt}: {sentence}"
+                "{lost}, attempt {attempt}: {message}"
             );
-            assert!(sentence.contains("join under a new node id"), "{sentence}");
+            assert!(message.contains("join under a new node id"), "{message}");
         }
         let broken = std::fs::read(state(&cluster).join("broken-1/memory/rows"));
         if lost == "damaged" {

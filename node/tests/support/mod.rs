@@ -293,10 +293,10 @@ impl Cluster {
     }
 
     /// Polls until there is a result.
-    pub(crate) fn eventually<T>(&self, what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+    pub(crate) fn eventually<T>(&self, what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
         let start = std::time::Instant::now();
         loop {
-            if let Some(found) = look() {
+            if let Some(found) = poll() {
                 return found;
             }
             if TIMEOUT <= start.elapsed() {

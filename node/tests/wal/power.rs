@@ -17,9 +17,9 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 const SECTOR: usize = 512;
 
 /// A pseudo-random sequence.
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn roll(&mut self, sides: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % sides
@@ -63,17 +63,17 @@ impl Fragile {
     }
 
     /// The disk after a power failure.
-    fn restart(&self, dice: &mut Dice, power: u64) -> Self {
+    fn restart(&self, rng: &mut Rng, power: u64) -> Self {
         let old = self.lock();
         let mut new = Drive { power, ..Drive::default() };
         for content in &old.files {
             let mut left = content.durable.clone();
-            if content.read.len() != left.len() && dice.roll(2) == 0 {
+            if content.read.len() != left.len() && rng.roll(2) == 0 {
                 left.resize(content.read.len(), 0);
             }
             for (at, sector) in content.read.chunks(SECTOR).enumerate() {
                 let end = (at * SECTOR + sector.len()).min(left.len());
-                if at * SECTOR < end && dice.roll(2) == 0 {
+                if at * SECTOR < end && rng.roll(2) == 0 {
                     left[at * SECTOR..end].copy_from_slice(&sector[..end - at * SECTOR]);
                 }
             }
@@ -81,7 +81,7 @@ impl Fragile {
         }
         let mut names = old.durable_names.clone();
         for name in old.names.keys().chain(old.durable_names.keys()) {
-            if dice.roll(2) == 0 {
+            if rng.roll(2) == 0 {
                 match old.names.get(name) {
                     Some(file) => drop(names.insert(name.clone(), *file)),
                     None => drop(names.remove(name)),
@@ -217,11 +217,11 @@ impl Promises {
 }
 
 /// Uses a log until the power fails.
-async fn work(log: &mut LogStore, promises: &mut Promises, dice: &mut Dice) -> io::Result<()> {
+async fn work(log: &mut LogStore, promises: &mut Promises, rng: &mut Rng) -> io::Result<()> {
     loop {
         let (vote, mut entries) = promises.last();
         let next = entries.last().map_or(0, |entry| entry.log_id.index + 1);
-        match dice.roll(10) {
+        match rng.roll(10) {
             0 => {
                 promises.term += 1;
                 let vote = Vote::new(promises.term, 1);
@@ -230,7 +230,7 @@ async fn work(log: &mut LogStore, promises: &mut Promises, dice: &mut Dice) -> i
                 promises.confirm();
             }
             1 if 3 < entries.len() => {
-                let keep = entries.len() - 1 - dice.roll(3) as usize;
+                let keep = entries.len() - 1 - rng.roll(3) as usize;
                 let keep =
                     keep.max(entries.iter().take_while(|entry| entry.log_id.index <= promises.committed).count());
                 entries.truncate(keep.max(1));
@@ -258,8 +258,8 @@ async fn work(log: &mut LogStore, promises: &mut Promises, dice: &mut Dice) -> i
                 promises.confirm();
             }
             _ => {
-                let count = 1 + dice.roll(4);
-                let size = [0, 10, 300, 2500][dice.roll(4) as usize];
+                let count = 1 + rng.roll(4);
+                let size = [0, 10, 300, 2500][rng.roll(4) as usize];
                 let new: Vec<_> = (next..next + count).map(|index| entry(promises.term, index, size)).collect();
                 for at in 1..=new.len() {
                     let mut entries = entries.clone();
@@ -267,7 +267,7 @@ async fn work(log: &mut LogStore, promises: &mut Promises, dice: &mut Dice) -> i
                     promises.states.push((vote, entries));
                 }
                 log.append(new, IOFlushed::noop()).await?;
-                if dice.roll(3) == 0 {
+                if rng.roll(3) == 0 {
                     tokio::task::yield_now().await;
                 }
             }
@@ -308,21 +308,21 @@ fn nothing_promised_is_lost_whenever_the_power_fails() {
     let seeds = std::env::var("POWER_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(300_u64);
     for seed in 0..seeds {
         run(async {
-            let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+            let mut rng = Rng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
             let path = Path::new("/log/wal");
             let mut disk = Fragile::default();
             let mut promises = Promises::default();
             for life in 0..8 {
                 // Sometimes the power fails during recovery.
-                let sides = if dice.roll(3) == 0 { 12 } else { 150 };
-                let power = 1 + dice.roll(sides);
-                disk = disk.restart(&mut dice, if life == 7 { u64::MAX } else { power });
+                let sides = if rng.roll(3) == 0 { 12 } else { 150 };
+                let power = 1 + rng.roll(sides);
+                disk = disk.restart(&mut rng, if life == 7 { u64::MAX } else { power });
                 match Wal::open(&powered_world(&disk), path, options()) {
                     Ok(wal) => {
                         let mut log = wal.group(0);
                         check(&mut log, &mut promises, seed).await;
                         if life < 7 {
-                            work(&mut log, &mut promises, &mut dice).await.expect_err("the power fails");
+                            work(&mut log, &mut promises, &mut rng).await.expect_err("the power fails");
                         }
                         wal.close().await;
                     }

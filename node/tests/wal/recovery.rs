@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use super::support::{
-    Deed, Disk, Image, Seen, append, entries, log_id, open_and_use, read_image, run, segments, small, world,
+    Disk, FileOperation, Image, Seen, append, entries, log_id, open_and_use, read_image, run, segments, small, world,
     write_image,
 };
 use millstream_node::storage::{Wal, WalError};
@@ -226,26 +226,26 @@ fn the_last_batch_is_written_and_synced_again_before_the_log_opens() {
         let mut log = wal.group(0);
         append(&mut log, entries(1, 0..3, 50)).await;
         log.barrier().await.expect("flushes");
-        disk.deeds.lock().clear();
+        disk.operations.lock().clear();
         // The sync fails: the batch can be read, but is not durable.
         disk.fail_syncs.store(true, Ordering::SeqCst);
         append(&mut log, entries(1, 3..5, 50)).await;
         log.barrier().await.expect_err("fails");
-        let written = disk.deeds.lock().clone();
-        let [Deed::Write { offset, .. }] = &written[..] else { panic!("one write: {written:?}") };
+        let written = disk.operations.lock().clone();
+        let [FileOperation::Write { offset, .. }] = &written[..] else { panic!("one write: {written:?}") };
         drop((wal, log));
         tokio::task::yield_now().await;
 
         let disk = Disk::default();
         let (world, _) = super::support::world(&disk, false);
         let wal = Wal::open(&world, &path, small()).expect("opens");
-        let deeds = disk.deeds.lock().clone();
-        let rewritten = deeds
+        let operations = disk.operations.lock().clone();
+        let rewritten = operations
             .iter()
-            .position(|deed| matches!(deed, Deed::Write { offset: o, .. } if o == offset))
+            .position(|operation| matches!(operation, FileOperation::Write { offset: o, .. } if o == offset))
             .expect("the batch is written again");
-        let Deed::Write { file, .. } = &deeds[rewritten] else { panic!("a write") };
-        assert!(deeds[rewritten..].contains(&Deed::Sync { file: file.clone() }), "and synced");
+        let FileOperation::Write { file, .. } = &operations[rewritten] else { panic!("a write") };
+        assert!(operations[rewritten..].contains(&FileOperation::Sync { file: file.clone() }), "and synced");
         assert_eq!(wal.group(0).durable_index(), 4);
         assert_eq!(wal.group(0).try_get_log_entries(..).await.expect("reads").len(), 5);
     });

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::support::{
-    Deed, Disk, Image, append, entries, log_id, open_and_use, read_image, run, segments, small, world, write_image,
+    Disk, FileOperation, Image, append, entries, log_id, open_and_use, read_image, run, segments, small, world,
+    write_image,
 };
 use millstream_node::storage::wal::verify;
 use millstream_node::storage::{Wal, WalError, WalOptions};
@@ -47,8 +48,8 @@ fn files_are_used_again_without_zeroing_and_few_are_kept() {
             let last = files.iter().rfind(|name| name.ends_with(".wal")).expect("there are files");
             let content = std::fs::read(path.join(last)).expect("reads");
             // The file of a new segment would be filled with zeros.
-            let is_zeroing = |deed: &&Deed| matches!(deed, Deed::Write { offset: 64, length, .. } if 4000 < *length);
-            let zeroed = disk.deeds.lock().iter().filter(is_zeroing).count();
+            let is_zeroing = |operation: &&FileOperation| matches!(operation, FileOperation::Write { offset: 64, length, .. } if 4000 < *length);
+            let zeroed = disk.operations.lock().iter().filter(is_zeroing).count();
             let sequence = u64::from_str_radix(last.trim_end_matches(".wal"), 16).expect("a number");
             assert!((zeroed as u64) < sequence / 2, "{zeroed} of {sequence} segments were zeroed");
             assert!(content[3000..].iter().any(|byte| *byte != 0), "the remains of another segment");
@@ -96,11 +97,11 @@ fn a_file_that_somebody_reads_is_not_used_again() {
         let found = reading.await.expect("no panic").expect("what was there is read");
         assert_eq!(found, entries(3, 0..10, 100));
 
-        let deeds = disk.deeds.lock().clone();
-        let kept: BTreeSet<_> = deeds
+        let operations = disk.operations.lock().clone();
+        let kept: BTreeSet<_> = operations
             .into_iter()
-            .filter_map(|deed| match deed {
-                Deed::Rename { from, to } if to.extension().is_some_and(|kind| kind == "spare") => Some(from),
+            .filter_map(|operation| match operation {
+                FileOperation::Rename { from, to } if to.extension().is_some_and(|kind| kind == "spare") => Some(from),
                 _ => None,
             })
             .collect();
@@ -325,27 +326,27 @@ fn a_segment_is_made_ready_only_behind_one_that_holds_a_synced_batch() {
             // after it.
             let (mut written, mut holds_a_batch) = (BTreeSet::new(), BTreeSet::new());
             let (mut opened_as, mut made) = (BTreeMap::new(), 0);
-            for deed in disk.deeds.lock().iter() {
-                let segment = match deed {
+            for operation in disk.operations.lock().iter() {
+                let segment = match operation {
                     // Only a header. The old content of the file, zeros or batches, does not count.
-                    Deed::Write { file, offset: 0, .. } => {
+                    FileOperation::Write { file, offset: 0, .. } => {
                         written.remove(file);
                         holds_a_batch.remove(file);
                         continue;
                     }
-                    Deed::Write { file, offset: 64, .. } => {
+                    FileOperation::Write { file, offset: 64, .. } => {
                         written.insert(file.clone());
                         continue;
                     }
-                    Deed::Sync { file } if written.contains(file) => {
+                    FileOperation::Sync { file } if written.contains(file) => {
                         holds_a_batch.insert(file.clone());
                         continue;
                     }
-                    Deed::Create { file } => {
+                    FileOperation::Create { file } => {
                         opened_as.insert(file.clone(), file.clone());
                         file
                     }
-                    Deed::Rename { from, to } => {
+                    FileOperation::Rename { from, to } => {
                         opened_as.insert(to.clone(), from.clone());
                         to
                     }

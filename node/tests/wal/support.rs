@@ -21,7 +21,7 @@ use parking_lot::{Condvar, Mutex};
 
 /// An operation on a file. They are recorded in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Deed {
+pub(crate) enum FileOperation {
     Write { file: PathBuf, offset: u64, length: usize },
     Sync { file: PathBuf },
     Create { file: PathBuf },
@@ -31,7 +31,7 @@ pub(crate) enum Deed {
 /// The file system of the machine, without real syncs, and with injected faults.
 #[derive(Clone, Default)]
 pub(crate) struct Disk {
-    pub(crate) deeds: Arc<Mutex<Vec<Deed>>>,
+    pub(crate) operations: Arc<Mutex<Vec<FileOperation>>>,
     pub(crate) syncs: Arc<AtomicUsize>,
     pub(crate) fail_syncs: Arc<AtomicBool>,
     pub(crate) fail_writes: Arc<AtomicBool>,
@@ -88,8 +88,8 @@ impl File for DiskFile {
         if self.disk.fail_writes.load(Ordering::SeqCst) {
             return Err(io::Error::other("no space"));
         }
-        let deed = Deed::Write { file: self.path.clone(), offset, length: buf.len() };
-        self.disk.deeds.lock().push(deed);
+        let operation = FileOperation::Write { file: self.path.clone(), offset, length: buf.len() };
+        self.disk.operations.lock().push(operation);
         self.inner.write_all_at(buf, offset)
     }
     fn set_len(&self, len: u64) -> io::Result<()> {
@@ -103,7 +103,7 @@ impl File for DiskFile {
             return Err(io::Error::other("the disk is on fire"));
         }
         self.disk.syncs.fetch_add(1, Ordering::SeqCst);
-        self.disk.deeds.lock().push(Deed::Sync { file: self.path.clone() });
+        self.disk.operations.lock().push(FileOperation::Sync { file: self.path.clone() });
         Ok(())
     }
 }
@@ -115,7 +115,7 @@ impl Fs for Disk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         let inner = RealFs.open(path, mode)?;
         if mode == OpenMode::CreateNew {
-            self.deeds.lock().push(Deed::Create { file: path.to_owned() });
+            self.operations.lock().push(FileOperation::Create { file: path.to_owned() });
         }
         Ok(Arc::new(DiskFile { path: path.to_owned(), inner, disk: self.clone() }))
     }
@@ -129,7 +129,7 @@ impl Fs for Disk {
         RealFs.exists(path)
     }
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.deeds.lock().push(Deed::Rename { from: from.to_owned(), to: to.to_owned() });
+        self.operations.lock().push(FileOperation::Rename { from: from.to_owned(), to: to.to_owned() });
         RealFs.rename(from, to)
     }
     fn remove_file(&self, path: &Path) -> io::Result<()> {

@@ -48,7 +48,7 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
         let certain = stream
             .entries
             .iter()
-            .filter(|(id, fact)| fact.known < call.made && !stream.may_be_gone(**id, response.moment));
+            .filter(|(id, known_entry)| known_entry.known < call.made && !stream.may_be_gone(**id, response.moment));
         let certain = certain.count() as u64;
         if length < certain {
             return Err(format!("{received}; {certain} must be there"));

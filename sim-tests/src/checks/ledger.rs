@@ -34,7 +34,7 @@ pub(crate) struct Written<'a> {
 
 #[derive(Default)]
 pub(crate) struct Stream<'a> {
-    pub entries: BTreeMap<Id, Fact<'a>>,
+    pub entries: BTreeMap<Id, KnownEntry<'a>>,
     /// The entries at the end of the simulation.
     pub last: BTreeMap<Id, &'a [u8]>,
     /// Earliest possible and latest time of each deletion.
@@ -50,7 +50,7 @@ pub(crate) struct Stream<'a> {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Fact<'a> {
+pub(crate) struct KnownEntry<'a> {
     pub content: &'a [u8],
     /// The entry did not exist before this time.
     pub made: u64,
@@ -112,8 +112,8 @@ impl<'a> Ledger<'a> {
             }
         }
         for stream in streams.values() {
-            for (id, fact) in &stream.entries {
-                if let Some(written) = written.get_mut(fact.content) {
+            for (id, known_entry) in &stream.entries {
+                if let Some(written) = written.get_mut(known_entry.content) {
                     written.place.get_or_insert(*id);
                 }
             }
@@ -160,8 +160,11 @@ impl<'a> Ledger<'a> {
             }
         }
         // Entries that were never seen may count towards the length to which a trim reduces the stream.
-        let seen: BTreeSet<&[u8]> =
-            self.streams.values().flat_map(|stream| stream.entries.values().map(|fact| fact.content)).collect();
+        let seen: BTreeSet<&[u8]> = self
+            .streams
+            .values()
+            .flat_map(|stream| stream.entries.values().map(|known_entry| known_entry.content))
+            .collect();
         let mut unseen: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
         for (content, written) in self.written.iter().filter(|(_, written)| written.may_be) {
             if !seen.contains(content) {
@@ -204,7 +207,7 @@ impl<'a> Ledger<'a> {
 
     fn add_orders(&mut self, calls: &'a [Call]) {
         for stream in self.streams.values_mut() {
-            stream.known = stream.entries.iter().map(|(id, fact)| (fact.known, *id)).collect();
+            stream.known = stream.entries.iter().map(|(id, known_entry)| (known_entry.known, *id)).collect();
             stream.known = rising(std::mem::take(&mut stream.known));
         }
         let mut appended: BTreeMap<&str, Vec<(u64, Id)>> = BTreeMap::new();
@@ -223,8 +226,8 @@ impl<'a> Ledger<'a> {
 impl<'a> Stream<'a> {
     fn see(&mut self, id: Id, content: &'a [u8], moment: u64, written: &BTreeMap<&'a [u8], Written<'a>>) {
         let made = written.get(content).map_or(0, |written| written.made);
-        let fact = self.entries.entry(id).or_insert(Fact { content, made, known: moment });
-        fact.known = fact.known.min(moment);
+        let known_entry = self.entries.entry(id).or_insert(KnownEntry { content, made, known: moment });
+        known_entry.known = known_entry.known.min(moment);
     }
 
     /// `settled` returns the latest time at which a call can take effect.
@@ -240,14 +243,15 @@ impl<'a> Stream<'a> {
                 Keep::From(id) => id,
                 Keep::Newest(count) => {
                     let unseen = unseen.iter().filter(|made| **made < by).count() as u64;
-                    let possible = self.entries.iter().rev().filter(|(_, fact)| fact.made < by).map(|(id, _)| *id);
+                    let possible =
+                        self.entries.iter().rev().filter(|(_, known_entry)| known_entry.made < by).map(|(id, _)| *id);
                     kept(possible, count.saturating_sub(unseen))
                 }
             };
             self.may_trim.push((call.made, may));
             if trim.exact && call.settled().is_some() {
-                let certain = |(id, fact): &(&Id, &Fact<'_>)| {
-                    fact.known < call.made && self.deleted.get(*id).is_none_or(|(from, _)| by <= *from)
+                let certain = |(id, known_entry): &(&Id, &KnownEntry<'_>)| {
+                    known_entry.known < call.made && self.deleted.get(*id).is_none_or(|(from, _)| by <= *from)
                 };
                 let mut there = self.entries.iter().rev().filter(certain).map(|(id, _)| *id);
                 let did = match trim.keep {

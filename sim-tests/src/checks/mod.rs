@@ -3,7 +3,7 @@
 //! A checker knows only the guarantee and not its implementation. It returns the first violation.
 
 mod acknowledged_appends_stay;
-mod acknowledged_entries_rest;
+mod acknowledged_entries_are_not_redelivered;
 mod batches_are_whole;
 #[cfg(test)]
 mod changes;
@@ -117,7 +117,7 @@ const CHECKS: [(&str, Check); 22] = [
     ("owners take turns", owners_take_turns::check),
     ("claims wait", claims_wait::check),
     ("pending lists agree", pending_lists_agree::check),
-    ("acknowledged entries rest", acknowledged_entries_rest::check),
+    ("acknowledged entries rest", acknowledged_entries_are_not_redelivered::check),
     ("deliveries are complete", deliveries_are_complete::check),
     ("endings agree", endings_agree::check),
     ("replicas agree", replicas_agree::check),

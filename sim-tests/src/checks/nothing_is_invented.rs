@@ -10,13 +10,13 @@ use crate::history::Id;
 pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
     let mut places = BTreeMap::new();
     for sighting in sightings(&evidence.calls) {
-        look(ledger, &mut places, sighting)?;
+        check_sighting(ledger, &mut places, sighting)?;
     }
     let client = "the last reader";
     for (stream, entries) in &evidence.end.streams {
         for entry in entries {
             let sighting = Sighting { stream, id: entry.id, content: &entry.content, moment: NEVER, client };
-            look(ledger, &mut places, sighting)?;
+            check_sighting(ledger, &mut places, sighting)?;
         }
         if let Some(pair) = entries.windows(2).find(|pair| pair[1].id <= pair[0].id) {
             return Err(format!("{} follows {} in {stream}", pair[1].id, pair[0].id));
@@ -26,7 +26,7 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
 }
 
 /// Checks a seen entry. `places` contains the ids under which entries were seen before.
-fn look<'a>(
+fn check_sighting<'a>(
     ledger: &Ledger<'_>,
     places: &mut BTreeMap<&'a [u8], (&'a str, Id)>,
     Sighting { stream, id, content, moment, client: who }: Sighting<'a>,
@@ -48,9 +48,10 @@ fn look<'a>(
         return Err(format!("{} is in {stream} at {id} and at {}", content.escape_ascii(), place.1));
     }
     match ledger.stream(stream).and_then(|stream| stream.entries.get(&id)) {
-        Some(fact) if fact.content == content => Ok(()),
-        fact => {
-            let (content, other) = (content.escape_ascii(), fact.map(|fact| fact.content.escape_ascii().to_string()));
+        Some(known_entry) if known_entry.content == content => Ok(()),
+        known_entry => {
+            let (content, other) =
+                (content.escape_ascii(), known_entry.map(|known_entry| known_entry.content.escape_ascii().to_string()));
             Err(format!("{who} found {content} at {id} in {stream}; others found {other:?}"))
         }
     }

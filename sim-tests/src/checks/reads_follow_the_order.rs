@@ -28,8 +28,8 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
     }
     // Appended entries have greater ids than all known ones.
     for (name, stream) in &ledger.streams {
-        for (id, fact) in &stream.entries {
-            let known = stream.known_at(fact.made);
+        for (id, known_entry) in &stream.entries {
+            let known = stream.known_at(known_entry.made);
             if *id <= known {
                 return Err(format!("{id} was appended to {name} by a call made after {known} had been seen"));
             }
@@ -106,9 +106,9 @@ impl View {
         let until = known.max(shown).min(self.high);
         if self.low <= until {
             let mut shown = self.ids.iter().peekable();
-            for (id, fact) in stream.entries.range(self.low..=until) {
+            for (id, known_entry) in stream.entries.range(self.low..=until) {
                 let is_shown = shown.next_if(|shown| *shown <= id).is_some();
-                if is_shown && answered < fact.made {
+                if is_shown && answered < known_entry.made {
                     return Err(format!("{id} is shown before its append was called"));
                 }
                 if is_shown && fresh == Fresh::Linearizable && stream.is_gone(*id, made) {

@@ -17,10 +17,10 @@ struct Step {
     /// Time of the call, and latest time at which it took effect: [`NEVER`] if it possibly never does.
     made: u64,
     by: u64,
-    what: What,
+    what: StepKind,
 }
 
-enum What {
+enum StepKind {
     /// Appends these ids.
     Append(Vec<Id>),
     /// Finds exactly these ids after `beyond`, at most `count`.
@@ -71,7 +71,7 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
 pub(super) fn search(stream: &str, calls: &[&Call], last: Option<Vec<Id>>, ledger: &Ledger<'_>) -> Verdict {
     let mut steps: Vec<Step> = calls.iter().filter_map(|call| step(stream, call, ledger)).collect();
     if let Some(found) = last {
-        let what = What::Read { beyond: None, reverse: false, count: usize::MAX, found };
+        let what = StepKind::Read { beyond: None, reverse: false, count: usize::MAX, found };
         steps.push(Step { made: NEVER - 1, by: NEVER - 1, what });
     }
     if CALLS_MAX < steps.len() {
@@ -102,7 +102,7 @@ fn step(stream: &str, call: &Call, ledger: &Ledger<'_>) -> Option<Step> {
             if ids.is_empty() {
                 return None;
             }
-            What::Append(ids)
+            StepKind::Append(ids)
         }
         (
             Action::Range { beyond, reverse, count, fresh: Fresh::Linearizable, .. },
@@ -111,7 +111,7 @@ fn step(stream: &str, call: &Call, ledger: &Ledger<'_>) -> Option<Step> {
             let found: Vec<Id> = entries.iter().map(|entry| entry.id).collect();
             // A response may be truncated because of its size, and then reports that there is more.
             let count = if *more { found.len() } else { *count as usize };
-            What::Read { beyond: *beyond, reverse: *reverse, count, found }
+            StepKind::Read { beyond: *beyond, reverse: *reverse, count, found }
         }
         (
             Action::Read { after: After::Id(after), count, fresh: Fresh::Linearizable, .. },
@@ -119,7 +119,7 @@ fn step(stream: &str, call: &Call, ledger: &Ledger<'_>) -> Option<Step> {
         ) => {
             let found: Vec<Id> = entries.iter().map(|entry| entry.id).collect();
             let count = if *more { found.len() } else { *count as usize };
-            What::Read { beyond: Some(*after), reverse: false, count, found }
+            StepKind::Read { beyond: Some(*after), reverse: false, count, found }
         }
         _ => return None,
     };
@@ -156,22 +156,22 @@ impl Search<'_> {
     }
 }
 
-impl What {
+impl StepKind {
     /// Executes the step if its response fits.
     fn apply(&self, stream: &mut Vec<Id>) -> bool {
         match self {
-            What::Append(ids) => {
+            StepKind::Append(ids) => {
                 let fits = stream.last().is_none_or(|last| ids.first().is_some_and(|first| last < first));
                 if fits {
                     stream.extend(ids);
                 }
                 fits && ids.windows(2).all(|pair| pair[0] < pair[1])
             }
-            What::Read { beyond, reverse: false, count, found } => {
+            StepKind::Read { beyond, reverse: false, count, found } => {
                 let shown = stream.iter().filter(|id| beyond.is_none_or(|beyond| beyond < **id)).take(*count);
                 shown.eq(found)
             }
-            What::Read { beyond, reverse: true, count, found } => {
+            StepKind::Read { beyond, reverse: true, count, found } => {
                 let shown = stream.iter().rev().filter(|id| beyond.is_none_or(|beyond| **id < beyond)).take(*count);
                 shown.eq(found)
             }

@@ -13,7 +13,7 @@ use millstream_node::config::{
 use millstream_node::replica::{self, Restore};
 use millstream_node::server::Server;
 use millstream_node::world::{
-    Abort, FixedLogging, FlushTask, Fs, Look, NoProbe, NoTap, OpenMode, Probe, Random, Spawn, World,
+    Abort, FixedLogging, FlushTask, Fs, NoProbe, NoTap, OpenMode, Probe, Random, Spawn, StateAccess, World,
 };
 use millstream_streams::{Blocks, Outcome, State};
 use parking_lot::{Mutex, MutexGuard};
@@ -285,9 +285,9 @@ impl Probe for Probes {
         self.witness.checkpoint(index, state, blocks);
     }
 
-    fn started(&self, look: Weak<dyn Look>) {
-        self.events.started(look.clone());
-        self.witness.started(look);
+    fn started(&self, access: Weak<dyn StateAccess>) {
+        self.events.started(access.clone());
+        self.witness.started(access);
     }
 
     fn mark(&self, name: &'static str) {

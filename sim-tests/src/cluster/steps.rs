@@ -10,7 +10,7 @@ use crate::invariants::{NodeView, TickView};
 use crate::net::Between;
 
 /// Interval at which conditions are evaluated, in milliseconds. A multiple of every possible tick.
-const LOOK_MS: u128 = 50;
+const COMPARE_INTERVAL_MS: u128 = 50;
 
 impl Cluster {
     /// Records the start of a phase.
@@ -27,11 +27,11 @@ impl Cluster {
         }
         self.time.set(self.sim.elapsed());
         self.check_invariants()?;
-        self.look()
+        self.check_after_step()
     }
 
     /// Checks after every step, except the invariants.
-    pub(super) fn look(&mut self) -> Result<(), Failure> {
+    pub(super) fn check_after_step(&mut self) -> Result<(), Failure> {
         let now = self.elapsed();
         if let Some(violation) = self.witness.violation() {
             return Err(failure(violation.property, violation.problem));
@@ -112,6 +112,6 @@ impl Cluster {
     /// more often.
     pub fn is_check_due(&self) -> bool {
         let ms = self.elapsed().as_millis();
-        ms.is_multiple_of(LOOK_MS)
+        ms.is_multiple_of(COMPARE_INTERVAL_MS)
     }
 }

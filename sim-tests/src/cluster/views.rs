@@ -82,7 +82,7 @@ impl Cluster {
     }
 
     /// Whether these nodes have applied the whole log.
-    pub fn is_level(&self, nodes: &[String]) -> bool {
+    pub fn have_caught_up(&self, nodes: &[String]) -> bool {
         let positions = nodes.iter().map(|name| {
             let status = self.status(self.node(name));
             status.map(|status| (status.last_log_index, status.applied_index))

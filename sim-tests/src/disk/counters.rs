@@ -25,7 +25,7 @@ pub struct Counters {
     /// Includes changes of length.
     pub writes_failed: u64,
     /// Writes and changes of length that failed because the disk was full.
-    pub writes_without_room: u64,
+    pub writes_on_full_disk: u64,
     pub syncs_failed: u64,
     pub directory_syncs_failed: u64,
     pub renames_failed: u64,

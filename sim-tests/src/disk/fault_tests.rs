@@ -91,7 +91,7 @@ fn a_full_disk_has_room_again_later() {
     file.write_all_at(&[3; 110], 0).expect("this needs no room");
     disk.clear_faults();
     file.write_all_at(&[2; 1_000], 110).expect("there is room again");
-    assert_eq!(disk.counters().writes_without_room, 1);
+    assert_eq!(disk.counters().writes_on_full_disk, 1);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use super::damage::elsewhere;
 use super::faults::{Operation, unreadable};
 use super::images::{Images, Inode, ROOT, Rename, SECTOR, Write};
 use super::names::names;
-use super::steps::{Step, broken, no_room};
+use super::steps::{Step, broken, disk_full};
 use super::{Disk, State};
 use crate::trace::fingerprint;
 
@@ -50,7 +50,7 @@ impl SimFs {
 
 impl Fs for SimFs {
     fn free_bytes(&self, _path: &Path) -> io::Result<u64> {
-        Ok(self.enter()?.room())
+        Ok(self.enter()?.available_bytes())
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
@@ -221,10 +221,10 @@ impl SimFile {
             return Err(error);
         }
         let grows = (length as u64).saturating_sub(state.file(self.inode)?.volatile.len() as u64);
-        if state.room() < grows {
-            state.counters.writes_without_room += 1;
+        if state.available_bytes() < grows {
+            state.counters.writes_on_full_disk += 1;
             state.trace(format_args!("no room for #{}", self.inode));
-            return Err(no_room());
+            return Err(disk_full());
         }
         state.counters.writes += 1;
         match &write {

@@ -344,7 +344,7 @@ impl State {
     }
 
     /// Bytes that can still be written.
-    fn room(&self) -> u64 {
+    fn available_bytes(&self) -> u64 {
         let quotas = [self.faults.plan.quota, self.injected.quota];
         let Some(quota) = quotas.into_iter().flatten().min() else { return u64::MAX };
         quota.saturating_sub(self.used())

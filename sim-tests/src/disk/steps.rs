@@ -105,7 +105,7 @@ impl Progress {
     }
 }
 
-pub(super) fn no_room() -> io::Error {
+pub(super) fn disk_full() -> io::Error {
     io::Error::new(io::ErrorKind::StorageFull, "the disk is full")
 }
 

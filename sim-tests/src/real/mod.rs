@@ -23,7 +23,7 @@ pub mod node;
 pub type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Polling interval of [`wait_for`].
-pub const LOOK_EVERY: Duration = Duration::from_millis(20);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A temporary directory, removed with its content on drop.
 pub struct Scratch(PathBuf);
@@ -105,6 +105,6 @@ pub async fn wait_for<T>(
         if timeout < start.elapsed() {
             return Err(format!("no {what} within {} s", timeout.as_secs()).into());
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

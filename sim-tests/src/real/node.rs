@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use millstream_client::{Client, ClientOptions, NodeRole, NodeStatus};
 
-use super::{LOOK_EVERY, Outcome, wait_for};
+use super::{Outcome, POLL_INTERVAL, wait_for};
 
 /// Ports are the same for every node; the addresses differ.
 const CLIENT_PORT: u16 = 7420;
@@ -148,7 +148,7 @@ impl NodeProcess {
             match self.child.try_wait()? {
                 Some(status) if status.success() => return Ok(()),
                 Some(status) => return Err(self.ended(status)),
-                None => tokio::time::sleep(LOOK_EVERY / 4).await,
+                None => tokio::time::sleep(POLL_INTERVAL / 4).await,
             }
         }
         Err(format!("node {} did not stop within {} s", self.spec.id, timeout.as_secs()).into())
@@ -213,7 +213,7 @@ impl NodeProcess {
             if timeout < self.started.elapsed() {
                 return Err(format!("node {} does not serve after {} s", self.spec.id, timeout.as_secs()).into());
             }
-            tokio::time::sleep(LOOK_EVERY / 4).await;
+            tokio::time::sleep(POLL_INTERVAL / 4).await;
         }
     }
 }

@@ -56,7 +56,7 @@ fn answers_to_clients_lost(cluster: &mut Cluster) -> Result<(), Failure> {
         require("repeated requests", repeats < marks(cluster, "dedup_hit"), cluster)?;
     }
     require("unknown outcomes", unknown < cluster.tally().unknown, cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Loses the responses to group reads. The delivered entries must appear in the pending list of their consumer, or be
@@ -83,7 +83,7 @@ fn group_reads_without_answer(cluster: &mut Cluster) -> Result<(), Failure> {
     }
     let lost = found.difference(&delivered).count();
     require("deliveries found in pending lists only", 0 < lost, cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Consumers claim entries while their owner acknowledges them. One of the two succeeds, and both responses must be
@@ -105,7 +105,7 @@ fn claim_racing_an_ack(cluster: &mut Cluster) -> Result<(), Failure> {
     });
     require("acknowledgements after a claim", 0 < too_late.count(), cluster)?;
     require("claimed entries", 20 < marks(cluster, "claim_took"), cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Requests take effect, but their responses are lost. A follower gets their effect only through a snapshot. Then the
@@ -153,5 +153,5 @@ fn repeat_across_a_snapshot(cluster: &mut Cluster) -> Result<(), Failure> {
         across += repeats.filter(|(first, again)| done <= *first && *first <= snapshot && snapshot < *again).count();
     }
     require("a repeat whose first attempt is in a snapshot", 0 < across, cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

@@ -56,5 +56,5 @@ fn clock_jumps(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.run_for(secs(2))?;
         work_goes_on(cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

@@ -88,7 +88,7 @@ fn sync_fails(cluster: &mut Cluster, leads: bool) -> Result<(), Failure> {
         work_goes_on(cluster)?;
     }
     require("a node that stops because a sync failed", 0 < ended, cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Disks are full except for a reserve. A node must refuse commands that add data, process others, and accept all again
@@ -134,7 +134,7 @@ fn full(cluster: &mut Cluster, all: bool) -> Result<(), Failure> {
         cluster.run_for(secs(5))?;
         work_goes_on(cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// The leader is killed while the other disks are completely full, so the votes for the next one wait for room.
@@ -159,7 +159,7 @@ fn full_for_long(cluster: &mut Cluster) -> Result<(), Failure> {
     rest.iter().for_each(|node| cluster.disk(node).clear_faults());
     a_leader(cluster)?;
     work_goes_on(cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Each sync of the leader takes longer than an election timeout, for some seconds.
@@ -178,7 +178,7 @@ fn stalled(cluster: &mut Cluster) -> Result<(), Failure> {
         a_leader(cluster)?;
         work_goes_on(cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// All nodes lose power in the same step, while one of them writes a checkpoint.
@@ -206,7 +206,7 @@ fn power_loss_during_checkpoints(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.run_for(secs(2))?;
         work_goes_on(cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// A node loses power after renaming a file and before syncing the directory, so that the new name may be lost.
@@ -220,14 +220,14 @@ fn crash_before_directory_sync(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.disk(&node).crash_in(area, Some(Step::Rename), nth);
         let came = until_crash(cluster, &node, Life::Dark, secs(60))?;
         require(&format!("a crash after a rename in {area:?}"), came, cluster)?;
-        let dark = cluster.rng.duration(ms(50), secs(2));
-        cluster.run_for(dark)?;
+        let powered_off = cluster.rng.duration(ms(50), secs(2));
+        cluster.run_for(powered_off)?;
         set(cluster, &[&node], Life::Runs)?;
         a_leader(cluster)?;
         cluster.run_for(secs(2))?;
         work_goes_on(cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Flips bits on a follower's disk and restarts it: first in the log, then in the state, then anywhere. The node must
@@ -265,7 +265,7 @@ fn bits_flipped(cluster: &mut Cluster) -> Result<(), Failure> {
         }
         super::membership::replace(cluster, &node, id)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 fn bits(cluster: &Cluster, node: &str) -> u64 {
@@ -299,5 +299,5 @@ fn power_cuts_under_redb(cluster: &mut Cluster) -> Result<(), Failure> {
         work_goes_on(cluster)?;
     }
     require("lost writes", before < lost(cluster), cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

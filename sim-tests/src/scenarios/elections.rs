@@ -38,15 +38,15 @@ fn vote_granted_then_power_loss(cluster: &mut Cluster) -> Result<(), Failure> {
         let voter = voter.into_iter().collect::<Vec<_>>();
         cluster.phase("the voter loses power, and returns together with the old leader");
         set(cluster, &voter, Life::Dark)?;
-        let dark = cluster.rng.duration(ms(5), ms(1_500));
-        cluster.run_for(dark)?;
+        let powered_off = cluster.rng.duration(ms(5), ms(1_500));
+        cluster.run_for(powered_off)?;
         heal(cluster);
         set(cluster, &voter, Life::Runs)?;
         a_leader(cluster)?;
         cluster.run_for(secs(3))?;
         work_goes_on(cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// The leader's time almost stops until the other nodes have elected a new leader. Clients send linearizable reads to
@@ -86,7 +86,7 @@ fn pause_then_read(cluster: &mut Cluster) -> Result<(), Failure> {
         work_goes_on(cluster)?;
     }
     require("a leader that has not noticed its successor", 0 < were_two, cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Transfers leadership under load, then to a disconnected node, which must fail with an error, and then while another
@@ -119,5 +119,5 @@ fn transfers(cluster: &mut Cluster) -> Result<(), Failure> {
         done(cluster, Order::Transfer { to: cluster.id(last) })?;
         work_goes_on(cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

@@ -53,12 +53,12 @@ fn leader_isolated_then_power_cut(cluster: &mut Cluster) -> Result<(), Failure> 
     let all = cluster.nodes();
     cluster.run_until_writing(&all, 2)?;
     set(cluster, &all, Life::Dark)?;
-    let dark = cluster.rng.duration(secs(1), secs(4));
-    cluster.run_for(dark)?;
+    let powered_off = cluster.rng.duration(secs(1), secs(4));
+    cluster.run_for(powered_off)?;
     set(cluster, &all, Life::Runs)?;
     a_leader(cluster)?;
     cluster.run_for(secs(4))?;
     work_goes_on(cluster)?;
 
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

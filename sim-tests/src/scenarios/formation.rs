@@ -48,7 +48,7 @@ fn two_empty_nodes_beside_the_survivor(cluster: &mut Cluster) -> Result<(), Fail
     cluster.phase("the nodes get their data directories back");
     restart_in(cluster, None)?;
     cluster.suspend_clients(false);
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 fn restart_in(cluster: &mut Cluster, directory: Option<&str>) -> Result<(), Failure> {

@@ -43,7 +43,7 @@ fn leader_hears_nothing(cluster: &mut Cluster) -> Result<(), Failure> {
     other_leader(cluster, &new)?;
     cluster.run_for(secs(3))?;
     work_goes_on(cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// A follower cannot reach the leader, and both reach the third node. The follower must not repeatedly depose a leader
@@ -60,7 +60,7 @@ fn bridge_between_two(cluster: &mut Cluster) -> Result<(), Failure> {
     let terms = term(cluster) - before;
     require("few elections while a majority follows the leader", terms <= 4, cluster)?;
     require("a node without a leader", terms != 0 || has_isolated_node(cluster), cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Whether a node is so far behind that it receives nothing from the leader.
@@ -94,7 +94,7 @@ fn bridge_between_halves(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.run_for(secs(3))?;
         work_goes_on(cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 fn rpc_faults(cluster: &Cluster, name: &str) -> u64 {
@@ -127,7 +127,7 @@ fn replayed_calls(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.rpc().clear();
         require("repeated calls", before < rpc_faults(cluster, "rpc request replayed"), cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Many responses are lost although the requests arrive. The sender must not treat a missing response as a refusal.
@@ -153,5 +153,5 @@ fn lost_answers_between_nodes(cluster: &mut Cluster) -> Result<(), Failure> {
         a_leader(cluster)?;
         work_goes_on(cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

@@ -72,7 +72,7 @@ fn learner_away_while_purged(cluster: &mut Cluster) -> Result<(), Failure> {
     set(cluster, &gone, Life::Dark)?;
     cluster.run_for(secs(3))?;
     work_goes_on(cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Replaces the leader by the spare node under load.
@@ -94,7 +94,7 @@ fn remove_the_leader(cluster: &mut Cluster) -> Result<(), Failure> {
     cycle(cluster, &[&leader], Life::Dead, secs(2))?;
     a_leader(cluster)?;
     work_goes_on(cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// The leader is killed between the two entries of a change of voters. An operator wants the old voters back, but the next
@@ -134,7 +134,7 @@ fn change_interrupted(cluster: &mut Cluster) -> Result<(), Failure> {
         others(cluster, &[&gone]).iter().all(|node| !is_joint(cluster, node))
     })?;
     cluster.leave(&gone);
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// A follower loses its disk, is removed, and returns empty under a new id. Then the same happens to the leader.
@@ -147,5 +147,5 @@ fn wiped_and_rejoined(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.run_until("all agree on the members", secs(40), |cluster| cluster.agree(&all))?;
     }
     require("two replaced disks", cluster.machines().iter().filter(|n| cluster.id(n) > 3).count() == 2, cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

@@ -1,7 +1,7 @@
 //! Directed scenarios: sequences of faults that random plans rarely reach.
 //!
 //! A scenario waits for conditions (durable data, the status of nodes, marks) instead of relying on chance, and fails
-//! if its situation does not occur. Each one ends in the same way ([`tools::ends_well`]): everything is repaired,
+//! if its situation does not occur. Each one ends in the same way ([`tools::repair_and_verify`]): everything is repaired,
 //! drained and read, and read again after a power cut of all nodes.
 
 mod clients;
@@ -85,7 +85,7 @@ pub const SCENARIOS: &[Scenario] = &[
     planted::VOTES_WAIT_FOR_SLOW_DISKS,
     planted::DAMAGED_LOG_DOES_NOT_VOTE,
     planted::WIPED_NODE_DOES_NOT_VOTE,
-    planted::LEARNER_WITHOUT_ROOM,
+    planted::LEARNER_WITH_FULL_DISK,
     planted::QUERIES_WITHOUT_RESPONSE,
     planted::DISPLACED_ENTRY_COMES_BACK,
     planted::TORN_BATCHES,

@@ -57,5 +57,5 @@ fn failures_while_a_follower_lags(cluster: &mut Cluster) -> Result<(), Failure> 
     other_leader(cluster, &leader)?;
     work_goes_on(cluster)?;
     require("commands of several clients in one entry", 0 < marks(cluster, "commands_batched"), cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

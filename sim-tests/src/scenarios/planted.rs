@@ -18,8 +18,8 @@ pub(super) const DAMAGED_LOG_DOES_NOT_VOTE: Scenario =
     Scenario { name: "damaged_log_does_not_vote", setup: one_segment, run: damaged_log_does_not_vote };
 pub(super) const WIPED_NODE_DOES_NOT_VOTE: Scenario =
     Scenario { name: "wiped_node_does_not_vote", setup: coarse, run: wiped_node_does_not_vote };
-pub(super) const LEARNER_WITHOUT_ROOM: Scenario =
-    Scenario { name: "learner_and_follower_without_room", setup: spare_with_reserve, run: learner_without_room };
+pub(super) const LEARNER_WITH_FULL_DISK: Scenario =
+    Scenario { name: "learner_and_follower_without_room", setup: spare_with_reserve, run: learner_with_full_disk };
 pub(super) const QUERIES_WITHOUT_RESPONSE: Scenario =
     Scenario { name: "questions_between_nodes_without_answer", setup: coarse, run: queries_without_response };
 pub(super) const DISPLACED_ENTRY_COMES_BACK: Scenario =
@@ -98,7 +98,7 @@ fn votes_wait_for_slow_disks(cluster: &mut Cluster) -> Result<(), Failure> {
         work_goes_on(cluster)?;
     }
     require("a leader elected by a slow voter", 0 < elected, cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Only the leader and one follower have the latest entries. The follower's synced log is damaged, and the leader is
@@ -130,7 +130,7 @@ fn damaged_log_does_not_vote(cluster: &mut Cluster) -> Result<(), Failure> {
     a_leader(cluster)?;
     work_goes_on(cluster)?;
     replace(cluster, &damaged, 4)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Only the leader and one follower have the latest entries. The leader is killed, and the follower returns with an
@@ -153,11 +153,11 @@ fn wiped_node_does_not_vote(cluster: &mut Cluster) -> Result<(), Failure> {
     a_leader(cluster)?;
     work_goes_on(cluster)?;
     replace(cluster, &wiped, 4)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// A learner and one voter have no room. The majority of the voters has, so writes must continue.
-fn learner_without_room(cluster: &mut Cluster) -> Result<(), Failure> {
+fn learner_with_full_disk(cluster: &mut Cluster) -> Result<(), Failure> {
     boot(cluster)?;
     add(cluster, "n4", 4)?;
     work_goes_on(cluster)?;
@@ -182,7 +182,7 @@ fn learner_without_room(cluster: &mut Cluster) -> Result<(), Failure> {
     [&follower, "n4", &leader].iter().for_each(|node| cluster.disk(node).clear_faults());
     cluster.run_for(secs(3))?;
     work_goes_on(cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Half of the calls for read indexes, digests and registration get no response for a while. No node may wait forever:
@@ -199,7 +199,7 @@ fn queries_without_response(cluster: &mut Cluster) -> Result<(), Failure> {
         work_goes_on(cluster)?;
     }
     require("lost calls", 0 < cluster.rpc().counts().values().sum::<u64>(), cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// An entry that a new leader has displaced returns. The old leader truncated the entry and told its clients, but lost
@@ -260,7 +260,7 @@ fn displaced_entry_comes_back(cluster: &mut Cluster) -> Result<(), Failure> {
         work_goes_on(cluster)?;
     }
     require("displaced entries that return", 0 < back, cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// All nodes lose power repeatedly while they write large batches. Any part of a batch may be durable, including its
@@ -278,5 +278,5 @@ fn torn_batches(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.run_for(works)?;
     }
     require("torn writes", before < torn(cluster), cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

@@ -45,7 +45,7 @@ fn confirmations_after_an_election(cluster: &mut Cluster) -> Result<(), Failure>
     require("a leader that has not noticed its successor", leaders == 2, cluster)?;
     cluster.rpc().clear();
     cluster.run_for(secs(2))?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Both followers accept two entries, and their answers are delayed in order until another leader has acknowledged a
@@ -94,7 +94,7 @@ fn answers_delayed_across_an_election(cluster: &mut Cluster) -> Result<(), Failu
     }
     cluster.run_for(secs(2))?;
     cluster.suspend_clients(false);
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Each sync of the followers' logs takes longer than several heartbeats. The leader keeps its quorum, and reads do not
@@ -115,5 +115,5 @@ fn slow_disks_on_all_followers(cluster: &mut Cluster) -> Result<(), Failure> {
         }
     }
     work_goes_on(cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

@@ -136,7 +136,7 @@ fn leader_killed_under_producers(cluster: &mut Cluster) -> Result<(), Failure> {
     }
     require("appends acknowledged during changes of the leader", 20 < answered, cluster)?;
     require("commands repeated at another leader", 3 < asked_again, cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// The leader executes the commands of followers, but most of its responses are lost. When they are repeated with the
@@ -159,7 +159,7 @@ fn answers_of_the_leader_lost(cluster: &mut Cluster) -> Result<(), Failure> {
         require("calls with a response", answered + 20 < noted(cluster, "resp_answered"), cluster)?;
         work_goes_on(cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// The leader executes the commands of followers, but its responses arrive after their timeout. Clients must not be
@@ -178,7 +178,7 @@ fn commands_without_answer(cluster: &mut Cluster) -> Result<(), Failure> {
     }
     let (_, done) = not_acknowledged(&since(cluster, start));
     require("appends that took effect without an acknowledgement", 5 < done, cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// A follower cannot receive from the other nodes, so its commands take effect but their responses are lost. Then it
@@ -226,7 +226,7 @@ fn follower_isolated_then_power_loss(cluster: &mut Cluster) -> Result<(), Failur
     require("appends without an acknowledgement", 5 < open, cluster)?;
     require("appends that took effect without an acknowledgement", 0 < done && done < open, cluster)?;
     require("errors without an effect at an isolated node", 3 < refused, cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Commands of followers are delayed or repeated across a change of the leader. A command that took effect before must
@@ -258,7 +258,7 @@ fn late_commands_after_a_change(cluster: &mut Cluster) -> Result<(), Failure> {
         work_goes_on(cluster)?;
     }
     require("requests answered from the session's record", again + 10 < repeats(cluster), cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Group reads block at followers when the leader is killed. They must queue at the next leader and get entries there.
@@ -314,7 +314,7 @@ fn readers_wait(cluster: &mut Cluster, are_late: bool) -> Result<(), Failure> {
         let ruled_out = marks(cluster, "late_delivery_ruled_out");
         require("group reads without a result whose sequence number was used up", 3 < ruled_out, cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Half of the group reads are repeated, and the first attempt arrives just after the consumer was told that there are
@@ -330,7 +330,7 @@ fn late_reads_without_traffic(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.rpc().clear();
     require("repeated group reads", 100 < rpc_faults(cluster, "rpc request replayed"), cluster)?;
     require("repeated commands", 100 < marks(cluster, "asked_again"), cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Clients send pipelines of reads and writes to all nodes, while answers are lost, a follower is isolated, and leaders are
@@ -356,5 +356,5 @@ fn pipelines_under_faults(cluster: &mut Cluster) -> Result<(), Failure> {
     }
     require("pipelines in the log", 50 < marks(cluster, "pipeline_applied"), cluster)?;
     require("requests answered from the session's record", 5 < repeats(cluster), cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

@@ -77,7 +77,7 @@ fn install_interrupted(cluster: &mut Cluster) -> Result<(), Failure> {
     }
     require("interrupted installs", 2 <= interrupted, cluster)?;
     until_installed(cluster, &node, 0)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Interrupts the transfer of a snapshot until there is a newer one. The node must install that one, and the next one
@@ -102,7 +102,7 @@ fn two_in_short_order(cluster: &mut Cluster) -> Result<(), Failure> {
         heal(cluster);
         until_installed(cluster, &node, before + 1)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// A follower without power returns after the log was purged past it, and loses power again after installing a
@@ -123,7 +123,7 @@ fn purged_past_a_follower(cluster: &mut Cluster) -> Result<(), Failure> {
         cycle(cluster, &[&node], Life::Dark, secs(1))?;
         work_goes_on(cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Makes backups while nodes fail. Each complete backup must contain everything that was acknowledged before it was
@@ -153,5 +153,5 @@ fn backup_during_faults(cluster: &mut Cluster) -> Result<(), Failure> {
         }
     }
     require("complete backups", 2 <= complete, cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

@@ -39,7 +39,7 @@ fn old_leader_with_a_longer_tail(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.run_for(secs(2))?;
         work_goes_on(cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// The old leader loses power in the step in which its extra entries were replaced; in every other round all nodes do.
@@ -56,13 +56,13 @@ fn truncation_then_power_loss(cluster: &mut Cluster) -> Result<(), Failure> {
             cluster.step()?;
         }
         cluster.phase("power is lost");
-        let dark = if round % 2 == 0 { vec![old] } else { cluster.nodes() };
-        cycle(cluster, &dark, Life::Dark, secs(3))?;
+        let powered_off = if round % 2 == 0 { vec![old] } else { cluster.nodes() };
+        cycle(cluster, &powered_off, Life::Dark, secs(3))?;
         a_leader(cluster)?;
         cluster.run_for(secs(2))?;
         work_goes_on(cluster)?;
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }
 
 /// Clients reach an isolated leader as well as the other nodes. Commands that the isolated leader accepts must not be
@@ -87,5 +87,5 @@ fn isolated_leader_with_clients(cluster: &mut Cluster) -> Result<(), Failure> {
             require("outcomes that the isolated leader reports as unknown", discarded, cluster)?;
         }
     }
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

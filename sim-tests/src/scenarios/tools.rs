@@ -243,31 +243,31 @@ pub(super) fn restart_stopped(cluster: &mut Cluster) -> Result<Vec<String>, Fail
 }
 
 /// Repairs everything and applies the requirements that every run has at its end. The checkers run afterwards.
-pub(super) fn ends_well(cluster: &mut Cluster) -> Result<(), Failure> {
+pub(super) fn repair_and_verify(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.phase("everything is repaired");
     heal(cluster);
     cluster.rpc().clear();
-    let able: Vec<_> = cluster.nodes().into_iter().filter(|node| !cluster.is_damaged(node)).collect();
-    for node in &able {
+    let undamaged: Vec<_> = cluster.nodes().into_iter().filter(|node| !cluster.is_damaged(node)).collect();
+    for node in &undamaged {
         cluster.disk(node).clear_faults();
         cluster.disk(node).cancel_crash();
     }
     restart_stopped(cluster)?;
-    set(cluster, &able, Life::Runs)?;
-    cluster.run_until("one leader, and all agree on it and on the members", RECOVERY, |c| c.agree(&able))?;
+    set(cluster, &undamaged, Life::Runs)?;
+    cluster.run_until("one leader, and all agree on it and on the members", RECOVERY, |c| c.agree(&undamaged))?;
     work_goes_on(cluster)?;
     cluster.phase("no more appends; everything is consumed and read");
     cluster.stop_appending();
     cluster.run_until("everything is consumed and read", DRAIN, Cluster::has_read)?;
-    cluster.run_until("all nodes are level", RECOVERY, |cluster| cluster.is_level(&able))?;
-    cluster.all_serve(&able)?;
+    cluster.run_until("all nodes are level", RECOVERY, |cluster| cluster.have_caught_up(&undamaged))?;
+    cluster.all_serve(&undamaged)?;
     cluster.phase("all nodes lose their power at one instant, and start from their disks");
     let running: Vec<_> = cluster.machines().into_iter().filter(|node| cluster.life(node) == Life::Runs).collect();
     set(cluster, &running, Life::Dark)?;
     cluster.run_for(ms(500))?;
     set(cluster, &running, Life::Runs)?;
-    cluster.run_until("one leader, and all agree on it and on the members", RECOVERY, |c| c.agree(&able))?;
+    cluster.run_until("one leader, and all agree on it and on the members", RECOVERY, |c| c.agree(&undamaged))?;
     cluster.read_again();
     cluster.run_until("everything is read once more", DRAIN, Cluster::has_read)?;
-    cluster.run_until("all nodes are level", RECOVERY, |cluster| cluster.is_level(&able))
+    cluster.run_until("all nodes are level", RECOVERY, |cluster| cluster.have_caught_up(&undamaged))
 }

@@ -47,5 +47,5 @@ fn permissions_change_under_load(cluster: &mut Cluster) -> Result<(), Failure> {
         work_goes_on(cluster)?;
     }
     require("permissions checked again", 3 < marks(cluster, "permission_renewed"), cluster)?;
-    ends_well(cluster)
+    repair_and_verify(cluster)
 }

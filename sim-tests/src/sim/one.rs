@@ -10,7 +10,7 @@ use millstream_sim_tests::cluster::Setup;
 use millstream_sim_tests::entropy;
 use millstream_sim_tests::generate;
 use millstream_sim_tests::plan::Plan;
-use millstream_sim_tests::run::{self, Options, Report, What};
+use millstream_sim_tests::run::{self, Options, Report, Simulation};
 use millstream_sim_tests::scenarios::SCENARIOS;
 
 /// CPU time limit of a child process, in seconds: about ten times the longest run.
@@ -44,21 +44,21 @@ pub(crate) fn read_plan(path: &Path) -> io::Result<Plan> {
     Plan::from_json(&text).map_err(|error| io::Error::other(format!("{}: {error}", path.display())))
 }
 
-pub(crate) fn scenario(name: &str, seed: u64, tick_ms: Option<u64>) -> io::Result<What> {
+pub(crate) fn scenario(name: &str, seed: u64, tick_ms: Option<u64>) -> io::Result<Simulation> {
     let found = SCENARIOS.iter().find(|scenario| scenario.name == name);
     let scenario =
         found.ok_or_else(|| io::Error::other(format!("there is no scenario {name}; see `sim scenarios`")))?;
     let mut setup = Setup::new(seed);
     (scenario.setup)(&mut setup);
     let tick = tick_ms.map_or(setup.tick, Duration::from_millis);
-    Ok(What::Scenario(scenario, Setup { tick, ..setup }))
+    Ok(Simulation::Scenario(scenario, Setup { tick, ..setup }))
 }
 
 /// `again` is the command that repeats the run.
-pub(crate) fn run(what: What, output: Output, again: &str) -> io::Result<ExitCode> {
+pub(crate) fn run(what: Simulation, output: Output, again: &str) -> io::Result<ExitCode> {
     let seed = match &what {
-        What::Plan(plan) => plan.seed,
-        What::Scenario(_, setup) => setup.seed,
+        Simulation::Plan(plan) => plan.seed,
+        Simulation::Scenario(_, setup) => setup.seed,
     };
     let Output { trace, log, json, without_shim } = output;
     if json {

@@ -27,7 +27,7 @@ mod time;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use millstream_node::world::Look;
+use millstream_node::world::StateAccess;
 use parking_lot::{Mutex, MutexGuard};
 
 use self::coverage::AFTER_RESTART;
@@ -49,7 +49,7 @@ struct Inner {
     trace: Trace,
     log: Committed,
     states: States,
-    looks: BTreeMap<String, Weak<dyn Look>>,
+    node_states: BTreeMap<String, Weak<dyn StateAccess>>,
     marks: BTreeMap<&'static str, u64>,
     marks_of: BTreeMap<(String, &'static str), u64>,
     queries: u64,
@@ -60,8 +60,8 @@ impl Witness {
     /// Applied entries are also traced.
     pub fn new(trace: Trace) -> Self {
         let (log, states) = Default::default();
-        let (looks, marks, marks_of) = Default::default();
-        let inner = Inner { trace, log, states, looks, marks, marks_of, queries: 0, violation: None };
+        let (node_states, marks, marks_of) = Default::default();
+        let inner = Inner { trace, log, states, node_states, marks, marks_of, queries: 0, violation: None };
         Self(Arc::new(Mutex::new(inner)))
     }
 
@@ -104,19 +104,20 @@ impl Witness {
     }
 
     /// Number of states compared.
-    pub fn looks(&self) -> u64 {
-        self.lock().states.looks
+    pub fn states_compared(&self) -> u64 {
+        self.lock().states.compared
     }
 
     /// Compares the states of all running nodes.
-    pub fn look(&self) {
+    pub fn compare_states(&self) {
         // Without holding the lock, since the node's own lock must be taken first.
-        let looks: Vec<_> = self.lock().looks.iter().map(|(node, look)| (node.clone(), look.clone())).collect();
-        for (node, look) in looks {
-            let Some(look) = look.upgrade() else { continue };
-            look.look(&mut |index, state, blocks| {
+        let node_states: Vec<_> =
+            self.lock().node_states.iter().map(|(node, access)| (node.clone(), access.clone())).collect();
+        for (node, access) in node_states {
+            let Some(access) = access.upgrade() else { continue };
+            access.with_state(&mut |index, state, blocks| {
                 let mut inner = self.lock();
-                let seen = inner.states.look(&node, index, state, blocks);
+                let seen = inner.states.observe(&node, index, state, blocks);
                 inner.note("replicas are the same", seen);
             });
         }
@@ -129,7 +130,7 @@ impl Witness {
 
     /// Replays the log and checks the evidence of the clients. Returns at most one violation for each property.
     pub fn check(&self, evidence: &Evidence) -> Vec<Violation> {
-        self.look();
+        self.compare_states();
         let (log, states, found) = {
             let inner = self.lock();
             (inner.log.clone(), inner.states.clone(), inner.violation.clone())
@@ -151,7 +152,7 @@ impl Witness {
             commands = replay.commands.len(),
             responses = responses.count(),
             queries = replay.queries,
-            looks = states.looks,
+            states_compared = states.compared,
             "the witness has checked the log"
         );
         let mut inner = self.lock();

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use millstream_node::world::{Look, Probe};
+use millstream_node::world::{Probe, StateAccess};
 use millstream_streams::{Blocks, Outcome, State};
 
 use super::Witness;
@@ -20,7 +20,7 @@ impl Witness {
     /// Creates the probe for a new process of a node.
     pub fn probe(&self, node: &str) -> Arc<dyn Probe> {
         let mut inner = self.lock();
-        inner.looks.remove(node);
+        inner.node_states.remove(node);
         inner.log.begin(node);
         Arc::new(NodeProbe { node: node.to_owned(), witness: self.clone() })
     }
@@ -52,20 +52,20 @@ impl Probe for NodeProbe {
         let mut inner = self.witness.lock();
         let seen = inner.log.restored(&self.node, index);
         inner.note("all apply the same", seen);
-        let seen = inner.states.look(&format!("{} (restored)", self.node), index, state, blocks);
+        let seen = inner.states.observe(&format!("{} (restored)", self.node), index, state, blocks);
         inner.note("replicas are the same", seen);
     }
 
     fn checkpoint(&self, index: u64, state: &State, blocks: &dyn Blocks) {
         let mut inner = self.witness.lock();
         if inner.states.can_afford() {
-            let seen = inner.states.look(&format!("{} (checkpoint)", self.node), index, state, blocks);
+            let seen = inner.states.observe(&format!("{} (checkpoint)", self.node), index, state, blocks);
             inner.note("replicas are the same", seen);
         }
     }
 
-    fn started(&self, look: Weak<dyn Look>) {
-        self.witness.lock().looks.insert(self.node.clone(), look);
+    fn started(&self, access: Weak<dyn StateAccess>) {
+        self.witness.lock().node_states.insert(self.node.clone(), access);
     }
 
     fn mark(&self, name: &'static str) {

@@ -25,7 +25,7 @@ pub(super) struct States {
     bytes_looked_at: u64,
     log_bytes: u64,
     /// Number of observed states.
-    pub looks: u64,
+    pub compared: u64,
 }
 
 #[derive(Debug, Clone)]
@@ -47,7 +47,7 @@ impl States {
     }
 
     /// Compares a state up to `index`. Errors of the store are ignored; other checks report them.
-    pub(super) fn look(&mut self, by: &str, index: u64, state: &State, blocks: &dyn Blocks) -> Result<(), String> {
+    pub(super) fn observe(&mut self, by: &str, index: u64, state: &State, blocks: &dyn Blocks) -> Result<(), String> {
         match state.all_rows(blocks) {
             Ok(rows) => self.rows(by, index, &rows),
             Err(BlockError::Missing { .. } | BlockError::Corrupt { .. }) => Ok(()),
@@ -56,7 +56,7 @@ impl States {
 
     /// Compares the rows of a state up to `index`.
     pub(super) fn rows(&mut self, by: &str, index: u64, rows: &[(RowKey, Bytes)]) -> Result<(), String> {
-        self.looks += 1;
+        self.compared += 1;
         self.bytes_looked_at +=
             rows.iter().map(|(key, value)| (key.as_bytes().len() + value.len()) as u64).sum::<u64>();
         let prints = prints(rows);
@@ -140,10 +140,10 @@ mod tests {
     #[test]
     fn equal_states_agree_and_others_do_not() {
         let mut states = States::default();
-        let mut look = |by: &str, state: &State| states.look(by, 1, state, &NoBlocks);
-        assert_eq!(look("n1", &state("a", None)), Ok(()));
-        assert_eq!(look("n2", &state("a", None)), Ok(()));
-        let problem = look("n3", &state("b", None)).expect_err("another content");
+        let mut observe = |by: &str, state: &State| states.observe(by, 1, state, &NoBlocks);
+        assert_eq!(observe("n1", &state("a", None)), Ok(()));
+        assert_eq!(observe("n2", &state("a", None)), Ok(()));
+        let problem = observe("n3", &state("b", None)).expect_err("another content");
         assert!(problem.contains("n1 and n3"), "{problem}");
         assert_eq!(states.compare(1, &state("a", None), &NoBlocks), Ok(()));
         assert!(states.compare(1, &state("b", None), &NoBlocks).is_err());

@@ -253,7 +253,7 @@ const CHANGES: [(&str, Change); 22] = [
     ("a state that was seen is another one", |history, _| {
         let index = history.log.last().expect("a log");
         // If another state was observed at this index, the comparison fails at once.
-        history.states.look("n3", index, &State::new(), &NoBlocks).is_ok()
+        history.states.observe("n3", index, &State::new(), &NoBlocks).is_ok()
     }),
 ];
 

@@ -79,7 +79,7 @@ pub struct Admin {
     seed: u64,
     history: History,
     desk: Arc<Mutex<Desk>>,
-    news: Arc<Notify>,
+    order_added: Arc<Notify>,
 }
 
 #[derive(Default)]
@@ -91,7 +91,7 @@ struct Desk {
 
 impl Admin {
     pub fn new(net: Arc<dyn Net>, endpoints: Vec<String>, seed: u64, history: History) -> Self {
-        Self { net, endpoints, seed, history, desk: Arc::default(), news: Arc::default() }
+        Self { net, endpoints, seed, history, desk: Arc::default(), order_added: Arc::default() }
     }
 
     /// Gives an order and returns its number.
@@ -100,7 +100,7 @@ impl Admin {
         desk.count += 1;
         let number = desk.count;
         desk.to_do.push((number, order));
-        self.news.notify_one();
+        self.order_added.notify_one();
         number
     }
 
@@ -112,7 +112,7 @@ impl Admin {
     /// Carries out orders, each in its own task. Never returns.
     pub async fn run(self) {
         loop {
-            self.news.notified().await;
+            self.order_added.notified().await;
             let to_do = std::mem::take(&mut self.lock().to_do);
             for (number, order) in to_do {
                 let admin = self.clone();

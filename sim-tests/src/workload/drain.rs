@@ -8,14 +8,14 @@ use futures::StreamExt;
 use millstream_client::{Client, Error, Range};
 
 use super::perform::{id, seen};
-use super::worker::{Worker, connect, insist};
+use super::worker::{Worker, connect, retry_until_ok};
 use super::{HOT, KEYED, Workload};
 use crate::checks::{Ending, GroupEnd};
 use crate::entropy::Rng;
 use crate::history::{Action, After, Entry, GroupName, Id, Outcome};
 
 /// Polling interval.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Time limit for a read from a healthy node.
 const SERVES_WITHIN: Duration = Duration::from_secs(4);
 
@@ -31,7 +31,7 @@ pub(super) async fn set_up(workload: &Workload) -> Result<(), Error> {
                 Outcome::Done(_) => break,
                 // An earlier attempt without a response has created the group.
                 Outcome::NothingChanged { reason, .. } if reason == "GROUP_EXISTS" => break,
-                _ => tokio::time::sleep(LOOK_EVERY).await,
+                _ => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
     }
@@ -44,7 +44,7 @@ pub(super) async fn until_empty(workload: &Workload) -> Result<(), Error> {
     // Checked twice, since commands of calls that were abandoned may still be applied.
     let mut rounds = 0;
     while rounds < 2 {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         rounds += 1;
         for group in workload.groups() {
             workload.wait_for(format!("the state of {group:?}"));
@@ -75,7 +75,7 @@ pub(super) async fn read_on_request(workload: &Workload) -> Result<(), Error> {
             ending.serving = serving(workload).await?;
             workload.lock().push(ending);
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -99,7 +99,7 @@ fn client(workload: &Workload) -> Result<Client, Error> {
 }
 
 async fn whole(client: &Client, stream: &str) -> Vec<Entry> {
-    insist(async || {
+    retry_until_ok(async || {
         let entries: Vec<_> = client.range_all(Range::of(stream).page_size(200)).collect().await;
         let entries: Result<Vec<_>, _> = entries.into_iter().collect();
         Ok(entries?.into_iter().filter_map(seen).collect())
@@ -108,7 +108,7 @@ async fn whole(client: &Client, stream: &str) -> Vec<Entry> {
 }
 
 async fn group_end(client: &Client, (stream, group): &GroupName) -> GroupEnd {
-    let groups: BTreeMap<_, _> = insist(async || client.list_groups_all(stream).await)
+    let groups: BTreeMap<_, _> = retry_until_ok(async || client.list_groups_all(stream).await)
         .await
         .into_iter()
         .map(|info| (info.group.clone(), info))

@@ -17,11 +17,11 @@ use crate::history::{Action, Outcome, PIPELINE_SIGN, Put};
 
 /// Deadline of calls, and the short deadline of some clients.
 const DEADLINE: Duration = Duration::from_secs(10);
-const HURRY: Duration = Duration::from_millis(1_500);
+const SHORT_DEADLINE: Duration = Duration::from_millis(1_500);
 /// Time limit of an append by an impatient client.
-const PATIENCE: Duration = Duration::from_millis(300);
+const IMPATIENT_DEADLINE: Duration = Duration::from_millis(300);
 /// Longest pause between two calls during the drain.
-const HASTE: Duration = Duration::from_millis(40);
+const DRAIN_PAUSE_MAX: Duration = Duration::from_millis(40);
 /// Interval of the regular pauses of all clients.
 const REST_EVERY: Duration = Duration::from_secs(10);
 /// Latest time at which a call is abandoned.
@@ -60,10 +60,10 @@ impl Worker {
     /// A client with a short time limit, which uses RESP if `resp` is set.
     pub(super) fn impatient(workload: &Workload, name: &str, resp: bool) -> Result<Self, Error> {
         let mut worker = Self::new(workload, name, true)?;
-        worker.client = worker.client.with_deadline(PATIENCE);
+        worker.client = worker.client.with_deadline(IMPATIENT_DEADLINE);
         let Workload { net, endpoints, marks, .. } = workload;
         let rng = worker.rng.fork("resp");
-        worker.resp = resp.then(|| RespClient::new(net.clone(), endpoints, rng, PATIENCE, marks.clone()));
+        worker.resp = resp.then(|| RespClient::new(net.clone(), endpoints, rng, IMPATIENT_DEADLINE, marks.clone()));
         Ok(worker)
     }
 
@@ -133,7 +133,7 @@ impl Worker {
 
     async fn until_resumed(&mut self) {
         while self.workload.is_suspended.load(Ordering::Relaxed) {
-            tokio::time::sleep(HASTE).await;
+            tokio::time::sleep(DRAIN_PAUSE_MAX).await;
         }
     }
 
@@ -156,7 +156,8 @@ impl Worker {
         let load = &self.workload.load;
         let rest = Duration::from_millis(load.rest_ms);
         // Keeps the drain short.
-        let pause_max = if self.stage() == Stage::Work { load.pause_max() } else { load.pause_max().min(HASTE) };
+        let pause_max =
+            if self.stage() == Stage::Work { load.pause_max() } else { load.pause_max().min(DRAIN_PAUSE_MAX) };
         let pause = self.rng.duration(Duration::from_millis(1), pause_max);
         tokio::time::sleep(pause).await;
         let since = self.began.elapsed().as_millis() % REST_EVERY.as_millis();
@@ -180,9 +181,9 @@ fn connect_clients(
 ) -> Result<(Client, Option<RespClient>), Error> {
     let numbers = Rng::stream(workload.seed, &format!("client {name} {life}"));
     let client = connect(&workload.net, workload.endpoints.clone(), numbers, sessions)?;
-    let hurry = workload.load.hurry_one_in;
-    let is_in_a_hurry = 0 < hurry && rng.one_in(hurry);
-    let deadline = if is_in_a_hurry { HURRY } else { DEADLINE };
+    let one_in = workload.load.hurry_one_in;
+    let has_short_deadline = 0 < one_in && rng.one_in(one_in);
+    let deadline = if has_short_deadline { SHORT_DEADLINE } else { DEADLINE };
     // A separate random stream, so that RESP clients do not change what other clients draw.
     let mut rng = Rng::stream(workload.seed, &format!("door {name} {life}"));
     let one_in = workload.load.resp_one_in;
@@ -206,7 +207,7 @@ pub(super) fn connect(net: &Arc<dyn Net>, endpoints: Vec<String>, rng: Rng, sess
 }
 
 /// Repeats an attempt until it succeeds. The driver limits the time.
-pub(super) async fn insist<T>(attempt: impl AsyncFn() -> Result<T, Error>) -> T {
+pub(super) async fn retry_until_ok<T>(attempt: impl AsyncFn() -> Result<T, Error>) -> T {
     loop {
         match attempt().await {
             Ok(value) => return value,

@@ -125,8 +125,8 @@ impl Backpressure {
             return None;
         }
         let reserved = if class == 0 { 0 } else { bytes_max / RESERVED_SHARE };
-        let room = (bytes_max - reserved).saturating_sub(unstored) as f64;
-        Some(room * room / bytes_max.div_ceil(2) as f64 / FILL_TIME.as_secs_f64())
+        let headroom = (bytes_max - reserved).saturating_sub(unstored) as f64;
+        Some(headroom * headroom / bytes_max.div_ceil(2) as f64 / FILL_TIME.as_secs_f64())
     }
 
     /// Whether [`Self::throttle`] may delay a command of this size.

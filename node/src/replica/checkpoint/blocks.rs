@@ -237,32 +237,32 @@ mod tests {
     use millstream_streams::{EntryId, RangeQuery};
 
     use super::*;
-    use crate::replica::testing::{Story, stream};
+    use crate::replica::testing::{StoredState, stream};
 
     /// A block of 90 entries in three parts, and its keys.
-    fn parted() -> (Story, BlockKey) {
-        let mut story = Story::new();
+    fn parted() -> (StoredState, BlockKey) {
+        let mut fixture = StoredState::new();
         let mut key = None;
         for _ in 0..3 {
-            story.append("orders", 30);
-            key = story.write(false).first().map(|body| body.key);
+            fixture.append("orders", 30);
+            key = fixture.write(false).first().map(|body| body.key);
         }
-        (story, key.unwrap())
+        (fixture, key.unwrap())
     }
 
-    fn remove(story: &Story, key: &millstream_streams::RowKey) {
-        story.store().commit(vec![(rows::core_key(key), None)]).unwrap();
+    fn remove(fixture: &StoredState, key: &millstream_streams::RowKey) {
+        fixture.store().commit(vec![(rows::core_key(key), None)]).unwrap();
     }
 
     #[test]
     fn a_body_in_parts_is_read_as_far_as_it_is_wanted() {
-        let (story, key) = parted();
+        let (fixture, key) = parted();
         for entries in [1, 30, 31, 60, 90, 10] {
-            assert_eq!(story.blocks.get(key, entries).unwrap().len(), entries as usize);
-            let cold = StoredBlocks::new(story.store());
+            assert_eq!(fixture.blocks.get(key, entries).unwrap().len(), entries as usize);
+            let cold = StoredBlocks::new(fixture.store());
             assert_eq!(cold.get(key, entries).unwrap().len(), entries as usize);
         }
-        let cold = StoredBlocks::new(story.store());
+        let cold = StoredBlocks::new(fixture.store());
         assert!(matches!(cold.get(key, 91), Err(BlockError::Corrupt { .. })));
         // A cached block with fewer entries is read again.
         cold.get(key, 20).unwrap();
@@ -271,26 +271,26 @@ mod tests {
 
     #[test]
     fn a_part_that_is_missing_is_damage_and_a_body_that_is_gone_is_missing() {
-        let (story, key) = parted();
+        let (fixture, key) = parted();
         let (second, _) = key.parts_from(30);
-        remove(&story, &second);
-        let cold = StoredBlocks::new(story.store());
+        remove(&fixture, &second);
+        let cold = StoredBlocks::new(fixture.store());
         assert!(matches!(cold.get(key, 90), Err(BlockError::Corrupt { .. })));
         assert!(cold.get(key, 30).is_ok(), "these entries are there");
-        remove(&story, &key.row_key());
-        let cold = StoredBlocks::new(story.store());
+        remove(&fixture, &key.row_key());
+        let cold = StoredBlocks::new(fixture.store());
         assert!(matches!(cold.get(key, 90), Err(BlockError::Missing { .. })));
     }
 
     #[test]
     fn of_many_small_bodies_only_those_with_readers_are_cached() {
-        let mut story = Story::new();
+        let mut fixture = StoredState::new();
         let mut checkpoint = || {
-            (0..=MANY_BODIES).for_each(|n| story.append(&format!("order-{n}"), 1));
-            let bodies = story.write(false);
-            story.blocks.keep(&bodies);
-            story.blocks.get(bodies[0].key, 1).unwrap();
-            [0, 1].map(|n| story.blocks.cache().blocks.peek(&bodies[n].key).map(|cached| cached.block.len()))
+            (0..=MANY_BODIES).for_each(|n| fixture.append(&format!("order-{n}"), 1));
+            let bodies = fixture.write(false);
+            fixture.blocks.keep(&bodies);
+            fixture.blocks.get(bodies[0].key, 1).unwrap();
+            [0, 1].map(|n| fixture.blocks.cache().blocks.peek(&bodies[n].key).map(|cached| cached.block.len()))
         };
         assert_eq!(checkpoint(), [Some(1), None]);
         assert_eq!(checkpoint(), [Some(2), None]);
@@ -298,20 +298,20 @@ mod tests {
 
     #[test]
     fn the_tail_of_a_hot_stream_is_read_from_memory() {
-        let mut story = Story::new();
+        let mut fixture = StoredState::new();
         for round in 0..4 {
-            story.append("orders", 30);
-            let bodies = story.write(false);
-            story.blocks.keep(&bodies);
+            fixture.append("orders", 30);
+            let bodies = fixture.write(false);
+            fixture.blocks.keep(&bodies);
             // Without its rows a block can come only from the cache.
             bodies.iter().for_each(|body| {
-                remove(&story, &body.key.row_key());
+                remove(&fixture, &body.key.row_key());
                 let (from, _) = body.key.parts_from(1);
-                remove(&story, &from);
+                remove(&fixture, &from);
             });
             let (start, end) = (EntryId::MIN, EntryId::MAX);
             let query = RangeQuery { stream: stream("orders"), start, end, reverse: true, count: 40 };
-            let page = story.state.range(&query).run(&story.blocks, usize::MAX).unwrap();
+            let page = fixture.state.range(&query).run(&fixture.blocks, usize::MAX).unwrap();
             assert_eq!(page.entries.len(), 40.min(30 * (round + 1)));
         }
     }

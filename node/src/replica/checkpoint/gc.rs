@@ -150,22 +150,22 @@ mod tests {
     };
 
     use super::*;
-    use crate::replica::testing::{Story, stream};
+    use crate::replica::testing::{StoredState, stream};
 
     fn group() -> GroupName {
         GroupName::new("billing").unwrap()
     }
 
     /// Two streams with groups that have pending entries; some of their blocks are in parts.
-    fn story() -> Story {
-        let mut story = Story::new();
+    fn fixture() -> StoredState {
+        let mut fixture = StoredState::new();
         for name in ["orders", "returns"] {
             for _ in 0..7 {
-                story.append(name, 41);
-                story.write(false);
+                fixture.append(name, 41);
+                fixture.write(false);
             }
             let (position, create_stream) = (GroupPosition::After(EntryId::MIN), false);
-            story.run(CreateGroup {
+            fixture.run(CreateGroup {
                 stream: stream(name),
                 group: group(),
                 position,
@@ -173,7 +173,7 @@ mod tests {
                 entries_read: None,
                 defaults: None,
             });
-            story.run(ReadGroup {
+            fixture.run(ReadGroup {
                 group: group(),
                 consumer: ConsumerName::new("ada").unwrap(),
                 streams: vec![GroupRead { stream: stream(name), from: GroupReadFrom::New }],
@@ -183,33 +183,33 @@ mod tests {
                 total_max: 0,
                 claim_min_idle_ms: None,
             });
-            story.write(false);
+            fixture.write(false);
         }
-        story
+        fixture
     }
 
-    fn bodies(story: &Story) -> usize {
-        story.stored().iter().filter(|(key, _)| key.is_body()).count()
+    fn bodies(fixture: &StoredState) -> usize {
+        fixture.stored().iter().filter(|(key, _)| key.is_body()).count()
     }
 
     /// Collects all garbage in batches of that size, and restarts after each. At the end the store must hold exactly
     /// the rows of the state. Returns the number of batches.
-    fn collect_and_restart(story: &Story, rows_max: usize) -> usize {
-        let before = story.state.all_rows(&story.blocks).unwrap();
+    fn collect_and_restart(fixture: &StoredState, rows_max: usize) -> usize {
+        let before = fixture.state.all_rows(&fixture.blocks).unwrap();
         let mut batches = 0;
         loop {
-            assert_eq!(story.restored(), before, "after {batches} batches");
-            let batch = next_batch(&*story.store(), rows_max).unwrap();
+            assert_eq!(fixture.restored(), before, "after {batches} batches");
+            let batch = next_batch(&*fixture.store(), rows_max).unwrap();
             if batch.is_empty() {
                 break;
             }
             assert!(batch.len() < rows_max + 200);
-            story.store().commit(batch).unwrap();
+            fixture.store().commit(batch).unwrap();
             batches += 1;
         }
         // Every row that is left belongs to the state.
         let of = |key: &RowKey| key.body_part().map_or_else(|| key.clone(), |(block, _)| block.row_key());
-        let mut left: Vec<RowKey> = story.stored().iter().map(|(key, _)| of(key)).collect();
+        let mut left: Vec<RowKey> = fixture.stored().iter().map(|(key, _)| of(key)).collect();
         left.dedup();
         assert_eq!(left, before.into_iter().map(|(key, _)| key).collect::<Vec<_>>());
         batches
@@ -218,39 +218,39 @@ mod tests {
     #[test]
     fn live_rows_stay_wherever_garbage_collection_is_interrupted() {
         for rows_max in [1, 3, 10_000] {
-            let mut story = story();
-            let rows = story.stored().len();
-            story.run(DeleteGroup { stream: stream("returns"), group: group() });
-            story.run(DeleteStream { stream: stream("orders") });
-            story.append("orders", 3);
-            story.write(false);
-            assert!(rows < story.stored().len() + 3, "the checkpoint deletes only heads");
-            let batches = collect_and_restart(&story, rows_max);
+            let mut fixture = fixture();
+            let rows = fixture.stored().len();
+            fixture.run(DeleteGroup { stream: stream("returns"), group: group() });
+            fixture.run(DeleteStream { stream: stream("orders") });
+            fixture.append("orders", 3);
+            fixture.write(false);
+            assert!(rows < fixture.stored().len() + 3, "the checkpoint deletes only heads");
+            let batches = collect_and_restart(&fixture, rows_max);
             assert_eq!(batches == 1, rows_max == 10_000, "{batches}");
         }
     }
 
     #[test]
     fn held_bodies_stay_until_garbage_collection() {
-        let mut story = story();
-        let before = bodies(&story);
+        let mut fixture = fixture();
+        let before = bodies(&fixture);
         let threshold = TrimThreshold::MaxLength(50);
         let policy =
             TrimPolicy { threshold, approximate: false, limit: None, references: References::Keep, node_size: None };
-        story.run(Trim { stream: stream("orders"), policy });
-        story.append("returns", 1);
-        story.write(true);
-        assert!(before < bodies(&story), "none was deleted: {before}");
-        collect_and_restart(&story, 2);
-        assert!(bodies(&story) < before);
+        fixture.run(Trim { stream: stream("orders"), policy });
+        fixture.append("returns", 1);
+        fixture.write(true);
+        assert!(before < bodies(&fixture), "none was deleted: {before}");
+        collect_and_restart(&fixture, 2);
+        assert!(bodies(&fixture) < before);
     }
 
     #[test]
     fn damaged_garbage_is_an_error() {
-        let story = story();
+        let fixture = fixture();
         let key = rows::core_key(&garbage_range().0);
         let broken = [&key[..], &[0; 8]].concat();
-        story.store().commit(vec![(broken, Some(bytes::Bytes::from_static(b"\xff")))]).unwrap();
-        assert!(next_batch(&*story.store(), 10).is_err());
+        fixture.store().commit(vec![(broken, Some(bytes::Bytes::from_static(b"\xff")))]).unwrap();
+        assert!(next_batch(&*fixture.store(), 10).is_err());
     }
 }

@@ -54,7 +54,8 @@ pub(crate) fn schedule_checkpoints(replica: &Replica) {
             // second.
             let unstored = shared.checkpoints.backpressure.unstored_bytes();
             let is_much = shared.config.log.reserve_bytes / SHORT_SHARE <= unstored;
-            let is_urgent = shared.room.is_short_of_disk() && (is_much || SHORT_INTERVAL <= last_written.elapsed());
+            let is_urgent =
+                shared.free_space.is_short_of_disk() && (is_much || SHORT_INTERVAL <= last_written.elapsed());
             if is_due(&shared, is_urgent) {
                 last_written = Instant::now();
                 // An error has ended this node.
@@ -62,7 +63,7 @@ pub(crate) fn schedule_checkpoints(replica: &Replica) {
                 was_refused = !is_written;
             }
             // Backups and compaction write checkpoints, too. openraft purges the log only up to the last one that it knows.
-            if is_news(&shared, &raft) {
+            if is_checkpoint_unknown_to_raft(&shared, &raft) {
                 // Fails only if Raft has stopped, which another task handles.
                 let _ = raft.trigger().snapshot().await;
             }
@@ -81,7 +82,7 @@ pub(crate) fn schedule_checkpoints(replica: &Replica) {
 }
 
 /// Whether openraft does not know the newest checkpoint yet.
-fn is_news(shared: &Shared, raft: &Raft) -> bool {
+fn is_checkpoint_unknown_to_raft(shared: &Shared, raft: &Raft) -> bool {
     let known = raft.metrics().borrow_watched().snapshot.as_ref().map(|id| id.index);
     known < shared.checkpoint().and_then(|meta| meta.last_log_id).map(|id| id.index)
 }
@@ -122,7 +123,7 @@ fn purgeable(shared: &Subsystems, floor: Option<u64>) -> Option<u64> {
     // The bytes that the log may take if this much disk space is to stay free. Purging its newest segment would free
     // nothing.
     let beside = |free: u64| {
-        let bytes = shared.log.bytes().saturating_add(shared.room.free_bytes()).saturating_sub(free);
+        let bytes = shared.log.bytes().saturating_add(shared.free_space.free_bytes()).saturating_sub(free);
         bytes.max(options.segment_bytes)
     };
     let reserve_bytes = options.reserve_bytes;

@@ -42,7 +42,7 @@ const MIGRATION_BYTES: u64 = 32 << 20;
 /// Writes checkpoints, and coordinates all who write to the state store.
 pub(crate) struct Checkpoints {
     pub(super) shared: Arc<Shared>,
-    room: Arc<FreeSpace>,
+    free_space: Arc<FreeSpace>,
     pub(crate) backpressure: Backpressure,
     /// Wakes the schedule when a checkpoint is due by the bytes of changed state.
     pub(super) due: Notify,
@@ -55,7 +55,7 @@ pub(crate) struct Checkpoints {
 }
 
 impl Checkpoints {
-    pub(crate) fn new(shared: Arc<Shared>, room: Arc<FreeSpace>) -> Arc<Self> {
+    pub(crate) fn new(shared: Arc<Shared>, free_space: Arc<FreeSpace>) -> Arc<Self> {
         let (mut bytes_max, mut deletions_max) = configured_limits(&shared);
         if shared.config.engine == Engine::Sled && shared.blocks.store().needs_migration() {
             bytes_max = bytes_max.min(UNPACKED_SLED_LIMITS.0);
@@ -63,7 +63,7 @@ impl Checkpoints {
         }
         let (backpressure, deletions_max) = (Backpressure::new(bytes_max), AtomicUsize::new(deletions_max));
         let (due, pins, writer) = (Notify::new(), Arc::default(), Arc::default());
-        Arc::new(Self { shared, room, backpressure, due, deletions_max, pins, writer })
+        Arc::new(Self { shared, free_space, backpressure, due, deletions_max, pins, writer })
     }
 
     /// Lifts the lower limits of a store without packs.
@@ -136,7 +136,7 @@ impl Checkpoints {
         let shared = &self.shared;
         let log = &shared.config.log;
         if log.reserve_bytes == 0 {
-            return !self.room.is_full();
+            return !self.free_space.is_full();
         }
         let dirty = shared.machine().state.dirty_bytes();
         let mut needed = 2 * dirty + log.segment_bytes.min(log.reserve_bytes / LOG_SHARE);
@@ -150,7 +150,7 @@ impl Checkpoints {
             // The rows are written to unused parts of the store's files first.
             needed -= (2 * dirty).min(space::reusable_bytes(shared));
         }
-        if self.room.store_waits(free < needed) {
+        if self.free_space.store_waits(free < needed) {
             tracing::warn!(free, needed, "writes to the state store wait for free disk space");
         }
         needed <= free
@@ -160,7 +160,7 @@ impl Checkpoints {
     pub(super) fn has_space_to_migrate(&self) -> bool {
         let reserve_bytes = self.shared.config.log.reserve_bytes;
         let free = self.shared.world.fs.free_bytes(&self.shared.data_dir.state_path()).unwrap_or(u64::MAX);
-        !self.room.is_short() && reserve_bytes.saturating_add(MIGRATION_BYTES.min(reserve_bytes)) <= free
+        !self.free_space.is_short() && reserve_bytes.saturating_add(MIGRATION_BYTES.min(reserve_bytes)) <= free
     }
 
     /// Begins to take the changes from the state. `None`: there are none.
@@ -303,7 +303,7 @@ mod tests {
 
     use super::super::blocks::StoredBlocks;
     use crate::replica::snapshot::install::restore_state;
-    use crate::replica::testing::{Lone, stream};
+    use crate::replica::testing::{SingleNode, stream};
 
     fn body(n: u64) -> (RowKey, Option<Bytes>) {
         (BlockKey { stream: 1, first: EntryId::new(n, 0), version: n }.row_key(), None)
@@ -322,7 +322,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_checkpoint_goes_on_when_its_caller_goes_away() {
-        let node = Lone::start().await;
+        let node = SingleNode::start().await;
         let shared = node.shared();
         for polls in 1..=4 {
             node.append("orders", 10).await;

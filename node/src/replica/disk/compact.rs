@@ -45,7 +45,7 @@ pub(crate) fn compact_when_short(shared: &Arc<Subsystems>, mut ready: watch::Rec
             pause = INTERVAL;
             // The estimate may count as unused what a copy still contains: without this check it would be copied again
             // and again.
-            if !shared.room.is_short_of_disk() || store_bytes(&shared) / 2 <= compacted_bytes {
+            if !shared.free_space.is_short_of_disk() || store_bytes(&shared) / 2 <= compacted_bytes {
                 continue;
             }
             match compact(&shared).await {

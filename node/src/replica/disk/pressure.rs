@@ -29,8 +29,8 @@ const INTERVAL_NEAR: Duration = Duration::from_millis(100);
 
 /// The voters without free space, as far as this node knows.
 pub(crate) fn voters_without(shared: &Subsystems, raft: &Raft) -> BTreeSet<NodeId> {
-    let mut without = shared.room.others_without();
-    if shared.room.is_short() {
+    let mut without = shared.free_space.others_without();
+    if shared.free_space.is_short() {
         without.insert(shared.node_id());
     }
     if !without.is_empty() {
@@ -45,7 +45,7 @@ pub(crate) fn voters_without(shared: &Subsystems, raft: &Raft) -> BTreeSet<NodeI
 pub(crate) fn check_growth(shared: &Subsystems, raft: &Raft, growth: Growth) -> Result<(), Unavailable> {
     match growth {
         Growth::None => return Ok(()),
-        Growth::Bounded if !shared.room.is_full() => return Ok(()),
+        Growth::Bounded if !shared.free_space.is_full() => return Ok(()),
         Growth::Bounded | Growth::Unbounded => {}
     }
     let without = voters_without(shared, raft);
@@ -54,7 +54,7 @@ pub(crate) fn check_growth(shared: &Subsystems, raft: &Raft, growth: Growth) -> 
     }
     let voters = raft.metrics().borrow_watched().membership_config.voter_ids().count();
     let majority = voters / 2 + 1;
-    let enough = majority <= voters.saturating_sub(without.len()) && !shared.room.is_full();
+    let enough = majority <= voters.saturating_sub(without.len()) && !shared.free_space.is_full();
     let leads = matches!(leadership_of(shared, raft), Leadership::Leader { .. });
     if enough || !leads { Ok(()) } else { Err(Unavailable::DiskFull { nodes: without.into_iter().collect() }) }
 }
@@ -65,7 +65,7 @@ pub(crate) fn watch_space(shared: &Arc<Subsystems>, raft: &Raft, mut ready: watc
     spawn(async move {
         let mut last_hand_over = Instant::now();
         loop {
-            let interval = if shared.room.is_near_a_mark() { INTERVAL_NEAR } else { INTERVAL };
+            let interval = if shared.free_space.is_near_a_mark() { INTERVAL_NEAR } else { INTERVAL };
             tokio::select! {
                 biased;
                 stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
@@ -74,13 +74,13 @@ pub(crate) fn watch_space(shared: &Arc<Subsystems>, raft: &Raft, mut ready: watc
             let (checked, done) = oneshot::channel();
             let checking = shared.clone();
             let job = move || {
-                checking.room.check(&checking, &checking.checkpoints.backpressure);
+                checking.free_space.check(&checking, &checking.checkpoints.backpressure);
                 // The receiver is gone if the node has stopped.
                 let _ = checked.send(());
             };
             shared.world.spawn.blocking(Box::new(job)).await;
             let _ = done.await;
-            if shared.room.is_full() && INTERVAL <= last_hand_over.elapsed() {
+            if shared.free_space.is_full() && INTERVAL <= last_hand_over.elapsed() {
                 last_hand_over = Instant::now();
                 hand_over(&shared, &raft).await;
             }

@@ -129,7 +129,7 @@ impl FreeSpace {
         // The next checkpoint takes about as much: see `Checkpoints::has_space`.
         let free_bytes = free_bytes(shared).saturating_sub(2 * backpressure.unstored_bytes());
         let returnable = || reusable_bytes(shared).saturating_add(purgeable_bytes(shared));
-        self.judge(free_bytes, shared.log.waits_for_room(), returnable);
+        self.judge(free_bytes, shared.log.waits_for_disk_space(), returnable);
     }
 
     /// Notes how much is free, and whether the log waits for free space. `returnable_bytes` are the unused bytes of the
@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn marks_are_left_later_than_entered() {
-        let room = FreeSpace::new(800);
+        let free_space = FreeSpace::new(800);
         for (free, level) in [
             (800, Level::Enough),
             (799, Level::Reserve),
@@ -227,11 +227,11 @@ mod tests {
             (0, Level::Full),
             (5000, Level::Enough),
         ] {
-            room.judge(free, false, || 0);
-            assert_eq!(room.level(), level, "{free} bytes free");
+            free_space.judge(free, false, || 0);
+            assert_eq!(free_space.level(), level, "{free} bytes free");
         }
-        room.judge(5000, true, || 0);
-        assert!(room.is_full(), "the log waits for free space");
+        free_space.judge(5000, true, || 0);
+        assert!(free_space.is_full(), "the log waits for free space");
         let unguarded = FreeSpace::new(0);
         unguarded.judge(0, false, || 0);
         assert!(!unguarded.is_short() && !unguarded.is_short_of_disk());
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn unused_space_of_the_store_counts_while_the_log_has_free_space() {
-        let room = FreeSpace::new(800);
+        let free_space = FreeSpace::new(800);
         for (free, reusable, level) in [
             (799, 0, Level::Reserve),
             (700, 199, Level::Reserve),
@@ -251,13 +251,13 @@ mod tests {
             (299, 5000, Level::Full),
             (300, 5000, Level::Enough),
         ] {
-            room.judge(free, false, || reusable);
-            assert_eq!(room.level(), level, "{free} bytes free and {reusable} reusable");
-            assert!(room.is_short_of_disk());
+            free_space.judge(free, false, || reusable);
+            assert_eq!(free_space.level(), level, "{free} bytes free and {reusable} reusable");
+            assert!(free_space.is_short_of_disk());
         }
-        room.judge(900, false, || unreachable!("enough is free without it"));
-        assert!(!room.is_short() && room.is_short_of_disk());
-        room.judge(1_700, false, || unreachable!("enough is free without it"));
-        assert!(!room.is_short_of_disk());
+        free_space.judge(900, false, || unreachable!("enough is free without it"));
+        assert!(!free_space.is_short() && free_space.is_short_of_disk());
+        free_space.judge(1_700, false, || unreachable!("enough is free without it"));
+        assert!(!free_space.is_short_of_disk());
     }
 }

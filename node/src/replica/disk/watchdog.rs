@@ -31,7 +31,7 @@ pub(crate) fn watch_disk(replica: &Replica) {
             }
             let log = &replica.inner.shared.log;
             let now = log.durable_index();
-            let is_full = log.waits_for_room();
+            let is_full = log.waits_for_disk_space();
             // openraft may be waiting for its vote to be saved. Its ticks would then fill the queue that it needs to
             // continue. A leader does not wait, and needs them for its heartbeats.
             let leads = matches!(replica.leadership(), Leadership::Leader { .. });

@@ -110,10 +110,10 @@ impl Digests {
     /// Stores the result of a comparison, and logs a new dispute as an error.
     pub(super) fn set_comparison(&self, equal_index: u64, disputed: Option<String>) {
         let mut memory = self.lock();
-        if let Some(sentence) = &disputed
-            && memory.comparison.disputed.as_ref() != Some(sentence)
+        if let Some(message) = &disputed
+            && memory.comparison.disputed.as_ref() != Some(message)
         {
-            tracing::error!("{sentence}");
+            tracing::error!("{message}");
         }
         memory.comparison.disputed = disputed;
         memory.comparison.equal_index = memory.comparison.equal_index.max(equal_index);

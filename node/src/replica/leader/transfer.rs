@@ -87,7 +87,7 @@ async fn step_down(replica: &Replica, transfer: &Transfer, problem: &str) {
         return;
     }
     // A node with a full disk should not lead. It starts an election only after the usual timeout.
-    if !shared.room.is_full() {
+    if !shared.free_space.is_full() {
         // With a pre-vote, so this does not disturb another leader.
         let _ = raft.trigger().elect(true).await;
     }

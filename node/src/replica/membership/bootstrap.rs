@@ -119,7 +119,7 @@ async fn register_with(replica: &Replica, node_id: u64) {
     let (peer_address, client_address) = (config.peer_advertise.clone(), config.advertise.clone());
     match replica.inner.peers.register(node_id, &address, peer_address, client_address).await {
         Ok(_) | Err(PeerError::Unreachable(_) | PeerError::NotSent(_)) => {}
-        Err(PeerError::Identity(sentence)) => shared.failure.stop_node(sentence),
+        Err(PeerError::Identity(message)) => shared.failure.stop_node(message),
         Err(PeerError::Other(problem)) => tracing::debug!(node_id, problem, "not registered yet"),
     }
 }
@@ -192,11 +192,11 @@ pub(crate) fn stop_serving_on_failure(replica: &Replica) {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests {
-    use crate::replica::testing::Lone;
+    use crate::replica::testing::SingleNode;
 
     #[tokio::test]
     async fn a_node_whose_raft_has_ended_is_aborted() {
-        let node = Lone::start().await;
+        let node = SingleNode::start().await;
         assert!(node.aborts.reasons().is_empty());
         // As when its core panics: the node was not asked to stop.
         node.replica.inner.raft.shutdown().await.unwrap();
@@ -207,10 +207,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_stops_in_good_order_is_not_aborted() {
-        let orderly = Lone::start().await;
+        let orderly = SingleNode::start().await;
         let aborts = orderly.aborts.clone();
         orderly.stop().await;
-        let failed = Lone::start().await;
+        let failed = SingleNode::start().await;
         failed.shared().failure.stop_node("the disk has to be repaired".into());
         failed.replica.inner.raft.shutdown().await.unwrap();
         // Enough time for the task that would abort the node.

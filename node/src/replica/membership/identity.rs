@@ -24,7 +24,7 @@ impl PeerContext for Identity {
             from: self.0.node_id(),
             to,
             from_incarnation: self.0.data_dir.identity().incarnation,
-            no_room: self.0.room.is_short(),
+            no_room: self.0.free_space.is_short(),
             lost_quorum: self.0.contact.has_lost_quorum(),
             feature_level: FEATURE_LEVEL,
             no_readers: !self.0.has_readers(),
@@ -97,7 +97,7 @@ impl PeerContext for Identity {
                 )))
             }
             _ => {
-                self.0.room.note(envelope.from, envelope.no_room);
+                self.0.free_space.note(envelope.from, envelope.no_room);
                 self.0.contact.note(envelope.from, envelope.lost_quorum);
                 self.0.feature_levels.note(envelope.from, envelope.feature_level);
                 self.0.feature_levels.note_cluster(envelope.cluster_feature_level);

@@ -76,8 +76,8 @@ async fn current(shared: &Subsystems, raft: &Raft, peers: &Peers) -> Result<u64,
             let Some(address) = address else { return Err(Unavailable::NoLeader) };
             match peers.read_index(leader.node_id, &address).await {
                 Ok(log_id) => Ok(log_id.index),
-                Err(PeerError::Identity(sentence)) => {
-                    shared.failure.stop_node(sentence);
+                Err(PeerError::Identity(message)) => {
+                    shared.failure.stop_node(message);
                     Err(Unavailable::NotReady)
                 }
                 Err(_) => Err(Unavailable::NoLeader),

@@ -71,12 +71,12 @@ pub(crate) async fn fetch(
                 problem = format!("node {id} has applied entry {index}, and entry {least_index} is needed");
                 incoming.clear();
             }
-            Err(PeerError::Identity(sentence)) => {
+            Err(PeerError::Identity(message)) => {
                 refused.insert(*initial);
                 if refused.len() == others.len() {
-                    return Err(sentence);
+                    return Err(message);
                 }
-                problem = sentence;
+                problem = message;
             }
             Err(error) => {
                 refused.remove(initial);

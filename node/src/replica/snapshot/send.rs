@@ -439,52 +439,52 @@ fn copy_bodies(
 mod tests {
     use super::super::receive::Place;
     use super::*;
-    use crate::replica::testing::{Lone, Story};
+    use crate::replica::testing::{SingleNode, StoredState};
 
     /// Copies the store of a story as a snapshot.
-    fn copy(story: &Story) -> Result<Vec<Vec<u8>>, StoreError> {
+    fn copy(fixture: &StoredState) -> Result<Vec<Vec<u8>>, StoreError> {
         let (world, directory, copied) = (World::real(), tempfile::tempdir().unwrap(), AtomicU64::new(0));
         let path = directory.path().join("copy");
-        let (writer, bodies) = copy_index(&world, &*story.store(), &path, &copied)?;
+        let (writer, bodies) = copy_index(&world, &*fixture.store(), &path, &copied)?;
         let before = copied.load(Ordering::Relaxed);
-        copy_bodies(writer, &*story.store(), bodies, &copied)?;
+        copy_bodies(writer, &*fixture.store(), bodies, &copied)?;
         assert!(0 < before && before < copied.load(Ordering::Relaxed), "both phases count progress");
         Ok(crate::storage::SnapshotFile::open(&world, &path).unwrap().map(|row| row.unwrap().0).collect())
     }
 
     /// Two blocks, the second in three parts, and the keys of their rows.
-    fn in_parts() -> (Story, Vec<Vec<u8>>) {
-        let mut story = Story::new();
+    fn in_parts() -> (StoredState, Vec<Vec<u8>>) {
+        let mut fixture = StoredState::new();
         for entries in [100, 30, 30, 30] {
-            story.append("orders", entries);
-            story.write(false);
+            fixture.append("orders", entries);
+            fixture.write(false);
         }
-        let stored = story.stored().into_iter().filter(|(key, _)| key.is_body());
+        let stored = fixture.stored().into_iter().filter(|(key, _)| key.is_body());
         let bodies = stored.map(|(key, _)| rows::core_key(&key)).collect();
-        (story, bodies)
+        (fixture, bodies)
     }
 
     #[test]
     fn an_incomplete_body_is_not_copied() {
-        let (story, bodies) = in_parts();
+        let (fixture, bodies) = in_parts();
         assert_eq!(bodies.len(), 4);
-        let whole = copy(&story).unwrap();
+        let whole = copy(&fixture).unwrap();
         assert!(bodies.iter().all(|body| whole.contains(body)));
         for body in &bodies {
-            let (story, _) = in_parts();
-            story.store().commit(vec![(body.clone(), None)]).unwrap();
-            let copied = copy(&story);
+            let (fixture, _) = in_parts();
+            fixture.store().commit(vec![(body.clone(), None)]).unwrap();
+            let copied = copy(&fixture);
             assert!(matches!(copied, Err(StoreError::Corrupt { .. })), "without {body:?}: {copied:?}");
         }
         // Neither is a body with the entries of another.
-        let other = story.store().get(&bodies[1]).unwrap();
-        story.store().commit(vec![(bodies[3].clone(), other)]).unwrap();
-        assert!(matches!(copy(&story), Err(StoreError::Corrupt { .. })));
+        let other = fixture.store().get(&bodies[1]).unwrap();
+        fixture.store().commit(vec![(bodies[3].clone(), other)]).unwrap();
+        assert!(matches!(copy(&fixture), Err(StoreError::Corrupt { .. })));
     }
 
     #[tokio::test]
     async fn damage_found_by_copying_stops_the_node_and_nobody_gets_a_copy() {
-        let node = Lone::start().await;
+        let node = SingleNode::start().await;
         let (shared, calls) = (node.shared(), node.replica.calls());
         node.append("orders", 10).await;
         let good = shared.outgoing.copy_applied(shared).await.unwrap();
@@ -497,8 +497,8 @@ mod tests {
 
         assert!(shared.outgoing.copy_newest(shared).await.is_err());
         assert!(shared.failure.is_corrupt());
-        let sentence = node.replica.failed().await;
-        assert!(sentence.contains("is corrupt") && sentence.contains("start the node again"), "{sentence}");
+        let message = node.replica.failed().await;
+        assert!(message.contains("is corrupt") && message.contains("start the node again"), "{message}");
         // Not even an earlier copy, which may be good.
         for wanted in [0, good.id] {
             let problem = calls.newest_snapshot(wanted).await.map(drop).unwrap_err();
@@ -513,7 +513,7 @@ mod tests {
 
     #[tokio::test]
     async fn no_copy_is_begun_without_free_space_for_it() {
-        let node = Lone::start().await;
+        let node = SingleNode::start().await;
         let shared = node.shared();
         node.append("orders", 10).await;
         assert!(shared.checkpoints.write().await.unwrap());

@@ -21,7 +21,7 @@ pub struct LogCounts {
     /// Syncs of batches. Syncs that prepare a new segment are not counted.
     pub syncs: u64,
     pub batches: u64,
-    /// Durable entries of all groups.
+    /// Durable entries of all Raft groups.
     pub entries: u64,
     /// Bytes of all batches written.
     pub bytes: u64,

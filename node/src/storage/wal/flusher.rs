@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use super::counters::Counters;
 use super::frame::{self, BATCH_HEADER, Kind};
 use super::index::Place;
-use super::janitor::Chores;
+use super::janitor::Housekeeping;
 use super::queue::{Change, Chunk, Failure, Queue};
 use super::scrub::Registry;
 use super::segment::{Fill, SEGMENT_HEADER, Segment};
@@ -29,7 +29,7 @@ const DISK_FULL_RETRY: Duration = Duration::from_millis(250);
 /// From this average size of batches on, writing zeros to a new segment costs more than the metadata of each sync.
 const LARGE_BATCH_BYTES: u64 = 64 << 10;
 
-/// The durable state of a group, which each new segment repeats.
+/// The durable state of a Raft group, which each new segment repeats.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Durable {
     pub(super) vote: Option<Vote>,
@@ -66,7 +66,7 @@ impl From<Unwritten> for io::Error {
 #[derive(Debug)]
 pub(super) struct Used {
     pub(super) segment: Arc<Segment>,
-    /// The greatest index of each group's entries in it.
+    /// The greatest index of each Raft group's entries in it.
     pub(super) last: BTreeMap<u32, u64>,
 }
 
@@ -92,7 +92,7 @@ pub(super) struct Files {
     /// The number of the first batch that this process has written to the active segment.
     first_batch: u64,
     pub(super) groups: BTreeMap<u32, Durable>,
-    pub(super) chores: Arc<Chores>,
+    pub(super) housekeeping: Arc<Housekeeping>,
     pub(super) counters: Arc<Counters>,
     /// All of these segments, for the scrub.
     pub(super) registry: Arc<Registry>,
@@ -105,7 +105,7 @@ impl Files {
         end: u64,
         next_batch: u64,
         groups: BTreeMap<u32, Durable>,
-        chores: Arc<Chores>,
+        housekeeping: Arc<Housekeeping>,
     ) -> Self {
         let registry = Arc::new(Registry::default());
         for used in sealed.iter().chain([&active]) {
@@ -118,7 +118,7 @@ impl Files {
             next_batch,
             first_batch: next_batch,
             groups,
-            chores,
+            housekeeping,
             counters: Arc::default(),
             registry,
         }
@@ -161,7 +161,7 @@ impl Files {
     fn roll(&mut self, length: u64) -> Result<(), Unwritten> {
         let mut state = self.state_batch();
         let size = SEGMENT_HEADER + frame::align(state.len() as u64) + length;
-        let made = self.chores.segment(self.active.segment.sequence + 1, size);
+        let made = self.housekeeping.segment(self.active.segment.sequence + 1, size);
         let next = made.map_err(|error| match is_disk_full(&error) {
             true => Unwritten::DiskFull(error),
             false => Unwritten::Failed(error),
@@ -176,11 +176,11 @@ impl Files {
         self.write_here(&mut state)?;
         self.sync()?;
         // Not earlier: an unused segment may only follow one that has a batch.
-        self.chores.prepare(self.active.segment.sequence + 1, fill);
+        self.housekeeping.prepare(self.active.segment.sequence + 1, fill);
         Ok(())
     }
 
-    /// A batch with the state of every group apart from its entries.
+    /// A batch with the state of every Raft group apart from its entries.
     fn state_batch(&self) -> Vec<u8> {
         let mut bytes = vec![0; BATCH_HEADER];
         for (group, durable) in &self.groups {
@@ -209,7 +209,7 @@ impl Files {
         Ok(self.sync()?)
     }
 
-    /// Records a change that is on stable storage, here and in its group.
+    /// Records a change that is on stable storage, here and in its Raft group.
     fn record(&mut self, change: Change, batch: &Place) {
         match change {
             Change::Append { group, epoch, first, next, frame } => {
@@ -237,9 +237,9 @@ impl Files {
         let purged = |group: &u32| self.groups.get(group).and_then(|durable| durable.purged).map(|log_id| log_id.index);
         let kept = |used: &Used| !used.last.iter().all(|(group, last)| Some(*last) <= purged(group));
         let count = self.sealed.iter().position(kept).unwrap_or(self.sealed.len());
-        let retired: Vec<_> = self.sealed.drain(..count).map(|used| self.chores.retired(used.segment)).collect();
+        let retired: Vec<_> = self.sealed.drain(..count).map(|used| self.housekeeping.retired(used.segment)).collect();
         if !retired.is_empty() {
-            self.chores.retire(retired);
+            self.housekeeping.retire(retired);
         }
     }
 }
@@ -267,7 +267,7 @@ impl Flusher {
     /// Writes a chunk, if it has frames. If the disk is full, nothing was written and no waiter was notified, so it can
     /// be tried again.
     fn write(&mut self, chunk: &mut Chunk) -> io::Result<Attempt> {
-        if self.files.chores.is_broken() {
+        if self.files.housekeeping.is_broken() {
             return Err(io::Error::other("the directory of the log could not be synced"));
         }
         let waited = self.files.counters.waits_for_space.load(Ordering::Relaxed);
@@ -357,7 +357,7 @@ impl Drop for Flusher {
     fn drop(&mut self) {
         // Fails all waiters, however the flusher has ended.
         self.queue.fail(Failure::new(io::ErrorKind::BrokenPipe, "the log is closed"));
-        self.files.chores.close();
+        self.files.housekeeping.close();
         self.stopped.send_replace(true);
     }
 }

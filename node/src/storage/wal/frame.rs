@@ -82,7 +82,7 @@ pub(super) enum Kind {
     Purge = 4,
     /// Entries up to this one are committed; `flag` 0 if none is known to be committed.
     Committed = 5,
-    /// In the first batch of a segment: the group's next entry has this index.
+    /// In the first batch of a segment: the Raft group's next entry has this index.
     Next = 6,
 }
 
@@ -171,7 +171,7 @@ pub(super) fn put_log_id(buffer: &mut Vec<u8>, group: u32, kind: Kind, log_id: O
     put_header(buffer, group, kind, u8::from(log_id.is_some()), log_id.unwrap_or(&none));
 }
 
-/// Appends the frame with the index of a group's next entry.
+/// Appends the frame with the index of a Raft group's next entry.
 pub(super) fn put_next(buffer: &mut Vec<u8>, group: u32, next: u64) {
     let log_id = LogId { leader_id: CommittedLeaderId::new(0, 0), index: next };
     put_header(buffer, group, Kind::Next, 0, &log_id);

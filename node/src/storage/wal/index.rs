@@ -1,4 +1,4 @@
-//! Where the entries of a group are in the files.
+//! Where the entries of a Raft group are in the files.
 //!
 //! Batches of a segment follow each other without gaps, so the index stores the place of one batch per 64 KiB, and a reader
 //! walks forward from there. This takes 40 bytes of memory per 64 KiB of log.

@@ -101,7 +101,7 @@ pub enum Content {
     Purge(LogId),
     /// Entries up to this one are committed.
     Committed(Option<LogId>),
-    /// At the start of a segment: index of the group's next entry.
+    /// At the start of a segment: index of the Raft group's next entry.
     Next(u64),
 }
 

@@ -54,7 +54,7 @@ impl State {
 }
 
 /// The work of the janitor, and the calls of the flusher.
-pub(super) struct Chores {
+pub(super) struct Housekeeping {
     world: World,
     directory: PathBuf,
     segment_bytes: u64,
@@ -63,7 +63,7 @@ pub(super) struct Chores {
     changed: Condvar,
 }
 
-impl Chores {
+impl Housekeeping {
     pub(super) fn new(world: World, directory: PathBuf, segment_bytes: u64, spares_max: usize) -> Self {
         let state = State {
             is_running: false,
@@ -126,7 +126,7 @@ impl Chores {
         self.lock().broken
     }
 
-    /// Prepares a purged segment for [`Chores::retire`]. Its file is reusable if nothing else holds the segment.
+    /// Prepares a purged segment for [`Housekeeping::retire`]. Its file is reusable if nothing else holds the segment.
     pub(super) fn retired(&self, segment: Arc<Segment>) -> Retired {
         let (path, sequence, size) = (segment.path.clone(), segment.sequence, segment.size);
         let reusable = Arc::into_inner(segment).is_some() && size == self.segment_bytes;
@@ -195,21 +195,21 @@ impl Chores {
 }
 
 pub(super) struct Janitor {
-    chores: Arc<Chores>,
+    housekeeping: Arc<Housekeeping>,
 }
 
 impl Janitor {
     /// Starts the janitor's thread, if the world has threads.
-    pub(super) fn start(chores: &Arc<Chores>) -> io::Result<()> {
-        let janitor = Self { chores: Arc::clone(chores) };
-        chores.world.spawn.spawn_flusher(Box::new(janitor))
+    pub(super) fn start(housekeeping: &Arc<Housekeeping>) -> io::Result<()> {
+        let janitor = Self { housekeeping: Arc::clone(housekeeping) };
+        housekeeping.world.spawn.spawn_flusher(Box::new(janitor))
     }
 }
 
 impl FlushTask for Janitor {
     fn run(self: Box<Self>) {
-        let chores = &self.chores;
-        let mut state = chores.lock();
+        let housekeeping = &self.housekeeping;
+        let mut state = housekeeping.lock();
         state.is_running = !state.closed;
         while !state.closed {
             // A retired segment is handled first if its file can become the next segment.
@@ -218,22 +218,22 @@ impl FlushTask for Janitor {
                 && !first_retire
             {
                 drop(state);
-                let made = chores.make(sequence, chores.segment_bytes, fill);
-                state = chores.lock();
+                let made = housekeeping.make(sequence, housekeeping.segment_bytes, fill);
+                state = housekeeping.lock();
                 state.next = Next::Ready(made);
-                chores.changed.notify_all();
+                housekeeping.changed.notify_all();
             } else if state.has_retired() {
-                state = chores.retire_next(state);
+                state = housekeeping.retire_next(state);
             } else {
                 state.removal_failed = false;
-                chores.changed.wait(&mut state);
+                housekeeping.changed.wait(&mut state);
             }
         }
         // A flusher that waits for a segment creates it itself now.
         state.is_running = false;
         state.next = Next::Nothing;
         drop(state);
-        chores.changed.notify_all();
+        housekeeping.changed.notify_all();
     }
 
     fn run_async(self: Box<Self>) -> Pin<Box<dyn Future<Output = ()> + Send>> {

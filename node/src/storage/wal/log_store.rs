@@ -1,4 +1,4 @@
-//! Adapts the log of one group to openraft's storage traits.
+//! Adapts the log of one Raft group to openraft's storage traits.
 
 use std::fmt::Debug;
 use std::io;
@@ -9,7 +9,7 @@ use futures::Stream;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 
 use super::counters::LogCounts;
-use super::group_log::GroupLog;
+use super::raft_group_log::RaftGroupLog;
 use super::scrub::{ScrubCursor, Scrubbed};
 use crate::metrics::Recorded;
 use crate::types::{LogEntry, LogId, TypeConfig, Vote};
@@ -22,11 +22,11 @@ const CLOSING_MAX: Duration = Duration::from_secs(1);
 /// The log of one Raft group. Cheap to clone; all clones share one log.
 #[derive(Clone)]
 pub struct LogStore {
-    log: GroupLog,
+    log: RaftGroupLog,
 }
 
 impl LogStore {
-    pub(super) fn new(log: GroupLog) -> Self {
+    pub(super) fn new(log: RaftGroupLog) -> Self {
         Self { log }
     }
 
@@ -35,7 +35,7 @@ impl LogStore {
         self.log.barrier().await
     }
 
-    /// Verifies about `bytes_max` bytes of synced batches of all groups, and returns where to continue. An error of
+    /// Verifies about `bytes_max` bytes of synced batches of all Raft groups, and returns where to continue. An error of
     /// kind `InvalidData` is damage; its message says what to do. The bytes may come from the page cache, so a batch
     /// that verifies may still be damaged on disk.
     pub async fn scrub(&self, from: ScrubCursor, bytes_max: u64) -> io::Result<Scrubbed> {
@@ -43,11 +43,11 @@ impl LogStore {
     }
 
     /// Whether the log waits for free disk space. Until there is some, nothing becomes durable.
-    pub fn waits_for_room(&self) -> bool {
-        self.log.waits_for_room()
+    pub fn waits_for_disk_space(&self) -> bool {
+        self.log.waits_for_disk_space()
     }
 
-    /// Counters of the node's log, all groups together.
+    /// Counters of the node's log, all Raft groups together.
     pub fn counts(&self) -> LogCounts {
         self.log.counts()
     }
@@ -167,7 +167,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
 /// Reads entries in portions, so that a long backlog is never in memory as a whole.
 struct Portions {
-    log: GroupLog,
+    log: RaftGroupLog,
     next: u64,
     end: u64,
     read: std::vec::IntoIter<LogEntry>,

@@ -28,7 +28,7 @@
 //!           3 Truncate  removes the entries after this one; flag: 0 all entries
 //!           4 Purge     removes the entries up to this one
 //!           5 Committed flag: 0 none
-//!           6 Next      index of the group's next entry
+//!           6 Next      index of the Raft group's next entry
 //! ```
 //! The magic number of a segment is `MILWAL`, 0 and the version, 1. The format of this version is frozen: the test
 //! `wal_format` reads `tests/fixtures/wal-1` and compares it with what the same operations write now.
@@ -38,8 +38,8 @@
 //! uses it as evidence: *batch n+1 is written only after the sync of batch n*, so if a header n+1 is found, batch n was
 //! durable. `recovery.rs` explains what follows from this.
 //!
-//! The first batch of a segment repeats the vote, purge point and committed id of every group, so a segment can be
-//! removed when all its entries are purged. It also names the next entry of each group, so recovery notices if a
+//! The first batch of a segment repeats the vote, purge point and committed id of every Raft group, so a segment can be
+//! removed when all its entries are purged. It also names the next entry of each Raft group, so recovery notices if a
 //! segment was removed whose entries are still needed.
 //!
 //! # Limits
@@ -52,8 +52,6 @@ mod decode;
 mod error;
 mod flusher;
 mod frame;
-mod group;
-mod group_log;
 mod index;
 mod inspect;
 mod janitor;
@@ -62,6 +60,8 @@ mod node_log;
 mod options;
 mod payload;
 mod queue;
+mod raft_group;
+mod raft_group_log;
 mod reader;
 mod recovery;
 mod scrub;

@@ -1,4 +1,4 @@
-//! The log of a node: opens it, starts its flusher, and hands out the logs of its groups.
+//! The log of a node: opens it, starts its flusher, and hands out the logs of its Raft groups.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,12 +8,12 @@ use tokio::sync::watch;
 
 use super::error::WalError;
 use super::flusher::Flusher;
-use super::group::Group;
-use super::group_log::{GroupLog, Shared};
 use super::janitor::Janitor;
 use super::log_store::LogStore;
 use super::options::WalOptions;
 use super::queue::Queue;
+use super::raft_group::RaftGroup;
+use super::raft_group_log::{RaftGroupLog, Shared};
 use super::recovery;
 use super::segment::Fill;
 use crate::world::World;
@@ -31,9 +31,9 @@ impl Wal {
         let queue = Arc::new(Queue::new(options.flush_bytes_max, options.unsynced_bytes_max));
         let (stopped, is_stopped) = watch::channel(false);
         let (counters, registry) = (Arc::clone(&files.counters), Arc::clone(&files.registry));
-        let chores = Arc::clone(&files.chores);
-        chores.prepare(files.active.segment.sequence + 1, Fill::Write);
-        Janitor::start(&chores).map_err(io)?;
+        let housekeeping = Arc::clone(&files.housekeeping);
+        housekeeping.prepare(files.active.segment.sequence + 1, Fill::Write);
+        Janitor::start(&housekeeping).map_err(io)?;
         let flusher = Flusher {
             world: world.clone(),
             queue: Arc::clone(&queue),
@@ -47,12 +47,12 @@ impl Wal {
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// The log of one group. Empty if nothing was written for the group.
+    /// The log of one Raft group. Empty if nothing was written for the Raft group.
     pub fn group(&self, group: u32) -> LogStore {
         let mut groups = self.shared.groups.lock();
         let log =
-            groups.entry(group).or_insert_with(|| Arc::new(Group::new(group, self.shared.options.tail_bytes_max)));
-        LogStore::new(GroupLog { shared: Arc::clone(&self.shared), group: Arc::clone(log), cursor: None })
+            groups.entry(group).or_insert_with(|| Arc::new(RaftGroup::new(group, self.shared.options.tail_bytes_max)));
+        LogStore::new(RaftGroupLog { shared: Arc::clone(&self.shared), group: Arc::clone(log), cursor: None })
     }
 
     /// Flushes what is queued and ends the flusher. Later calls to the log fail.

@@ -8,7 +8,7 @@ pub struct WalOptions {
     pub segment_bytes: u64,
     /// Bytes of a batch: 4 MiB. Further frames go into the next batch.
     pub flush_bytes_max: usize,
-    /// Bytes of the newest entries kept in memory, per group: 64 MiB. Entries that are not durable yet are kept in any
+    /// Bytes of the newest entries kept in memory, per Raft group: 64 MiB. Entries that are not durable yet are kept in any
     /// case.
     pub tail_bytes_max: usize,
     /// Files of purged segments that are kept for reuse, which saves writing zeros: 2.

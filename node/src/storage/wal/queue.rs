@@ -13,7 +13,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 
 use super::frame::BATCH_HEADER;
-use super::group::Group;
+use super::raft_group::RaftGroup;
 use crate::types::{LogId, TypeConfig, Vote};
 
 /// Frames without a waiter are flushed on their own only when there are more bytes of them than this: 64 KiB.
@@ -43,7 +43,7 @@ impl Done {
 pub(super) enum Change {
     /// Adds the entries `first..next`. The frame of the first one is at byte `frame` of the batch's frames.
     Append {
-        group: Arc<Group>,
+        group: Arc<RaftGroup>,
         epoch: u64,
         first: u64,
         next: u64,
@@ -51,13 +51,13 @@ pub(super) enum Change {
     },
     /// Removes the entries from `from` on.
     Truncate {
-        group: Arc<Group>,
+        group: Arc<RaftGroup>,
         epoch: u64,
         from: u64,
         next: u64,
     },
     Purge {
-        group: Arc<Group>,
+        group: Arc<RaftGroup>,
         epoch: u64,
         log_id: LogId,
         next: u64,
@@ -127,7 +127,7 @@ impl State {
     }
 }
 
-/// The queue of the flusher, shared by all groups.
+/// The queue of the flusher, shared by all Raft groups.
 pub(super) struct Queue {
     /// A std lock: held while frames are encoded, never during IO or across an await.
     state: Mutex<State>,

@@ -24,7 +24,7 @@
 //! the segment's sequence and salt. So they are taken neither for batches of the log nor for evidence of later ones.
 //!
 //! # The beginning of the log
-//! The first batch of a segment names the purge point and the next entry of each group. Entries between the two that
+//! The first batch of a segment names the purge point and the next entry of each Raft group. Entries between the two that
 //! are not purged by the end of the log must be in earlier files. The log cannot know whether the node had a log
 //! before: see [`WalOptions::must_exist`].
 
@@ -36,10 +36,10 @@ use std::sync::Arc;
 use super::error::WalError;
 use super::flusher::{Durable, Files, Used};
 use super::frame::{BATCH_HEADER, Frame, Kind};
-use super::group::Group;
 use super::index::Place;
-use super::janitor::Chores;
+use super::janitor::Housekeeping;
 use super::options::WalOptions;
+use super::raft_group::RaftGroup;
 use super::reader;
 use super::segment::{self, SEGMENT_HEADER};
 use super::walk::{Batch, Part, Walk};
@@ -48,7 +48,7 @@ use crate::world::{OpenMode, World};
 
 pub(super) struct Recovered {
     pub(super) files: Files,
-    pub(super) groups: BTreeMap<u32, Arc<Group>>,
+    pub(super) groups: BTreeMap<u32, Arc<RaftGroup>>,
 }
 
 /// Reads the log in `directory`, or creates one.
@@ -85,7 +85,8 @@ pub(super) fn recover(world: &World, directory: &Path, options: &WalOptions) -> 
     }
     world.fs.sync_dir(directory).map_err(at(directory))?;
 
-    let chores = Arc::new(Chores::new(world.clone(), directory.to_owned(), options.segment_bytes, options.spares_max));
+    let housekeeping =
+        Arc::new(Housekeeping::new(world.clone(), directory.to_owned(), options.segment_bytes, options.spares_max));
     let groups = replay.settle();
     let mut sealed: VecDeque<Used> =
         walked.parts.iter().map(|part| Used::recovered(part, replay.last.remove(&part.segment.sequence))).collect();
@@ -98,11 +99,11 @@ pub(super) fn recover(world: &World, directory: &Path, options: &WalOptions) -> 
         }
         _ => {
             let size = options.segment_bytes.max(SEGMENT_HEADER);
-            let first = chores.segment(1, size).map_err(at(directory))?;
+            let first = housekeeping.segment(1, size).map_err(at(directory))?;
             (Used::new(first), SEGMENT_HEADER)
         }
     };
-    let mut files = Files::new(sealed, active, end, walked.next_batch, groups, chores);
+    let mut files = Files::new(sealed, active, end, walked.next_batch, groups, housekeeping);
     fill_tails(&replay)?;
     files.write_mark().map_err(|error| at(directory)(error.into()))?;
     files.remove_purged();
@@ -126,7 +127,7 @@ fn rewrite_tail(part: &Part) -> io::Result<()> {
     segment::write_zeros(file, file.len()?, segment.size)
 }
 
-/// Reads the newest entries of each group into memory.
+/// Reads the newest entries of each Raft group into memory.
 fn fill_tails(replay: &Replay) -> Result<(), WalError> {
     for group in replay.groups.values() {
         let Some((epoch, spans)) = group.lock().missing_tail(replay.tail_bytes_max) else { continue };
@@ -138,10 +139,10 @@ fn fill_tails(replay: &Replay) -> Result<(), WalError> {
     Ok(())
 }
 
-/// The state of the groups after the batches read so far.
+/// The state of the Raft groups after the batches read so far.
 pub(super) struct Replay {
     tail_bytes_max: usize,
-    pub(super) groups: BTreeMap<u32, Arc<Group>>,
+    pub(super) groups: BTreeMap<u32, Arc<RaftGroup>>,
     /// By group the committed id that was saved last, whether or not the log holds that entry.
     saved: BTreeMap<u32, LogId>,
     /// The first segment, and by group the next entry at its beginning.
@@ -178,7 +179,7 @@ impl Replay {
             let group = self
                 .groups
                 .entry(frame.group)
-                .or_insert_with(|| Arc::new(Group::new(frame.group, self.tail_bytes_max)));
+                .or_insert_with(|| Arc::new(RaftGroup::new(frame.group, self.tail_bytes_max)));
             let mut log = group.lock();
             let end = frame.end(place.frame);
             match frame.kind {
@@ -231,9 +232,9 @@ impl Replay {
         Ok(())
     }
 
-    /// Sets the committed ids, and returns the durable state of each group.
+    /// Sets the committed ids, and returns the durable state of each Raft group.
     fn settle(&self) -> BTreeMap<u32, Durable> {
-        let durable = |(id, group): (&u32, &Arc<Group>)| {
+        let durable = |(id, group): (&u32, &Arc<RaftGroup>)| {
             let mut log = group.lock();
             if let Some(saved) = self.saved.get(id).filter(|saved| log.holds(saved)) {
                 log.committed = Some(*saved);

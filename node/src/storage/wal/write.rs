@@ -1,15 +1,15 @@
-//! Changes to the log of a group. Each is made in memory and queued for the files under one lock, so both have the same
+//! Changes to the log of a Raft group. Each is made in memory and queued for the files under one lock, so both have the same
 //! order.
 
 use std::io;
 use std::sync::Arc;
 
 use super::frame::{self, Kind};
-use super::group::Group;
 use super::queue::{Change, Done, Push, Queue};
+use super::raft_group::RaftGroup;
 use crate::types::{LogEntry, LogId, Vote};
 
-impl Group {
+impl RaftGroup {
     /// Appends entries. `done` completes when they are on stable storage, or with an error if they never will be.
     pub(super) fn append(
         self: &Arc<Self>,

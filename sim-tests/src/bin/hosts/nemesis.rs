@@ -143,7 +143,7 @@ pub(crate) async fn restart(cluster: &mut Cluster, host: usize) -> Outcome<()> {
 pub(crate) async fn lead(cluster: &Cluster, host: usize) -> Outcome<()> {
     let client = client(&cluster.member_endpoints(), Duration::from_secs(10))?;
     let id = cluster.spec(host).id;
-    insist("transfer of leadership", async || client.transfer_leader(id).await).await
+    retry_until_ok("transfer of leadership", async || client.transfer_leader(id).await).await
 }
 
 /// Replaces the node of `old` by a new one. Returns its host.
@@ -152,12 +152,12 @@ async fn replace(cluster: &mut Cluster, old: usize, rng: &mut Rng) -> Outcome<us
     let new = cluster.join(old)?;
     let (old_id, new_id) = (cluster.spec(old).id, cluster.spec(new).id);
     let address = cluster.spec(new).peer_address();
-    insist("new learner", async || client.add_learner(new_id, &address).await).await?;
+    retry_until_ok("new learner", async || client.add_learner(new_id, &address).await).await?;
     if rng.one_in(2) {
-        insist("new voter", async || change(&client, &[new_id], &[]).await).await?;
-        insist("removed voter", async || change(&client, &[], &[old_id]).await).await?;
+        retry_until_ok("new voter", async || change(&client, &[new_id], &[]).await).await?;
+        retry_until_ok("removed voter", async || change(&client, &[], &[old_id]).await).await?;
     } else {
-        insist("replaced voter", async || change(&client, &[new_id], &[old_id]).await).await?;
+        retry_until_ok("replaced voter", async || change(&client, &[new_id], &[old_id]).await).await?;
     }
     cluster.leave(old).await?;
     Ok(new)
@@ -168,7 +168,7 @@ async fn change(client: &Client, add: &[u64], remove: &[u64]) -> Result<Vec<Memb
 }
 
 /// Repeats an order to the cluster until it succeeds, which is safe since each call names the desired state.
-async fn insist<T>(what: &str, attempt: impl AsyncFn() -> Result<T, Error>) -> Outcome<()> {
+async fn retry_until_ok<T>(what: &str, attempt: impl AsyncFn() -> Result<T, Error>) -> Outcome<()> {
     let mut last = String::new();
     let done = wait_for(what, RECOVERY, async || match attempt().await {
         Ok(_) => Ok(Some(())),

@@ -24,7 +24,7 @@ use crate::{Cli, Turn};
 /// File with the calls of all clients and their results.
 const HISTORY: &str = "history.log";
 /// Time for which clients work before the first fault.
-const PEACE: Duration = Duration::from_secs(2);
+const WARM_UP: Duration = Duration::from_secs(2);
 /// Shortest and longest time between two faults.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(500), Duration::from_millis(2_000));
 /// Acknowledged operations of each kind that prove progress after a fault.
@@ -94,7 +94,7 @@ impl Run {
     async fn whole(&mut self, cli: &Cli, turn: Option<Turn>, new: &Path) -> Outcome<Vec<Violation>> {
         self.cluster.all_serve().await?;
         self.serves_clients().await?;
-        sleep(PEACE).await;
+        sleep(WARM_UP).await;
         let (start, total) = (self.time.elapsed(), Duration::from_secs_f64(60.0 * cli.minutes));
         if let Some(turn) = turn {
             self.upgrade(turn, new, start, total).await?;
@@ -178,7 +178,7 @@ impl Run {
         served.await.map_err(|problem| format!("{what}: {problem}"))?;
         let now = self.time.elapsed();
         let ms = |time: Duration| time.as_millis() as u64;
-        let gap = self.history.look(|calls| longest_gap(calls, ms(from), ms(now)));
+        let gap = self.history.with_calls(|calls| longest_gap(calls, ms(from), ms(now)));
         let (at, recovery) = (from.as_secs_f64(), (now - repaired).as_secs_f64());
         println!("{at:>6.1} s  {kind}, {role}: {what}; no writes for {gap} ms, recovered in {recovery:.1} s");
         self.outages.add(kind, role, gap);

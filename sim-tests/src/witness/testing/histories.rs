@@ -89,7 +89,7 @@ impl Generator {
         }
         states.grew(applied.proposal.len());
         if self.rng.one_in(20) {
-            states.look("n1", index, core, &NoBlocks).expect("only one");
+            states.observe("n1", index, core, &NoBlocks).expect("only one");
         }
         self.last = Some((applied, entries));
         index

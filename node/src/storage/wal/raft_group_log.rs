@@ -10,21 +10,21 @@ use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::counters::{Counters, LogCounts};
-use super::group::Group;
 use super::options::WalOptions;
 use super::queue::{Done, Queue};
+use super::raft_group::RaftGroup;
 use super::reader::{self, Cursor};
 use super::scrub::{Registry, ScrubCursor, Scrubbed};
 use crate::metrics::Recorded;
 use crate::types::{LogEntry, LogId, TypeConfig, Vote};
 use crate::world::World;
 
-/// Shared by the log of the node and those of its groups. When the last of them is dropped, the flusher ends.
+/// Shared by the log of the node and those of its Raft groups. When the last of them is dropped, the flusher ends.
 pub(super) struct Shared {
     pub(super) world: World,
     pub(super) options: WalOptions,
     pub(super) queue: Arc<Queue>,
-    pub(super) groups: Mutex<BTreeMap<u32, Arc<Group>>>,
+    pub(super) groups: Mutex<BTreeMap<u32, Arc<RaftGroup>>>,
     pub(super) counters: Arc<Counters>,
     pub(super) registry: Arc<Registry>,
     pub(super) stopped: watch::Receiver<bool>,
@@ -37,9 +37,9 @@ impl Drop for Shared {
 }
 
 #[derive(Clone)]
-pub(super) struct GroupLog {
+pub(super) struct RaftGroupLog {
     pub(super) shared: Arc<Shared>,
-    pub(super) group: Arc<Group>,
+    pub(super) group: Arc<RaftGroup>,
     /// Where the last read from files ended.
     pub(super) cursor: Option<Cursor>,
 }
@@ -57,7 +57,7 @@ pub(super) struct Bounds {
     pub(super) bytes: u64,
 }
 
-impl GroupLog {
+impl RaftGroupLog {
     pub(super) fn bounds(&self) -> Bounds {
         let log = self.group.lock();
         Bounds {
@@ -81,11 +81,11 @@ impl GroupLog {
     }
 
     /// Whether the log waits for free disk space.
-    pub(super) fn waits_for_room(&self) -> bool {
+    pub(super) fn waits_for_disk_space(&self) -> bool {
         self.shared.counters.waits_for_space.load(Ordering::Relaxed)
     }
 
-    /// Verifies about `bytes_max` bytes of synced batches, of all groups.
+    /// Verifies about `bytes_max` bytes of synced batches, of all Raft groups.
     pub(super) async fn scrub(&self, from: ScrubCursor, bytes_max: u64) -> io::Result<Scrubbed> {
         let registry = Arc::clone(&self.shared.registry);
         let (answer, scrubbed) = oneshot::channel();

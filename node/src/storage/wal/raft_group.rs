@@ -1,4 +1,4 @@
-//! The log of one group in memory.
+//! The log of one Raft group in memory.
 //!
 //! It has two parts. [`Log`] is the log as openraft sees it, and changes with each call of openraft. The [`Index`] says
 //! where entries are in the files, and changes when a batch has become durable. The newest entries are kept in memory,
@@ -17,10 +17,10 @@ use crate::types::{CommittedLeaderId, LogEntry, LogId, Vote};
 /// Bytes that an entry in memory takes besides its payload.
 const ENTRY_OVERHEAD: usize = 96;
 
-pub(super) struct Group {
+pub(super) struct RaftGroup {
     pub(super) id: u32,
     pub(super) tail_bytes_max: usize,
-    /// A std lock: held for work in memory only. It is taken before that of the queue, so that the frames of a group
+    /// A std lock: held for work in memory only. It is taken before that of the queue, so that the frames of a Raft group
     /// are queued in the order of its changes.
     log: Mutex<Log>,
 }
@@ -53,7 +53,7 @@ pub(super) struct Plan {
     pub(super) tail: Vec<LogEntry>,
 }
 
-impl Group {
+impl RaftGroup {
     pub(super) fn new(id: u32, tail_bytes_max: usize) -> Self {
         Self { id, tail_bytes_max, log: Mutex::new(Log::new()) }
     }
