@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::resp::support::{Redis, request, with_resp};
+use crate::support::fs::delegate_to_real_fs;
 use crate::support::{Cluster, run};
 use millstream_client::Append;
 use millstream_node::world::{File, Fs, OpenMode, RealFs};
@@ -43,35 +44,13 @@ impl File for SlowFile {
 }
 
 impl Fs for SlowDisk {
+    delegate_to_real_fs!(create_dir_all, list, exists, rename, remove_file, remove_dir_all, free_bytes, lock);
+
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         Ok(Arc::new(SlowFile(RealFs.open(path, mode)?, self.clone())))
     }
-    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        RealFs.create_dir_all(path)
-    }
-    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
-        RealFs.list(path)
-    }
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        RealFs.exists(path)
-    }
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        RealFs.rename(from, to)
-    }
-    fn remove_file(&self, path: &Path) -> io::Result<()> {
-        RealFs.remove_file(path)
-    }
-    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        RealFs.remove_dir_all(path)
-    }
     fn sync_dir(&self, _path: &Path) -> io::Result<()> {
         Ok(())
-    }
-    fn free_bytes(&self, path: &Path) -> io::Result<u64> {
-        RealFs.free_bytes(path)
-    }
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
-        RealFs.lock(path)
     }
 }
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::resp::support::{Redis, with_resp};
+use crate::support::fs::delegate_to_real_fs;
 use crate::support::{Cluster, run};
 use crate::wal::support::{Disk, entries, log_id, segments, small, world};
 use millstream_client::{
@@ -104,19 +105,12 @@ impl File for QuotaFile {
 }
 
 impl Fs for Quota {
+    delegate_to_real_fs!(create_dir_all, list, exists, lock);
+
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         let file = RealFs.open(path, mode)?;
         let pages = self.files.lock().entry(path.to_owned()).or_default().clone();
         Ok(Arc::new(QuotaFile { file, pages, disk: self.clone() }))
-    }
-    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        RealFs.create_dir_all(path)
-    }
-    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
-        RealFs.list(path)
-    }
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        RealFs.exists(path)
     }
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.forget(to);
@@ -142,9 +136,6 @@ impl Fs for Quota {
     }
     fn free_bytes(&self, _path: &Path) -> io::Result<u64> {
         Ok(self.free.load(Ordering::SeqCst))
-    }
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
-        RealFs.lock(path)
     }
 }
 

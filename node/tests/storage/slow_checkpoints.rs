@@ -10,6 +10,7 @@ use millstream_node::config::Config;
 use millstream_node::world::{File, Fs, OpenMode, RealFs};
 
 use crate::resp::support::{Redis, with_resp};
+use crate::support::fs::delegate_to_real_fs;
 use crate::support::{Cluster, run};
 
 /// The real file system, on which the last step of a checkpoint waits while the flag is set.
@@ -26,38 +27,13 @@ impl Drop for Resume<'_> {
 }
 
 impl Fs for Stalled {
+    delegate_to_real_fs!(create_dir_all, list, exists, rename, remove_file, remove_dir_all, sync_dir, free_bytes, lock);
+
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         while path.ends_with("BATCHES.new") && self.0.load(Ordering::SeqCst) {
             std::thread::sleep(Duration::from_millis(10));
         }
         RealFs.open(path, mode)
-    }
-    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        RealFs.create_dir_all(path)
-    }
-    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
-        RealFs.list(path)
-    }
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        RealFs.exists(path)
-    }
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        RealFs.rename(from, to)
-    }
-    fn remove_file(&self, path: &Path) -> io::Result<()> {
-        RealFs.remove_file(path)
-    }
-    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        RealFs.remove_dir_all(path)
-    }
-    fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        RealFs.sync_dir(path)
-    }
-    fn free_bytes(&self, path: &Path) -> io::Result<u64> {
-        RealFs.free_bytes(path)
-    }
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
-        RealFs.lock(path)
     }
 }
 

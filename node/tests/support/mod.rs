@@ -2,6 +2,8 @@
 
 #![allow(dead_code, reason = "each test file uses a part")]
 
+pub(crate) mod fs;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::io;

@@ -19,6 +19,8 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::vote::RaftLeaderId;
 use parking_lot::{Condvar, Mutex};
 
+use crate::support::fs::delegate_to_real_fs;
+
 /// An operation on a file. They are recorded in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum FileOperation {
@@ -109,6 +111,8 @@ impl File for DiskFile {
 }
 
 impl Fs for Disk {
+    delegate_to_real_fs!(create_dir_all, list, exists, remove_file, remove_dir_all, lock);
+
     fn free_bytes(&self, _path: &Path) -> io::Result<u64> {
         Ok(u64::MAX)
     }
@@ -119,30 +123,12 @@ impl Fs for Disk {
         }
         Ok(Arc::new(DiskFile { path: path.to_owned(), inner, disk: self.clone() }))
     }
-    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        RealFs.create_dir_all(path)
-    }
-    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
-        RealFs.list(path)
-    }
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        RealFs.exists(path)
-    }
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.operations.lock().push(FileOperation::Rename { from: from.to_owned(), to: to.to_owned() });
         RealFs.rename(from, to)
     }
-    fn remove_file(&self, path: &Path) -> io::Result<()> {
-        RealFs.remove_file(path)
-    }
-    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        RealFs.remove_dir_all(path)
-    }
     fn sync_dir(&self, _path: &Path) -> io::Result<()> {
         Ok(())
-    }
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
-        RealFs.lock(path)
     }
 }
 
