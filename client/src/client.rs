@@ -113,12 +113,12 @@ impl Client {
         Ok(Self { shared: Arc::new(shared), deadline, freshness: Freshness::default() })
     }
 
-    /// The same client with another [`ClientOptions::deadline`].
+    /// Returns a handle of this client with another [`ClientOptions::deadline`].
     pub fn with_deadline(&self, deadline: Duration) -> Self {
         Self { deadline, ..self.clone() }
     }
 
-    /// The same client with another freshness of reads.
+    /// Returns a handle of this client whose reads have another freshness.
     pub fn with_freshness(&self, freshness: Freshness) -> Self {
         Self { freshness, ..self.clone() }
     }

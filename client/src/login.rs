@@ -16,7 +16,7 @@ const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'
 pub(crate) type Authorization = HeaderValue;
 
 impl ClientOptions {
-    /// The same options for a user. The password is sent with each call, so use it on trusted networks or with TLS.
+    /// Sets the user name and the password. The password is sent with each call, so use it on trusted networks or with TLS.
     ///
     /// An endpoint can also name the user itself: `http://alice:secret@node-1:7420`.
     #[must_use]

@@ -71,7 +71,7 @@ async fn every_rpc_has_a_method() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_batch_is_asked_for_again_under_the_same_number() {
+async fn a_lost_batch_is_retried_with_the_same_sequence_number() {
     let cluster = Cluster::new(&["a:1", "b:1"]);
     cluster.script("a:1", "batch", [Step::Cut]);
     let client = cluster.client(&["a:1", "b:1"]);
@@ -94,7 +94,7 @@ async fn a_lost_batch_is_asked_for_again_under_the_same_number() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_guard_that_does_not_hold_is_a_refusal_with_its_facts() {
+async fn a_failed_guard_is_a_refusal_with_metadata() {
     let cluster = Cluster::new(&["a:1"]);
     let details: &[_] = &[("guard", "0"), ("last_change_index", "9")];
     cluster.script("a:1", "batch", [Step::Refuse(ErrorReason::GuardFailed, details)]);
@@ -105,7 +105,7 @@ async fn a_guard_that_does_not_hold_is_a_refusal_with_its_facts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_operation_by_itself_is_its_own_call() {
+async fn a_single_operation_uses_its_own_rpc() {
     let cluster = Cluster::new(&["a:1"]);
     let client = cluster.client(&["a:1"]);
     let result = client.perform(Nack::new("s", "g", [EntryId::new(1, 1)]).into()).await.expect("done");
@@ -146,7 +146,7 @@ async fn pending_entries_are_listed_page_by_page() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn answers_that_were_full_say_so() {
+async fn truncated_responses_are_marked() {
     let cluster = Cluster::new(&["a:1"]);
     let client = cluster.client(&["a:1"]);
     let id = EntryId::new(1, 1);

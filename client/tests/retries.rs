@@ -31,7 +31,7 @@ async fn a_hint_is_followed_at_once_and_remembered() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nodes_that_point_at_each_other_are_asked_less_and_less_often() {
+async fn circular_leader_hints_cause_backoff() {
     let cluster = Cluster::new(&["a:1", "b:1"]);
     let to_b = Step::Refuse(ErrorReason::NotLeader, &[("leader_address", "b:1")]);
     let to_a = Step::Refuse(ErrorReason::NotLeader, &[("leader_address", "a:1")]);
@@ -67,7 +67,7 @@ async fn a_leader_that_cannot_be_reached_is_tried_once_when_forwarding_works() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn dead_endpoints_are_passed_over() {
+async fn unreachable_endpoints_are_skipped() {
     let cluster = Cluster::new(&["c:1"]);
     let client = cluster.client(&["a:1", "b:1", "c:1"]);
     client.append(entry()).await.expect("appended");
@@ -85,7 +85,7 @@ async fn calls_share_one_connection_attempt() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn with_a_session_a_lost_answer_is_asked_for_again_under_the_same_number() {
+async fn with_a_session_a_lost_response_is_retried_with_the_same_sequence_number() {
     let cluster = Cluster::new(&["a:1", "b:1"]);
     cluster.script("a:1", "append", [Step::Answer, Step::Cut]);
     let client = cluster.client(&["a:1", "b:1"]);
@@ -109,7 +109,7 @@ async fn without_a_session_a_lost_answer_is_an_unknown_outcome() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_session_what_has_not_left_is_repeated() {
+async fn without_a_session_unsent_requests_are_retried() {
     let cluster = Cluster::new(&["a:1", "b:1"]);
     let client = cluster.client_without_sessions(&["a:1", "b:1"]);
     client.append(entry()).await.expect("appended");
@@ -130,7 +130,7 @@ async fn an_unknown_commit_is_repeated_under_the_same_number() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_are_repeated_whatever_happened() {
+async fn reads_are_retried_after_any_failure() {
     let cluster = Cluster::new(&["a:1"]);
     let steps = [Step::Cut, refuse(ErrorReason::CommitUnknown), Step::Foreign(Code::Unavailable)];
     cluster.script("a:1", "get_stream", steps);
@@ -140,7 +140,7 @@ async fn reads_are_repeated_whatever_happened() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn refusals_are_answers() {
+async fn refusals_are_not_retried() {
     let cluster = Cluster::new(&["a:1"]);
     cluster.script("a:1", "append", [Step::Refuse(ErrorReason::IdNotGreater, &[("last_id", "7-0")])]);
     let client = cluster.client(&["a:1"]);
@@ -176,7 +176,7 @@ async fn a_session_forgotten_after_an_unknown_attempt_leaves_the_outcome_unknown
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_store_that_forgets_every_session_is_not_asked_for_ever() {
+async fn retries_end_if_every_session_expires() {
     let cluster = Cluster::new(&["a:1"]);
     cluster.script("a:1", "append", vec![refuse(ErrorReason::SessionNotFound); 100]);
     let error = cluster.client(&["a:1"]).append(entry()).await.expect_err("refused");
@@ -207,7 +207,7 @@ async fn completed_below_is_the_lowest_call_in_flight() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn calls_that_wait_do_not_hold_back_the_others_session() {
+async fn blocking_calls_do_not_hold_up_the_session_of_other_calls() {
     let cluster = Cluster::new(&["a:1"]);
     let client = cluster.client(&["a:1"]);
     cluster.script("a:1", "read_group", [Step::Hang]);
@@ -249,7 +249,7 @@ async fn the_deadline_bounds_everything() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_keeps_a_call_waiting_does_not_get_the_next() {
+async fn an_unresponsive_node_does_not_get_the_next_call() {
     let cluster = Cluster::new(&["a:1", "b:1"]);
     let client = cluster.client(&["a:1", "b:1"]).with_deadline(Duration::from_secs(2));
     cluster.script("a:1", "get_stream", [Step::Hang, Step::Hang]);
@@ -302,7 +302,7 @@ async fn status_asks_one_node_only() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn closing_closes_what_was_opened() {
+async fn close_ends_the_open_sessions() {
     let cluster = Cluster::new(&["a:1"]);
     let client = cluster.client(&["a:1"]);
     client.close().await.expect("nothing to close");

@@ -1,6 +1,6 @@
 //! How fast the log alone is, on the disk of a directory: `wal_bench DIR [ENTRIES] [IN_FLIGHT] [BYTES] [SEGMENT_MIB] [SPARES]`.
 //!
-//! Appends entries with so many under way at once, purges all but the newest segments as it goes, and prints entries a
+//! Appends entries with a given number in flight, purges all but the newest segments as it goes, and prints entries a
 //! second, the time from append to durable, syncs per entry, and the CPU time of the whole process per entry.
 
 use std::path::PathBuf;

@@ -44,10 +44,10 @@ pub(crate) enum Verb {
     Tool(Tool),
     #[command(flatten)]
     Manual(Manual),
-    /// Works with configuration files
+    /// Checks configuration files
     #[command(subcommand)]
     Config(ConfigVerb),
-    /// Asks a running node, through its HTTP server, whether it serves. Exit code: 0 if it does, otherwise 1
+    /// Checks the health of a running node through its HTTP server. Exit code: 0 if it is healthy, otherwise 1
     Health(Health),
 }
 
@@ -61,7 +61,7 @@ pub(crate) enum ConfigVerb {
 #[derive(Parser)]
 #[command(name = "millstream-node", version, after_help = AFTER_HELP)]
 pub(crate) struct Arguments {
-    /// What to do instead of running a node
+    /// A tool to run instead of a node
     #[command(subcommand)]
     pub(crate) verb: Option<Verb>,
     /// TOML file with the names of flags as keys. Flags and environment variables take precedence
@@ -77,25 +77,25 @@ pub(crate) struct Arguments {
     /// Format of the log on stderr
     #[arg(long, env = "MILLSTREAM_LOG_FORMAT", value_enum, default_value = "text")]
     pub(crate) log_format: LogFormat,
-    /// Threads for connections and Raft [default: one less than there are cores, at least 1]
+    /// Threads for connections and Raft [default: the number of cores minus one, at least 1]
     #[arg(long, env = "MILLSTREAM_THREADS", value_parser = clap::value_parser!(u16).range(1..=1_024))]
     threads: Option<u16>,
-    /// Address to listen at for clients
+    /// Address to listen on for clients
     #[arg(long, env = "MILLSTREAM_LISTEN", default_value = "127.0.0.1:7420", value_parser = address)]
     listen: String,
-    /// Address to listen at for other nodes
+    /// Address to listen on for other nodes
     #[arg(long, env = "MILLSTREAM_PEER_LISTEN", default_value = "127.0.0.1:7421", value_parser = address)]
     peer_listen: String,
-    /// Address to listen at for Redis clients; none: disabled
+    /// Address to listen on for Redis clients; none: disabled
     #[arg(long, env = "MILLSTREAM_RESP_LISTEN", default_value = "127.0.0.1:7379", value_parser = address_or_none)]
     resp_listen: Listen,
     /// Address for /livez, /readyz and /metrics over HTTP, without TLS and users; none: no server
     #[arg(long, env = "MILLSTREAM_HTTP_LISTEN", default_value = "none", value_parser = address_or_none)]
     http_listen: Listen,
-    /// Address of a collector of traces that accepts OTLP over HTTP, such as 127.0.0.1:4318
+    /// Address of a trace collector that accepts OTLP over HTTP, such as 127.0.0.1:4318
     #[arg(long, env = "MILLSTREAM_TRACES_TO", value_name = "HOST:PORT", value_parser = address)]
     traces_to: Option<String>,
-    /// Traces one entry of the log in so many
+    /// Sampling interval for traces: a value of 1000 traces one of every 1000 log entries
     #[arg(long, env = "MILLSTREAM_TRACE_EVERY", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..))]
     trace_every: u64,
     /// Milliseconds that a command of a Redis client waits for a leader before it is answered with CLUSTERDOWN
@@ -108,7 +108,7 @@ pub(crate) struct Arguments {
     )]
     resp_wait_ms: u64,
     /// Maximum bytes of requests and replies in memory, all connections of Redis clients together; above it, the
-    /// connections that hold most are closed. 0: no limit
+    /// connections that use the most memory are closed. 0: no limit
     #[arg(
         long,
         help_heading = CLIENTS,
@@ -142,7 +142,7 @@ pub(crate) struct Arguments {
     /// Wait to be added to a running cluster (`millstream cluster add`) instead of forming one
     #[arg(long, env = "MILLSTREAM_JOIN")]
     join: bool,
-    /// Certificate of this node in PEM format, for all ports. Files of certificates and keys are read again when they change
+    /// Certificate of this node in PEM format, for all ports. Certificate and key files are reloaded when they change
     #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_TLS_CERT", value_name = "FILE")]
     tls_cert: Option<PathBuf>,
     /// Private key of that certificate
@@ -151,7 +151,7 @@ pub(crate) struct Arguments {
     /// Certificates of the CAs that sign the certificates of nodes and clients
     #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_TLS_CA", value_name = "FILE")]
     tls_ca: Option<PathBuf>,
-    /// Whether clients have to show a certificate: none, optional or required
+    /// Whether clients must present a certificate: none, optional or required
     #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_TLS_CLIENT_AUTH", default_value = "none")]
     tls_client_auth: ClientCertificates,
     /// Certificate for other nodes [default: that of --tls-cert, if --tls-ca is set]
@@ -175,7 +175,7 @@ pub(crate) struct Arguments {
     /// Clients must authenticate, even if the user `default` has no password
     #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_REQUIRE_AUTH")]
     require_auth: bool,
-    /// Listen on addresses that other machines reach, although anybody could use the ports
+    /// Allow ports without authentication on addresses that other machines can reach
     #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_INSECURE")]
     insecure: bool,
     /// Storage engine of the state: sled, redb, or memory (rewrites one file at each checkpoint; for small data only)
@@ -486,7 +486,7 @@ impl Arguments {
         ) {
             (Some(certificate), Some(key)) => Ok(Some(TlsFiles { certificate, key, ca: ca.cloned() })),
             (None, None) => Ok(None),
-            _ => Err(format!("{name}-cert and {name}-key belong together")),
+            _ => Err(format!("{name}-cert and {name}-key must be set together")),
         };
         let client_tls = files("tls", &self.tls_cert, &self.tls_key, self.tls_ca.as_ref())?;
         let peer_ca = self.peer_tls_ca.as_ref().or(self.tls_ca.as_ref());
@@ -494,7 +494,7 @@ impl Arguments {
             let shared = client_tls.clone().map(|files| TlsFiles { ca: peer_ca.cloned(), ..files });
             shared.filter(|files| files.ca.is_some())
         });
-        // Without an error, somebody would believe that the ports are encrypted.
+        // Without an error, the operator would believe that the ports are encrypted.
         if client_tls.is_none() && self.tls_client_auth != ClientCertificates::None {
             return Err("tls-client-auth needs tls-cert".to_owned());
         }
@@ -548,7 +548,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_sets_what_flags_do_not() {
+    fn flags_take_precedence_over_the_configuration_file() {
         const FILE: &str = r#"
             node-id = 2
             data-dir = "/var/lib/millstream"
@@ -587,7 +587,7 @@ mod tests {
     }
 
     #[test]
-    fn files_with_secrets_are_read_as_an_editor_shows_them() {
+    fn secret_files_exclude_byte_order_mark_and_line_end() {
         let security = |flag: &str, content: &[u8]| {
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(file.path(), content).unwrap();
@@ -630,7 +630,7 @@ mod tests {
             ("colour = 1", "unknown key colour"),
             ("config = \"other.toml\"", "unknown key config"),
             ("listen = ", "line 1"),
-            ("tls-cert = \"node.pem\"", "tls-cert and tls-key belong together"),
+            ("tls-cert = \"node.pem\"", "tls-cert and tls-key must be set together"),
             ("tls-client-auth = \"required\"", "tls-client-auth needs tls-cert"),
             ("peer-tls-ca = \"ca.pem\"", "need tls-cert or peer-tls-cert"),
             ("join = true\n[initial-members]\n1 = \"a:1\"", "exclude each other"),

@@ -112,13 +112,13 @@ impl Default for Limits {
 pub struct TraceOptions {
     /// `host:port` of a collector that accepts OTLP over HTTP.
     pub collector: String,
-    /// One entry of the log in so many is traced.
+    /// The sampling interval: one of every `every` log entries is traced.
     pub every: u64,
 }
 
 /// Raft timeouts, in milliseconds. Followers elect another leader when they have not heard of theirs for the longest
 /// election timeout, which is also its lease, and then for an election timeout chosen at random. So failover takes up
-/// to twice `election_ms_max`, and a leader that stands still for less than the sum of both timeouts keeps its office.
+/// to twice `election_ms_max`, and a leader survives a pause that is shorter than the sum of both timeouts.
 #[derive(Debug, Clone)]
 pub struct RaftTimes {
     /// Heartbeat interval: 150. Should be several times the usual duration of an fsync.

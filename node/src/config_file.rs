@@ -17,7 +17,7 @@ pub(crate) fn apply(command: Command, path: &Path) -> Result<Command, String> {
     values.iter().try_fold(command, |command, (key, value)| set(command, key, value)).map_err(in_file)
 }
 
-/// The same command, which does not read the environment.
+/// Returns `command` with its environment variables disabled.
 pub(crate) fn without_environment(command: Command) -> Command {
     command.mut_args(|arg| arg.env(Resettable::Reset))
 }

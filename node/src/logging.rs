@@ -24,7 +24,7 @@ const PERIOD: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum LogFormat {
     Text,
-    /// One object a line, with the fields `timestamp`, `level`, `target`, `message` and those of the message
+    /// One object per line, with the fields `timestamp`, `level`, `target`, `message` and those of the message
     Json,
 }
 

@@ -41,8 +41,8 @@ pub enum StartError {
     #[error("{0}; check the files and flags for TLS")]
     Tls(#[from] TlsError),
     #[error(
-        "other machines can reach this node, and it would let anybody in: {0}; or set --insecure if only trusted machines \
-         reach it"
+        "other machines can reach this node, and it would accept connections without authentication: {0}; or set \
+         --insecure if only trusted machines reach it"
     )]
     Unprotected(String),
     #[error(transparent)]
@@ -55,7 +55,7 @@ pub enum StartError {
     Services(String),
 }
 
-/// What [`Server::check`] reports about a configuration that it accepts. Each item is a sentence for the operator.
+/// What [`Server::check`] reports about a configuration that it accepts. Each item is a message for the operator.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Checked {
@@ -96,11 +96,11 @@ impl Server {
         checked.warnings.extend(config::only_encrypted(config));
         // A start decides this for a node with data, which may know users.
         let unprotected = config::unprotected(config, config.security.must_authenticate());
-        checked.warnings.extend(
-            unprotected
-                .filter(|_| !config.security.insecure)
-                .map(|problem| format!("these ports may let anybody in, and the node may refuse to start: {problem}")),
-        );
+        checked.warnings.extend(unprotected.filter(|_| !config.security.insecure).map(|problem| {
+            format!(
+                "these ports may accept connections without authentication, and the node may refuse to start: {problem}"
+            )
+        }));
         Ok(checked)
     }
 
@@ -215,7 +215,7 @@ impl Server {
         &self.replica
     }
 
-    /// Resolves when the node must stop, with a sentence for the operator.
+    /// Resolves when the node must stop, with a message for the operator.
     pub async fn failed(&self) -> String {
         self.replica.failed().await
     }
@@ -308,13 +308,16 @@ impl Ports {
     }
 }
 
-/// Refuses ports that let anybody in, unless the operator wants them. A data directory of the first release, which had no
+/// Refuses ports without authentication, unless the operator allows them. A data directory of the first release, which had no
 /// protection, stays usable.
 fn check_protection(config: &Config, must_authenticate: bool, refuses_unprotected: bool) -> Result<(), StartError> {
     match config::unprotected(config, must_authenticate) {
         Some(problem) if !config.security.insecure && refuses_unprotected => Err(StartError::Unprotected(problem)),
         Some(problem) if !config.security.insecure => {
-            tracing::warn!(problem, "OTHER MACHINES CAN REACH THIS NODE, AND IT LETS ANYBODY IN: see docs/security.md");
+            tracing::warn!(
+                problem,
+                "OTHER MACHINES CAN REACH THIS NODE, AND IT REQUIRES NO AUTHENTICATION: see docs/security.md"
+            );
             Ok(())
         }
         _ => Ok(()),

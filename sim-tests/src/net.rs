@@ -40,7 +40,7 @@ impl SimNet {
         Self { host: "".into(), faults, trace, connections: Arc::default() }
     }
 
-    /// The same network as seen by `host`.
+    /// Returns this network as seen by `host`.
     pub fn at(&self, host: &str) -> Self {
         Self { host: host.into(), ..self.clone() }
     }

@@ -78,7 +78,7 @@ pub struct RpcFault {
     /// Kinds of calls; empty: any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<RpcKind>,
-    /// Applies to one in so many calls on average; 0 counts as 1.
+    /// The fault applies to a call with the probability 1 / `one_in`; 0 counts as 1.
     pub one_in: u64,
     #[serde(flatten)]
     pub effect: RpcEffect,
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_strikes_only_what_it_concerns_and_only_until_it_ends() {
+    fn a_fault_affects_only_matching_calls_until_it_ends() {
         let faults = faults(1);
         let (one, two) = (faults.at(1), faults.at(2));
         assert_eq!(one.request(RpcKind::Vote, 2), OnRequest::Pass);

@@ -181,7 +181,7 @@ async fn compare(disk: &Disk, found: &DurableLog) {
 }
 
 #[test]
-fn both_readers_find_the_same() {
+fn the_independent_log_reader_agrees_with_the_node() {
     let (mut rolls, mut losses, mut compared) = (0, 0, 0);
     for seed in 0..25 {
         let disk = Disk::new("n1", Rng::stream(seed, "disk"), None);

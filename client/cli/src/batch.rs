@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_of_a_line_is_consistent() {
+    fn the_argument_definitions_of_batch_lines_are_valid() {
         Line::command().debug_assert();
     }
 
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn every_verb_is_a_line() {
+    fn every_verb_can_be_a_batch_line() {
         for line in [
             "append orders item=tea --producer p --key k --maxlen ~10 --limit 5 --references acked",
             "append orders item=tea --id 5-* --minid 3",
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_no_line() {
+    fn invalid_lines_are_refused() {
         for line in [
             "append orders",
             "append orders a=b --key k",

@@ -26,7 +26,7 @@ const CA_DAYS: u32 = 3_650;
 const BEFORE: Duration = Duration::from_secs(3_600);
 
 /// Creates a CA and certificates for TLS: DIR/ca.pem, and DIR/HOST.pem with DIR/HOST-key.pem for each node. A CA that is
-/// there already signs further certificates. Keep ca-key.pem away from the nodes
+/// in DIR already is reused. Keep ca-key.pem away from the nodes
 #[derive(Args)]
 pub(crate) struct Certs {
     #[arg(value_name = "DIR")]
@@ -34,7 +34,7 @@ pub(crate) struct Certs {
     /// Names or addresses by which clients and other nodes reach each node
     #[arg(long, value_delimiter = ',', value_name = "HOST")]
     hosts: Vec<String>,
-    /// Further names or addresses for the certificate of each node, such as that of a load balancer
+    /// Additional names or addresses for the certificate of each node, such as that of a load balancer
     #[arg(long, value_delimiter = ',', value_name = "HOST", requires = "hosts")]
     shared_names: Vec<String>,
     /// Names of clients that need certificates: DIR/client-NAME.pem
@@ -99,7 +99,7 @@ struct Created {
     expires: String,
 }
 
-/// Who shows a certificate.
+/// The kind of owner of a certificate.
 enum Holder<'a> {
     Node { shared_names: &'a [String] },
     Client,

@@ -17,11 +17,11 @@ Exit codes:
   3  unavailable: no node answers, or none knows a leader;
      or split: the nodes belong to different clusters";
 
-/// Checks whether the cluster serves and all members are in order, for scripts and monitoring
+/// Checks whether the cluster serves and all members are healthy, for scripts and monitoring
 #[derive(Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Health {
-    /// Log entries that a member may lack
+    /// Maximum number of log entries by which a healthy member may lag
     #[arg(long, value_name = "N", default_value_t = 2_000)]
     max_lag: u64,
 }

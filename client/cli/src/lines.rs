@@ -192,14 +192,14 @@ mod tests {
     }
 
     #[test]
-    fn a_long_line_is_passed_over() {
+    fn an_overlong_line_is_skipped() {
         let input = Cursor::new(b"12345678\n".to_vec()).chain(io::repeat(b'x').take(1 << 24)).chain(&b"\nlast"[..]);
         let expected = [Line::Text(b"12345678".to_vec()), Line::TooLong(8), Line::Text(b"last".to_vec())];
         assert_eq!(lines(input, 8), expected);
     }
 
     #[test]
-    fn what_is_not_text_is_named() {
+    fn invalid_text_encoding_is_reported() {
         let problem = |input: &[u8]| lines(Cursor::new(input.to_vec()), 100)[0].text().expect_err("invalid");
         assert_eq!(problem(b"{\"a\":\"gr\xfcn\"}"), "not valid UTF-8 or UTF-16 at byte 9: save the file as UTF-8");
         // Half a surrogate pair, and half a code unit.

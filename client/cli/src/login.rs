@@ -51,7 +51,7 @@ impl Login {
         let connector = match (&self.tls_cert, &self.tls_key) {
             (Some(certificate), Some(key)) => TlsConnector::with_certificate(&ca, &read(certificate)?, &read(key)?),
             (None, None) => TlsConnector::new(&ca),
-            _ => return Err(CliError::Usage("--tls-cert and --tls-key belong together".to_owned())),
+            _ => return Err(CliError::Usage("--tls-cert and --tls-key must be used together".to_owned())),
         };
         Ok(Arc::new(connector.map_err(|error| CliError::Usage(error.to_string()))?))
     }

@@ -1,6 +1,6 @@
 //! `millstream`: the command line of Millstream.
 //!
-//! Output is text on terminals and one JSON object a line for programs; errors go to stderr. Bytes that are not UTF-8
+//! Output is text on terminals and one JSON object per line for programs; errors go to stderr. Bytes that are not UTF-8
 //! are escaped in text, and written as `{"$base64": "…"}` in JSON.
 
 mod append;

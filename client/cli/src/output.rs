@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 pub(crate) enum Format {
     /// Lines and tables
     Text,
-    /// One JSON object a line
+    /// One JSON object per line
     Json,
 }
 
@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_survive_in_both_forms() {
+    fn binary_values_are_preserved_in_text_and_json() {
         for (bytes, text, json) in [
             (&b"tea"[..], "tea", json!("tea")),
             ("grün".as_bytes(), "grün", json!("grün")),

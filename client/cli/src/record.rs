@@ -40,7 +40,7 @@ impl Record {
 /// Explains the error, with a hint for common causes.
 fn not_an_object(line: &str, error: &serde_json::Error) -> String {
     if line.trim_start().starts_with('[') {
-        return "a JSON array: one object a line is expected, as `jq -c '.[]'` writes them".to_owned();
+        return "a JSON array: one object per line is expected, as `jq -c '.[]'` writes them".to_owned();
     }
     // The caller adds the line number in the file.
     let problem = error.to_string().replace(" at line 1 column ", " at column ");
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn printed_entries_are_entries_again() {
+    fn printed_entries_can_be_parsed() {
         let entry = r#"{"id":"5-1","fields":[["n",{"$base64":"/wA="}],["n","4"]]}"#;
         let expected = Record {
             id: Some(EntryId::new(5, 1)),
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn other_objects_are_no_entries() {
+    fn other_objects_are_not_parsed_as_printed_entries() {
         for (line, name, value) in [
             (r#"{"id":"5","fields":[["a","b"]]}"#, "fields", r#"[["a","b"]]"#),
             (r#"{"id":"5-1","fields":["a","b"]}"#, "fields", r#"["a","b"]"#),
@@ -194,9 +194,9 @@ mod tests {
     }
 
     #[test]
-    fn the_problem_is_named() {
+    fn parse_errors_name_their_cause() {
         for (line, problem) in [
-            ("[{\"a\":1},", "a JSON array: one object a line is expected"),
+            ("[{\"a\":1},", "a JSON array: one object per line is expected"),
             ("1", "not a JSON object: invalid type: integer `1`, expected an object"),
             ("{\"a\":1}\r{\"a\":2}\r", "not a JSON object: trailing characters at column 9; lines must end with"),
             (r#"{"a":1} {"#, "not a JSON object: trailing characters at column 9"),

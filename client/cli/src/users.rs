@@ -15,7 +15,7 @@ pub(crate) enum Users {
     /// Lists the users and their rules
     List,
     /// Creates or changes a user with rules of Redis's ACL SETUSER, such as: on '~orders:*' +@read +xadd. A new user is
-    /// disabled and may do nothing. Options stand before the name
+    /// disabled and may do nothing. Options must come before the name
     Set {
         name: String,
         #[arg(value_name = "RULE", allow_hyphen_values = true)]
@@ -37,7 +37,7 @@ impl Users {
             Self::List => table(client.list_users().await?, out),
             Self::Set { name, mut rules, add_password_file } => {
                 if let Some(option) = rules.iter().find(|rule| rule.starts_with("--")) {
-                    return Err(CliError::Usage(format!("{option} must stand before the name of the user")));
+                    return Err(CliError::Usage(format!("{option} must come before the user name")));
                 }
                 if let Some(file) = add_password_file {
                     rules.push(format!(">{}", login::password(&file)?));

@@ -64,7 +64,7 @@ async fn ranges_are_paged_and_bounded() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn exit_codes_tell_what_to_do() {
+async fn exit_codes_distinguish_kinds_of_errors() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     cluster.script("tcp", "append", [Step::Refuse(ErrorReason::IdNotGreater, &[])]);
@@ -143,7 +143,7 @@ async fn lines_are_sent_in_batches() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_file_says_is_appended_as_it_is() {
+async fn file_contents_are_appended_unchanged() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     let lines = concat!(
@@ -178,7 +178,7 @@ async fn refused_lines_are_kept_as_they_were() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_import_stops_at_what_is_in_doubt() {
+async fn an_import_stops_at_an_unknown_outcome() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     cluster.script("tcp", "batch", [Step::Foreign(tonic::Code::DataLoss)]);
@@ -341,7 +341,7 @@ async fn every_time_may_have_a_unit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn cluster_status_shows_who_is_missing() {
+async fn cluster_status_shows_unreachable_members() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     // Nothing listens on port 1 of the loopback address.
@@ -355,7 +355,7 @@ async fn cluster_status_shows_who_is_missing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_come_and_go_by_verbs() {
+async fn cluster_commands_add_and_remove_members() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     let (code, stdout, _) = millstream(&node, &["cluster", "add", "4", "four:7421"]);
@@ -379,7 +379,7 @@ async fn members_come_and_go_by_verbs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_is_a_file_once_it_is_whole() {
+async fn a_backup_file_gets_its_name_only_when_complete() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     let directory = tempfile::tempdir().expect("a directory");
@@ -449,7 +449,7 @@ async fn tail_ends_with_its_reader_although_nothing_is_appended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_bench_measures_what_it_can_see() {
+async fn the_benchmark_reports_the_available_measurements() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     let pid = std::process::id().to_string();
@@ -514,7 +514,7 @@ async fn an_open_loop_counts_the_time_before_a_late_call() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deleted_ids_are_told_one_by_one() {
+async fn deletion_prints_a_result_for_each_id() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     let args = ["delete", "orders", "1-1", "1-2", "1-3", "--references", "acked"];
@@ -527,7 +527,7 @@ async fn deleted_ids_are_told_one_by_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_delivered_again_says_so() {
+async fn redelivered_entries_are_marked() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     let args = ["read-group", "g", "ada", "orders=>", "--claim", "100"];
@@ -545,7 +545,7 @@ async fn what_is_delivered_again_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn answers_that_are_not_all_say_so() {
+async fn truncated_results_are_marked() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     for (args, text, json) in [
@@ -605,7 +605,7 @@ async fn a_stream_is_described_in_full() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_batch_tells_what_came_of_each_line() {
+async fn a_batch_prints_the_result_of_each_line() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     let lines = "# a sale\n[\"append\", \"orders\", \"note=two words\"]\n\nack orders g 1-1\n";

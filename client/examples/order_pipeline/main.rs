@@ -45,7 +45,7 @@ struct Arguments {
     /// The folder in which N.kill and N.start request that node N is killed or started (deploy/local/cluster.sh)
     #[arg(long)]
     cluster_dir: PathBuf,
-    /// The orders, one JSON object a line
+    /// The orders, one JSON object per line
     #[arg(long)]
     orders: PathBuf,
 }

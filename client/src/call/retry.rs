@@ -286,8 +286,8 @@ fn final_error(maybe_applied: bool, last_error: Option<LastError>) -> Error {
     }
 }
 
-/// When the node cancels a call that has so much time left. This side enforces the exact deadline, so the node must not be
-/// earlier, and its timers are not exact. In whole seconds, because HTTP/2 compresses repeated headers.
+/// The gRPC timeout to send to the node. The client enforces the exact deadline, so the node must not cancel
+/// earlier, and its timers are not exact. The timeout is in whole seconds, because HTTP/2 compresses repeated headers.
 fn node_timeout(left: Duration) -> Duration {
     Duration::from_secs(left.saturating_add(Duration::from_millis(100)).as_secs().saturating_add(1))
 }

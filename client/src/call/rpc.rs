@@ -68,7 +68,7 @@ impl<R: Rpc> Request for R {
     }
 }
 
-/// The error for a response that cannot be decoded. Another attempt would get the same.
+/// The error for a response that cannot be decoded. Another attempt would get the same response.
 pub(crate) fn undecodable(mutates: bool, error: &prost::DecodeError) -> Error {
     let message = format!("cannot decode the response: {error}");
     if mutates { Error::OutcomeUnknown { message } } else { Error::Unavailable { reason: None, message } }

@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_low_end_is_the_lowest_number_in_flight() {
+    fn the_window_starts_at_the_lowest_number_in_flight() {
         let mut window = Window::default();
         assert_eq!([window.begin(), window.begin(), window.begin()], [Some(1), Some(2), Some(3)]);
         window.finish(2);

@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_keep_their_facts() {
+    fn refusals_keep_their_metadata() {
         let metadata = [("stream".to_owned(), "s".to_owned())].into();
         let reason = ErrorReason::StreamNotFound.into();
         let error = refusal(pb::OperationError { reason, message: "no".to_owned(), metadata });

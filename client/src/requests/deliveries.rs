@@ -194,7 +194,7 @@ pub enum NackMode {
     /// The delivery counts: the count is unchanged.
     #[default]
     Fail,
-    /// Nobody should retry the entry: the count becomes the maximum, 2^63-1.
+    /// The entry should not be retried: the count becomes the maximum, 2^63-1.
     Fatal,
 }
 

@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removal_that_is_not_known_keeps_its_place() {
+    fn an_unknown_removal_result_keeps_its_position() {
         let results = vec![pb::Removal::Deleted.into(), 99, pb::Removal::NotFound.into()];
         let done = pb::DeleteEntriesResponse { deleted: 1, results, ..Default::default() }.value();
         assert_eq!(done.results, [Removal::Deleted, Removal::Unknown, Removal::NotFound]);

@@ -114,7 +114,7 @@ pub(crate) fn parse(endpoint: &str) -> Result<Address, Error> {
     Ok(parse_with_user(endpoint, true)?.0)
 }
 
-/// The same with `user:password@` before the host, and with `https://` if connections are encrypted.
+/// Parses an endpoint that may have `user:password@` before the host, and `https://` if connections are encrypted.
 fn parse_with_user(endpoint: &str, is_encrypted: bool) -> Result<(Address, Option<Authorization>), Error> {
     let invalid = |problem| Error::InvalidEndpoint { endpoint: login::without_password(endpoint), problem };
     let address = match endpoint.strip_prefix("https://") {

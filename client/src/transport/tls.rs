@@ -35,7 +35,7 @@ impl TlsConnector {
         Self::build(ca, None)
     }
 
-    /// The same with a certificate of the client and its private key, for nodes that require one.
+    /// Creates a connector with a client certificate and its private key, for nodes that require one.
     pub fn with_certificate(ca: &[u8], certificate: &[u8], key: &[u8]) -> Result<Self, TlsError> {
         Self::build(ca, Some((certificate, key)))
     }

@@ -34,7 +34,7 @@ pub(crate) fn append() {
     let directory = tempfile::tempdir().expect("a directory");
     let tasks = Arc::new(NoThreads::default());
     let world = World { spawn: tasks.clone(), ..World::real() };
-    // Room for all entries. A new segment is filled with zeros, which takes time under valgrind.
+    // One segment holds all entries. A new segment is filled with zeros, which takes time under valgrind.
     let options = WalOptions { segment_bytes: 1 << 20, ..WalOptions::default() };
     let wal = Wal::open(&world, directory.path(), options).expect("the log opens");
     let mut log = wal.group(0);

@@ -28,7 +28,7 @@ use std::process::{Command, ExitCode};
 
 use compare::{Expectations, Finding};
 
-/// Each workload does so many operations.
+/// Number of operations in each workload.
 const OPERATIONS: u64 = 1_000;
 
 const EXPECTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/instructions/expected.txt");

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_is_what_an_editor_shows() {
+    fn a_password_excludes_byte_order_mark_and_line_end() {
         for text in ["p wö", "p wö\n", "p wö\r\n", "p wö\n\n", "\u{feff}p wö", "\u{feff}p wö\r\n"] {
             assert_eq!(password(text.as_bytes()), Ok("p wö"), "{text:?}");
         }
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn utf16_is_named() {
+    fn utf16_is_reported() {
         for order in [u16::to_le_bytes, u16::to_be_bytes] {
             let encoded = |text: &str| text.encode_utf16().flat_map(order).collect::<Vec<_>>();
             for content in ["\u{feff}secret\r\n", "secret"].map(encoded) {

@@ -1,4 +1,4 @@
-//! `millstream.v1.BatchService`: several commands and queries as one entry of the log (MULTI, EXEC, WATCH).
+//! `millstream.v1.BatchService`: several commands and queries as one log entry (MULTI, EXEC, WATCH).
 
 use bytes::Bytes;
 use millstream_proto::v1 as pb;

@@ -91,7 +91,7 @@ macro_rules! write_call {
     };
 }
 
-/// The same for queries.
+/// Generates the items of [`Call`] that all queries have in common.
 macro_rules! query_call {
     ($name:literal, $response:ty $(, $wait:ident)?) => {
         type Response = $response;
@@ -206,7 +206,7 @@ impl Api {
         }
     }
 
-    /// The same after a read, whose state may be newer than the permission.
+    /// Checks the permission again after a read, whose state may be newer than the first check.
     pub(super) fn still_permits(&self, caller: &Caller, command: &Command) -> Result<()> {
         let replica = &self.service.replica;
         if replica.users_changed_at() != caller.users_at {

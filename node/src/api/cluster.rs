@@ -134,7 +134,7 @@ fn begin_backup(replica: Replica) -> ReceiverStream<Result<pb::BackupResponse, S
     ReceiverStream::new(sent)
 }
 
-/// Sends a backup, as long as somebody takes it.
+/// Sends a backup until it is complete or the client stops reading.
 async fn send_backup(
     replica: &Replica,
     parts: &mpsc::Sender<Result<pb::BackupResponse, Status>>,

@@ -92,15 +92,15 @@ impl ApiError {
     fn disk_full(nodes: &[u64]) -> Self {
         let nodes = nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(",");
         let message = format!(
-            "nothing more can be stored, as the disk is nearly full on node {nodes}: delete or trim, or give it more room; \
-             what is kept free is set by --log-reserve-bytes, which must be less than the disk has"
+            "nothing more can be stored, as the disk is nearly full on node {nodes}: delete or trim entries, or add disk space; \
+             --log-reserve-bytes sets the reserved space, which must be less than the size of the disk"
         );
         let mut error = Self::new(ErrorReason::DiskFull, message).with("nodes", nodes);
         error.retry_delay = Some(DISK_FULL_DELAY);
         error
     }
 
-    /// The reply does not fit its command, which is a fault of the program: the state machine refuses a request id that was
+    /// The reply does not fit its command, which is a bug in this program: the state machine refuses a request id that was
     /// used for another command.
     pub(crate) fn mismatched() -> Self {
         Self::stopped("the reply does not fit the command")
@@ -392,7 +392,7 @@ mod tests {
     type Case = (ApiError, &'static str, Code, &'static [(&'static str, &'static str)]);
 
     #[test]
-    fn every_cause_has_its_reason_code_and_facts() {
+    fn every_error_has_its_reason_code_and_metadata() {
         let stream = StreamName::new("orders").unwrap();
         let group = GroupName::new("").unwrap();
         let hint = LeaderHint { node_id: 2, client_address: "two:7420".into() };

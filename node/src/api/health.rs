@@ -24,7 +24,7 @@ pub(super) const SERVICE_NAME: &str = tonic_health::pb::health_server::SERVICE_N
 
 /// Time between two checks of the conditions that change without an event, such as the lag of this node.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The same while this node catches up, which usually takes only a moment.
+/// The interval while this node catches up, which usually takes only a moment.
 const INTERVAL_BEHIND: Duration = Duration::from_millis(20);
 
 /// Those that need a leader.

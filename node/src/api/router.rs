@@ -46,7 +46,7 @@ enum Route {
     Rpcs(Rpcs),
     /// It finds the caller in the extensions of a request.
     Server(Handler),
-    /// Anybody may call it.
+    /// A method that needs no authentication.
     PublicServer(Handler),
 }
 

@@ -41,7 +41,7 @@ const ZERO: pb::EntryId = pb::EntryId { ms: 0, seq: 0 };
 const GREATEST: pb::EntryId = pb::EntryId { ms: u64::MAX, seq: u64::MAX };
 
 #[test]
-fn what_the_protocol_forbids_is_refused_by_the_path_of_the_field() {
+fn invalid_requests_are_refused_with_the_field_path() {
     use pb::group_position::Position as Group;
     use pb::group_read_position::Position as GroupRead;
     use pb::id_bound::Bound;
@@ -281,7 +281,7 @@ fn what_the_protocol_forbids_is_refused_by_the_path_of_the_field() {
 }
 
 #[test]
-fn absence_means_what_the_protocol_says() {
+fn absent_fields_have_their_documented_defaults() {
     let id = EntryId::new;
     assert_eq!(new_id(None).unwrap(), NewId::Auto);
     assert_eq!(count("count", 0, PAGE_DEFAULT).unwrap(), 1_000);
@@ -317,7 +317,7 @@ fn tokens_hold_names_that_may_be_empty() {
 }
 
 #[test]
-fn operations_are_called_as_the_protocol_calls_them() {
+fn operations_have_their_protocol_names() {
     let files = prost_types::FileDescriptorSet::decode(millstream_proto::DESCRIPTORS).unwrap().file;
     let messages = files.iter().filter(|file| file.package() == "millstream.v1").flat_map(|file| &file.message_type);
     let fields_of = |name: &str| messages.clone().find(|message| message.name() == name).unwrap().field.clone();
@@ -339,7 +339,7 @@ fn operations_are_called_as_the_protocol_calls_them() {
 }
 
 #[test]
-fn what_a_batch_may_not_hold_is_refused_by_the_path_of_the_field() {
+fn invalid_batches_are_refused_with_the_field_path() {
     use pb::batch_operation::Operation;
     use pb::guard::Condition;
 

@@ -90,7 +90,7 @@ mod tests {
     };
 
     #[test]
-    fn no_node_says_that_it_is_everywhere() {
+    fn wildcard_addresses_are_not_advertised() {
         let all = Told { listen: "0.0.0.0:7420", peer_listen: "0.0.0.0:7421", ..LOCAL };
         let member = Told { is_alone: false, ..all };
         let both: &[&str] = &["--peer-advertise", "--advertise"];

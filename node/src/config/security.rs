@@ -41,7 +41,7 @@ pub struct TlsFiles {
     pub ca: Option<PathBuf>,
 }
 
-/// Whether clients have to show a certificate.
+/// Whether clients must present a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ClientCertificates {
     #[default]

@@ -1,4 +1,4 @@
-//! Ports that let anybody in.
+//! Detects ports that accept connections without authentication.
 
 use std::net::IpAddr;
 
@@ -6,7 +6,7 @@ use super::{ClientCertificates, Config, Security};
 
 const REMEDY: &str = "set --admin-file or --require-auth, or --tls-cert with --tls-client-auth required";
 
-/// The flags that protect ports which other machines reach, and which everybody could use; `None` if there are none.
+/// Names the flags that would protect the unauthenticated ports that other machines can reach; `None` if there are none.
 /// `must_authenticate`: whether clients can do nothing without a user.
 pub fn unprotected(config: &Config, must_authenticate: bool) -> Option<String> {
     let Config { peer_listen, security, .. } = config;
@@ -26,7 +26,9 @@ pub fn only_encrypted(config: &Config) -> Option<String> {
     let security = &config.security;
     let is_open = !security.must_authenticate() && security.client_certificates != ClientCertificates::Required;
     let ports = reachable_client_ports(config).filter(|_| security.client_tls.is_some() && is_open)?;
-    Some(format!("TLS alone lets anybody in at {ports}, unless the cluster has closed the user `default`: {REMEDY}"))
+    Some(format!(
+        "TLS alone does not authenticate clients at {ports}, unless the user `default` is disabled or has a password: {REMEDY}"
+    ))
 }
 
 /// The addresses for clients that other machines may reach, as text; `None` if there are none.

@@ -86,7 +86,7 @@ async fn answer<B>(service: &Service, request: &Request<B>) -> Response<Full<Byt
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
             response
         }
-        _ => respond(StatusCode::NOT_FOUND, "there are /livez, /readyz and /metrics\n"),
+        _ => respond(StatusCode::NOT_FOUND, "available paths: /livez, /readyz and /metrics\n"),
     }
 }
 

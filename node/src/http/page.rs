@@ -1,4 +1,4 @@
-//! The metrics of a node, read when somebody asks.
+//! The metrics of a node, collected for each request.
 
 use std::sync::atomic::Ordering;
 
@@ -99,7 +99,8 @@ fn work(metrics: &Metrics) -> Vec<Family> {
             .rows(expiries.map(|((port, kind), at)| ([("port", port), ("kind", kind)], at as f64))),
         Family::counter("calls", "Commands and queries of the clients of this node, over both protocols")
             .rows(outcomes),
-        Family::histogram("call_seconds", "Their duration, without those that waited for entries").rows(times),
+        Family::histogram("call_seconds", "Duration of commands and queries, except those that waited for entries")
+            .rows(times),
         Family::gauge("redis_clients", "Connections of Redis clients")
             .value(std::sync::Arc::strong_count(&metrics.redis_clients).saturating_sub(1) as f64),
         Family::counter("events", "Rare events").rows(events),
@@ -182,8 +183,9 @@ async fn data(service: &Service) -> Vec<Family> {
             "Time since the last delivery of the pending entry with the smallest id",
         )
         .rows(oldest),
-        Family::gauge("group_oldest_pending_deliveries", "How often that entry was delivered").rows(deliveries),
-        Family::gauge("group_pending_deliveries_max", "The most deliveries of one of the first 100 pending entries")
+        Family::gauge("group_oldest_pending_deliveries", "Delivery count of the pending entry with the smallest id")
+            .rows(deliveries),
+        Family::gauge("group_pending_deliveries_max", "Highest delivery count among the first 100 pending entries")
             .rows(most_deliveries),
     ]
 }

@@ -1,6 +1,6 @@
 //! Sends traces to a collector, in the JSON format of OTLP over HTTP.
 //!
-//! Each node sends what it did with an entry of the log. The ids follow from the cluster and the entry's index, so the
+//! Each node sends what it did with a log entry. The ids follow from the cluster and the entry's index, so the
 //! collector joins the spans of all nodes to one trace, although the log contains no ids of traces.
 
 use std::io;

@@ -1,4 +1,4 @@
-//! When one entry of the log in so many passed each stage on this node. All nodes choose the same entries, so their records
+//! The times at which sampled log entries passed each stage on this node. All nodes choose the same entries, so their records
 //! together follow a command through the cluster.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::world::Clock;
 
-/// Further entries are not recorded until somebody takes these.
+/// Maximum number of recorded entries. Further entries are not recorded until these have been exported.
 const ENTRIES_MAX: usize = 1_000;
 
 /// Times of the node's monotonic clock.
@@ -103,7 +103,7 @@ mod tests {
     use crate::world::SystemClock;
 
     #[test]
-    fn one_entry_in_so_many_is_recorded() {
+    fn only_sampled_entries_are_recorded() {
         let traces = Traces::new(Arc::new(SystemClock::new()), 10);
         (1..=30).for_each(|index| traces.appended(index));
         traces.synced(1, 31);

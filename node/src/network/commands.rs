@@ -205,7 +205,7 @@ impl Peers {
         Ok(executed_from_pb(answer.result))
     }
 
-    /// The same for a group read that may wait. Calls `on_blocked` when the leader reports that it waits.
+    /// Forwards a group read that may wait. Calls `on_blocked` when the leader reports that it waits.
     pub async fn execute_waiting(
         &self,
         to: NodeId,

@@ -67,7 +67,7 @@ impl Stamp {
     }
 }
 
-/// An envelope is refused. The text is one sentence that says what to do.
+/// An envelope is refused. The message says what to do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct IdentityError {

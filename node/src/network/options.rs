@@ -43,7 +43,7 @@ pub struct NetworkOptions {
     pub stream_window_bytes: u32,
     /// HTTP/2 flow control window of a connection, in bytes: 8 MiB.
     pub connection_window_bytes: u32,
-    /// Largest message, in bytes: 64 MiB, which is more than any entry of the log needs. Most are far smaller: the log
+    /// Largest message, in bytes: 64 MiB, which is more than any log entry needs. Most are far smaller: the log
     /// reader returns 2 MiB at a time, or one larger entry.
     pub message_bytes_max: usize,
     /// Bytes of a snapshot in one message: 512 KiB. Limited to 1 byte to 1 MiB, which is the maximum that a receiver

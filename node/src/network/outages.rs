@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_return_is_logged_once_and_only_after_an_outage_that_was() {
+    async fn recovery_is_logged_once_and_only_after_a_logged_outage() {
         let outages = Outages::new(MINUTE);
         assert!(!outages.answer(2));
         assert_eq!(outages.fail(2, "its disk is full", false), Some(1));
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn causes_without_end_do_not_fill_memory_or_log() {
+    async fn many_distinct_causes_do_not_fill_memory_or_log() {
         let outages = Outages::new(MINUTE);
         let logged = (0..1_000).filter(|cause| outages.fail(2, &cause.to_string(), true).is_some()).count();
         assert_eq!(logged, CAUSES_MAX);

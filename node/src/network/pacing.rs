@@ -32,7 +32,7 @@ pub(super) struct Pause {
 }
 
 impl Pause {
-    /// Notes a request with so many entries, at least one. A follower that needs large requests has no time for pauses.
+    /// Records a request and its number of entries, at least one. A follower that needs large requests has no time for pauses.
     /// Returns whether a pause begins.
     pub(super) fn sent(&mut self, entries: usize, is_small: bool) -> bool {
         let now = Instant::now();

@@ -319,7 +319,7 @@ impl Peers {
     pub(super) fn check_size(&self, peer: NodeId, bytes: usize) {
         let limit = self.options.message_bytes_max;
         if limit < bytes && self.warnings.admits(peer) {
-            tracing::error!(peer, bytes, limit, "an entry of the log is larger than a message between nodes may be");
+            tracing::error!(peer, bytes, limit, "a log entry exceeds the maximum size of a message between nodes");
         }
     }
 

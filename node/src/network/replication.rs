@@ -29,7 +29,7 @@ use super::peers::{Peers, Target, later};
 use crate::types::{LogEntry, LogPayload, NodeId, TypeConfig};
 use crate::world::{OnAnswer, OnRequest, RpcKind};
 
-/// So many small requests may be on their way: the follower writes one to its log while the next arrives. Entries that are
+/// Maximum number of small requests in flight: the follower writes one to its log while the next arrives. Entries that are
 /// proposed meanwhile share a request.
 const SMALL_MAX: usize = 2;
 /// A request with more bytes than this is not small: 64 KiB. Many such requests fill a fast network.

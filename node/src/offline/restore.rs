@@ -26,7 +26,7 @@ pub struct RestoreArguments {
     pub without_users: bool,
 }
 
-/// Restores a backup into an empty data directory, and returns a message with the next steps. An error is a sentence.
+/// Restores a backup into an empty data directory, and returns a message with the next steps, or an error message.
 pub async fn restore(world: &World, data_dir: &Path, arguments: RestoreArguments) -> Result<String, String> {
     let RestoreArguments { file, node_id, peer_advertise, engine, without_users } = arguments;
     let data_dir = data_dir.to_owned();

@@ -32,7 +32,7 @@ pub struct Checked {
     pub counts: Vec<(&'static str, u64)>,
     /// Information that is not an error.
     pub notes: Vec<String>,
-    /// One sentence for each damage. Long lists are truncated.
+    /// One message for each damaged part. Long lists are truncated.
     pub damage: Vec<String>,
     /// What could not be checked, and why.
     pub unchecked: Vec<String>,

@@ -18,7 +18,7 @@ use crate::types::{LogId, NodeId, SnapshotMeta, StoredMembership};
 use crate::watch::Watch;
 use crate::world::{StateAccess, World, is_disk_full};
 
-/// A node counts as having readers for so long after a read, in milliseconds.
+/// Time after a read during which a node counts as having readers, in milliseconds.
 const READERS_MS: u64 = 1_000;
 
 pub(crate) struct Shared {

@@ -22,7 +22,7 @@ pub enum StartError {
     LogEndsEarly {
         /// The last entry that the state has applied.
         applied: u64,
-        /// The last entry of the log.
+        /// The last log entry.
         last: u64,
     },
     /// The log cannot be written.
@@ -42,8 +42,8 @@ pub enum StartError {
     Undecodable(String),
     /// The rows of the state verify and decode, but are inconsistent.
     #[error(
-        "the rows of the state in the data directory contradict each other ({0}): this is a fault of the program, not \
-         of the disk; move the directory `state` out of the data directory, keep it for a report, and start the node \
+        "the rows of the state in the data directory contradict each other ({0}): this is a bug in this program, not \
+         a fault of the disk; move the directory `state` out of the data directory, keep it for a report, and start the node \
          again: it rebuilds its state from its log or from another member"
     )]
     Inconsistent(String),
@@ -58,7 +58,7 @@ pub enum StartError {
     Rebuild {
         /// Why the store was corrupt.
         reason: String,
-        /// The first entry of the log.
+        /// The first log entry.
         first_index: u64,
         /// Why no state was fetched.
         problem: String,

@@ -67,7 +67,7 @@ where
     })
 }
 
-/// Anybody who reaches the port can cause failures, so they are not logged one by one.
+/// Any client that reaches the port can cause failures, so they are not logged one by one.
 #[derive(Default)]
 struct Warnings {
     last: Option<Instant>,

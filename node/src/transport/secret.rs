@@ -6,8 +6,8 @@
 //! client:            HMAC-SHA-256(secret, "client" client-nonce server-nonce)
 //! ```
 //!
-//! This keeps strangers out. It does not encrypt the connection, and does not protect it from somebody who can change its
-//! packets: that needs TLS.
+//! This rejects nodes without the secret. It does not encrypt the connection, and does not protect it from an attacker
+//! who can change its packets: that needs TLS.
 
 use std::io;
 

@@ -146,13 +146,13 @@ impl Tls {
         Ok(Arc::new(Self { fs, clock, files: files.clone(), role, content, current }))
     }
 
-    /// Sentences that say when the certificates in use expire.
+    /// Messages that say when the certificates in use expire.
     pub(crate) fn notes(&self) -> Vec<String> {
         let note = |expiry: Expiry<'_>| format!("{} expires at {}", expiry.path.display(), date(expiry.not_after));
         self.current().expiries(&self.files).map(note).collect()
     }
 
-    /// Sentences about the certificates in use that need the attention of the operator.
+    /// Warnings about the certificates in use that need the attention of the operator.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let (current, now) = (self.current(), self.now());
         let expiring = current.expiries(&self.files).filter(|expiry| expiry.not_after < now + WARNING_PERIOD.as_secs());

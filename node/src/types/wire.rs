@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_come_back_as_they_were() {
+    fn entries_survive_a_round_trip() {
         let proposal = Bytes::from_static(b"opaque");
         let payloads = [LogPayload::Blank, LogPayload::Normal(Proposal(proposal)), LogPayload::Membership(joint())];
         for payload in payloads {
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_come_back_as_they_were() {
+    fn rows_survive_a_round_trip() {
         assert_eq!(decode_log_id(&encode_log_id(&log_id(2, 5))), Ok(log_id(2, 5)));
         assert_eq!(decode_membership(&encode_membership(&joint())), Ok(joint()));
         for stored in [StoredMembership::default(), StoredMembership::new(Some(log_id(1, 1)), joint())] {
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused() {
+    fn invalid_messages_are_refused() {
         let voters = |ids: &[NodeId]| pb::VoterSet { node_ids: ids.to_vec() };
         let node = |node_id| pb::MemberNode { node_id, peer_address: String::new() };
         let refused = |configs, nodes| membership_from_pb(pb::Membership { configs, nodes }).expect_err("impossible");

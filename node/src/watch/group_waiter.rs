@@ -91,7 +91,7 @@ impl GroupWaiter {
         waits
     }
 
-    /// The waiter has asked for a delivery, or will not: the waiters behind it may go on.
+    /// The waiter has asked for a delivery, or will not: the waiters behind it may continue.
     pub fn passed(&self) {
         self.watch.waiting().queues.decided(self.ticket);
     }

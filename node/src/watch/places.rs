@@ -2,7 +2,7 @@
 
 /// Too many reads are waiting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("{limit} places to wait are taken")]
+#[error("the limit of {limit} waiting calls is reached")]
 pub struct Full {
     /// The number of places. A waiter takes one for each of its streams.
     pub limit: u64,

@@ -205,7 +205,7 @@ impl Queues {
         }
     }
 
-    /// Wakes the waiters of a deleted group, or of all groups of a deleted stream. Readers of a deleted stream go on
+    /// Wakes the waiters of a deleted group, or of all groups of a deleted stream. Readers of a deleted stream continue
     /// waiting: it may be created again. A group that is created again is another group.
     pub(super) fn deleted(&mut self, stream: &StreamName, group: Option<&GroupName>) {
         let queues = self.queues.get(stream).into_iter().flatten();

@@ -44,7 +44,7 @@ fn check_empty(watch: &Watch) {
 }
 
 #[test]
-fn those_who_were_woken_together_ask_in_the_order_of_the_queue() {
+fn waiters_woken_together_read_in_queue_order() {
     let watch = Watch::new(10);
     let (mut first, mut second, third) =
         (queue(&watch, "g", &["s", "t"]), queue(&watch, "g", &["s"]), queue(&watch, "g", &["s"]));
@@ -59,7 +59,7 @@ fn those_who_were_woken_together_ask_in_the_order_of_the_queue() {
     second.begin_check();
     second.end_check();
     assert!(has_turn(&third));
-    // Somebody who has just come waits for those who were woken, too.
+    // A new waiter also waits for the waiters that were woken.
     let newcomer = queue(&watch, "g", &["t"]);
     watch.notify(&appended("t", 1));
     let mut turn = Box::pin(newcomer.turn());
@@ -98,7 +98,7 @@ fn every_reader_of_a_stream_is_woken_and_no_other() {
 }
 
 #[test]
-fn as_many_are_woken_as_entries_came_first_come_first_served() {
+fn each_new_entry_wakes_one_waiter_in_queue_order() {
     let watch = Watch::new(10);
     let waiters: Vec<_> = (0..4).map(|_| queue(&watch, "billing", &["orders"])).collect();
     let other_group = queue(&watch, "", &["orders"]);
@@ -110,7 +110,7 @@ fn as_many_are_woken_as_entries_came_first_come_first_served() {
 }
 
 #[test]
-fn who_finds_nothing_keeps_the_place() {
+fn a_waiter_that_finds_nothing_keeps_its_position() {
     let watch = Watch::new(10);
     let mut ada = queue(&watch, "billing", &["orders"]);
     let bob = queue(&watch, "billing", &["orders"]);
@@ -123,7 +123,7 @@ fn who_finds_nothing_keeps_the_place() {
 }
 
 #[test]
-fn a_wake_that_led_to_no_look_goes_to_the_next() {
+fn an_unused_wakeup_passes_to_the_next_waiter() {
     let watch = Watch::new(10);
     let ada = queue(&watch, "billing", &["orders", "mail"]);
     let mut bob = queue(&watch, "billing", &["orders"]);
@@ -149,7 +149,7 @@ fn a_wake_that_led_to_no_look_goes_to_the_next() {
 }
 
 #[test]
-fn who_was_served_wakes_nobody() {
+fn a_served_waiter_wakes_no_other_waiter() {
     let watch = Watch::new(10);
     let mut ada = queue(&watch, "billing", &["orders"]);
     let bob = queue(&watch, "billing", &["orders"]);
@@ -161,7 +161,7 @@ fn who_was_served_wakes_nobody() {
 }
 
 #[test]
-fn those_who_wait_for_what_is_gone_are_told() {
+fn waiters_are_notified_of_deletions() {
     let watch = Watch::new(10);
     let mut billing = queue(&watch, "billing", &["orders", "mail"]);
     let mut audit = queue(&watch, "audit", &["orders"]);
@@ -190,7 +190,7 @@ fn the_first_append_after_a_group_was_moved_back_wakes_all_its_waiters() {
 }
 
 #[test]
-fn what_was_given_back_wakes_those_who_claim() {
+fn released_entries_wake_claiming_waiters() {
     let watch = Watch::new(10);
     let plain = queue(&watch, "billing", &["orders"]);
     let claiming = ["billing", "billing", "billing", "audit"].map(|group| claiming(&watch, group, "orders"));
@@ -205,7 +205,7 @@ fn what_was_given_back_wakes_those_who_claim() {
 }
 
 #[test]
-fn a_wake_for_what_was_given_back_goes_to_the_next_who_claims() {
+fn an_unused_wakeup_for_released_entries_passes_to_the_next_claiming_waiter() {
     let watch = Watch::new(10);
     let ada = claiming(&watch, "billing", "orders");
     let plain = queue(&watch, "billing", &["orders"]);
@@ -217,7 +217,7 @@ fn a_wake_for_what_was_given_back_goes_to_the_next_who_claims() {
 }
 
 #[test]
-fn when_everything_goes_all_consumers_are_told_and_readers_stay() {
+fn deleting_all_streams_notifies_consumers_and_keeps_readers_waiting() {
     let watch = Watch::new(10);
     let reader = watch.reader([&stream("orders")]).unwrap();
     let mut billing = queue(&watch, "billing", &["orders"]);
@@ -276,7 +276,7 @@ fn a_waiter_costs_the_same_however_many_there_are() {
 }
 
 #[test]
-fn places_are_bounded_and_given_back() {
+fn waiter_slots_are_limited_and_released() {
     let watch = Watch::new(3);
     let reader = watch.reader([&stream("orders")]).unwrap();
     let waiter = queue(&watch, "billing", &["orders", "mail"]);

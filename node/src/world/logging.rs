@@ -21,6 +21,6 @@ impl Logging for FixedLogging {
     }
 
     fn set_filter(&self, _: &str) -> Result<(), String> {
-        Err("this program does not change what it logs".to_owned())
+        Err("this program cannot change its log filter".to_owned())
     }
 }

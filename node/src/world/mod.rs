@@ -84,7 +84,7 @@ impl World {
         self.spawn.blocking(Box::new(run)).await;
         match result.await {
             Ok(result) => result,
-            Err(_) if began.load(Ordering::Acquire) => Err(io::Error::other("a job on files panicked")),
+            Err(_) if began.load(Ordering::Acquire) => Err(io::Error::other("a file operation panicked")),
             Err(_) => std::future::pending().await,
         }
     }

@@ -1,4 +1,4 @@
-//! Batches: several operations as one entry of the log.
+//! Batches: several operations as one log entry.
 
 use super::support::{Clients, Node, append_to, check_refused, field, id, new_entries, op};
 use millstream_proto::v1 as pb;
@@ -45,7 +45,7 @@ fn values(entries: &[pb::Entry]) -> Vec<&[u8]> {
 }
 
 #[tokio::test]
-async fn operations_see_those_before_them_and_answer_as_calls_do() {
+async fn operations_see_earlier_operations_and_respond_like_single_calls() {
     let node = Node::start(|_| ()).await;
     let c = &node.clients;
     let create = pb::CreateGroupRequest {
@@ -104,7 +104,7 @@ async fn operations_see_those_before_them_and_answer_as_calls_do() {
 }
 
 #[tokio::test]
-async fn what_is_read_and_then_removed_comes_with_its_fields() {
+async fn entries_read_and_then_deleted_in_a_batch_keep_their_fields() {
     let node = Node::start(|_| ()).await;
     let c = &node.clients;
     c.append("orders", "a").await;
@@ -165,7 +165,7 @@ async fn an_error_in_the_middle_stops_all_or_nothing_and_leaves_no_trace() {
     assert_eq!((now.last_change_index, now.groups, now.entries_added), (info.last_change_index, 1, 1));
     assert_eq!(c.deliver("billing", "ada", "orders").await, [kept], "nothing was delivered");
 
-    // The same in the mode of EXEC.
+    // Repeats the batch in the mode of EXEC.
     let results = done(c, batch(CONTINUE_ON_ERROR, operations)).await;
     let Kind::Error(error) = &results[4] else { panic!("{results:?}") };
     assert_eq!(error.reason(), pb::ErrorReason::StreamNotFound);

@@ -73,7 +73,7 @@ impl Cluster {
 }
 
 #[tokio::test]
-async fn a_follower_hands_mutating_calls_on_and_reads_for_itself() {
+async fn a_follower_forwards_writes_and_serves_reads() {
     let cluster = Cluster::start().await;
     let (leader, follower) = cluster.leader_and_follower();
     let mut c = cluster.clients(follower);
@@ -127,7 +127,7 @@ async fn large_entries_and_many_calls_at_once_go_through() {
 }
 
 #[tokio::test]
-async fn a_wait_is_handed_on_and_ends_with_the_client() {
+async fn a_forwarded_blocking_read_ends_when_the_client_disconnects() {
     let cluster = Cluster::start().await;
     let (leader, follower) = cluster.leader_and_follower();
     let c = cluster.clients(follower);
@@ -163,7 +163,7 @@ async fn a_wait_is_handed_on_and_ends_with_the_client() {
 }
 
 #[tokio::test]
-async fn a_call_is_handed_on_once() {
+async fn a_call_is_forwarded_only_once() {
     let cluster = Cluster::start().await;
     let (leader, follower) = cluster.leader_and_follower();
     let mut c = cluster.clients(follower);
@@ -175,7 +175,7 @@ async fn a_call_is_handed_on_once() {
 }
 
 #[tokio::test]
-async fn the_clients_deadline_goes_with_the_call() {
+async fn the_deadline_of_the_client_is_forwarded() {
     let cluster = Cluster::start().await;
     let (leader, follower) = cluster.leader_and_follower();
     cluster.clients(follower).create_group("orders", "billing").await;

@@ -29,7 +29,7 @@ fn nack(ids: Vec<pb::EntryId>) -> pb::NackRequest {
 const AN_HOUR_MS: u64 = 3_600_000;
 
 #[tokio::test]
-async fn what_is_given_back_belongs_to_nobody_until_it_is_claimed() {
+async fn released_entries_have_no_owner_until_claimed() {
     let node = Node::start(|_| ()).await;
     let mut c = node.clients.clone();
     c.create_group("s", "g").await;
@@ -65,7 +65,7 @@ async fn what_is_given_back_belongs_to_nobody_until_it_is_claimed() {
 }
 
 #[tokio::test]
-async fn what_is_given_back_goes_to_those_who_wait_and_claim() {
+async fn released_entries_go_to_blocked_claiming_reads() {
     let node = Node::start(|_| ()).await;
     let mut c = node.clients.clone();
     c.create_group("s", "g").await;
@@ -90,7 +90,7 @@ async fn what_is_given_back_goes_to_those_who_wait_and_claim() {
 }
 
 #[tokio::test]
-async fn what_lies_idle_goes_to_those_who_wait_when_its_time_has_come() {
+async fn idle_entries_go_to_blocked_reads_after_the_minimum_idle_time() {
     let node = Node::start(|_| ()).await;
     let c = node.clients.clone();
     c.create_group("s", "g").await;
@@ -135,7 +135,7 @@ async fn a_claim_waits_also_for_entries_that_are_not_yet_delivered() {
 }
 
 #[tokio::test]
-async fn a_pending_entry_that_is_gone_keeps_nobody_busy() {
+async fn a_deleted_pending_entry_causes_no_busy_loop() {
     let node = Node::start(|_| ()).await;
     let mut c = node.clients.clone();
     c.create_group("s", "g").await;
@@ -155,7 +155,7 @@ async fn a_pending_entry_that_is_gone_keeps_nobody_busy() {
 }
 
 #[tokio::test]
-async fn those_who_wait_for_what_is_deleted_with_all_are_told() {
+async fn delete_all_ends_blocked_group_reads() {
     let node = Node::start(|_| ()).await;
     let mut c = node.clients.clone();
     c.create_group("s", "g").await;
@@ -172,7 +172,7 @@ async fn those_who_wait_for_what_is_deleted_with_all_are_told() {
 }
 
 #[tokio::test]
-async fn what_is_acknowledged_can_be_removed_with_it() {
+async fn entries_can_be_acknowledged_and_deleted_at_once() {
     let node = Node::start(|_| ()).await;
     let mut c = node.clients.clone();
     for group in ["g", "other"] {
@@ -243,7 +243,7 @@ async fn groups_and_consumers_come_in_pages_and_may_have_empty_names() {
 }
 
 #[tokio::test]
-async fn a_batch_that_leaves_nothing_wakes_nobody_for_good() {
+async fn a_batch_that_leaves_no_entries_does_not_end_blocked_reads() {
     let node = Node::start(|_| ()).await;
     let mut c = node.clients.clone();
     c.create_group("s", "g").await;
@@ -271,7 +271,7 @@ async fn a_batch_that_leaves_nothing_wakes_nobody_for_good() {
 }
 
 #[tokio::test]
-async fn a_consumer_that_reads_in_vain_is_not_idle() {
+async fn an_empty_read_resets_the_idle_time_of_the_consumer() {
     let node = Node::start(|_| ()).await;
     let mut c = node.clients.clone();
     c.create_group("s", "g").await;

@@ -281,7 +281,7 @@ async fn of_a_full_disk(seen: &mut Seen) {
 }
 
 #[tokio::test]
-async fn every_reason_of_the_contract_can_be_met() {
+async fn every_error_reason_of_the_api_can_occur() {
     let mut seen = Seen::default();
     of_requests_and_states(&mut seen).await;
     of_users(&mut seen).await;

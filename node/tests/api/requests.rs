@@ -706,7 +706,7 @@ fn malformed_batches(c: &Clients) -> Vec<Case> {
 }
 
 #[tokio::test]
-async fn what_the_protocol_forbids_is_refused_and_leaves_no_trace() {
+async fn invalid_requests_are_refused_without_effect() {
     let node = Node::start(|_| ()).await;
     node.clients.create_group("s", "g").await;
     let before = node.trace();
@@ -721,7 +721,7 @@ async fn what_the_protocol_forbids_is_refused_and_leaves_no_trace() {
 }
 
 #[tokio::test]
-async fn what_the_state_forbids_is_refused_with_the_facts() {
+async fn refusals_of_the_state_machine_have_metadata() {
     let node = Node::start(|_| ()).await;
     let mut c = node.clients.clone();
     c.create_group("s", "g").await;
@@ -776,7 +776,7 @@ async fn what_the_state_forbids_is_refused_with_the_facts() {
 }
 
 #[tokio::test]
-async fn a_stream_from_its_first_entry_to_its_end() {
+async fn a_stream_can_be_appended_to_read_and_deleted() {
     let node = Node::start(|_| ()).await;
     let mut c = node.clients.clone();
     let mut ids = Vec::new();
@@ -834,7 +834,7 @@ async fn a_stream_from_its_first_entry_to_its_end() {
 }
 
 #[tokio::test]
-async fn lists_come_in_pages() {
+async fn lists_are_paged() {
     let node = Node::start(|config| config.limits.response_bytes_max = 200).await;
     let mut c = node.clients.clone();
     for name in ["mail", "order-a", "order-b", "order-c", "order-d", "orders"] {
@@ -908,7 +908,7 @@ async fn answers_are_bounded_in_bytes_but_hold_at_least_one_entry() {
 }
 
 #[tokio::test]
-async fn a_group_from_delivery_to_acknowledgement() {
+async fn a_group_delivers_and_acknowledges_entries() {
     let node = Node::start(|_| ()).await;
     let mut c = node.clients.clone();
     c.create_group("orders", "").await;

@@ -180,7 +180,7 @@ async fn retention_is_enforced_without_being_asked_for() {
 }
 
 #[tokio::test]
-async fn removals_say_what_became_of_each_id() {
+async fn deletions_return_a_result_for_each_id() {
     let node = Node::start(|_| ()).await;
     let mut c = node.clients.clone();
     c.create_group("s", "g").await;

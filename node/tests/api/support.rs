@@ -157,7 +157,7 @@ impl Node {
         Self::start_in(World::real(), adjust).await
     }
 
-    /// The same with a modified environment.
+    /// Starts a node in a modified environment.
     pub async fn start_in(world: World, adjust: impl FnOnce(&mut Config)) -> Self {
         let node = Self::start_alone(world, adjust).await;
         eventually("a leader that has introduced itself", || {

@@ -37,7 +37,7 @@ fn waiting(group: &str, consumer: &str, stream: &str) -> pb::ReadGroupRequest {
 }
 
 #[tokio::test]
-async fn a_read_waits_for_what_comes_after_the_call() {
+async fn a_blocking_read_returns_entries_appended_after_the_call() {
     let node = Node::start(|_| ()).await;
     let c = &node.clients;
     let old = c.append("orders", "old").await;
@@ -60,7 +60,7 @@ async fn a_read_waits_for_what_comes_after_the_call() {
 }
 
 #[tokio::test]
-async fn the_last_entry_is_read_as_it_is_then() {
+async fn a_read_of_the_last_entry_returns_the_current_last_entry() {
     let node = Node::start(|_| ()).await;
     let c = &node.clients;
     // In an empty stream it is the next entry.
@@ -75,7 +75,7 @@ async fn the_last_entry_is_read_as_it_is_then() {
 }
 
 #[tokio::test]
-async fn a_wait_without_result_ends_in_time_and_leaves_nothing() {
+async fn an_empty_blocking_read_times_out_and_leaves_no_waiter() {
     let node = Node::start(|_| ()).await;
     let c = &node.clients;
     c.create_group("orders", "billing").await;
@@ -191,7 +191,7 @@ async fn many_waiting_consumers_share_the_work_without_loss_or_repeat() {
 }
 
 #[tokio::test]
-async fn a_client_that_goes_away_takes_no_entry_with_it() {
+async fn a_disconnected_client_gets_no_entry() {
     let node = Node::start(|_| ()).await;
     let c = &node.clients;
     c.create_group("orders", "billing").await;
@@ -209,7 +209,7 @@ async fn a_client_that_goes_away_takes_no_entry_with_it() {
 }
 
 #[tokio::test]
-async fn who_waits_for_a_group_that_goes_is_told() {
+async fn deleting_a_group_ends_its_blocked_reads() {
     let node = Node::start(|_| ()).await;
     let c = &node.clients;
     for (stream, group) in [("orders", "billing"), ("orders", "audit"), ("mail", "billing")] {
@@ -235,7 +235,7 @@ async fn who_waits_for_a_group_that_goes_is_told() {
 }
 
 #[tokio::test]
-async fn only_so_many_may_wait() {
+async fn the_number_of_blocked_reads_is_limited() {
     let node = Node::start(|config| config.limits.waiters_max = 1).await;
     let c = &node.clients;
     c.create_group("orders", "billing").await;
@@ -297,7 +297,7 @@ async fn a_repeated_request_that_waits_gets_the_delivery_of_the_first() {
 }
 
 #[tokio::test]
-async fn history_never_waits() {
+async fn reads_of_pending_entries_never_block() {
     let node = Node::start(|_| ()).await;
     let c = &node.clients;
     c.create_group("orders", "billing").await;
@@ -309,7 +309,7 @@ async fn history_never_waits() {
 }
 
 #[tokio::test]
-async fn a_node_that_stops_sends_its_waiters_away() {
+async fn stopping_a_node_ends_its_blocked_reads() {
     let node = Node::start(|_| ()).await;
     let c = &node.clients;
     c.create_group("orders", "billing").await;

@@ -1,4 +1,4 @@
-//! Replicas that no longer agree: the one that differs stops, and nobody is asked to believe it.
+//! Replicas that no longer agree: the one that differs stops, so that clients do not read its state.
 
 use std::path::Path;
 use std::time::Duration;
@@ -20,7 +20,7 @@ fn often(config: &mut Config) {
     config.checks.compare_interval = Duration::from_millis(100);
 }
 
-/// Appends so many entries, many at a time.
+/// Appends `entries` entries concurrently.
 async fn append(client: &Client, stream: &str, entries: usize) {
     futures::stream::iter(0..entries)
         .for_each_concurrent(256, |number| async move {
@@ -64,7 +64,7 @@ fn a_replica_that_differs_from_the_majority_stops() {
     let message = run(cluster.server(wrong).failed());
     assert!(message.contains("differs from the state that a majority of the nodes has"), "{message}");
     cluster.eventually("end of its service", || (!cluster.server(wrong).replica().is_ready()).then_some(()));
-    // The others go on.
+    // The others continue.
     cluster.stop(wrong);
     run(append(&cluster.client(cluster.running()), "orders", 10));
 }
@@ -110,7 +110,7 @@ fn a_replica_whose_entries_have_changed_stops() {
 }
 
 #[test]
-fn of_two_replicas_nobody_knows_which_is_right() {
+fn a_difference_between_two_replicas_is_reported_as_disputed() {
     let mut cluster = Cluster::start(2, often);
     let leader = cluster.leader();
     let other = 3 - leader;

@@ -44,7 +44,7 @@ fn acknowledged_entries_and_groups_survive_the_leaders_death() {
     });
     cluster.kill(leader);
 
-    // The same client goes on, with another leader.
+    // The same client continues, with another leader.
     run(async {
         for number in 50..100 {
             ids.push(append(&client, "orders", number).await);
@@ -69,7 +69,7 @@ fn acknowledged_entries_and_groups_survive_the_leaders_death() {
 }
 
 #[test]
-fn everything_is_there_after_all_nodes_died_at_once() {
+fn data_survives_a_crash_of_all_nodes() {
     let mut cluster = Cluster::start(3, |config| config.checkpoint.entries = 100);
     cluster.leader();
     let mut ids = Vec::new();
@@ -158,7 +158,7 @@ fn a_node_whose_disk_was_wiped_is_kept_out() {
     assert!(reason.contains("new node id"), "{reason}");
     assert_eq!(cluster.status(wiped).last_log_index.min(1), cluster.status(wiped).last_log_index, "it got nothing");
 
-    // The others go on without it.
+    // The others continue without it.
     run(async { append(&cluster.client([leader]), "orders", 1).await });
 }
 
@@ -209,7 +209,7 @@ fn a_follower_serves_linearizable_reads() {
     });
 }
 
-/// State that is not stored yet is bounded: apply waits for checkpoints, and goes on.
+/// State that is not stored yet is bounded: apply waits for checkpoints, and continues.
 #[test]
 fn apply_waits_for_checkpoints() {
     let mut cluster = Cluster::start(1, |config| {
@@ -229,9 +229,9 @@ fn apply_waits_for_checkpoints() {
     cluster.stop(1);
 }
 
-/// Proposals under way are bounded in bytes.
+/// Proposals in progress are bounded in bytes.
 #[test]
-fn more_bytes_than_may_be_under_way_are_refused() {
+fn proposals_above_the_byte_limit_are_refused() {
     let cluster = Cluster::start(1, |config| {
         config.limits.proposal_bytes_max = 100_000;
         // Commits take a while, so that proposals meet.

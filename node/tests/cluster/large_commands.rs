@@ -9,7 +9,7 @@ fn cluster() -> Cluster {
     Cluster::start(3, |config| config.limits.entry_bytes_max = ENTRY_BYTES_MAX)
 }
 
-/// An entry of so many bytes, the name of its field included.
+/// An entry of size `bytes`, including the name of its field.
 fn entry(bytes: usize) -> Append {
     Append::to("large").field("f", vec![b'x'; bytes - 1])
 }

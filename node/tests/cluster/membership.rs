@@ -161,7 +161,7 @@ fn votes(cluster: &Cluster, seen_by: u64, id: u64) -> Option<bool> {
 }
 
 #[test]
-fn a_repeat_of_a_change_that_was_left_half_done_does_not_say_that_it_is_done() {
+fn retrying_an_interrupted_change_does_not_report_success_early() {
     let mut cluster = Cluster::start(3, |_| ());
     let leader = cluster.leader();
     let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
@@ -228,7 +228,7 @@ fn a_repeat_of_a_change_that_was_left_half_done_does_not_say_that_it_is_done() {
 }
 
 #[test]
-fn a_node_that_was_removed_finds_out() {
+fn a_removed_node_detects_its_removal() {
     let mut cluster = Cluster::start(3, |_| ());
     let leader = cluster.leader();
     let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
@@ -266,7 +266,7 @@ fn a_node_that_was_removed_finds_out() {
 }
 
 #[test]
-fn what_would_break_the_cluster_is_refused() {
+fn unsafe_membership_changes_are_refused() {
     let mut cluster = Cluster::start(3, |_| ());
     let leader = cluster.leader();
     let client = cluster.client([1, 2, 3]).with_deadline(Duration::from_secs(3));
@@ -478,7 +478,7 @@ fn a_node_that_has_moved_is_found() {
 }
 
 #[test]
-fn a_lone_node_can_be_told_where_it_is() {
+fn the_address_of_a_single_node_can_be_changed() {
     let mut cluster = Cluster::prepare(1, |config| {
         (config.peer_listen, config.peer_advertise) = ("127.0.0.1:7421".into(), "127.0.0.1:7421".into());
         config.initial_members = [(1, "127.0.0.1:7421".into())].into();
@@ -501,7 +501,7 @@ fn a_lone_node_can_be_told_where_it_is() {
 }
 
 #[test]
-fn a_node_that_never_came_leaves_and_does_not_come_back() {
+fn a_member_that_never_started_can_be_removed_and_cannot_rejoin() {
     let mut cluster = Cluster::prepare(3, |_| ());
     cluster.boot(1).expect("it starts");
     cluster.boot(2).expect("it starts");
@@ -511,7 +511,7 @@ fn a_node_that_never_came_leaves_and_does_not_come_back() {
         let known = cluster.status(leader).members.iter().filter(|member| !member.client_address.is_empty()).count();
         (known == 2).then_some(())
     });
-    // Whoever removes itself can put nobody on record.
+    // A leader that removes itself cannot register the other removed node.
     let error = run(client.change_voters([], [leader, 3], Duration::ZERO)).expect_err("refused");
     refused(error, ErrorReason::MembershipRefused, "second call");
     let members = run(client.change_voters([], [3], Duration::ZERO)).expect("removed");

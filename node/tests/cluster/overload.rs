@@ -80,7 +80,7 @@ async fn produce(cluster: &Cluster, stream: &str) -> (Vec<String>, usize) {
 }
 
 #[test]
-fn more_than_the_disk_takes_is_refused_and_not_done_and_others_are_served() {
+fn overload_is_refused_without_effect_while_other_clients_are_served() {
     let disk = SlowDisk::default();
     let adjust = |config: &mut millstream_node::config::Config| {
         with_resp(config);

@@ -174,7 +174,7 @@ async fn an_idle_stream_is_kept() {
 }
 
 #[tokio::test]
-async fn nothing_is_dialled_before_there_is_something_to_send() {
+async fn no_connection_is_opened_before_the_first_request() {
     // openraft backs off inside the first request of a session. Connecting earlier would cause many useless connections.
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let peers = peers(Me::new(1));
@@ -207,7 +207,7 @@ async fn a_follower_that_does_not_answer_is_given_up() {
 }
 
 #[tokio::test]
-async fn a_follower_that_ends_the_stream_and_owes_answers_is_unreachable() {
+async fn a_follower_that_ends_the_stream_with_outstanding_responses_is_unreachable() {
     // It sends no answer before it has two requests, and gets one.
     let node = Node::start(Me::new(2), Fake { hold_back: 2, ..Fake::default() }, &options()).await;
     let peers = peers(Me::new(1));
@@ -220,7 +220,7 @@ async fn a_follower_that_ends_the_stream_and_owes_answers_is_unreachable() {
 }
 
 #[tokio::test]
-async fn dropped_answers_let_go_of_the_requests_at_once() {
+async fn dropping_the_responses_releases_the_requests() {
     let node = Node::start(Me::new(2), Fake::default(), &options()).await;
     let peers = peers(Me::new(1));
     let mut client = client(&peers, 2, &node.address).await;
@@ -253,7 +253,7 @@ async fn heartbeats_are_unary_calls() {
 }
 
 #[tokio::test]
-async fn votes_and_the_small_calls() {
+async fn votes_and_other_unary_calls_reach_the_peer() {
     let node = Node::start(Me::new(2), Fake::default(), &options()).await;
     let peers = peers(Me::new(1));
     let mut client = client(&peers, 2, &node.address).await;
@@ -284,7 +284,7 @@ async fn votes_and_the_small_calls() {
 }
 
 #[tokio::test]
-async fn strangers_are_refused_by_the_one_they_ask() {
+async fn requests_with_a_wrong_identity_are_refused() {
     let node = Node::start(Me::new(2), Fake::default(), &options()).await;
     let other_cluster = Me { cluster: "other", ..Me::new(1) };
     let wiped = Me { incarnation: 999, ..Me::new(1) };
@@ -312,7 +312,7 @@ async fn strangers_are_refused_by_the_one_they_ask() {
 }
 
 #[tokio::test]
-async fn an_answer_from_a_stranger_is_no_answer() {
+async fn responses_with_a_wrong_identity_are_refused() {
     let strangers = [
         // Another node, which does not check the receiver of a message.
         Me { gullible: true, ..Me::new(3) },
@@ -335,7 +335,7 @@ async fn an_answer_from_a_stranger_is_no_answer() {
 }
 
 #[tokio::test]
-async fn a_request_that_makes_no_sense_ends_the_stream() {
+async fn an_invalid_request_ends_the_stream() {
     let node = Node::start(Me::new(2), Fake::default(), &options()).await;
     let mut client = raw_client(&node).await;
     let good = || {
@@ -401,7 +401,7 @@ async fn a_cancelled_snapshot_is_not_installed() {
 }
 
 #[tokio::test]
-async fn a_transfer_goes_on_where_the_connection_broke() {
+async fn a_transfer_resumes_after_a_broken_connection() {
     let node = Node::start(Me::new(2), Fake::default(), &impatient()).await;
     let wire = Wire::to(&node).await;
     let peers = Peers::new(World::real(), Arc::new(Me::new(1)), impatient());
@@ -426,7 +426,7 @@ async fn a_transfer_goes_on_where_the_connection_broke() {
 }
 
 #[tokio::test]
-async fn an_installation_may_take_its_time_and_silence_may_not() {
+async fn a_slow_installation_succeeds_and_a_silent_peer_times_out() {
     let fake = Fake { install_time: Duration::from_millis(1_500), ..Fake::default() };
     let node = Node::start(Me::new(2), fake, &impatient()).await;
     let peers = Peers::new(World::real(), Arc::new(Me::new(1)), impatient());
@@ -443,7 +443,7 @@ async fn an_installation_may_take_its_time_and_silence_may_not() {
 }
 
 #[tokio::test]
-async fn a_snapshot_can_be_fetched_and_fetched_on() {
+async fn a_snapshot_fetch_can_be_resumed() {
     let node = Node::start(Me::new(2), Fake::default(), &options()).await;
     let peers = peers(Me::new(1));
     let whole = patterned(0, FETCHED as usize);
@@ -491,7 +491,7 @@ impl SnapshotSink for Shared {
 }
 
 #[tokio::test]
-async fn fetching_goes_on_by_id_where_the_connection_broke() {
+async fn a_fetch_resumes_by_id_after_a_broken_connection() {
     const LENGTH: u64 = 24 << 20;
     let node = Node::start(Me::new(2), Fake { fetched: Some(LENGTH), ..Fake::default() }, &options()).await;
     let wire = Arc::new(Wire::to(&node).await);
@@ -517,7 +517,7 @@ async fn fetching_goes_on_by_id_where_the_connection_broke() {
 }
 
 #[tokio::test]
-async fn a_snapshot_in_the_making_is_waited_for_as_long_as_it_gets_further() {
+async fn a_fetch_waits_while_snapshot_creation_makes_progress() {
     let options = NetworkOptions { snapshot_stall_timeout: Duration::from_millis(800), ..impatient() };
     let steps = (8, Duration::from_millis(300));
     for stuck in [false, true] {
@@ -659,7 +659,7 @@ async fn a_peer_that_hangs_costs_no_more_than_the_deadline() {
 }
 
 #[tokio::test]
-async fn connections_that_died_in_silence_are_replaced() {
+async fn silently_broken_connections_are_replaced() {
     let node = Node::start(Me::new(2), Fake::default(), &options()).await;
     let wire = Wire::to(&node).await;
     let peers = peers(Me::new(1));

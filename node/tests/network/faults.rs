@@ -78,7 +78,7 @@ async fn vote(client: &mut PeerNetwork, ms: u64) -> bool {
 }
 
 #[tokio::test]
-async fn a_call_is_lost_on_its_way_there_or_back() {
+async fn a_request_or_its_response_can_be_lost() {
     for (request, answer, arrived) in [(OnRequest::Drop, OnAnswer::Pass, 0), (OnRequest::Pass, OnAnswer::Drop, 1)] {
         let (node, mut client) = tapped(RpcKind::Vote, request, answer).await;
         assert!(!vote(&mut client, 400).await);
@@ -96,7 +96,7 @@ async fn a_late_call_arrives_after_its_caller_has_given_up() {
 }
 
 #[tokio::test]
-async fn a_late_answer_comes_in_time_or_not() {
+async fn a_delayed_response_arrives_or_times_out() {
     for (ms, in_time) in [(5_000, true), (150, false)] {
         let (node, mut client) = tapped(RpcKind::Vote, OnRequest::Pass, OnAnswer::Delay(LATE)).await;
         let begin = Instant::now();
@@ -132,7 +132,7 @@ async fn stream_three(client: &mut PeerNetwork) -> (usize, Duration) {
 }
 
 #[tokio::test]
-async fn what_follows_a_lost_item_of_a_stream_is_lost_too() {
+async fn items_after_a_lost_stream_item_are_lost_too() {
     let (node, mut client) = tapped(RpcKind::Append, OnRequest::Drop, OnAnswer::Pass).await;
     assert_eq!(stream_three(&mut client).await.0, 0);
     assert_eq!(node.fake.received.lock().len(), 0);

@@ -26,7 +26,7 @@ fn free_port() -> u16 {
 }
 
 #[test]
-fn a_node_alone_that_listens_everywhere_names_a_place_to_go_to() {
+fn a_single_node_on_a_wildcard_address_advertises_a_usable_address() {
     let directory = tempfile::tempdir().expect("a directory");
     let (port, peer_port) = (free_port(), free_port());
     let (listen, peer_listen) = (format!("0.0.0.0:{port}"), format!("0.0.0.0:{peer_port}"));
@@ -63,7 +63,7 @@ fn a_node_alone_that_listens_everywhere_names_a_place_to_go_to() {
 }
 
 #[test]
-fn a_member_of_a_cluster_that_listens_everywhere_must_say_where_it_is() {
+fn a_member_on_a_wildcard_address_needs_an_advertised_address() {
     let directory = tempfile::tempdir().expect("a directory");
     let started = node(&directory, &["--join", "--node-id", "4", "--peer-listen", "0.0.0.0:7451"]).output();
     let started = started.expect("it ends");
@@ -73,7 +73,7 @@ fn a_member_of_a_cluster_that_listens_everywhere_must_say_where_it_is() {
 }
 
 #[test]
-fn a_node_that_lets_anybody_in_does_not_start() {
+fn a_reachable_node_without_authentication_does_not_start() {
     let directory = tempfile::tempdir().expect("a directory");
     let flags = ["--listen", "0.0.0.0:0", "--peer-listen", "127.0.0.1:0"];
     let said = |more: &[&str]| {
@@ -126,7 +126,7 @@ fn a_configuration_file_can_be_checked() {
 }
 
 #[test]
-fn a_running_node_reports_its_health_and_changes_what_it_logs() {
+fn a_running_node_reports_its_health_and_changes_its_log_filter() {
     let directory = tempfile::tempdir().expect("a directory");
     let [listen, peers, redis, http] = [(); 4].map(|()| format!("127.0.0.1:{}", free_port()));
     let program = env!("CARGO_BIN_EXE_millstream-node");
@@ -245,7 +245,7 @@ fn config_check_refuses_what_a_start_refuses() {
         (format!("{ANY_PORTS}{}", tls_until(&ca, SystemTime::now() - DAY)), "n1.pem cannot be used: it expired at"),
         (
             ANY_PORTS.replace("peer-listen = '127.0.0.1", "data-dir = 'used'\npeer-listen = '0.0.0.0"),
-            "it would let anybody in",
+            "it would accept connections without authentication",
         ),
         (ANY_PORTS.replace(":0", &format!(":{port}")), "--listen and --peer-listen both listen"),
     ] {
@@ -272,7 +272,7 @@ fn config_check_reports_expiry_and_warns_of_tls_without_authentication() {
     for protection in ["require-auth = true", "tls-client-auth = 'required'"] {
         assert!(!check(31, protection).contains("warning"));
     }
-    assert!(check(31, "").contains("warning: TLS alone lets anybody in at 0.0.0.0:7420"));
+    assert!(check(31, "").contains("warning: TLS alone does not authenticate clients at 0.0.0.0:7420"));
     assert!(check(29, "require-auth = true").contains("n1.pem expires within 30 days"));
 }
 

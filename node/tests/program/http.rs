@@ -28,7 +28,7 @@ async fn ask(cluster: &Cluster, request: &str) -> (String, String) {
 }
 
 #[test]
-fn a_node_reports_its_health_and_what_it_does() {
+fn a_node_reports_its_health_and_metrics() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
         config.http_listen = Some(ADDRESS.into());
@@ -137,7 +137,7 @@ fn a_group_has_a_lag_after_an_entry_was_deleted() {
 }
 
 #[test]
-fn an_entry_that_is_delivered_again_and_again_shows_behind_an_older_one() {
+fn metrics_show_a_high_delivery_count_behind_an_older_pending_entry() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
         config.http_listen = Some(ADDRESS.into());

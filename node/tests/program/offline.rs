@@ -90,7 +90,7 @@ fn dumped(path: &Path, part: Part, from: u64, limit: u64, json: bool) -> Vec<Str
 }
 
 #[test]
-fn a_sound_directory_is_found_sound_and_left_alone() {
+fn verify_accepts_an_intact_directory_and_does_not_change_it() {
     for engine in ENGINES {
         let mut cluster = filled(engine);
         let path = cluster.data_dir(1);
@@ -140,7 +140,7 @@ fn a_part_of_the_log_can_be_shown_as_json() {
 }
 
 #[test]
-fn damage_is_found_wherever_it_is() {
+fn verify_finds_damage_in_every_part() {
     let mut cluster = filled(Engine::Memory);
     cluster.stop(1);
     let path = cluster.data_dir(1);
@@ -225,7 +225,7 @@ fn tool(arguments: &[&str], path: &Path) -> Output {
 }
 
 #[test]
-fn the_exit_code_says_how_it_went() {
+fn the_exit_code_reports_the_result() {
     let mut cluster = filled(Engine::Sled);
     let path = cluster.data_dir(1);
     let in_use = tool(&["verify"], &path);

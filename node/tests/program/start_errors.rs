@@ -150,7 +150,7 @@ fn restore_errors() -> Vec<RestoreError> {
 }
 
 #[test]
-fn every_sentence_says_what_to_do() {
+fn every_start_error_names_a_remedy() {
     const REMEDIES: [&str; 11] = [
         "or set --insecure",
         "start the node again",

@@ -42,7 +42,7 @@ fn any_node_takes_any_command() {
 }
 
 #[test]
-fn who_waits_first_is_served_first_at_any_node() {
+fn blocked_clients_are_served_in_order_across_nodes() {
     let cluster = Cluster::start(3, with_resp);
     cluster.leader();
     run(async {
@@ -113,7 +113,7 @@ fn a_leader_dies_and_clients_of_the_others_notice_nothing() {
 }
 
 #[test]
-fn without_a_majority_nothing_is_claimed() {
+fn without_a_majority_no_command_reports_success() {
     let mut cluster = Cluster::start(3, |config| {
         with_resp(config);
         config.resp.wait = Duration::from_millis(1_500);
@@ -168,7 +168,7 @@ fn millis(since: Instant) -> u64 {
 }
 
 #[test]
-fn who_reads_in_vain_is_not_idle() {
+fn an_empty_read_resets_the_idle_time_of_the_consumer() {
     const REST: Duration = Duration::from_millis(300);
     let mut cluster = Cluster::start(3, with_resp);
     let leader = cluster.leader();

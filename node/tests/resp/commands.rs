@@ -45,7 +45,7 @@ fn a_group_is_read_and_acknowledged_in_both_versions_of_the_protocol() {
 }
 
 #[test]
-fn writes_of_a_pipeline_share_an_entry_of_the_log_and_are_answered_in_order() {
+fn writes_of_a_pipeline_share_a_log_entry_and_are_answered_in_order() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
@@ -70,7 +70,7 @@ fn writes_of_a_pipeline_share_an_entry_of_the_log_and_are_answered_in_order() {
 }
 
 #[test]
-fn what_breaks_the_protocol_closes_the_connection_and_changes_nothing() {
+fn a_protocol_error_closes_the_connection_and_changes_nothing() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let big = b"*3\r\n$4\r\nXADD\r\n$1\r\ns\r\n$1073741824\r\n".as_slice();
@@ -98,7 +98,7 @@ fn what_breaks_the_protocol_closes_the_connection_and_changes_nothing() {
 }
 
 #[test]
-fn connections_are_bounded_and_told_so() {
+fn connections_above_the_limit_get_an_error() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
         config.resp.connections_max = 2;
@@ -148,7 +148,7 @@ fn long_ranges_are_answered_whole_or_refused() {
 }
 
 #[test]
-fn who_does_not_read_is_closed_before_others_lack_room() {
+fn a_client_that_does_not_read_is_closed_before_others_lack_memory() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
         config.resp.clients_bytes_max = 2_500_000;
@@ -187,7 +187,7 @@ fn who_does_not_read_is_closed_before_others_lack_room() {
 }
 
 #[test]
-fn commands_are_described_for_people_who_type_them() {
+fn commands_have_documentation_for_interactive_clients() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
@@ -428,7 +428,7 @@ fn entries(reply: &str) -> (usize, String) {
 }
 
 #[test]
-fn more_is_asked_for_than_one_command_does() {
+fn requests_above_the_limits_of_one_command_are_completed() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         const ALL: usize = 10_300;

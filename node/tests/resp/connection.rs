@@ -110,7 +110,7 @@ fn a_pipeline_may_be_sent_whole_before_its_first_reply_is_read() {
 }
 
 #[test]
-fn who_never_reads_is_closed_in_time() {
+fn a_client_that_never_reads_is_closed_in_time() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
         config.resp.write_time_max = Duration::from_millis(300);

@@ -250,7 +250,7 @@ fn each_request_has_one_reply() {
 }
 
 #[test]
-fn noise_ends_a_connection_at_most() {
+fn random_bytes_at_most_close_the_connection() {
     let cluster = Cluster::start(1, with_resp);
     let pieces: [&[u8]; 14] = [
         b"*",

@@ -4,7 +4,7 @@ use super::support::{Redis, with_resp};
 use crate::support::{Cluster, run};
 
 #[test]
-fn a_transaction_is_one_entry_of_the_log() {
+fn a_transaction_is_one_log_entry() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
@@ -40,7 +40,7 @@ fn a_transaction_is_one_entry_of_the_log() {
 }
 
 #[test]
-fn what_was_watched_must_not_have_changed() {
+fn exec_fails_if_a_watched_key_has_changed() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let (mut client, mut other) = (Redis::connect(&cluster, 1), Redis::connect(&cluster, 1));
@@ -80,7 +80,7 @@ fn what_was_watched_must_not_have_changed() {
 }
 
 #[test]
-fn what_cannot_be_queued_spoils_all() {
+fn a_command_that_cannot_be_queued_aborts_the_transaction() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
@@ -131,7 +131,7 @@ fn a_transaction_with_too_many_commands_is_refused_when_they_are_queued() {
 }
 
 #[test]
-fn what_does_not_fit_into_a_transaction_is_an_error() {
+fn exceeding_the_limits_of_a_transaction_is_an_error() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);

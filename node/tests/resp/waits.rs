@@ -4,7 +4,7 @@ use super::support::{Redis, blocked, with_resp};
 use crate::support::{Cluster, run};
 
 #[test]
-fn who_waits_first_is_served_first() {
+fn blocked_clients_are_served_in_order() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
@@ -37,7 +37,7 @@ fn who_waits_first_is_served_first() {
 }
 
 #[test]
-fn who_waits_first_takes_all_that_comes_at_once() {
+fn the_first_blocked_client_gets_all_entries_appended_together() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
@@ -63,7 +63,7 @@ fn who_waits_first_takes_all_that_comes_at_once() {
 }
 
 #[test]
-fn a_wait_ends_in_time_or_when_somebody_says_so() {
+fn a_blocked_read_ends_on_timeout_or_client_unblock() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
@@ -94,7 +94,7 @@ fn a_wait_ends_in_time_or_when_somebody_says_so() {
 }
 
 #[test]
-fn what_stands_before_a_wait_is_answered_before_it() {
+fn requests_before_a_blocking_read_are_answered_first() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
@@ -111,7 +111,7 @@ fn what_stands_before_a_wait_is_answered_before_it() {
 }
 
 #[test]
-fn what_was_sent_before_hanging_up_is_done() {
+fn requests_sent_before_a_disconnect_are_executed() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
@@ -132,7 +132,7 @@ fn what_was_sent_before_hanging_up_is_done() {
 }
 
 #[test]
-fn a_wait_ends_with_its_group() {
+fn deleting_a_group_ends_its_blocked_reads() {
     let cluster = Cluster::start(1, with_resp);
     let gone = "-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option";
     run(async {
@@ -149,7 +149,7 @@ fn a_wait_ends_with_its_group() {
 }
 
 #[test]
-fn who_leaves_while_waiting_leaves_nothing_behind() {
+fn a_blocked_client_that_disconnects_is_cleaned_up() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
@@ -169,7 +169,7 @@ fn who_leaves_while_waiting_leaves_nothing_behind() {
 }
 
 #[test]
-fn who_leaves_with_much_unread_while_waiting_is_noticed() {
+fn the_disconnect_of_a_blocked_client_with_much_unread_input_is_detected() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
         config.resp.argument_bytes_max = 900_000;
@@ -194,7 +194,7 @@ fn who_leaves_with_much_unread_while_waiting_is_noticed() {
 }
 
 #[test]
-fn within_a_transaction_nobody_waits() {
+fn reads_in_a_transaction_do_not_block() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);

@@ -11,7 +11,7 @@ use crate::support::{Cluster, client_address, run};
 const WRONG: &str = "-WRONGPASS invalid username-password pair or user is disabled.";
 
 #[test]
-fn a_user_does_what_its_rules_permit() {
+fn a_user_is_limited_to_its_permissions() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut admin = Redis::connect(&cluster, 1);
@@ -108,7 +108,7 @@ fn users_are_described_and_changed_as_in_redis() {
 }
 
 #[test]
-fn an_administrator_closes_the_cluster_to_strangers() {
+fn an_administrator_makes_authentication_required() {
     let cluster = Cluster::start(3, |config| {
         with_resp(config);
         let password = Secret::new("root password");

@@ -233,7 +233,7 @@ fn a_damaged_byte_is_never_served() {
 }
 
 #[test]
-fn a_value_that_its_engine_believes_in_is_verified_too() {
+fn a_value_that_the_engine_accepts_is_still_verified() {
     let directory = temporary();
     let (dir, store) = open(directory.path(), Engine::Sled).expect("opens");
     store.commit(vec![put(b"row", "value"), put(b"wide", pattern(100_000, 0))]).expect("commits");

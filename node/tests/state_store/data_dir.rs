@@ -39,7 +39,7 @@ fn a_snapshot_file_returns_what_was_written_or_an_error() {
 // --- the data directory ---
 
 #[test]
-fn a_data_directory_knows_whose_it_is() {
+fn a_data_directory_records_its_node_and_cluster() {
     let (world, parent) = (World::real(), temporary());
     let path = parent.path().join("data/of/1");
     let created = DataDir::open(&world, &path, 1).expect("creates");
@@ -66,7 +66,7 @@ fn a_data_directory_knows_whose_it_is() {
 }
 
 #[test]
-fn a_data_directory_that_is_not_ours_is_left_alone() {
+fn a_foreign_directory_is_not_changed() {
     let (world, parent) = (World::real(), temporary());
     std::fs::write(parent.path().join("thesis.txt"), b"x").expect("writes");
     let foreign = DataDir::open(&world, parent.path(), 1).err().expect("refuses");
@@ -90,8 +90,8 @@ fn every_changed_byte_of_an_identity_is_noticed() {
         damaged[at] ^= 1;
         std::fs::write(&file, damaged).expect("writes");
         match DataDir::open(&world, &path, 7) {
-            // A change of white space has no effect. Without `refuses_unprotected`, which the check of 0.1.0 does not know, the node
-            // warns about unprotected ports.
+            // A change of white space has no effect. Without `refuses_unprotected`, which the check of 0.1.0 does not
+            // know, the node warns about unprotected ports.
             Ok(opened) => assert_eq!(Identity { refuses_unprotected: true, ..opened.identity() }, identity),
             Err(error) => assert!(matches!(error, DataDirError::Damaged { .. }), "{error}"),
         }

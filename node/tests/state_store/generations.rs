@@ -49,7 +49,7 @@ fn a_state_of_another_engine_or_without_its_files_is_refused() {
 }
 
 #[test]
-fn only_the_rename_of_what_was_prepared_makes_it_current() {
+fn a_prepared_generation_becomes_current_only_by_the_rename() {
     for engine in ENGINES {
         let directory = temporary();
         let (dir, store) = open(directory.path(), engine).expect("opens");

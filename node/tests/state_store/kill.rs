@@ -55,7 +55,7 @@ fn memory_keeps_what_it_has_acknowledged() {
 }
 
 #[test]
-fn churn_itself_is_well_defined() {
+fn the_churn_check_accepts_only_the_expected_state() {
     let (noise, directory) = (Noise::new(), temporary());
     let (_dir, store) = open(directory.path(), Engine::Memory).expect("opens");
     for number in 1..30 {

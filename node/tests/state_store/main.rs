@@ -66,7 +66,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 12, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_store_is_an_ordered_map_that_survives(
+    fn a_store_is_a_persistent_ordered_map(
         batches in prop::collection::vec(
             prop::collection::vec(
                 (prop::collection::vec(0..3_u8, 0..4), prop::option::weighted(0.7, 0..60_000_usize)),
@@ -104,7 +104,7 @@ proptest! {
 }
 
 #[test]
-fn of_a_key_that_is_named_twice_the_later_value_counts() {
+fn the_last_value_of_a_repeated_key_is_stored() {
     for (engine, open) in stores() {
         let directory = temporary();
         let (_dir, store) = open(directory.path(), engine).expect("opens");

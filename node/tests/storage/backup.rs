@@ -55,7 +55,7 @@ fn a_backup_under_load_becomes_a_new_cluster() {
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("backup");
 
-    // What is acknowledged before the backup, in a session that will go on.
+    // What is acknowledged before the backup, in a session that will continue.
     let (mut ids, group) = (Vec::new(), CreateGroup::new("orders", "billing", GroupPosition::After(EntryId::MIN)));
     run(async {
         client.create_group(group.create_stream()).await.expect("created");
@@ -138,7 +138,7 @@ fn a_backup_under_load_becomes_a_new_cluster() {
 }
 
 #[test]
-fn what_is_not_a_whole_backup_is_refused_and_leaves_nothing() {
+fn an_invalid_backup_is_refused_and_leaves_no_files() {
     let cluster = Cluster::start(1, |_| ());
     cluster.leader();
     let client = cluster.client([1]);
@@ -189,7 +189,7 @@ fn what_is_not_a_whole_backup_is_refused_and_leaves_nothing() {
 }
 
 #[test]
-fn a_directory_that_is_there_is_filled_and_not_replaced() {
+fn a_restore_fills_an_existing_directory_without_replacing_it() {
     use std::os::unix::fs::MetadataExt;
 
     let cluster = Cluster::start(1, |_| ());

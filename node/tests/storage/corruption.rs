@@ -399,7 +399,7 @@ fn a_damaged_block_that_the_scrub_finds_stops_the_node_and_the_next_start_heals_
 }
 
 #[test]
-fn the_scrub_goes_round_and_finds_damage_in_a_log() {
+fn the_scrub_repeats_and_finds_damage_in_a_log() {
     let cluster = Cluster::start(1, |config| {
         small_node(config);
         config.checks.scrub_bytes_per_second = 1 << 30;

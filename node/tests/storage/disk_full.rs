@@ -279,7 +279,7 @@ fn a_refused_append_does_not_stop_the_deletions_of_its_pipeline() {
 }
 
 #[test]
-fn a_node_without_any_room_ends_neither_at_work_nor_at_the_start() {
+fn a_node_with_a_full_disk_keeps_running_and_can_restart() {
     let disk = Quota::new(PLENTY);
     let mut cluster =
         start_on(1, |config| config.log.reserve_bytes = RESERVE, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
@@ -304,7 +304,7 @@ fn a_node_without_any_room_ends_neither_at_work_nor_at_the_start() {
 }
 
 #[test]
-fn three_nodes_go_on_while_two_have_room() {
+fn three_nodes_accept_writes_while_two_have_free_space() {
     let disks = [(); 3].map(|()| Quota::new(PLENTY));
     let cluster = start_on(
         3,
@@ -430,7 +430,7 @@ fn three_nodes_take_appends_again_when_all_was_deleted() {
 }
 
 #[test]
-fn a_full_leader_hands_over() {
+fn a_leader_with_a_full_disk_transfers_leadership() {
     let disks = [(); 3].map(|()| Quota::new(PLENTY));
     let cluster = start_on(
         3,
@@ -461,7 +461,7 @@ fn quota_world(disk: &Quota, threads: bool) -> (World, Arc<crate::wal::support::
 }
 
 #[test]
-fn a_log_that_cannot_have_its_next_segment_waits_for_room() {
+fn a_log_that_cannot_create_its_next_segment_waits_for_space() {
     for threads in [false, true] {
         crate::wal::support::run(async {
             let directory = tempfile::tempdir().expect("a temporary directory");
@@ -494,7 +494,7 @@ fn a_log_that_cannot_have_its_next_segment_waits_for_room() {
 }
 
 #[test]
-fn a_log_that_waits_for_room_can_be_closed() {
+fn a_log_that_waits_for_space_can_be_closed() {
     for threads in [false, true] {
         crate::wal::support::run(async {
             let directory = tempfile::tempdir().expect("a temporary directory");

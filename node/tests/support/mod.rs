@@ -126,7 +126,7 @@ impl Cluster {
         Self::start_on(nodes, adjust, |_| World::real().fs)
     }
 
-    /// The same, with a separate file system for each node.
+    /// Starts a cluster with a separate file system for each node.
     pub(crate) fn start_on(nodes: u64, adjust: impl Fn(&mut Config), disk: impl Fn(u64) -> Arc<dyn Fs>) -> Self {
         let mut cluster = Self::prepare_on(nodes, adjust, disk);
         for id in 1..=nodes {

@@ -51,7 +51,7 @@ fn entries_are_readable_at_once_and_durable_later() {
 }
 
 #[test]
-fn what_gathers_during_a_sync_is_flushed_together_and_told_in_order() {
+fn appends_during_a_sync_are_flushed_together_and_reported_in_order() {
     for threads in [false, true] {
         run(async {
             let directory = tempfile::tempdir().expect("a temporary directory");
@@ -109,7 +109,7 @@ fn the_committed_id_costs_no_sync_of_its_own() {
 }
 
 #[test]
-fn a_failed_sync_or_write_ends_the_node_and_fails_everyone() {
+fn a_failed_sync_or_write_stops_the_node_and_fails_all_callers() {
     for (threads, writes) in [(false, false), (true, false), (false, true), (true, true)] {
         run(async {
             let directory = tempfile::tempdir().expect("a temporary directory");
@@ -146,7 +146,7 @@ fn a_failed_sync_or_write_ends_the_node_and_fails_everyone() {
 }
 
 #[test]
-fn purged_segments_are_removed_and_what_they_said_is_not_forgotten() {
+fn purged_segments_are_removed_and_their_metadata_is_kept() {
     for threads in [false, true] {
         run(async {
             let directory = tempfile::tempdir().expect("a temporary directory");
@@ -252,7 +252,7 @@ fn a_reader_keeps_up_with_a_writer() {
 }
 
 #[test]
-fn a_committed_id_whose_entry_is_not_there_is_not_believed() {
+fn a_committed_id_without_its_entry_is_ignored() {
     run(async {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let (world, _) = world(&Disk::default(), false);

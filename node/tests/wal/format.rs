@@ -17,7 +17,7 @@ use millstream_node::world::{Random, World};
 use openraft::RaftLogReader;
 use openraft::storage::RaftLogStorage;
 
-/// The same salts in each run.
+/// Generates the same salts in each run.
 struct Salts(AtomicU64);
 
 impl Random for Salts {
@@ -110,7 +110,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn the_first_version_is_read_for_ever() {
+fn the_first_format_version_stays_readable() {
     run(async {
         let directory = tempfile::tempdir().expect("a temporary directory");
         copy(&fixture(), directory.path());
@@ -121,7 +121,7 @@ fn the_first_version_is_read_for_ever() {
 }
 
 #[test]
-fn the_fixture_has_everything_in_it() {
+fn the_fixture_covers_all_kinds_of_records() {
     let world = salted_world();
     let mut kinds = BTreeSet::new();
     let mut groups = BTreeSet::new();

@@ -304,7 +304,7 @@ async fn check(log: &mut LogStore, promises: &mut Promises, seed: u64) {
 }
 
 #[test]
-fn nothing_promised_is_lost_whenever_the_power_fails() {
+fn no_power_failure_loses_acknowledged_writes() {
     let seeds = std::env::var("POWER_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(300_u64);
     for seed in 0..seeds {
         run(async {

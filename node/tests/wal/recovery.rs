@@ -134,7 +134,7 @@ fn a_missing_or_emptied_file_is_refused() {
 }
 
 #[test]
-fn a_file_that_was_made_ready_is_no_part_of_the_log() {
+fn a_preallocated_file_is_not_part_of_the_log() {
     run(async {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let (_, after, _, all) = log_with_tail(&directory.path().join("wal")).await;
@@ -188,7 +188,7 @@ fn header(sequence: u64, salt: u64, size: u64) -> [u8; 64] {
 }
 
 #[test]
-fn a_payload_cannot_pass_for_a_batch() {
+fn a_payload_is_not_mistaken_for_a_batch() {
     run(async {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let (before, after, synced, _) = log_with_tail(&directory.path().join("wal")).await;

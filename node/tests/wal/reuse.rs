@@ -64,7 +64,7 @@ fn files_are_used_again_without_zeroing_and_few_are_kept() {
 }
 
 #[test]
-fn a_file_that_somebody_reads_is_not_used_again() {
+fn a_file_with_a_reader_is_not_reused() {
     run(async {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path().join("wal");
@@ -312,7 +312,7 @@ fn appends_wait_while_too_much_is_not_durable_and_votes_do_not() {
 /// One empty segment is valid if it is the last one. If there were two, the first would look like a segment that has
 /// lost its synced batches.
 #[test]
-fn a_segment_is_made_ready_only_behind_one_that_holds_a_synced_batch() {
+fn a_segment_is_preallocated_only_after_one_with_a_synced_batch() {
     for threads in [false, true] {
         run(async {
             let directory = tempfile::tempdir().expect("a temporary directory");

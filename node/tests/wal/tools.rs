@@ -68,7 +68,7 @@ fn a_closed_log_can_be_verified_and_dumped() {
 }
 
 #[test]
-fn nothing_verifies_as_an_empty_log() {
+fn an_empty_directory_verifies_as_an_empty_log() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let (world, _) = world(&Disk::default(), false);
     let verified = verify(&world, directory.path(), &mut |_| {}).expect("verifies");

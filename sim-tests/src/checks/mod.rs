@@ -44,7 +44,7 @@ pub struct Evidence {
     pub calls: Vec<Call>,
     /// Streams and groups after the drain.
     pub end: Ending,
-    /// The same, read again later, including once after a power loss of all nodes.
+    /// Further reads of everything, including one after a power loss of all nodes.
     pub later: Vec<Ending>,
     /// The nodes, after they had time to catch up.
     pub replicas: Vec<ReplicaEnd>,

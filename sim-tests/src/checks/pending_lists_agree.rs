@@ -158,7 +158,7 @@ mod tests {
         call("r", made, Action::CountPending { group: group() }, made + 1, outcome)
     }
 
-    /// The same call with another time of its response.
+    /// Returns `call` with its response at `moment`.
     fn until(moment: u64, mut call: Call) -> Call {
         call.response.iter_mut().for_each(|response| response.moment = moment);
         call

@@ -110,7 +110,7 @@ pub(super) fn config(setup: &SetupPlan, node_id: u64, name: &str, names: &[Strin
             scrub_bytes_per_second: setup.scrub_bytes_per_second,
             compare_interval: Duration::from_millis(setup.compare_ms),
         },
-        // Nobody else is in the simulated network.
+        // The simulated network has no untrusted hosts.
         security: Security { insecure: true, ..Security::default() },
     }
 }

@@ -80,7 +80,7 @@ fn a_failed_sync_leaves_pages_that_are_clean_and_lost() {
 }
 
 #[test]
-fn a_full_disk_has_room_again_later() {
+fn a_full_disk_accepts_writes_when_space_is_free_again() {
     let disk = disk(1);
     let file = durable_file(&disk, "/a", &[1; 100]);
     disk.inject(DiskFault::Full { bytes_left: 10 });

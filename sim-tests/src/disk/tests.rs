@@ -128,7 +128,7 @@ fn after_a_killed_process_unsynced_data_is_readable_but_not_durable() {
 }
 
 #[test]
-fn a_sync_in_the_next_life_makes_the_last_lifes_writes_durable() {
+fn a_sync_after_a_restart_makes_earlier_writes_durable() {
     for seed in 0..50 {
         let disk = disk(seed);
         write_new(&disk.mount(), "/a", b"written");
@@ -163,7 +163,7 @@ fn an_atomic_write_leaves_the_old_or_the_new_content() {
 }
 
 #[test]
-fn a_removal_may_come_undone() {
+fn a_power_loss_may_undo_an_unsynced_removal() {
     let (mut back, mut gone) = (0, 0);
     for seed in 0..50 {
         let disk = disk(seed);

@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_are_read_as_drawn() {
+    fn frames_are_read_as_documented() {
         // [1, [[1, 2], [300]], {1: "a"}]
         let membership = [0x83, 1, 0x82, 0x82, 1, 2, 0x81, 0x19, 0x01, 0x2c, 0xa1, 1, 0x61, b'a'];
         let frames = [

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_is_read_anew_is_looked_at_as_a_whole() {
+    fn a_log_that_is_read_again_is_checked_completely() {
         let mut cluster = Cluster::<LogMatching>::new(&[1, 2, 3]);
         cluster.append(1, 1, 1, "a");
         cluster.holds();

@@ -71,7 +71,7 @@ impl NodeSeen<'_> {
         self.log.has_purged(index) || self.checkpoint.is_some_and(|checkpoint| index <= checkpoint)
     }
 
-    /// The new entries of the log.
+    /// The new log entries.
     pub fn new_entries(&self) -> impl Iterator<Item = (u64, &Entry)> {
         let all = self.was_reread().then(|| self.log.entries());
         let new = self.changes.iter().filter_map(|change| match change {

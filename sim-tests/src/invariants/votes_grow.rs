@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_vote_does_not() {
+    fn an_earlier_vote_may_not_replace_a_later_one() {
         for (term, node, committed) in [(1, 3, true), (2, 1, true), (2, 2, false)] {
             let mut cluster = Cluster::<VotesGrow>::new(&[1, 2, 3]);
             cluster.vote(1, 2, 2, true);
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn a_power_loss_may_not_take_it() {
+    fn a_power_loss_may_not_remove_a_vote() {
         let mut cluster = Cluster::<VotesGrow>::new(&[1, 2, 3]);
         cluster.vote(1, 2, 2, true);
         cluster.holds();

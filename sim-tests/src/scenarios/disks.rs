@@ -92,7 +92,7 @@ fn sync_fails(cluster: &mut Cluster, leads: bool) -> Result<(), Failure> {
 }
 
 /// Disks are full except for a reserve. A node must refuse commands that add data, process others, and accept all again
-/// when there is room.
+/// when space is free.
 ///
 /// This found a node that stopped because its garbage collection treated a full disk as a failure of the store. It now
 /// waits for free space, as checkpoints do.
@@ -126,7 +126,7 @@ fn full(cluster: &mut Cluster, all: bool) -> Result<(), Failure> {
             require("no appends", cluster.tally().appended == appended, cluster)?;
         } else {
             cluster.run_for(secs(5))?;
-            // The other nodes have room. If the leader has none at all, another node takes over.
+            // The other nodes have free space. If the leader has none at all, another node takes over.
             work_goes_on(cluster)?;
         }
         cluster.phase("the disks have room again");
@@ -137,7 +137,7 @@ fn full(cluster: &mut Cluster, all: bool) -> Result<(), Failure> {
     repair_and_verify(cluster)
 }
 
-/// The leader is killed while the other disks are completely full, so the votes for the next one wait for room.
+/// The leader is killed while the other disks are completely full, so the votes for the next one wait for space.
 /// openraft's timer ticks meanwhile, five times per heartbeat. With the usual interval, this would take 35 minutes.
 ///
 /// This found nodes that hung until they were restarted: the ticks had filled the queue that openraft needs after it has

@@ -156,7 +156,7 @@ fn wiped_node_does_not_vote(cluster: &mut Cluster) -> Result<(), Failure> {
     repair_and_verify(cluster)
 }
 
-/// A learner and one voter have no room. The majority of the voters has, so writes must continue.
+/// A learner and one voter have full disks. The majority of the voters has free space, so writes must continue.
 fn learner_with_full_disk(cluster: &mut Cluster) -> Result<(), Failure> {
     boot(cluster)?;
     add(cluster, "n4", 4)?;

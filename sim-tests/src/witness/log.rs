@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use millstream_streams::Outcome;
 
-/// An entry of the log, as applied by the first node.
+/// A log entry, as applied by the first node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Applied {
     pub term: u64,
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_and_terms_are_looked_at() {
+    fn gaps_and_wrong_terms_are_detected() {
         let log = |entries: &[(u64, u64)]| {
             let mut log = Committed::default();
             for (index, term) in entries {

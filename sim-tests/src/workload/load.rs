@@ -44,17 +44,17 @@ pub struct Load {
     pub pause_max_ms: u64,
     /// Minimum idle time of claims, in milliseconds.
     pub idle_min_ms: u64,
-    /// One in so many entries is larger than an HTTP/2 frame. 0: none.
+    /// One of every N entries is larger than an HTTP/2 frame. 0: none.
     pub large_one_in: u64,
-    /// One in so many calls is abandoned before its response. 0: none.
+    /// One of every N calls is abandoned before its response. 0: none.
     pub leave_one_in: u64,
-    /// One in so many clients has a short deadline. 0: none.
+    /// One of every N clients has a short deadline. 0: none.
     pub hurry_one_in: u64,
     /// Duration of regular pauses of all clients, in milliseconds. 0: no pauses.
     pub rest_ms: u64,
     /// A ninth of the longest time that a group read blocks, in milliseconds.
     pub wait_unit_ms: u64,
-    /// One in so many clients uses RESP for every action that RESP supports. 0: none, and the nodes start no RESP
+    /// One of every N clients uses RESP for every action that RESP supports. 0: none, and the nodes start no RESP
     /// server.
     // The name in older plans.
     #[serde(alias = "door_one_in")]
@@ -132,8 +132,8 @@ impl Load {
         }
     }
 
-    /// In half of the plans, between a quarter and all of the clients use RESP, and up to two more send pipelines. `rng` is a separate stream, so that
-    /// other draws do not change.
+    /// In half of the plans, between a quarter and all of the clients use RESP, and up to two more send pipelines.
+    /// `rng` is a separate stream, so that other draws do not change.
     pub fn draw_resp(&mut self, rng: &mut Rng) {
         self.resp_one_in = if rng.one_in(2) { 0 } else { 1 + rng.below(4) };
         self.pipeliners = if self.resp_one_in == 0 { 0 } else { rng.fork("pipeliners").below(3) };

@@ -75,7 +75,7 @@ impl Workload {
         drain::read_on_request(&self).await
     }
 
-    /// The same workload for clients that know only one of the initial nodes.
+    /// Returns this workload for clients that know only one of the initial nodes.
     fn at(&self, number: u64) -> Self {
         let first = self.endpoints.iter().take(NODES_MIN);
         let endpoints = first.cycle().skip(number as usize).take(1).cloned().collect();

@@ -25,7 +25,7 @@ pub(crate) struct Promises {
     pub(crate) vote_asked: Option<Vote>,
     /// Terms of the acknowledged entries from index 1 on, including purged ones.
     pub(crate) terms: Vec<u64>,
-    /// The same after the operation in progress.
+    /// The terms after the operation in progress.
     pub(crate) terms_asked: Vec<u64>,
     /// Last acknowledged entry for which no truncation was requested.
     pub(crate) kept: u64,

@@ -132,7 +132,7 @@ fn is_whole_or_nothing(machine: &Machine, restored: bool, promised: &Promises) -
 }
 
 #[test]
-fn a_restore_that_is_stopped_anywhere_leaves_a_node_or_nothing() {
+fn an_interrupted_restore_leaves_a_complete_node_or_none() {
     let backup = backup();
     for (engine, is_there) in [(Engine::Memory, false), (Engine::Memory, true), (Engine::Redb, false)] {
         let whole = with_backup(engine, 0, &backup, is_there);

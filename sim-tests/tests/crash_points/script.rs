@@ -81,7 +81,7 @@ pub(crate) fn run<T>(work: impl Future<Output = T>) -> T {
     runtime.expect("a runtime").block_on(work)
 }
 
-/// Longer than any operation, except waiting for room on a full disk, which never ends.
+/// Longer than any operation, except waiting for space on a full disk, which never ends.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Fails after [`TIMEOUT`].

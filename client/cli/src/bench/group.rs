@@ -13,7 +13,7 @@ const START: GroupPosition = GroupPosition::After(EntryId::new(0, 0));
 
 /// Measures reads as a consumer of a group, each followed by the acknowledgement of its entries
 ///
-/// A call is both together. When the group has read the whole stream, it starts again.
+/// A read and its acknowledgement count as one call. When the group has read the whole stream, it starts again.
 #[derive(Args)]
 pub(crate) struct GroupBench {
     #[command(flatten)]

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_start_everywhere() {
+    fn range_starts_are_spread_over_the_stream() {
         let mut starts: Vec<u64> = (0..10).map(|number| spread(number, (100, 109))).collect();
         assert!(starts.windows(2).all(|pair| 1 < pair[0].abs_diff(pair[1])), "{starts:?}");
         starts.sort_unstable();

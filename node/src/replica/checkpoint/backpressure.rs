@@ -2,8 +2,8 @@
 //!
 //! If the log brought commands faster than the disk stores their effects, changed state would fill the memory. So the leader
 //! delays commands before it proposes them, where they can still be refused without effect. From half of the limit on, it admits
-//! fewer bytes per second the less room is left, so writes slow down and do not stop. Each class of sizes has its own queue, and
-//! the last part of the room is reserved for small commands.
+//! fewer bytes per second the less memory is left, so writes slow down and do not stop. Each class of sizes has its own
+//! queue, and the last part of the memory is reserved for small commands.
 //!
 //! A follower cannot refuse entries. It waits before it applies them while it is at the limit, and falls behind without delaying
 //! the other nodes.
@@ -18,7 +18,7 @@ use crate::replica::write::admission::{CLASSES, class_of};
 
 /// One part in this many of the limit is reserved for small commands.
 const RESERVED_SHARE: u64 = 8;
-/// At half of the limit, the admitted rate would fill the remaining room in this time. It falls with the square of the room.
+/// At half of the limit, the admitted rate would fill the headroom in this time. The rate falls with the square of the headroom.
 const FILL_TIME: Duration = Duration::from_millis(250);
 /// A delayed command checks the rate again after this time at most. Commands that need less than this much time pass together.
 const STEP: Duration = Duration::from_millis(5);
@@ -135,7 +135,7 @@ impl Backpressure {
         self.rate(class).is_some() || !self.queues[class].try_lock().is_ok_and(|debt| debt.since.is_none())
     }
 
-    /// Waits until the leader may propose a command of this size. Does not end while there is no room.
+    /// Waits until the leader may propose a command of this size. Does not return while the limit is reached.
     pub(crate) async fn throttle(&self, bytes: usize) {
         let class = class_of(bytes);
         let mut debt = self.queues[class].lock().await;

@@ -108,7 +108,8 @@ impl StoredBlocks {
     }
 
     /// Caches entries that a checkpoint has just stored, so that the newest stay in memory. Skips a block whose first
-    /// entries are not cached. Of many bodies, it skips the small ones that have no readers: they would displace all other blocks.
+    /// entries are not cached. Of many bodies, it skips the small ones that have no readers: they would displace all
+    /// other blocks.
     pub(crate) fn keep(&self, bodies: &[FrozenBody]) {
         let is_many = MANY_BODIES < bodies.len();
         for chunk in bodies.chunks(KEEP_CHUNK) {
@@ -150,7 +151,7 @@ pub(crate) fn read_body(store: &dyn StateStore, key: BlockKey, entries: u32) -> 
     walk_body(store, key, entries, |_, _| Ok(()))
 }
 
-/// The same, and passes each row to `each`, whose errors end the read.
+/// Reads the body of a block and passes each row to `each`. An error of `each` ends the read.
 pub(crate) fn walk_body(
     store: &dyn StateStore,
     key: BlockKey,

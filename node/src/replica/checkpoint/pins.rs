@@ -3,7 +3,7 @@
 //! A snapshot is copied from the newest checkpoint, so the next checkpoint waits until that is done. Readers do not
 //! wait for one another, and wait for a writer only while it writes.
 //!
-//! Most of a snapshot are block bodies. They are immutable, so checkpoints go on while they are copied. It is enough
+//! Most of a snapshot are block bodies. They are immutable, so checkpoints continue while they are copied. It is enough
 //! that none is deleted meanwhile: a task that copies bodies pins them.
 
 use std::sync::Arc;
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bodies_are_held_while_anybody_holds_them_and_checkpoints_go_on() {
+    async fn pinned_bodies_are_kept_while_checkpoints_continue() {
         let pins = Arc::new(Pins::default());
         assert!(!pins.bodies_held());
         let pin = pins.pin().await;

@@ -32,7 +32,7 @@ const STILL_MAX: Duration = Duration::from_secs(10);
 /// Time between two checkpoints of a node that is short of disk space: 1 s.
 const SHORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The reserve divided by this: with as many bytes of changed state, such a node writes a checkpoint earlier.
+/// A node with little free space writes a checkpoint as soon as its changed state reaches 1/16 of the reserve.
 const SHORT_SHARE: u64 = 16;
 
 /// Writes checkpoints and purges the log behind them while the replica runs.
@@ -81,7 +81,7 @@ pub(crate) fn schedule_checkpoints(replica: &Replica) {
     });
 }
 
-/// Whether openraft does not know the newest checkpoint yet.
+/// Whether the newest checkpoint still has to be reported to openraft.
 fn is_checkpoint_unknown_to_raft(shared: &Shared, raft: &Raft) -> bool {
     let known = raft.metrics().borrow_watched().snapshot.as_ref().map(|id| id.index);
     known < shared.checkpoint().and_then(|meta| meta.last_log_id).map(|id| id.index)
@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nodes_of_a_cluster_are_far_apart() {
+    fn nodes_have_different_checkpoint_intervals() {
         for first in [1, 4, 100] {
             let mut bounds: Vec<_> = (first..first + 3).map(|id| staggered(1_000, id)).collect();
             assert!(bounds.iter().all(|bound| (750..=1_250).contains(bound)), "{bounds:?}");

@@ -26,7 +26,7 @@ use crate::world::spawn;
 
 /// Obsolete bodies that are listed in one row of garbage.
 const BODIES_PER_ROW: usize = 4_096;
-/// The reserve divided by this is left to the log while a checkpoint is written, unless a segment is smaller.
+/// A checkpoint leaves free space for the log: one segment or 1/8 of the reserve, whichever is smaller.
 const LOG_SHARE: u64 = 8;
 /// Streams that are frozen under one hold of the state's lock.
 const FREEZE_CHUNK: usize = 128;
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_checkpoint_goes_on_when_its_caller_goes_away() {
+    async fn a_checkpoint_continues_when_its_caller_is_cancelled() {
         let node = SingleNode::start().await;
         let shared = node.shared();
         for polls in 1..=4 {
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn bodies_that_somebody_holds_are_listed_and_not_deleted() {
+    fn pinned_bodies_are_listed_and_not_deleted() {
         let covers = SnapshotMeta::default();
         let few: Vec<_> = (1..=10).map(body).collect();
         assert_eq!(deletions(&batch(few.clone(), &covers, 10, false)), (10, 0));

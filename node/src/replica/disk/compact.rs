@@ -24,7 +24,7 @@ use crate::world::{is_disk_full, spawn};
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Time before another attempt after the copy did not fit.
 const PAUSE: Duration = Duration::from_secs(30);
-/// The reserve divided by this is the smallest gain that is worth a copy.
+/// The store is compacted only if that frees at least 1/16 of the reserve.
 const GAIN_SHARE: u64 = 16;
 /// Bytes of rows copied in one commit: 4 MiB. Each commit syncs.
 const BATCH_BYTES: usize = 4 << 20;

@@ -24,7 +24,7 @@ use crate::world::spawn;
 
 /// Time between two checks of the disks.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The same while little is free.
+/// The interval while the free space is near a threshold.
 const INTERVAL_NEAR: Duration = Duration::from_millis(100);
 
 /// The voters without free space, as far as this node knows.

@@ -21,10 +21,10 @@ use crate::types::NodeId;
 
 /// From this many times the reserve on, a node is not near any mark.
 const NEAR_FACTOR: u64 = 4;
-/// The reserve divided by this is the free space below which a node is full.
+/// A node is full when less than 1/4 of the reserve is free.
 const FULL_SHARE: u64 = 4;
-/// The reserve divided by this must be free for a full node to take what its leader accepted before that one was full,
-/// too.
+/// A full node still takes the entries that its leader accepted before the leader became full, as long as 1/N of the
+/// reserve is free.
 const LAST_SHARE: u64 = 16;
 /// Once below a mark, a node is above it again only with this share of the reserve more: it would cross it back and
 /// forth otherwise.
@@ -213,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_are_left_later_than_entered() {
+    fn free_space_thresholds_have_hysteresis() {
         let free_space = FreeSpace::new(800);
         for (free, level) in [
             (800, Level::Enough),

@@ -48,7 +48,7 @@ pub(crate) fn watch_disk(replica: &Replica) {
             let hangs = HANGS_AFTER <= stalled;
             replica.inner.shared.disk_hangs.store(hangs, Ordering::Relaxed);
             if hangs {
-                tracing::warn!(seconds = stalled.as_secs(), "the disk does not finish a write");
+                tracing::warn!(seconds = stalled.as_secs(), "a write to the disk does not complete");
                 transfer::hand_over(&replica).await;
             }
         }

@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_majority_nobody_is_wrong() {
+    fn without_a_majority_no_replica_is_blamed() {
         let both = BTreeSet::from([1, 2]);
         for voters in [2, 3, 4] {
             let verdict = judged(voters, [(1, vec![at(1024, 5)]), (2, vec![at(1024, 6)])]);

@@ -32,7 +32,7 @@ struct Memory {
 pub struct Comparison {
     /// The newest log index at which all replicas that answered had the same state; 0 if there is none yet.
     pub equal_index: u64,
-    /// A difference for which no majority says who is right, in a sentence; `None` if the last comparison found none.
+    /// Describes a difference between states that no majority resolves; `None` if the last comparison found none.
     pub disputed: Option<String>,
 }
 

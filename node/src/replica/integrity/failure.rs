@@ -77,7 +77,7 @@ impl NodeFailure {
         }
     }
 
-    /// An entry of the log could not be applied. If a block was missing or did not verify, the store is corrupt.
+    /// A log entry could not be applied. If a block was missing or did not verify, the store is corrupt.
     pub(crate) fn apply_failed(&self, error: &ApplyError) {
         match error {
             ApplyError::Block(error) => self.mark_corrupt(&error.to_string()),

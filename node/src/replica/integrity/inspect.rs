@@ -48,7 +48,7 @@ pub(crate) struct BlocksFound {
     pub(crate) bytes: u64,
     /// Bodies that the index does not name: garbage that is not collected yet.
     pub(crate) unnamed: u64,
-    /// One sentence for each problem.
+    /// One message for each problem.
     pub(crate) damage: Vec<String>,
 }
 

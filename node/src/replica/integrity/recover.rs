@@ -50,7 +50,7 @@ pub(crate) async fn recover(
 /// between the two for a damaged log. Returns whether the log was emptied.
 async fn drop_uncommitted(log: &LogStore, applied: Option<&LogId>) -> std::io::Result<bool> {
     let Some(applied) = applied.filter(|applied| log.contradicts(applied)) else { return Ok(false) };
-    tracing::warn!(%applied, "dropping entries of the log that were never committed");
+    tracing::warn!(%applied, "dropping log entries that were never committed");
     let mut log = log.clone();
     let purged = log.purged();
     log.truncate_after(purged).await?;

@@ -2,7 +2,7 @@
 //!
 //! Each call describes the desired result, so it can be repeated. Only one change is made at a time: a lock separates
 //! the calls of this node, and openraft rejects a change while that of a former leader is not complete. A change of
-//! voters takes two entries of the log; if its caller ends in between, [`complete_change`] writes the second.
+//! voters takes two log entries; if its caller ends in between, [`complete_change`] writes the second.
 //!
 //! Ids are never reused. A registered node that is not a member was removed. A node that is removed before it has
 //! registered is registered for it, so that its id is known.

@@ -91,7 +91,7 @@ pub(crate) fn join_cluster(replica: &Replica) {
     }
 }
 
-/// Stops this node if its id was used before: when it chose the id, perhaps nobody answered.
+/// Stops this node if its id was used before: the other members may have been unreachable when it chose the id.
 async fn check_id(replica: Replica) {
     let shared = &replica.inner.shared;
     let Identity { node_id, incarnation, .. } = shared.data_dir.identity();

@@ -6,7 +6,8 @@
 //!
 //! The leader first asks just enough voters for a majority: see [`confirmation`]. If they do not
 //! answer soon, openraft sends heartbeats to all. Its confirmation alone is not sufficient: the read also waits
-//! for [`Acknowledgements`](crate::replica::leader::acknowledgements::Acknowledgements) of requests that were sent after it began.
+//! for [`Acknowledgements`](crate::replica::leader::acknowledgements::Acknowledgements) of requests that were sent
+//! after it began.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! A voter confirms a read if its last vote, at some time after the read began, is for this leader. A later leader needs
 //! the vote of one node in every majority, so none was elected before the read began. The leader asks only as many voters
 //! as a majority needs, and they answer without openraft. A follower that asks for the read index includes its own vote,
-//! so with three voters the leader need not ask anybody.
+//! so with three voters the leader need not ask another node.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;

@@ -30,7 +30,7 @@ const ID_TIMEOUT: Duration = Duration::from_secs(1);
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// Fetches the newest state of another member into a new generation of the store, makes it the current one, and returns
-/// the store. The state has applied at least `least_index`. Continues an interrupted transfer. An error is a sentence
+/// the store. The state has applied at least `least_index`. Continues an interrupted transfer. An error is a message
 /// for the operator.
 pub(crate) async fn fetch(
     world: &World,

@@ -41,7 +41,7 @@ pub(crate) fn restore_state(store: &dyn StateStore) -> Result<State, RestoreErro
     State::restore(stored)
 }
 
-/// The error of [`restore_state`] as a sentence.
+/// Converts an error of [`restore_state`] to a message for the operator.
 pub(crate) fn why_not_restored(error: RestoreError<StoreError>) -> String {
     match error {
         RestoreError::Source(error) => error.to_string(),

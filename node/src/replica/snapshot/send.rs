@@ -1,7 +1,7 @@
 //! Sending snapshots: copies the newest checkpoint to a file.
 //!
 //! All rows but block bodies are copied under a short pin, which delays only checkpoints. The bodies, which are most of
-//! the data and never change, are copied afterwards while checkpoints go on; they are only held. All senders share the
+//! the data and never change, are copied afterwards while checkpoints continue; they are only held. All senders share the
 //! file, and it is kept for a while so that an interrupted transfer can continue.
 
 use std::any::Any;
@@ -32,7 +32,7 @@ use crate::world::{File, OpenMode, World};
 /// send it.
 const KEPT: Duration = Duration::from_secs(60);
 
-/// The free space divided by this may be used for a snapshot although it belongs to the reserve. Otherwise a node with
+/// A snapshot may use 1/N of the free space although that space belongs to the reserve. Otherwise a node with
 /// little free space could not send or receive even a state from which nearly everything was deleted.
 const SMALL_SHARE: u64 = 16;
 
@@ -82,7 +82,7 @@ impl Drop for Spool {
 /// A copy of a checkpoint.
 pub(crate) struct CheckpointCopy {
     pub(crate) meta: SnapshotMeta,
-    /// Identifies these bytes: an interrupted transfer continues only with the same.
+    /// Identifies these bytes: an interrupted transfer continues only with the same bytes.
     id: u64,
     _spool: Spool,
     file: Arc<dyn File>,
@@ -483,7 +483,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn damage_found_by_copying_stops_the_node_and_nobody_gets_a_copy() {
+    async fn damage_found_by_copying_stops_the_node_and_no_snapshot_is_sent() {
         let node = SingleNode::start().await;
         let (shared, calls) = (node.shared(), node.replica.calls());
         node.append("orders", 10).await;

@@ -19,11 +19,11 @@ use crate::world::spawn;
 
 /// The longest wait for the batch before. With slower disks or networks, several batches are in progress.
 const DELAY_MAX: Duration = Duration::from_millis(1);
-/// A batch with so many proposals, or bytes, does not wait: the leader can read further requests while it is being committed.
+/// A batch that reaches one of these sizes does not wait: the leader can read further requests while it is being committed.
 const FULL_PROPOSALS: usize = 128;
 const FULL_BYTES: usize = 32 << 10;
-/// A batch is complete if no proposal arrives while its task yields so often: the runtime first polls the sockets, then runs
-/// their connections, and then the task that batches their commands.
+/// A batch is complete if no proposal arrives during this number of yields of its task: the runtime first polls the
+/// sockets, then runs their connections, and then the task that batches their commands.
 const IDLE_YIELDS: u32 = 3;
 
 /// The log id and the outcome of a proposal, or why openraft has none.

@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_across_groups_is_read_after_a_reopen() {
+    fn writes_across_page_groups_survive_a_reopen() {
         let (_directory, below, file) = file();
         file.set_len(3 * GROUP_PAGES * PAGE_BYTES).expect("grows");
         file.write(0, &[7; 320]).expect("writes");
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_in_anothers_place_is_noticed() {
+    fn a_misplaced_page_is_detected() {
         let (_directory, below, file) = file();
         file.set_len(10 * PAGE_BYTES).expect("grows");
         file.write(5 * PAGE_BYTES, &pages(1, 3)).expect("writes");
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_off_comes_back_as_zeros() {
+    fn a_truncated_range_reads_as_zeros_after_growth() {
         let (_directory, below, file) = file();
         file.set_len(2 * GROUP_PAGES * PAGE_BYTES).expect("grows");
         for page in [3, 9, GROUP_PAGES + 3] {

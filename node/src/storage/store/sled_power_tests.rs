@@ -181,7 +181,7 @@ fn a_power_failure_at_any_sync_loses_nothing() {
 }
 
 #[test]
-fn with_that_of_the_c_library_a_power_failure_loses_acknowledged_rows() {
+fn with_the_sync_function_of_libc_a_power_failure_loses_acknowledged_rows() {
     let (lost, images) = lost_images(false);
     assert!(0 < lost, "none of {images} images");
 }

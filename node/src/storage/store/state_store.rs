@@ -46,7 +46,7 @@ pub struct Verified {
     pub rows: u64,
     /// Bytes of their keys and values.
     pub bytes: u64,
-    /// One sentence for each damaged row or pack, at most [`DAMAGED_MAX`].
+    /// One message for each damaged row or pack, at most [`DAMAGED_MAX`].
     pub damaged: Vec<String>,
     /// Where the next step starts. `None` at the end.
     pub next: Option<Vec<u8>>,

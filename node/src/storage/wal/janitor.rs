@@ -53,7 +53,7 @@ impl State {
     }
 }
 
-/// The work of the janitor, and the calls of the flusher.
+/// The state that the flusher shares with the janitor: files to prepare and to remove.
 pub(super) struct Housekeeping {
     world: World,
     directory: PathBuf,

@@ -9,9 +9,9 @@
 //! # Format
 //! All numbers are little-endian. A *segment* is a file `<sequence, 16 hex digits>.wal` of fixed size. It is written in
 //! full and synced, with its name, before it is used, so the sync of a batch has no metadata to write; only while batches
-//! are large, a new file is allocated instead. A new segment is either a new file full of zeros or the file of a purged segment: that one is renamed to `<sequence>.spare` when it
-//! is purged, and gets a new header and a new name when it is needed. So the bytes after the last batch can have any
-//! content.
+//! are large, a new file is allocated instead. A new segment is either a new file full of zeros or the file of a purged
+//! segment: that one is renamed to `<sequence>.spare` when it is purged, and gets a new header and a new name when it
+//! is needed. So the bytes after the last batch can have any content.
 //!
 //! ```text
 //! segment   0 magic u64            batch    0 magic u32           frame    0 length u32, of the payload

@@ -47,7 +47,7 @@ impl Wal {
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// The log of one Raft group. Empty if nothing was written for the Raft group.
+    /// The log of one Raft group. Empty if nothing was written for it.
     pub fn group(&self, group: u32) -> LogStore {
         let mut groups = self.shared.groups.lock();
         let log =

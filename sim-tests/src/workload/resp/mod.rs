@@ -77,7 +77,7 @@ impl RespClient {
         outcome.unwrap_or_else(|| commands::invalid("no outcome"))
     }
 
-    /// The same for several actions, which are sent as a pipeline. Returns an outcome for each.
+    /// Sends several actions as a pipeline. Returns an outcome for each.
     pub(super) async fn perform_all(&mut self, actions: &[Action]) -> Vec<Outcome> {
         if self.rng.one_in(MOVE_ONE_IN) {
             self.next_node();
