@@ -89,7 +89,7 @@ pub enum Life {
     /// The process does not run. The machine refuses connections and keeps unsynced writes.
     Dead,
     /// The machine has no power. It does not respond, and unsynced writes may be lost.
-    Dark,
+    PoweredOff,
 }
 
 /// Nodes, clients and the network between them.

@@ -112,7 +112,7 @@ impl Nemesis {
         let all = cluster.nodes();
         for node in all.iter().filter(|node| !core.contains(node)) {
             if dark {
-                self.core.lives.insert(node.clone(), Life::Dark);
+                self.core.lives.insert(node.clone(), Life::PoweredOff);
             } else {
                 self.core.isolate(node, &all, true, true);
             }
@@ -166,7 +166,7 @@ impl Nemesis {
             Action::PowerCut { while_writing: true, .. } => waits_until = Some(now + WRITING_SOON),
             Action::PowerCut { .. } => {
                 count_power_cut(cluster, nodes.len());
-                effect.end_lives(&nodes, Life::Dark);
+                effect.end_lives(&nodes, Life::PoweredOff);
             }
             Action::CrashAtStep { step, names: 0, .. } => {
                 nodes.iter().for_each(|node| cluster.disk(node).crash_at((*step).max(1)))
@@ -279,12 +279,12 @@ impl UnderWay {
                     cluster.marks().mark("power_cut_while_writing");
                 }
                 count_power_cut(cluster, self.nodes.len());
-                self.effect.end_lives(&self.nodes, Life::Dark);
+                self.effect.end_lives(&self.nodes, Life::PoweredOff);
                 changed = true;
             }
         }
         if let Action::CrashAtStep { power, .. } = &self.action {
-            let life = if *power { Life::Dark } else { Life::Dead };
+            let life = if *power { Life::PoweredOff } else { Life::Dead };
             for node in &self.nodes {
                 if cluster.disk(node).has_crashed() && !self.effect.lives.contains_key(node) {
                     cluster.nemesis(format_args!("{node} crashes at the step of its disk"));

@@ -288,7 +288,7 @@ impl<'a> Run<'a> {
         self.cluster.phase("all nodes lose their power at one instant, and start from their disks");
         let start = self.cluster.elapsed();
         let lives = |life| self.cluster.nodes().into_iter().map(|node| (node, life)).collect();
-        let (off, on) = (lives(Life::Dark), lives(Life::Runs));
+        let (off, on) = (lives(Life::PoweredOff), lives(Life::Runs));
         self.cluster.set_lives(&off)?;
         self.cluster.run_for(POWER_CUT)?;
         self.cluster.set_lives(&on)?;

@@ -62,7 +62,7 @@ impl Cluster {
         let changed: Vec<_> = lives.iter().filter(|(name, life)| self.node(name).life != **life).collect();
         for (name, life) in &changed {
             self.nemesis(format_args!("{name} from now on: {life:?}"));
-            self.faults.set_power(name, **life != Life::Dark);
+            self.faults.set_power(name, **life != Life::PoweredOff);
             // Without power a machine does not refuse connections. A starting node refuses them until it listens.
             self.faults.set_running(name, **life == Life::Runs);
         }
@@ -73,12 +73,12 @@ impl Cluster {
             let before = std::mem::replace(&mut node.life, *life);
             match life {
                 Life::Runs => self.guarded(|sim| sim.bounce(name.as_str()))?,
-                Life::Dead if before == Life::Dark => {}
+                Life::Dead if before == Life::PoweredOff => {}
                 Life::Dead => {
                     node.disk.kill_process();
                     self.end_process(name)?;
                 }
-                Life::Dark => {
+                Life::PoweredOff => {
                     node.disk.power_loss();
                     self.end_process(name)?;
                 }

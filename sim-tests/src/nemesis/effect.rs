@@ -255,12 +255,12 @@ mod tests {
     #[test]
     fn a_power_cut_takes_precedence() {
         let mut one = Effect::default();
-        one.end_life("n1", Life::Dark);
+        one.end_life("n1", Life::PoweredOff);
         let mut other = Effect::default();
         other.end_life("n1", Life::Dead);
         other.add(&one);
-        assert_eq!(other.lives["n1"], Life::Dark);
+        assert_eq!(other.lives["n1"], Life::PoweredOff);
         one.end_life("n1", Life::Dead);
-        assert_eq!(one.lives["n1"], Life::Dark);
+        assert_eq!(one.lives["n1"], Life::PoweredOff);
     }
 }

@@ -80,7 +80,7 @@ fn sync_fails(cluster: &mut Cluster, leads: bool) -> Result<(), Failure> {
         let stopped = cluster.take_stopped();
         ended += stopped.len();
         if !stopped.is_empty() {
-            let life = if cluster.rng.one_in(2) { Life::Dark } else { Life::Dead };
+            let life = if cluster.rng.one_in(2) { Life::PoweredOff } else { Life::Dead };
             cycle(cluster, &[&node], life, secs(3))?;
         }
         cluster.run_for(secs(4))?;
@@ -199,7 +199,7 @@ fn power_loss_during_checkpoints(cluster: &mut Cluster) -> Result<(), Failure> {
         let came = steps_until(cluster, secs(20), crashed)?;
         require("an interrupted checkpoint", came, cluster)?;
         cluster.phase("all nodes lose their power during a checkpoint");
-        cycle(cluster, &all, Life::Dark, secs(2))?;
+        cycle(cluster, &all, Life::PoweredOff, secs(2))?;
         all.iter().for_each(|node| cluster.disk(node).cancel_crash());
         all.iter().for_each(|node| cluster.disk(node).clear_faults());
         a_leader(cluster)?;
@@ -218,7 +218,7 @@ fn crash_before_directory_sync(cluster: &mut Cluster) -> Result<(), Failure> {
         let node = if round % 2 == 0 { leader } else { any_other(cluster, &leader) };
         let nth = 1 + cluster.rng.below(3);
         cluster.disk(&node).crash_in(area, Some(Step::Rename), nth);
-        let came = until_crash(cluster, &node, Life::Dark, secs(60))?;
+        let came = until_crash(cluster, &node, Life::PoweredOff, secs(60))?;
         require(&format!("a crash after a rename in {area:?}"), came, cluster)?;
         let powered_off = cluster.rng.duration(ms(50), secs(2));
         cluster.run_for(powered_off)?;
@@ -291,7 +291,7 @@ fn power_cuts_under_redb(cluster: &mut Cluster) -> Result<(), Failure> {
             let came = steps_until(cluster, secs(20), crashed)?;
             require("an interrupted transaction", came, cluster)?;
         }
-        cycle(cluster, &all, Life::Dark, secs(2))?;
+        cycle(cluster, &all, Life::PoweredOff, secs(2))?;
         all.iter().for_each(|node| cluster.disk(node).cancel_crash());
         all.iter().for_each(|node| cluster.disk(node).clear_faults());
         a_leader(cluster)?;

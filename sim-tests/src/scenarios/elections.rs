@@ -37,7 +37,7 @@ fn vote_granted_then_power_loss(cluster: &mut Cluster) -> Result<(), Failure> {
         require("a durable vote for another node", voter.is_some(), cluster)?;
         let voter = voter.into_iter().collect::<Vec<_>>();
         cluster.phase("the voter loses power, and returns together with the old leader");
-        set(cluster, &voter, Life::Dark)?;
+        set(cluster, &voter, Life::PoweredOff)?;
         let powered_off = cluster.rng.duration(ms(5), ms(1_500));
         cluster.run_for(powered_off)?;
         heal(cluster);

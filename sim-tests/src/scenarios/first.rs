@@ -40,7 +40,7 @@ fn leader_isolated_then_power_cut(cluster: &mut Cluster) -> Result<(), Failure> 
     let leader = a_leader(cluster)?;
     let leader = [leader];
     cluster.run_until_writing(&leader, 1)?;
-    set(cluster, &leader, Life::Dark)?;
+    set(cluster, &leader, Life::PoweredOff)?;
     cluster.run_for(secs(8))?;
     work_goes_on(cluster)?;
 
@@ -52,7 +52,7 @@ fn leader_isolated_then_power_cut(cluster: &mut Cluster) -> Result<(), Failure> 
     cluster.phase("all nodes lose power at the same time, and start again");
     let all = cluster.nodes();
     cluster.run_until_writing(&all, 2)?;
-    set(cluster, &all, Life::Dark)?;
+    set(cluster, &all, Life::PoweredOff)?;
     let powered_off = cluster.rng.duration(secs(1), secs(4));
     cluster.run_for(powered_off)?;
     set(cluster, &all, Life::Runs)?;

@@ -69,7 +69,7 @@ fn learner_away_while_purged(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.phase("one of the initial voters loses power");
     let leader = a_leader(cluster)?;
     let gone = others(cluster, &[&leader, node]).into_iter().take(1).collect::<Vec<_>>();
-    set(cluster, &gone, Life::Dark)?;
+    set(cluster, &gone, Life::PoweredOff)?;
     cluster.run_for(secs(3))?;
     work_goes_on(cluster)?;
     repair_and_verify(cluster)

@@ -53,7 +53,7 @@ fn failures_while_a_follower_lags(cluster: &mut Cluster) -> Result<(), Failure> 
     }
     cluster.phase("the leader loses power while only one follower has its last entries");
     let leader = pausing_leader(cluster)?;
-    set(cluster, &[&leader], Life::Dark)?;
+    set(cluster, &[&leader], Life::PoweredOff)?;
     other_leader(cluster, &leader)?;
     work_goes_on(cluster)?;
     require("commands of several clients in one entry", 0 < marks(cluster, "commands_batched"), cluster)?;

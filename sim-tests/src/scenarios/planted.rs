@@ -88,7 +88,7 @@ fn votes_wait_for_slow_disks(cluster: &mut Cluster) -> Result<(), Failure> {
         let other_leads = |cluster: &Cluster| cluster.leader().is_some_and(|it| it != slow && it != leader);
         if steps_until(cluster, secs(6), other_leads)? {
             elected += 1;
-            set(cluster, &[&slow], Life::Dark)?;
+            set(cluster, &[&slow], Life::PoweredOff)?;
             cluster.run_for(ms(200))?;
         }
         cluster.disk(&slow).clear_faults();
@@ -245,7 +245,7 @@ fn displaced_entry_comes_back(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.run_for(ms(15))?;
         set(cluster, &[&old], Life::Dead)?;
         cluster.run_for(ms(100))?;
-        set(cluster, &[&old], Life::Dark)?;
+        set(cluster, &[&old], Life::PoweredOff)?;
         cluster.disk(&old).clear_faults();
         cluster.run_for(ms(300))?;
         cluster.phase("the old leader and the third make a majority");
@@ -272,7 +272,7 @@ fn torn_batches(cluster: &mut Cluster) -> Result<(), Failure> {
     let before = torn(cluster);
     for _ in 0..10 {
         cluster.run_until_writing(&all, 2)?;
-        cycle(cluster, &all, Life::Dark, ms(500))?;
+        cycle(cluster, &all, Life::PoweredOff, ms(500))?;
         a_leader(cluster)?;
         let works = cluster.rng.duration(ms(300), ms(1_500));
         cluster.run_for(works)?;

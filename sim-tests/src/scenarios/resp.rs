@@ -202,7 +202,7 @@ fn follower_isolated_then_power_loss(cluster: &mut Cluster) -> Result<(), Failur
         let stay = cluster.rng.duration(ms(600), secs(3));
         cluster.run_for(stay)?;
         let down = noted(cluster, "resp_clusterdown");
-        set(cluster, &[&follower], Life::Dark)?;
+        set(cluster, &[&follower], Life::PoweredOff)?;
         heal(cluster);
         cluster.run_for(secs(6))?;
         set(cluster, &[&follower], Life::Runs)?;
@@ -215,7 +215,7 @@ fn follower_isolated_then_power_loss(cluster: &mut Cluster) -> Result<(), Failur
         cut_from_nodes(cluster, &follower);
         cluster.run_for(secs(9))?;
         refused += noted(cluster, "resp_clusterdown") - down;
-        cycle(cluster, &[follower], Life::Dark, secs(2))?;
+        cycle(cluster, &[follower], Life::PoweredOff, secs(2))?;
         heal(cluster);
         cluster.run_for(secs(3))?;
         work_goes_on(cluster)?;

@@ -67,7 +67,7 @@ fn install_interrupted(cluster: &mut Cluster) -> Result<(), Failure> {
         let step = 1 + round * steps / ROUNDS + cluster.rng.below(steps / ROUNDS + 1);
         cluster.phase(&format!("the install of a snapshot is interrupted before step {step} of about {steps}"));
         cluster.disk(&node).crash_at(step);
-        let life = if round % 2 == 0 { Life::Dark } else { Life::Dead };
+        let life = if round % 2 == 0 { Life::PoweredOff } else { Life::Dead };
         let came = until_crash(cluster, &node, life, secs(10))?;
         interrupted += u64::from(came && mark(cluster, &node, "snapshot_installed") == before);
         let down = cluster.rng.duration(ms(50), ms(800));
@@ -111,7 +111,7 @@ fn purged_past_a_follower(cluster: &mut Cluster) -> Result<(), Failure> {
     let leader = boot(cluster)?;
     let node = any_other(cluster, &leader);
     for _ in 0..3 {
-        set(cluster, &[&node], Life::Dark)?;
+        set(cluster, &[&node], Life::PoweredOff)?;
         until_purged_past(cluster, &node)?;
         let before = mark(cluster, &node, "snapshot_installed");
         set(cluster, &[&node], Life::Runs)?;
@@ -120,7 +120,7 @@ fn purged_past_a_follower(cluster: &mut Cluster) -> Result<(), Failure> {
         for _ in 0..more {
             cluster.step()?;
         }
-        cycle(cluster, &[&node], Life::Dark, secs(1))?;
+        cycle(cluster, &[&node], Life::PoweredOff, secs(1))?;
         work_goes_on(cluster)?;
     }
     repair_and_verify(cluster)
@@ -141,7 +141,7 @@ fn backup_during_faults(cluster: &mut Cluster) -> Result<(), Failure> {
         let follower = any_other(cluster, &leader);
         match round % 3 {
             0 => cycle(cluster, &[leader], Life::Dead, secs(1))?,
-            1 => cycle(cluster, &[follower], Life::Dark, secs(2))?,
+            1 => cycle(cluster, &[follower], Life::PoweredOff, secs(2))?,
             _ => isolate(cluster, &leader),
         }
         cluster.run_for(secs(3))?;

@@ -57,7 +57,7 @@ fn truncation_then_power_loss(cluster: &mut Cluster) -> Result<(), Failure> {
         }
         cluster.phase("power is lost");
         let powered_off = if round % 2 == 0 { vec![old] } else { cluster.nodes() };
-        cycle(cluster, &powered_off, Life::Dark, secs(3))?;
+        cycle(cluster, &powered_off, Life::PoweredOff, secs(3))?;
         a_leader(cluster)?;
         cluster.run_for(secs(2))?;
         work_goes_on(cluster)?;

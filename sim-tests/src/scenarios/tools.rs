@@ -263,7 +263,7 @@ pub(super) fn repair_and_verify(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.all_serve(&undamaged)?;
     cluster.phase("all nodes lose their power at one instant, and start from their disks");
     let running: Vec<_> = cluster.machines().into_iter().filter(|node| cluster.life(node) == Life::Runs).collect();
-    set(cluster, &running, Life::Dark)?;
+    set(cluster, &running, Life::PoweredOff)?;
     cluster.run_for(ms(500))?;
     set(cluster, &running, Life::Runs)?;
     cluster.run_until("one leader, and all agree on it and on the members", RECOVERY, |c| c.agree(&undamaged))?;
