@@ -18,8 +18,22 @@ const LAYERS: [&[&str]; 9] = [
     &["main", "lib"],
 ];
 
+/// Modules of the state machine by layer, the lowest first.
+const CORE_LAYERS: [&[&str]; 10] = [
+    &["limits", "mutants"],
+    &["types"],
+    &["encoding"],
+    &["stream", "cluster", "timers"],
+    &["keyspace"],
+    &["state"],
+    &["queries"],
+    &["commands"],
+    &["redis"],
+    &["lib"],
+];
+
 /// The sources in which no two files import each other.
-const WITHOUT_CYCLES: [&str; 1] = ["src"];
+const WITHOUT_CYCLES: [&str; 2] = ["src", "streams/src"];
 
 /// Libraries and the only modules that may use them.
 const WRAPPERS: [(&str, &[&str]); 4] = [
@@ -406,8 +420,8 @@ fn files() -> Vec<(String, File)> {
     paths.iter().map(|path| (top(path), File::read(path, true))).collect()
 }
 
-fn layer(module: &str) -> usize {
-    LAYERS.iter().position(|layer| layer.contains(&module)).unwrap_or_else(|| panic!("`{module}` is in no layer"))
+fn layer(layers: &[&[&str]], module: &str) -> usize {
+    layers.iter().position(|layer| layer.contains(&module)).unwrap_or_else(|| panic!("`{module}` is in no layer"))
 }
 
 /// Every path in a file: imports, and others.
@@ -420,8 +434,20 @@ fn modules_import_only_from_lower_layers() {
     for (module, file) in files() {
         for path in paths(&file).filter(|path| path[0] == "crate") {
             let Some(name) = path.get(1) else { continue };
-            let allowed = *name == module || layer(name) < layer(&module);
+            let allowed = *name == module || layer(&LAYERS, name) < layer(&LAYERS, &module);
             assert!(allowed, "{} imports from `{name}`, which is not below `{module}`", file.path.display());
+        }
+    }
+}
+
+/// Unit tests are exempt, because they drive a part of the state through commands.
+#[test]
+fn the_state_machine_imports_only_from_lower_layers() {
+    let core = Crate::read("streams/src");
+    for (module, file) in core.0.iter().filter(|(module, _)| !module.is_empty()) {
+        for path in paths(file).filter_map(|path| core.absolute(module, path)).filter(|path| path[0] != "mutant") {
+            let allowed = path[0] == module[0] || layer(&CORE_LAYERS, &path[0]) < layer(&CORE_LAYERS, &module[0]);
+            assert!(allowed, "{} imports from `{}`, which is not below `{}`", file.name(), path[0], module[0]);
         }
     }
 }

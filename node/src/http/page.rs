@@ -124,7 +124,7 @@ async fn data(service: &Service) -> Vec<Family> {
     let (count, streams) = service.replica.with_state(|state| {
         let listed = state.list_streams("", None, STREAMS_MAX).into_iter();
         let info = listed.filter_map(|found| Some((state.stream_info(&found.stream).ok()?, found.stream)));
-        (state.stream_count(), info.collect::<Vec<_>>())
+        (state.key_count(millstream_streams::DEFAULT_DB), info.collect::<Vec<_>>())
     });
     let of_stream = |stream: &StreamName| [("stream", stream.to_string())];
     let (mut lag, mut pending, mut oldest, mut deliveries) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());

@@ -24,7 +24,6 @@ mod membership;
 mod outcome;
 mod read;
 mod remote;
-mod retention;
 mod shared;
 mod snapshot;
 mod start_error;

@@ -37,6 +37,8 @@ pub(crate) struct Shared {
     readers_until_ms: AtomicU64,
     /// Index of the last applied entry.
     pub(crate) applied: watch::Sender<u64>,
+    /// The first deadline of the state's timers after the last applied entry. A change wakes the task that fires them.
+    pub(crate) first_deadline_ms: watch::Sender<Option<u64>>,
     identities: RwLock<Identities>,
     /// Copied from the state, like the identities.
     pub(super) users: watch::Sender<Arc<Users>>,
@@ -107,6 +109,7 @@ impl Shared {
             watch,
             readers_until_ms: AtomicU64::new(0),
             applied,
+            first_deadline_ms: watch::Sender::new(None),
             identities: RwLock::new(Identities { cluster_id, nodes: BTreeMap::new() }),
             users_changed_at: AtomicU64::new(users.changed_at),
             users: watch::Sender::new(Arc::new(users)),

@@ -137,6 +137,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 }
                 self.0.refresh_users(&machine.state);
                 self.0.checkpoints.set_dirty(machine.state.dirty_bytes());
+                let first_ms = machine.state.timers().next().map(|(deadline_ms, _)| deadline_ms);
+                self.0.first_deadline_ms.send_if_modified(|known| std::mem::replace(known, first_ms) != first_ms);
                 machine.applied_index()
             };
             if identities_changed {

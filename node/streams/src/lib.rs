@@ -15,61 +15,42 @@
 
 pub mod commands;
 pub mod limits;
-pub mod queries;
-pub mod rows;
-
-mod block;
-mod budget;
-mod codec;
-mod config;
-mod describe;
-mod digest;
-mod entries;
-mod entry;
-mod entry_id;
-mod error;
-mod freeze;
-mod group;
-mod idempotency;
-mod lag;
 #[cfg(feature = "mutants")]
 pub mod mutants;
-mod names;
-mod node_size;
-mod pending;
-mod producers;
-mod read_ahead;
-mod removal;
-mod restore;
-mod retention;
-mod sample;
-mod session;
+pub mod queries;
+
+mod cluster;
+mod encoding;
+mod keyspace;
 mod state;
 mod stream;
-mod streams;
-mod trim;
-mod users;
+mod timers;
+mod types;
 
-pub use block::{Block, BlockError, BlockFormatError, BlockKey, Blocks, NoBlocks};
-pub use codec::{Proposal, RequestId, decode_applied, decode_outcome, encode_applied, encode_outcome, encode_proposal};
+pub use cluster::nodes::NodeRecord;
+pub use cluster::sessions::RequestId;
+pub use cluster::users::{DEFAULT_USER, PasswordHash, StreamPattern, User, UserRecord};
 pub use commands::*;
-pub use config::{Retention, StreamConfig, StreamDefaults};
-pub use describe::{describe, describe_proposal};
-pub use entry::{Entry, Fields, FieldsError};
-pub use entry_id::{EntryId, ParseEntryIdError};
-pub use error::{ApplyError, DecodeError, LastIdBound, Outcome, Refusal, RestoreError};
-pub use freeze::{Frozen, FrozenBody, FrozenRows};
-pub use idempotency::{Idempotency, IdempotencyKey, ProducerId};
-pub use names::{ConsumerName, GroupName, NameError, StreamName};
-pub use node_size::NodeSize;
+pub use encoding::block::{Block, BlockError, BlockFormatError, BlockKey, Blocks, NoBlocks};
+pub use encoding::codec::DecodeError;
+pub use encoding::freeze::{Frozen, FrozenBody, FrozenRows};
+pub use encoding::row::RowKey;
 pub use queries::*;
-pub use read_ahead::ReadAhead;
-pub use removal::{References, Removal};
-pub use rows::RowKey;
-pub use sample::{SAMPLE_VERSION, SamplePlan};
-pub use state::{Applied, Change, Decoded, NodeRecord, State};
-pub use trim::{TrimPolicy, TrimThreshold};
-pub use users::{DEFAULT_USER, PasswordHash, StreamPattern, User, UserRecord};
+pub use state::describe::describe;
+pub use state::restore::RestoreError;
+pub use state::{State, rows};
+pub use stream::config::{Retention, StreamConfig, StreamDefaults};
+pub use stream::idempotency::{Idempotency, IdempotencyKey, ProducerId};
+pub use stream::node_size::NodeSize;
+pub use stream::references::{References, Removal};
+pub use stream::trim::{TrimPolicy, TrimThreshold};
+pub use timers::Timer;
+pub use types::change::Change;
+pub use types::entry::{Entry, Fields, FieldsError};
+pub use types::entry_id::{EntryId, ParseEntryIdError};
+pub use types::key::{DEFAULT_DB, Key, KeyInfo, KeyName};
+pub use types::names::{ConsumerName, GroupName, NameError, StreamName};
+pub use types::refusal::{LastIdBound, Refusal};
 
 /// Whether a planted bug is on: `mutant!(DedupOff)`. Always `false` unless this crate is built with its feature
 /// `mutants`. Also used by the node and the client.

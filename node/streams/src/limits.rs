@@ -62,9 +62,14 @@ pub const RETENTION_STREAMS_MAX: usize = 1_000;
 /// Entries that one enforcement of retention deletes from all its streams together: limits the time for which it blocks
 /// the log. If it reaches this number, another one follows.
 pub const RETENTION_ENTRIES_MAX: u64 = 100_000;
+/// Retention and idempotency keys are enforced at multiples of this time, in milliseconds. So a stream that is always beyond
+/// its retention causes one log entry per interval, and shares it with the other streams.
+pub const RETENTION_INTERVAL_MS: u64 = 1_000;
+/// How often that interval is doubled for a stream from which retention cannot remove anything.
+pub const RETENTION_DOUBLINGS_MAX: u8 = 5;
 /// Entries that a trim skips because a group refers to them, before it stops until the next trim.
 pub const TRIM_SCAN_MAX: u64 = 10_000;
-/// The same for a trim as part of an append. It is smaller because such a trim runs with every entry.
+/// Entries that the trim of an append skips. The limit is smaller, because such a trim runs with every entry.
 pub const APPEND_SCAN_MAX: u64 = 1_000;
 /// Expired idempotency keys that one append removes. More than one, so that removal keeps up with new keys.
 pub const APPEND_EXPIRES_MAX: u64 = 1_000;

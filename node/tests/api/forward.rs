@@ -253,7 +253,8 @@ async fn numbered_writes_through_a_follower_survive_the_leader() {
         })
     });
     let writers: Vec<_> = writers.collect();
-    let length = || cluster.servers[&follower].replica().with_state(|state| state.stream_count());
+    let length =
+        || cluster.servers[&follower].replica().with_state(|state| state.key_count(millstream_streams::DEFAULT_DB));
     eventually("a first write", || length() == 1).await;
     cluster.servers.remove(&leader).expect("it runs").shutdown().await.expect("cleanly");
     for writer in writers {

@@ -3,3 +3,4 @@
 pub(super) mod admission;
 pub(super) mod proposer;
 pub(super) mod time;
+pub(super) mod timers;

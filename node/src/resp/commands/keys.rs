@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use millstream_streams::limits::BATCH_OPERATIONS_MAX;
-use millstream_streams::{Command, DeleteAll, DeleteStream, StreamName};
+use millstream_streams::{Command, DeleteAll, DeleteStream, KeyName, StreamName};
 use parking_lot::Mutex;
 
 use super::arguments::{Arguments, ErrorReply, Parsed, is_word};
@@ -85,12 +85,17 @@ pub(crate) fn rename(_: &mut Arguments<'_>, _: Encoder) -> Parsed<Call> {
     Err(ErrorReply::err("a stream keeps its name in Millstream"))
 }
 
+/// The name of a key in a reply.
+pub(crate) fn bulk(name: &KeyName) -> Reply {
+    Reply::Bulk(Bytes::copy_from_slice(name.as_bytes()))
+}
+
 /// The bytes that a reply may still take.
 struct ByteBudget(usize);
 
 impl ByteBudget {
-    fn take(&mut self, name: &StreamName) -> bool {
-        let bytes = name.as_str().len() + 16;
+    fn take(&mut self, name: &KeyName) -> bool {
+        let bytes = name.as_bytes().len() + 16;
         let fits = bytes <= self.0;
         self.0 = self.0.saturating_sub(bytes);
         fits
@@ -102,15 +107,15 @@ impl ByteBudget {
 pub(crate) async fn matching(
     pattern: &[u8],
     bytes_max: usize,
-    page: impl Fn(Option<&StreamName>, usize) -> Vec<StreamName>,
-) -> Option<Vec<StreamName>> {
+    page: impl Fn(Option<&KeyName>, usize) -> Vec<KeyName>,
+) -> Option<Vec<KeyName>> {
     let (mut found, mut after, mut budget) = (Vec::new(), None, ByteBudget(bytes_max));
     loop {
         let names = page(after.as_ref(), PAGE);
         let is_last = names.len() < PAGE;
         after = names.last().cloned();
         for name in names {
-            if access::matches(pattern, name.as_str().as_bytes()) {
+            if access::matches(pattern, name.as_bytes()) {
                 if !budget.take(&name) {
                     return None;
                 }
@@ -165,16 +170,12 @@ pub(crate) struct Scans(Mutex<Places>);
 #[derive(Debug, Default)]
 struct Places {
     last: u64,
-    after: BTreeMap<u64, StreamName>,
+    after: BTreeMap<u64, KeyName>,
 }
 
 impl Scans {
     /// A step of a scan: the next cursor, 0 at the end, and names.
-    pub(crate) fn step(
-        &self,
-        scan: &Scan,
-        page: impl Fn(Option<&StreamName>, usize) -> Vec<StreamName>,
-    ) -> Parsed<Reply> {
+    pub(crate) fn step(&self, scan: &Scan, page: impl Fn(Option<&KeyName>, usize) -> Vec<KeyName>) -> Parsed<Reply> {
         let after = match scan.cursor {
             0 => None,
             cursor => {
@@ -186,14 +187,13 @@ impl Scans {
         let names = if scan.nothing { Vec::new() } else { page(after.as_ref(), scan.count) };
         let next = names.last().filter(|_| names.len() == scan.count).cloned();
         let cursor = next.map_or(0, |next| self.remember(next));
-        let fits = |name: &&StreamName| {
-            scan.pattern.as_ref().is_none_or(|pattern| access::matches(pattern, name.as_str().as_bytes()))
-        };
-        let names = names.iter().filter(fits).map(|name| Reply::text(name.as_str())).collect();
+        let fits =
+            |name: &&KeyName| scan.pattern.as_ref().is_none_or(|pattern| access::matches(pattern, name.as_bytes()));
+        let names = names.iter().filter(fits).map(bulk).collect();
         Ok(Reply::Array(vec![Reply::text(cursor.to_string()), Reply::Array(names)]))
     }
 
-    fn remember(&self, after: StreamName) -> u64 {
+    fn remember(&self, after: KeyName) -> u64 {
         let mut places = self.0.lock();
         places.last += 1;
         let cursor = places.last;
@@ -209,10 +209,10 @@ impl Scans {
 mod tests {
     use super::*;
 
-    fn pages(all: Vec<&'static str>) -> impl Fn(Option<&StreamName>, usize) -> Vec<StreamName> {
+    fn pages(all: Vec<&'static str>) -> impl Fn(Option<&KeyName>, usize) -> Vec<KeyName> {
         move |after, count| {
-            let behind = all.iter().filter(|name| after.is_none_or(|after| after.as_str() < **name));
-            behind.take(count).map(|name| StreamName::new(*name).expect("a name")).collect()
+            let behind = all.iter().filter(|name| after.is_none_or(|after| after.as_bytes() < name.as_bytes()));
+            behind.take(count).map(|name| KeyName::new(name.as_bytes())).collect()
         }
     }
 
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_comes_to_everything_once() {
+    fn a_scan_returns_each_key_once() {
         let scans = Scans::default();
         let (cursor, names) = step(&scans, &["0", "COUNT", "2"]).expect("a step");
         assert_eq!((cursor.as_str(), names.join(",").as_str()), ("1", "a,b"));
@@ -252,9 +252,9 @@ mod tests {
 
     #[tokio::test]
     async fn keys_are_listed_page_by_page_within_a_bound() {
-        let page = |after: Option<&StreamName>, _: usize| match after {
-            None => (0..PAGE).map(|n| StreamName::new(format!("a{n:04}")).expect("a name")).collect(),
-            Some(_) => vec![StreamName::new("b").expect("a name")],
+        let page = |after: Option<&KeyName>, _: usize| match after {
+            None => (0..PAGE).map(|n| KeyName::new(format!("a{n:04}").as_bytes())).collect(),
+            Some(_) => vec![KeyName::new(b"b")],
         };
         assert_eq!(matching(b"*", usize::MAX, page).await.map(|names| names.len()), Some(PAGE + 1));
         assert_eq!(matching(b"b", 20, page).await.map(|names| names.len()), Some(1));

@@ -147,7 +147,7 @@ fn cluster(_: &Server) -> String {
 }
 
 fn keyspace(server: &Server) -> String {
-    match server.service.replica.with_state(millstream_streams::State::stream_count) {
+    match server.service.replica.with_state(|state| state.key_count(millstream_streams::DEFAULT_DB)) {
         0 => String::new(),
         streams => lines(&[("db0", format!("keys={streams},expires=0,avg_ttl=0"))]),
     }

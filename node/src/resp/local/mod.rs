@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
-use millstream_streams::StreamName;
+use millstream_streams::{DEFAULT_DB, KeyName};
 use tokio::time::Instant;
 
 use self::client::client_name;
@@ -211,7 +211,7 @@ impl Connection {
         if let Err(error) = self.barrier().await {
             return Ok(encode::failed(&error));
         }
-        let count = self.server.service.replica.with_state(millstream_streams::State::stream_count);
+        let count = self.server.service.replica.with_state(|state| state.key_count(DEFAULT_DB));
         Ok(encode::integer(count as u64))
     }
 
@@ -223,7 +223,7 @@ impl Connection {
         let bytes_max = self.server.options.reply_bytes_max;
         let replica = self.server.service.replica.clone();
         match keys::matching(pattern, bytes_max, |after, count| page(&replica, after, count)).await {
-            Some(names) => Ok(Reply::Array(names.iter().map(|name| Reply::text(name.as_str())).collect())),
+            Some(names) => Ok(Reply::Array(names.iter().map(keys::bulk).collect())),
             None => Err(ErrorReply::err(format!("the reply would have more than {bytes_max} bytes; use SCAN"))),
         }
     }
@@ -251,10 +251,9 @@ impl Connection {
     }
 }
 
-/// Names of streams, those after a given one.
-fn page(replica: &Replica, after: Option<&StreamName>, count: usize) -> Vec<StreamName> {
-    let listed = replica.with_state(|state| state.list_streams("", after, count));
-    listed.into_iter().map(|summary| summary.stream).collect()
+/// The names of at most `count` keys after a given one.
+fn page(replica: &Replica, after: Option<&KeyName>, count: usize) -> Vec<KeyName> {
+    replica.with_state(|state| state.key_names(DEFAULT_DB, after, count))
 }
 
 fn ping(arguments: &[Bytes]) -> Parsed<Reply> {

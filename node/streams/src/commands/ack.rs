@@ -1,10 +1,10 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop, check_ids};
-use crate::digest::Summary;
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
-use crate::names::{GroupName, StreamName};
+use super::apply::{Apply, Context, Stop, check_ids};
+use crate::encoding::digest::Summary;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// Acknowledges pending entries (XACK).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -45,7 +45,7 @@ impl Apply for Ack {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Acked, Stop> {
-        let Ok((_, group)) = context.state.streams.find_group_mut(&self.stream, &self.group) else {
+        let Ok((_, group)) = context.state.keyspace.find_group_mut(&self.stream, &self.group) else {
             return Ok(Acked { acknowledged: 0 });
         };
         let here = context.payloads.is_some() || !crate::mutant!(AckAtLeaderOnly);
@@ -55,7 +55,7 @@ impl Apply for Ack {
         };
         let acknowledged = self.ids.iter().map(was_pending).map(u64::from).sum();
         if acknowledged > 0 {
-            context.state.streams.touch(&self.stream, context.index);
+            context.state.keyspace.touch(&self.stream, context.index);
         }
         Ok(Acked { acknowledged })
     }

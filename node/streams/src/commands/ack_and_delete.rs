@@ -1,11 +1,11 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop, check_ids};
-use crate::digest::Summary;
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
-use crate::names::{GroupName, StreamName};
-use crate::removal::{References, Removal};
+use super::apply::{Apply, Context, Stop, check_ids};
+use crate::encoding::digest::Summary;
+use crate::stream::references::{References, Removal};
+use crate::types::entry_id::EntryId;
+use crate::types::names::{GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// Acknowledges pending entries and deletes them from the stream (XACKDEL).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -52,7 +52,9 @@ impl Apply for AckAndDelete {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<AckedAndDeleted, Stop> {
         let mut results = vec![Removal::NotFound; self.ids.len()];
-        let Some(stream) = context.state.streams.get_mut(&self.stream) else { return Ok(AckedAndDeleted { results }) };
+        let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {
+            return Ok(AckedAndDeleted { results });
+        };
         let mut acknowledged = false;
         for (id, result) in self.ids.iter().zip(&mut results) {
             let was_pending = stream.with_group(&self.group).is_some_and(|(_, group)| group.remove_pending(*id));

@@ -1,16 +1,16 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::config::StreamDefaults;
-use crate::digest::Summary;
-use crate::entry::Fields;
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
-use crate::idempotency::Idempotency;
+use super::apply::{Apply, Context, Stop};
+use crate::encoding::digest::Summary;
 use crate::limits::{APPEND_EXPIRES_MAX, APPEND_SCAN_MAX};
-use crate::names::StreamName;
-use crate::state::Change;
-use crate::trim::TrimPolicy;
+use crate::stream::config::StreamDefaults;
+use crate::stream::idempotency::Idempotency;
+use crate::stream::trim::TrimPolicy;
+use crate::types::change::Change;
+use crate::types::entry::Fields;
+use crate::types::entry_id::EntryId;
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
 
 /// Appends one entry (XADD).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -84,10 +84,10 @@ impl Apply for Append {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Appended, Stop> {
         let Context { index, now_ms, blocks, .. } = *context;
-        let streams = &mut context.state.streams;
+        let keyspace = &mut context.state.keyspace;
         let key = self.idempotency.as_ref().map(|given| (&given.producer, given.key_for(&self.fields)));
-        let (id, stream) = match streams.get_mut(&self.stream) {
-            Some(stream) => {
+        let (id, mut stream) = match keyspace.stream_mut(&self.stream) {
+            Some(mut stream) => {
                 if let Some((producer, key)) = &key
                     && let Some(id) = stream.appended_under(producer, key, now_ms)
                 {
@@ -102,7 +102,7 @@ impl Apply for Append {
             None => {
                 // The id is checked before the stream is created: a refusal must not leave an empty stream.
                 let id = self.id.resolve(EntryId::MIN, now_ms)?;
-                (id, streams.get_or_create(&self.stream, self.defaults))
+                (id, keyspace.stream_or_create(&self.stream, self.defaults))
             }
         };
         stream.entries.append(id, &self.fields);
@@ -116,9 +116,6 @@ impl Apply for Append {
         let trimmed = self.trim.map_or(Ok(0), |policy| stream.trim(&policy, &mut passes, blocks))?;
         context.budget.looked(given - passes);
         stream.touch(index);
-        if key.is_some() {
-            streams.refresh_retained(&self.stream);
-        }
         context.changes.push(Change::Appended { stream: self.stream.clone(), entries: 1 });
         Ok(Appended { id, trimmed, duplicate: false })
     }

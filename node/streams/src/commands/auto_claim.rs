@@ -1,12 +1,12 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::digest::Summary;
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
+use super::apply::{Apply, Context, Stop};
+use crate::encoding::digest::Summary;
 use crate::limits::{AUTOCLAIM_SCAN_FACTOR, COUNT_MAX, DELIVERY_COUNT_MAX};
-use crate::names::{ConsumerName, GroupName, StreamName};
-use crate::pending::Pending;
+use crate::stream::group::pending::Pending;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// Transfers pending entries that have been idle for a minimum time to a consumer (XAUTOCLAIM).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -63,7 +63,7 @@ impl Apply for AutoClaim {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<AutoClaimed, Stop> {
         let now_ms = context.now_ms;
-        let (entries, group) = context.state.streams.find_group_mut(&self.stream, &self.group)?;
+        let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         // Even if nothing is claimed.
         let consumer = group.seen(&self.consumer, now_ms);
 
@@ -102,7 +102,7 @@ impl Apply for AutoClaim {
             group.active(consumer, now_ms);
         }
         context.budget.settle(&budget);
-        context.state.streams.touch(&self.stream, context.index);
+        context.state.keyspace.touch(&self.stream, context.index);
         Ok(AutoClaimed { cursor: next, ids: claimed.iter().map(|pending| pending.id).collect(), deleted })
     }
 

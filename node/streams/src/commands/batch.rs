@@ -1,13 +1,15 @@
 use minicbor::{Decode, Encode};
 
+use super::Command;
+use super::Outcome;
+use super::apply::{Apply, Context, Stop};
 use super::nesting::{decode_operation_results, decode_operations};
-use super::{Apply, Command, Context, Stop};
-use crate::block::BlockError;
-use crate::digest::Summary;
-use crate::entry_id::EntryId;
-use crate::error::{Outcome, Refusal};
+use crate::encoding::block::BlockError;
+use crate::encoding::digest::Summary;
 use crate::limits::{BATCH_GUARDS_MAX, BATCH_IDS_MAX, BATCH_OPERATIONS_MAX};
-use crate::names::StreamName;
+use crate::types::entry_id::EntryId;
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
 
 /// Applies several commands and queries as one log entry, without other commands between them (MULTI, EXEC, WATCH).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -98,7 +100,7 @@ impl Apply for Batch {
 
     fn summarize(&self, reply: &Batched, summary: &mut Summary) {
         for (operation, result) in self.operations.iter().zip(&reply.results) {
-            summary.outcome(operation, result);
+            operation.summarize_outcome(result, summary);
         }
     }
 
@@ -109,7 +111,7 @@ impl Apply for Batch {
         match self.mode {
             BatchMode::AllOrNothing => self.all_or_nothing(context),
             BatchMode::ContinueOnError => {
-                let results: Result<_, BlockError> = self.operations.iter().map(|each| context.run(each)).collect();
+                let results: Result<_, BlockError> = self.operations.iter().map(|each| each.run(context)).collect();
                 Ok(Batched { results: results? })
             }
         }
@@ -130,16 +132,16 @@ impl Batch {
     fn all_or_nothing(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
         let changes = context.changes.len();
         let payloads = context.payloads.as_ref().map_or(0, |payloads| payloads.len());
-        context.state.streams.begin();
+        context.state.keyspace.begin();
         let mut results = Vec::with_capacity(self.operations.len());
         for (each, operation) in self.operations.iter().zip(0..) {
-            match context.run(each)? {
+            match each.run(context)? {
                 Ok(reply) => results.push(Ok(reply)),
                 Err(refusal) => {
                     if crate::mutant!(RefusedBatchKept) {
-                        context.state.streams.commit();
+                        context.state.keyspace.commit();
                     }
-                    context.state.streams.rollback();
+                    context.state.keyspace.rollback();
                     context.changes.truncate(changes);
                     if let Some(collected) = &mut context.payloads {
                         collected.truncate(payloads);
@@ -148,7 +150,7 @@ impl Batch {
                 }
             }
         }
-        context.state.streams.commit();
+        context.state.keyspace.commit();
         Ok(Batched { results })
     }
 }

@@ -2,11 +2,11 @@ use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::digest::Summary;
-use crate::error::Refusal;
+use super::apply::{Apply, Context, Stop};
+use crate::cluster::users::{DEFAULT_USER, User};
+use crate::encoding::digest::Summary;
 use crate::limits::USERS_MAX;
-use crate::users::{DEFAULT_USER, User};
+use crate::types::refusal::Refusal;
 
 /// Creates, replaces and deletes users, all at once (ACL SETUSER, ACL DELUSER).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

@@ -1,11 +1,11 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop, check_ids};
-use crate::digest::Summary;
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
+use super::apply::{Apply, Context, Stop, check_ids};
+use crate::encoding::digest::Summary;
 use crate::limits::DELIVERY_COUNT_MAX;
-use crate::names::{ConsumerName, GroupName, StreamName};
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// Transfers pending entries to a consumer (XCLAIM).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -84,7 +84,7 @@ impl Apply for Claim {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Claimed, Stop> {
         let now_ms = context.now_ms;
-        let (entries, group) = context.state.streams.find_group_mut(&self.stream, &self.group)?;
+        let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         if let Some(last_id) = self.last_id
             && group.last_id() < last_id
         {
@@ -122,7 +122,7 @@ impl Apply for Claim {
             group.active(consumer, now_ms);
         }
         context.budget.settle(&budget);
-        context.state.streams.touch(&self.stream, context.index);
+        context.state.keyspace.touch(&self.stream, context.index);
         Ok(Claimed { ids, more: budget.is_cut() })
     }
 

@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
+use super::apply::{Apply, Context, Stop};
 
 /// Closes a session and discards its recorded outcomes.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

@@ -1,9 +1,9 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::config::{Retention, StreamConfig, check_idempotency};
-use crate::error::Refusal;
-use crate::names::StreamName;
+use super::apply::{Apply, Context, Stop};
+use crate::stream::config::{Retention, StreamConfig, check_idempotency};
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
 
 /// Changes a stream's settings (XCFGSET). Settings that are `None` are unchanged; at least one is required.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -47,11 +47,11 @@ impl Apply for ConfigureStream {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<StreamConfigured, Stop> {
-        let streams = &mut context.state.streams;
-        let is_missing = streams.get(&self.stream).is_none();
-        let stream = match is_missing && self.create_stream {
-            true => streams.get_or_create(&self.stream, None),
-            false => streams.find_mut(&self.stream)?,
+        let keyspace = &mut context.state.keyspace;
+        let is_missing = keyspace.stream(&self.stream).is_none();
+        let mut stream = match is_missing && self.create_stream {
+            true => keyspace.stream_or_create(&self.stream, None),
+            false => keyspace.find_stream_mut(&self.stream)?,
         };
         let old = *stream.config();
         let config = StreamConfig {
@@ -68,7 +68,6 @@ impl Apply for ConfigureStream {
         }
         if is_missing || config != old {
             stream.touch(context.index);
-            streams.refresh_retained(&self.stream);
         }
         Ok(StreamConfigured { config })
     }

@@ -1,8 +1,8 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::error::Refusal;
+use super::apply::{Apply, Context, Stop};
 use crate::limits::CLUSTER_ID_BYTES_MAX;
+use crate::types::refusal::Refusal;
 
 /// Sets the cluster's id. Only the first such command has an effect.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

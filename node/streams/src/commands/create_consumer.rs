@@ -1,8 +1,8 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::names::{ConsumerName, GroupName, StreamName};
-use crate::streams::group_not_found;
+use super::apply::{Apply, Context, Stop};
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// Creates a consumer (XGROUP CREATECONSUMER).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -26,8 +26,9 @@ impl Apply for CreateConsumer {
     type Reply = ConsumerCreated;
 
     fn apply(&self, context: &mut Context<'_>) -> Result<ConsumerCreated, Stop> {
-        let stream = context.state.streams.find_mut(&self.stream)?;
-        let (_, group) = stream.with_group(&self.group).ok_or_else(|| group_not_found(&self.stream, &self.group))?;
+        let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
+        let (_, group) =
+            stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
         let (_, created) = group.create_consumer(&self.consumer, context.now_ms);
         if created {
             stream.touch(context.index);

@@ -1,12 +1,12 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::config::StreamDefaults;
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
-use crate::group::Group;
-use crate::lag::Counters;
-use crate::names::{GroupName, StreamName};
+use super::apply::{Apply, Context, Stop};
+use crate::stream::config::StreamDefaults;
+use crate::stream::counters::Counters;
+use crate::stream::group::Group;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// Creates a group (XGROUP CREATE).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -50,16 +50,16 @@ impl Apply for CreateGroup {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupCreated, Stop> {
-        let streams = &mut context.state.streams;
-        match streams.get(&self.stream) {
+        let keyspace = &mut context.state.keyspace;
+        match keyspace.stream(&self.stream) {
             None if !self.create_stream => return Err(Refusal::StreamNotFound { stream: self.stream.clone() }.into()),
             Some(stream) if stream.groups.contains_key(&self.group) => {
                 return Err(Refusal::GroupExists { stream: self.stream.clone(), group: self.group.clone() }.into());
             }
             _ => {}
         }
-        let incarnation = streams.next_incarnation();
-        let stream = streams.get_or_create(&self.stream, self.defaults);
+        let incarnation = keyspace.next_incarnation();
+        let mut stream = keyspace.stream_or_create(&self.stream, self.defaults);
         let counters = stream.entries.counters();
         let entries_read = counters.cap_entries_read(self.entries_read);
         let group = Group::new(incarnation, self.position.resolve(counters), entries_read);

@@ -1,8 +1,8 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::digest::Summary;
-use crate::state::Change;
+use super::apply::{Apply, Context, Stop};
+use crate::encoding::digest::Summary;
+use crate::types::change::Change;
 
 /// Deletes all streams with their entries and groups (FLUSHALL, FLUSHDB). Sessions and nodes are kept.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -23,7 +23,7 @@ impl Apply for DeleteAll {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<AllDeleted, Stop> {
-        let streams = context.state.streams.delete_all();
+        let streams = context.state.keyspace.delete_all();
         if streams > 0 {
             context.changes.push(Change::AllDeleted);
         }

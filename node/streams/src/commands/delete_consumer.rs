@@ -1,9 +1,9 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::digest::Summary;
-use crate::names::{ConsumerName, GroupName, StreamName};
-use crate::streams::group_not_found;
+use super::apply::{Apply, Context, Stop};
+use crate::encoding::digest::Summary;
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// Deletes a consumer and discards its pending entries, which are not delivered again (XGROUP DELCONSUMER).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -31,8 +31,9 @@ impl Apply for DeleteConsumer {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<ConsumerDeleted, Stop> {
-        let stream = context.state.streams.find_mut(&self.stream)?;
-        let (_, group) = stream.with_group(&self.group).ok_or_else(|| group_not_found(&self.stream, &self.group))?;
+        let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
+        let (_, group) =
+            stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
         let deleted = group.delete_consumer(&self.consumer);
         if deleted.is_some() {
             stream.touch(context.index);

@@ -1,11 +1,11 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop, check_ids};
-use crate::digest::Summary;
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
-use crate::names::StreamName;
-use crate::removal::{References, Removal};
+use super::apply::{Apply, Context, Stop, check_ids};
+use crate::encoding::digest::Summary;
+use crate::stream::references::{References, Removal};
+use crate::types::entry_id::EntryId;
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
 
 /// Deletes entries by id (XDEL, XDELEX).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -48,7 +48,7 @@ impl Apply for DeleteEntries {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<EntriesDeleted, Stop> {
         let Context { index, blocks, .. } = *context;
-        let Some(stream) = context.state.streams.get_mut(&self.stream) else {
+        let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {
             return Ok(EntriesDeleted { results: vec![Removal::NotFound; self.ids.len()] });
         };
         let mut results = Vec::with_capacity(self.ids.len());

@@ -1,8 +1,8 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::names::{GroupName, StreamName};
-use crate::state::Change;
+use super::apply::{Apply, Context, Stop};
+use crate::types::change::Change;
+use crate::types::names::{GroupName, StreamName};
 
 /// Deletes a group with its consumers and pending entries (XGROUP DESTROY).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -23,7 +23,7 @@ impl Apply for DeleteGroup {
     type Reply = GroupDeleted;
 
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupDeleted, Stop> {
-        let stream = context.state.streams.find_mut(&self.stream)?;
+        let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let existed = stream.delete_group(&self.group);
         if existed {
             stream.touch(context.index);

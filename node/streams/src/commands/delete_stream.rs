@@ -1,8 +1,9 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::names::StreamName;
-use crate::state::Change;
+use super::apply::{Apply, Context, Stop};
+use crate::types::change::Change;
+use crate::types::key::DEFAULT_DB;
+use crate::types::names::StreamName;
 
 /// Deletes a stream with its entries and groups (DEL).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -21,7 +22,7 @@ impl Apply for DeleteStream {
     type Reply = StreamDeleted;
 
     fn apply(&self, context: &mut Context<'_>) -> Result<StreamDeleted, Stop> {
-        let existed = context.state.streams.delete(&self.stream);
+        let existed = context.state.keyspace.delete(DEFAULT_DB, self.stream.as_bytes());
         if existed {
             context.changes.push(Change::StreamDeleted { stream: self.stream.clone() });
         }

@@ -1,13 +1,16 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::digest::Summary;
-use crate::error::Refusal;
+use super::apply::{Apply, Context, Stop};
+use crate::encoding::block::BlockError;
+use crate::encoding::digest::Summary;
 use crate::limits::{RETENTION_ENTRIES_MAX, RETENTION_STREAMS_MAX, TRIM_SCAN_MAX};
-use crate::names::StreamName;
+use crate::state::State;
+use crate::stream::Stream;
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
 
-/// Trims streams by their retention and removes expired idempotency keys. The leader proposes it when
-/// [`State::retention_due`](crate::State::retention_due) returns streams.
+/// Trims streams by their retention and removes expired idempotency keys. The leader proposes it when their
+/// [timers](crate::State::timers) are due.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct EnforceRetention {
     /// 1 to [`RETENTION_STREAMS_MAX`] streams; those that do not exist or have no retention are ignored.
@@ -42,28 +45,39 @@ impl Apply for EnforceRetention {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<RetentionEnforced, Stop> {
-        let Context { index, now_ms, blocks, .. } = *context;
-        let streams = &mut context.state.streams;
         let mut enforced = RetentionEnforced { trimmed: 0, expired: 0 };
-        for name in &self.streams {
-            if !streams.get(name).is_some_and(|stream| stream.is_due(now_ms)) {
-                continue;
-            }
-            let Some(stream) = streams.get_mut(name) else { continue };
-            let limit = RETENTION_ENTRIES_MAX - enforced.trimmed - enforced.expired;
-            let mut passes = context.budget.looks(TRIM_SCAN_MAX);
-            let given = passes;
-            let (trimmed, expired) = stream.enforce_retention(now_ms, limit, &mut passes, blocks)?;
-            context.budget.looked(given - passes);
-            if trimmed + expired > 0 {
-                stream.touch(index);
-            }
-            if expired > 0 {
-                streams.refresh_retained(name);
-            }
-            enforced.trimmed += trimmed;
-            enforced.expired += expired;
+        for stream in &self.streams {
+            enforce(stream, context, &mut enforced)?;
         }
         Ok(enforced)
     }
+}
+
+/// Enforces the retention of one stream and restarts its timer. `total` counts what the command has removed.
+pub(super) fn enforce(
+    name: &StreamName,
+    context: &mut Context<'_>,
+    total: &mut RetentionEnforced,
+) -> Result<(), BlockError> {
+    let Context { index, now_ms, blocks, .. } = *context;
+    let State { keyspace, timers, .. } = &mut *context.state;
+    let limit = RETENTION_ENTRIES_MAX - total.trimmed - total.expired;
+    let mut removed = 0;
+    if keyspace.stream(name).and_then(Stream::deadline_ms).is_some_and(|deadline_ms| deadline_ms <= now_ms)
+        && let Some(mut stream) = keyspace.stream_mut(name)
+    {
+        let given = context.budget.looks(TRIM_SCAN_MAX);
+        let mut passes = given;
+        let (trimmed, expired) = stream.enforce_retention(now_ms, limit, &mut passes, blocks)?;
+        context.budget.looked(given - passes);
+        (total.trimmed, total.expired, removed) = (total.trimmed + trimmed, total.expired + expired, trimmed + expired);
+        if removed > 0 {
+            stream.touch(index);
+        }
+    }
+    // If the command has reached its limit, the timer stays due, and the next command continues at once.
+    if removed < limit {
+        keyspace.restart_timer(&name.into(), timers, now_ms, removed > 0);
+    }
+    Ok(())
 }

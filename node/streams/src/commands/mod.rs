@@ -6,6 +6,7 @@
 mod ack;
 mod ack_and_delete;
 mod append;
+mod apply;
 mod auto_claim;
 mod batch;
 mod change_users;
@@ -21,11 +22,14 @@ mod delete_entries;
 mod delete_group;
 mod delete_stream;
 mod enforce_retention;
+mod log;
 mod nack;
 mod nesting;
 mod open_session;
 mod pipeline;
+mod proposal;
 mod query;
+mod read_ahead;
 mod read_group;
 mod record_idempotency;
 mod register_node;
@@ -35,111 +39,31 @@ mod trim;
 
 use minicbor::{Decode, Encode};
 
-use crate::block::{BlockError, Blocks};
-use crate::budget::Budget;
-use crate::digest::Summary;
-use crate::entry::Entry;
-use crate::entry_id::EntryId;
-use crate::error::{Outcome, Refusal};
+use self::apply::{Apply, Context, Stop};
+use crate::encoding::block::{BlockError, Blocks};
+use crate::encoding::digest::Summary;
 use crate::limits::IDS_MAX;
-use crate::names::StreamName;
-use crate::state::{Change, State};
+use crate::state::State;
+use crate::types::entry::Entry;
+use crate::types::entry_id::EntryId;
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
 
 pub use append::NewId;
 pub use batch::{BatchMode, Guard};
 pub use claim::DeliveryTime;
 pub use create_group::GroupPosition;
+pub use log::{Applied, ApplyError, Decoded};
 pub use nack::NackMode;
+pub use proposal::{
+    Proposal, decode_applied, decode_outcome, describe_proposal, encode_applied, encode_outcome, encode_proposal,
+};
 pub use query::{Found, QueryPlan, ReadFrom, ReadStreams, StreamRead};
+pub use read_ahead::ReadAhead;
 pub use read_group::{Delivery, GroupRead, GroupReadFrom, Redelivery};
 
-/// The implementation of a command.
-trait Apply {
-    type Reply;
-
-    /// Refuses what is invalid in every state: values beyond their limits, or that contradict each other.
-    fn check(&self) -> Result<(), Refusal> {
-        Ok(())
-    }
-
-    /// Applies the command. All checks come before the first change: a refusal must change nothing.
-    fn apply(&self, context: &mut Context<'_>) -> Result<Self::Reply, Stop>;
-
-    /// Number of ids in the command.
-    fn ids(&self) -> u64 {
-        0
-    }
-
-    /// The ids, if several commands with some of them each have the same effect.
-    fn ids_mut(&mut self) -> Option<&mut Vec<EntryId>> {
-        None
-    }
-
-    /// Adds the numbers and ids to the digest's summary that show whether two states are equal.
-    fn summarize(&self, _reply: &Self::Reply, _summary: &mut Summary) {}
-
-    /// The returned entries whose payloads the client needs, in the order of the reply.
-    fn delivered<'a>(&'a self, _reply: &'a Self::Reply) -> Vec<(&'a StreamName, &'a [EntryId])> {
-        Vec::new()
-    }
-}
-
-/// The environment of a command.
-pub(crate) struct Context<'a> {
-    pub(crate) state: &'a mut State,
-    /// The log index of the command.
-    pub(crate) index: u64,
-    /// The state's clock: a command must not use any other time.
-    pub(crate) now_ms: u64,
-    pub(crate) blocks: &'a dyn Blocks,
-    /// Events for waiting readers.
-    pub(crate) changes: &'a mut Vec<Change>,
-    pub(crate) budget: Budget,
-    /// Receives the payloads of the reply; `None` if no client waits for them.
-    pub(crate) payloads: Option<&'a mut Vec<Option<Entry>>>,
-}
-
-impl Context<'_> {
-    /// Applies a command and collects the payloads of its reply.
-    pub(crate) fn run(&mut self, command: &Command) -> Result<Outcome, BlockError> {
-        if let Err(refusal) = command.check() {
-            return Ok(Err(refusal));
-        }
-        let reply = match command.apply(self) {
-            Ok(reply) => reply,
-            Err(Stop::Refused(refusal)) => return Ok(Err(refusal)),
-            Err(Stop::Failed(error)) => return Err(error),
-        };
-        // The payloads of a batch were collected after each operation, since the next one could delete the entries.
-        if let Some(payloads) = &mut self.payloads
-            && !matches!(command, Command::Batch(_) | Command::Pipeline(_))
-        {
-            self.state.collect_payloads(command, &reply, self.blocks, payloads)?;
-        }
-        Ok(Ok(reply))
-    }
-}
-
-/// Why a command was not applied.
-#[derive(Debug)]
-pub(crate) enum Stop {
-    /// Equal on all replicas.
-    Refused(Refusal),
-    /// Only this replica has failed.
-    Failed(BlockError),
-}
-
-impl From<Refusal> for Stop {
-    fn from(refusal: Refusal) -> Self {
-        Stop::Refused(refusal)
-    }
-}
-
-impl From<BlockError> for Stop {
-    fn from(error: BlockError) -> Self {
-        Stop::Failed(error)
-    }
-}
+/// The result of a command: a reply or a refusal. Both are recorded and equal on every replica.
+pub type Outcome = Result<Reply, Refusal>;
 
 macro_rules! commands {
     ($($(#[$doc:meta])* $number:literal $module:ident $name:ident => $reply_number:literal $reply:ident;)*) => {
@@ -292,6 +216,57 @@ pub enum Growth {
 }
 
 impl Command {
+    /// Checks and applies the command, and collects the payloads of its reply.
+    pub(crate) fn run(&self, context: &mut Context<'_>) -> Result<Outcome, BlockError> {
+        if let Err(refusal) = self.check() {
+            return Ok(Err(refusal));
+        }
+        let reply = match self.apply(context) {
+            Ok(reply) => reply,
+            Err(Stop::Refused(refusal)) => return Ok(Err(refusal)),
+            Err(Stop::Failed(error)) => return Err(error),
+        };
+        // The payloads of a batch were collected after each operation, since the next one could delete the entries.
+        if let Some(payloads) = &mut context.payloads
+            && !matches!(self, Command::Batch(_) | Command::Pipeline(_))
+        {
+            self.collect_payloads(&reply, context.state, context.blocks, payloads)?;
+        }
+        Ok(Ok(reply))
+    }
+
+    /// Adds the current payloads of the ids in a reply, in the same order.
+    pub(crate) fn collect_payloads(
+        &self,
+        reply: &Reply,
+        state: &State,
+        blocks: &dyn Blocks,
+        payloads: &mut Vec<Option<Entry>>,
+    ) -> Result<(), BlockError> {
+        for (stream, ids) in self.delivered(reply) {
+            // The stream may have been deleted if the reply is a recorded one.
+            let mut cursor = state.keyspace.stream(stream).map(|stream| stream.entries.cursor(blocks));
+            for id in ids {
+                payloads.push(match &mut cursor {
+                    Some(cursor) => cursor.get(*id)?.map(|entry| entry.to_entry()),
+                    None => None,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds an outcome to the digest's summary. A refusal is represented by its number only, since its text can change.
+    pub(crate) fn summarize_outcome(&self, outcome: &Outcome, summary: &mut Summary) {
+        match outcome {
+            Ok(reply) => {
+                summary.number(0);
+                self.summarize(reply, summary);
+            }
+            Err(refusal) => summary.number(1 + u64::from(refusal.number())),
+        }
+    }
+
     pub fn growth(&self) -> Growth {
         match self {
             Command::Append(_) | Command::CreateGroup(_) | Command::RecordIdempotency(_) => Growth::Unbounded,
@@ -439,12 +414,4 @@ impl Command {
         }
         self
     }
-}
-
-/// Refuses more than [`IDS_MAX`] ids, or fewer than `min`.
-fn check_ids(ids: &[EntryId], min: usize) -> Result<(), Refusal> {
-    if ids.len() < min {
-        return Err(Refusal::invalid("ids", "at least one id is needed"));
-    }
-    Refusal::check_limit("ids", ids.len() as u64, IDS_MAX as u64)
 }

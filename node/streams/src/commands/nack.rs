@@ -1,12 +1,12 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop, check_ids};
-use crate::digest::Summary;
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
+use super::apply::{Apply, Context, Stop, check_ids};
+use crate::encoding::digest::Summary;
 use crate::limits::DELIVERY_COUNT_MAX;
-use crate::names::{GroupName, StreamName};
-use crate::state::Change;
+use crate::types::change::Change;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// Releases pending entries (XNACK): they have no consumer until a group read with CLAIM, a claim or an auto-claim
 /// takes them, whatever their idle time.
@@ -78,7 +78,7 @@ impl Apply for Nack {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Nacked, Stop> {
-        let (entries, group) = context.state.streams.find_group_mut(&self.stream, &self.group)?;
+        let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         let mut cursor = entries.cursor(context.blocks);
         let mut released = 0;
         for &id in &self.ids {
@@ -95,7 +95,7 @@ impl Apply for Nack {
             released += 1;
         }
         if released > 0 {
-            context.state.streams.touch(&self.stream, context.index);
+            context.state.keyspace.touch(&self.stream, context.index);
             let (stream, group) = (self.stream.clone(), self.group.clone());
             context.changes.push(Change::Released { stream, group, entries: released });
         }

@@ -7,7 +7,7 @@ use minicbor::Decoder;
 use minicbor::decode::{Decode, Error};
 
 use super::Command;
-use crate::error::Outcome;
+use super::Outcome;
 use crate::limits::BATCH_OPERATIONS_MAX;
 
 /// The numbers of a batch and of a pipeline among commands and replies.

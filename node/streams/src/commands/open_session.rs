@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
+use super::apply::{Apply, Context, Stop};
 
 /// Opens a session, in which requests are safe to retry. Also closes sessions that have expired.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]

@@ -1,12 +1,14 @@
 use minicbor::{Decode, Encode};
 
+use super::Outcome;
+use super::apply::{Apply, Context, Stop};
 use super::nesting::{decode_request_results, decode_requests};
-use super::{Apply, Command, Context, Stop, batch};
-use crate::digest::Summary;
-use crate::entry_id::EntryId;
-use crate::error::{Outcome, Refusal};
+use super::{Command, batch};
+use crate::encoding::digest::Summary;
 use crate::limits::{BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, LOOKS_MAX, PIPELINE_LARGE_LOOKS};
-use crate::names::StreamName;
+use crate::types::entry_id::EntryId;
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
 
 /// Applies independent requests as one log entry. Each has the limits and the outcome that it would have in an entry of
 /// its own.
@@ -55,7 +57,7 @@ impl Apply for Pipeline {
 
     fn summarize(&self, reply: &Pipelined, summary: &mut Summary) {
         for (request, result) in self.requests.iter().zip(&reply.results) {
-            summary.outcome(request, result);
+            request.summarize_outcome(result, summary);
         }
     }
 
@@ -66,7 +68,7 @@ impl Apply for Pipeline {
         for request in &self.requests {
             let payloads = context.payloads.as_ref().map_or(0, |payloads| payloads.len());
             context.budget = full_budget;
-            let outcome = context.run(request)?;
+            let outcome = request.run(context)?;
             let used = context.budget.used_of(&full_budget);
             let is_large = used.has_reached_bytes_max || PIPELINE_LARGE_LOOKS <= used.looks;
             if is_large && matches!(request, Command::Query(_)) && !results.is_empty() {

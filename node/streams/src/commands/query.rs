@@ -5,19 +5,19 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::block::{BlockError, Blocks, EntryRef};
-use crate::budget::Budget;
-use crate::entry::Entry;
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
+use super::apply::{Apply, Context, Stop};
+use crate::encoding::block::{BlockError, Blocks, EntryRef};
 use crate::limits::{COUNT_MAX, READ_STREAMS_MAX};
-use crate::names::{ConsumerName, GroupName, StreamName};
 use crate::queries::{
     ConsumerInfo, EntryPlan, GroupInfo, PendingPage, PendingQuery, PendingSummary, RangeQuery, ReadQuery,
     StreamDetails, StreamInfo,
 };
 use crate::state::State;
+use crate::types::budget::Budget;
+use crate::types::entry::Entry;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Query {
@@ -381,7 +381,9 @@ impl State {
                 let info = Box::new(self.stream_info(stream)?);
                 (Answer::Stream { info, ids }, vec![all(stream, false, 1), all(stream, true, 1)])
             }
-            Query::Length(stream) => (Answer::Length(self.streams.find(stream)?.entries.counters().length), Vec::new()),
+            Query::Length(stream) => {
+                (Answer::Length(self.keyspace.find_stream(stream)?.entries.counters().length), Vec::new())
+            }
             Query::Details { stream, count } => {
                 let details = Box::new(self.stream_details_within(stream, *count, budget)?);
                 (Answer::Details { details, ids }, vec![all(stream, false, *count)])

@@ -2,16 +2,16 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::block::{BlockError, Blocks};
-use crate::budget::Budget;
-use crate::digest::Summary;
-use crate::entries::Entries;
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
-use crate::group::Group;
+use super::apply::{Apply, Context, Stop};
+use crate::encoding::block::{BlockError, Blocks};
+use crate::encoding::digest::Summary;
 use crate::limits::{COUNT_MAX, DELIVERY_COUNT_MAX, GROUP_READ_STREAMS_MAX};
-use crate::names::{ConsumerName, GroupName, StreamName};
+use crate::stream::entries::Entries;
+use crate::stream::group::Group;
+use crate::types::budget::Budget;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// Delivers new entries to a consumer, or returns its own pending entries again (XREADGROUP).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -126,12 +126,12 @@ impl Apply for ReadGroup {
     fn apply(&self, context: &mut Context<'_>) -> Result<Delivered, Stop> {
         // Before any delivery: one missing group refuses the whole read.
         for GroupRead { stream, .. } in &self.streams {
-            context.state.streams.find_group(stream, &self.group)?;
+            context.state.keyspace.find_group(stream, &self.group)?;
         }
         let mut budget = context.budget.narrowed(self.bytes_max, self.total_max);
         let mut streams = Vec::with_capacity(self.streams.len());
         for GroupRead { stream, from } in &self.streams {
-            let (entries, group) = context.state.streams.find_group_mut(stream, &self.group)?;
+            let (entries, group) = context.state.keyspace.find_group_mut(stream, &self.group)?;
             // Even if nothing is delivered.
             let consumer = group.seen(&self.consumer, context.now_ms);
             let reader = Reader { entries, group, consumer, now_ms: context.now_ms, blocks: context.blocks };
@@ -142,7 +142,7 @@ impl Apply for ReadGroup {
                     Delivery { ids, claimed: Vec::new() }
                 }
             });
-            context.state.streams.touch(stream, context.index);
+            context.state.keyspace.touch(stream, context.index);
         }
         context.budget.settle(&budget);
         Ok(Delivered { streams, more: budget.is_cut() })

@@ -1,11 +1,11 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
-use crate::idempotency::{IdempotencyKey, ProducerId};
+use super::apply::{Apply, Context, Stop};
 use crate::limits::APPEND_EXPIRES_MAX;
-use crate::names::StreamName;
+use crate::stream::idempotency::{IdempotencyKey, ProducerId};
+use crate::types::entry_id::EntryId;
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
 
 /// Records that an existing entry was appended with an idempotency key (XIDMPRECORD). Used to migrate data.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -33,7 +33,7 @@ impl Apply for RecordIdempotency {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<IdempotencyRecorded, Stop> {
         let RecordIdempotency { stream: name, producer, key, id } = self;
-        let stream = context.state.streams.find_mut(name)?;
+        let mut stream = context.state.keyspace.find_stream_mut(name)?;
         if !stream.entries.cursor(context.blocks).contains(*id)? {
             return Err(Refusal::EntryNotFound { stream: name.clone(), id: *id }.into());
         }
@@ -47,7 +47,6 @@ impl Apply for RecordIdempotency {
         let keys_max = stream.config().idempotency_keys_max;
         stream.producers.record(producer, key, *id, keys_max);
         stream.touch(context.index);
-        context.state.streams.refresh_retained(name);
         Ok(IdempotencyRecorded { added: true })
     }
 }

@@ -1,9 +1,9 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::error::Refusal;
+use super::apply::{Apply, Context, Stop};
+use crate::cluster::nodes::NodeRecord;
 use crate::limits::ADDRESS_BYTES_MAX;
-use crate::state::NodeRecord;
+use crate::types::refusal::Refusal;
 
 /// Records the addresses of a node, and binds its id to its data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -38,7 +38,7 @@ impl Apply for RegisterNode {
         if context.state.node(node_id).is_some_and(|known| known.incarnation != incarnation) {
             return Err(Refusal::NodeIncarnationMismatch { node_id }.into());
         }
-        context.state.set_node(NodeRecord { node_id, incarnation, peer_address, client_address });
+        context.state.nodes.set(NodeRecord { node_id, incarnation, peer_address, client_address });
         Ok(NodeRegistered {})
     }
 }

@@ -1,9 +1,10 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, GroupPosition, Stop};
-use crate::names::{GroupName, StreamName};
-use crate::state::Change;
-use crate::streams::group_not_found;
+use super::GroupPosition;
+use super::apply::{Apply, Context, Stop};
+use crate::types::change::Change;
+use crate::types::names::{GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// Moves a group's position forwards or backwards (XGROUP SETID). Pending entries are unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -26,9 +27,9 @@ impl Apply for SetGroupPosition {
     type Reply = GroupPositionSet;
 
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupPositionSet, Stop> {
-        let stream = context.state.streams.find_mut(&self.stream)?;
+        let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (entries, group) =
-            stream.with_group(&self.group).ok_or_else(|| group_not_found(&self.stream, &self.group))?;
+            stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
         let counters = entries.counters();
         let position = (self.position.resolve(counters), counters.cap_entries_read(self.entries_read));
         if position.0 < group.last_id() {

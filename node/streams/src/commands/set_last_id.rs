@@ -1,11 +1,11 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::entry_id::EntryId;
-use crate::error::{LastIdBound, Refusal};
-use crate::lag::Counters;
+use super::apply::{Apply, Context, Stop};
 use crate::limits::ENTRIES_ADDED_MAX;
-use crate::names::StreamName;
+use crate::stream::counters::Counters;
+use crate::types::entry_id::EntryId;
+use crate::types::names::StreamName;
+use crate::types::refusal::{LastIdBound, Refusal};
 
 /// Sets a stream's last id, and optionally its counters (XSETID). Does not wake waiting readers.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -35,7 +35,7 @@ impl Apply for SetLastId {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<LastIdSet, Stop> {
-        let stream = context.state.streams.find_mut(&self.stream)?;
+        let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let &Counters { length, max_deleted_id, entries_added, .. } = stream.entries.counters();
         let given_max_deleted_id = self.max_deleted_id.filter(|id| !id.is_zero());
         let bounds = [
@@ -66,9 +66,9 @@ impl Apply for SetLastId {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::block::NoBlocks;
-    use crate::entry::Fields;
+    use crate::encoding::block::NoBlocks;
     use crate::state::State;
+    use crate::types::entry::Fields;
 
     fn id(ms: u64) -> EntryId {
         EntryId::new(ms, 0)
@@ -96,13 +96,13 @@ mod tests {
         for (last_id, entries_added, max_deleted_id, expected) in cases {
             let mut state = State::new();
             let stream = StreamName::new("s").unwrap();
-            let entries = &mut state.streams.get_or_create(&stream, None).entries;
+            let entries = &mut state.keyspace.stream_or_create(&stream, None).entries;
             for ms in [1, 2, 3, 5] {
                 entries.append(id(ms), &Fields::from_pairs([("f", "v")]).unwrap());
             }
             entries.delete(id(2), &NoBlocks).unwrap();
             entries.delete(id(5), &NoBlocks).unwrap();
-            entries.trim(crate::trim::Bound::Length(1), None, &NoBlocks).unwrap();
+            entries.trim(crate::stream::trim::Bound::Length(1), None, &NoBlocks).unwrap();
             let command = SetLastId {
                 stream: stream.clone(),
                 last_id: id(last_id),
@@ -116,7 +116,7 @@ mod tests {
                 now_ms: 0,
                 blocks: &NoBlocks,
                 changes: &mut changes,
-                budget: crate::budget::Budget::shared(0),
+                budget: crate::types::budget::Budget::shared(0),
                 payloads: None,
             };
             let outcome = match command.apply(&mut context) {
@@ -124,10 +124,10 @@ mod tests {
                 Err(Stop::Refused(refusal)) => Err(refusal),
                 Err(Stop::Failed(error)) => panic!("{error}"),
             };
-            let found = state.streams.get(&stream).unwrap();
+            let found = state.keyspace.stream(&stream).unwrap();
             let counters = found.entries.counters();
             let is_changed = last_id != 5 && expected.is_ok();
-            assert_eq!(found.last_change_index() == 7, is_changed, "{command:?}");
+            assert_eq!(state.last_change_index(&stream) == Some(7), is_changed, "{command:?}");
             let now = outcome.map(|()| (counters.entries_added, counters.max_deleted_id.ms));
             assert_eq!(now, expected, "{command:?}");
         }

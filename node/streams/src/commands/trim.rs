@@ -1,11 +1,11 @@
 use minicbor::{Decode, Encode};
 
-use super::{Apply, Context, Stop};
-use crate::digest::Summary;
-use crate::error::Refusal;
+use super::apply::{Apply, Context, Stop};
+use crate::encoding::digest::Summary;
 use crate::limits::TRIM_SCAN_MAX;
-use crate::names::StreamName;
-use crate::trim::TrimPolicy;
+use crate::stream::trim::TrimPolicy;
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
 
 /// Deletes the oldest entries (XTRIM).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -35,7 +35,9 @@ impl Apply for Trim {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Trimmed, Stop> {
-        let Some(stream) = context.state.streams.get_mut(&self.stream) else { return Ok(Trimmed { trimmed: 0 }) };
+        let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {
+            return Ok(Trimmed { trimmed: 0 });
+        };
         let given = context.budget.looks(TRIM_SCAN_MAX);
         let mut passes = given;
         let trimmed = stream.trim(&self.policy, &mut passes, context.blocks)?;

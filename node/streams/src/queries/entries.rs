@@ -2,13 +2,13 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::block::{Block, BlockError, Blocks, EntryRef};
-use crate::entries::{PlanPart, get, is_dead};
-use crate::entry::Entry;
-use crate::entry_id::EntryId;
+use crate::encoding::block::{Block, BlockError, Blocks, EntryRef};
 use crate::limits::PLAN_BLOCKS_MAX;
-use crate::names::StreamName;
 use crate::state::State;
+use crate::stream::entries::{PlanPart, get, is_dead};
+use crate::types::entry::Entry;
+use crate::types::entry_id::EntryId;
+use crate::types::names::StreamName;
 
 /// The entries between two ids (XRANGE, XREVRANGE).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -70,7 +70,7 @@ impl State {
     pub fn range(&self, query: &RangeQuery) -> EntryPlan {
         let &RangeQuery { ref stream, start, end, reverse, count } = query;
         let mut plan = EntryPlan { parts: Vec::new(), start, end, reverse, count, truncated: false };
-        let Some(stream) = self.streams.get(stream) else { return plan };
+        let Some(stream) = self.keyspace.stream(stream) else { return plan };
         // A lower bound of the entries in the plan. The first block can be partly outside the range, so it is not
         // counted; the last one does not matter.
         let mut certain = 0;

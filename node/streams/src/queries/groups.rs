@@ -4,14 +4,14 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use minicbor::{Decode, Encode};
 
-use crate::entries::{Entries, is_dead};
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
-use crate::group::{Consumer, Group};
 use crate::limits::LOOKS_MAX;
-use crate::names::{ConsumerName, GroupName, StreamName};
 use crate::state::State;
 use crate::stream::Stream;
+use crate::stream::entries::{Entries, is_dead};
+use crate::stream::group::{Consumer, Group};
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct GroupInfo {
@@ -72,7 +72,7 @@ fn may_be_live(entries: &Entries, id: EntryId) -> bool {
 impl State {
     /// Whether there are entries that were not delivered to the group. Refuses with `GroupNotFound`.
     pub fn group_has_new(&self, stream: &StreamName, group: &GroupName) -> Result<bool, Refusal> {
-        let (stream, group) = self.streams.find_group(stream, group)?;
+        let (stream, group) = self.keyspace.find_group(stream, group)?;
         Ok(stream.entries.last_live().is_some_and(|last| group.last_id() < last))
     }
 
@@ -83,7 +83,7 @@ impl State {
     /// to 99 too many. Above a million entries it stops counting and returns an upper bound.
     pub fn estimate_lag(&self, stream: &StreamName, group: &GroupName) -> Result<u64, Refusal> {
         const COUNTED_MAX: u64 = 1_000_000;
-        let (stream, group) = self.streams.find_group(stream, group)?;
+        let (stream, group) = self.keyspace.find_group(stream, group)?;
         let Some(start) = group.last_id().next() else { return Ok(0) };
         let mut blocks = stream.entries.plan(start, EntryId::MAX, false);
         let mut lag = blocks.next().map_or(0, |first| match (&first.stored, &first.held) {
@@ -119,7 +119,7 @@ impl State {
         min_idle_ms: u64,
         after: Option<u64>,
     ) -> Result<Option<u64>, Refusal> {
-        let (stream, group) = self.streams.find_group(stream, group)?;
+        let (stream, group) = self.keyspace.find_group(stream, group)?;
         // The smallest delivery time that is late enough; `None`: released entries count, too.
         let from_ms = after.map(|after_ms| after_ms.saturating_add(1).saturating_sub(min_idle_ms));
         let mut in_order = group.pending().in_order_from(from_ms).take(LOOKS_MAX as usize);
@@ -134,7 +134,7 @@ impl State {
         group: &GroupName,
         consumer: &ConsumerName,
     ) -> Result<bool, Refusal> {
-        let (_, group) = self.streams.find_group(stream, group)?;
+        let (_, group) = self.keyspace.find_group(stream, group)?;
         Ok(group.number(consumer).is_some())
     }
 
@@ -152,7 +152,7 @@ impl State {
     }
 
     fn consumer(&self, stream: &StreamName, group: &GroupName, consumer: &ConsumerName) -> Option<&Consumer> {
-        let (_, group) = self.streams.find_group(stream, group).ok()?;
+        let (_, group) = self.keyspace.find_group(stream, group).ok()?;
         group.consumer(group.number(consumer)?)
     }
 
@@ -164,7 +164,7 @@ impl State {
         after: Option<&GroupName>,
         count: u32,
     ) -> Result<Vec<GroupInfo>, Refusal> {
-        let stream = self.streams.find(stream)?;
+        let stream = self.keyspace.find_stream(stream)?;
         let from = after.map_or(Unbounded, Excluded);
         let those = stream.groups.range::<GroupName, _>((from, Unbounded)).take(count as usize);
         Ok(those.map(|(name, group)| GroupInfo::of(stream, name, group)).collect())
@@ -180,8 +180,8 @@ impl State {
         count: u32,
         now_ms: u64,
     ) -> Result<Vec<ConsumerInfo>, Refusal> {
-        self.streams.find(stream)?;
-        let (_, group) = self.streams.find_group(stream, group)?;
+        self.keyspace.find_stream(stream)?;
+        let (_, group) = self.keyspace.find_group(stream, group)?;
         let describe = |consumer: &Consumer| ConsumerInfo {
             consumer: consumer.name().clone(),
             pending: consumer.pending().len() as u64,

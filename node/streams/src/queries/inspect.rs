@@ -4,13 +4,13 @@ use minicbor::{Decode, Encode};
 
 use super::groups::GroupInfo;
 use super::streams::StreamInfo;
-use crate::budget::Budget;
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
-use crate::group::Group;
-use crate::names::{ConsumerName, StreamName};
-use crate::pending::Pending;
 use crate::state::State;
+use crate::stream::group::Group;
+use crate::stream::group::pending::Pending;
+use crate::types::budget::Budget;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// A stream with its groups, consumers and pending entries.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -88,7 +88,7 @@ impl State {
         budget: &mut Budget,
     ) -> Result<StreamDetails, Refusal> {
         let info = self.stream_info(stream)?;
-        let stream = self.streams.find(stream)?;
+        let stream = self.keyspace.find_stream(stream)?;
         let mut groups = Vec::new();
         for (name, group) in &stream.groups {
             if !has_room(budget, name.as_str()) {

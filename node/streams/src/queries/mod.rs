@@ -4,11 +4,14 @@
 mod entries;
 mod groups;
 mod inspect;
+mod keys;
 mod pending;
+mod sample;
 mod streams;
 
 pub use entries::{EntryPage, EntryPlan, RangeQuery, ReadQuery};
 pub use groups::{ConsumerInfo, GroupInfo};
 pub use inspect::{ConsumerDetails, GroupDetails, PendingDetails, StreamDetails};
 pub use pending::{ConsumerPending, PendingEntry, PendingPage, PendingQuery, PendingSummary};
+pub use sample::{SAMPLE_VERSION, SamplePlan};
 pub use streams::{StreamInfo, StreamSummary};

@@ -2,12 +2,12 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::budget::Budget;
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
-use crate::names::{ConsumerName, GroupName, StreamName};
-use crate::pending::Pending;
 use crate::state::State;
+use crate::stream::group::pending::Pending;
+use crate::types::budget::Budget;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// Number of a group's pending entries.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -100,7 +100,7 @@ impl State {
         group: &GroupName,
         budget: &mut Budget,
     ) -> Result<PendingSummary, Refusal> {
-        let (_, group) = self.streams.find_group(stream, group)?;
+        let (_, group) = self.keyspace.find_group(stream, group)?;
         let mut consumers = Vec::new();
         for (name, number) in group.consumers() {
             let count = group.consumer(number).map_or(0, |consumer| consumer.pending().len() as u64);
@@ -132,7 +132,7 @@ impl State {
         budget: &mut Budget,
     ) -> Result<PendingPage, Refusal> {
         let PendingQuery { stream, group, start, end, count, consumer, min_idle_ms } = query;
-        let (_, group) = self.streams.find_group(stream, group)?;
+        let (_, group) = self.keyspace.find_group(stream, group)?;
         let mut page = PendingPage::default();
         let mut visit = |pending: &Pending| {
             if page.entries.len() == *count as usize {

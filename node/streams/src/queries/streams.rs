@@ -2,12 +2,11 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::config::StreamConfig;
-use crate::entry_id::EntryId;
-use crate::error::Refusal;
-use crate::names::StreamName;
 use crate::state::State;
-use crate::stream::Stream;
+use crate::stream::config::StreamConfig;
+use crate::types::entry_id::EntryId;
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct StreamInfo {
@@ -68,22 +67,23 @@ pub struct StreamSummary {
 impl State {
     /// The last generated or given id (`$`); 0-0 if the stream does not exist.
     pub fn last_id(&self, stream: &StreamName) -> EntryId {
-        self.streams.get(stream).map_or(EntryId::MIN, |stream| stream.entries.counters().last_id)
+        self.keyspace.stream(stream).map_or(EntryId::MIN, |stream| stream.entries.counters().last_id)
     }
 
     /// The id of the last entry that was not deleted (`+`); `None` if the stream is empty or does not exist.
     pub fn last_entry_id(&self, stream: &StreamName) -> Option<EntryId> {
-        self.streams.get(stream)?.entries.last_live()
+        self.keyspace.stream(stream)?.entries.last_live()
     }
 
-    /// Whether the stream has an entry with a greater id.
+    /// Returns true if the stream has an entry with a greater id.
     pub fn has_entries_after(&self, stream: &StreamName, after: EntryId) -> bool {
         self.last_entry_id(stream).is_some_and(|last| after < last)
     }
 
     /// Refuses with `StreamNotFound`.
     pub fn stream_info(&self, stream: &StreamName) -> Result<StreamInfo, Refusal> {
-        let stream = self.streams.find(stream)?;
+        let last_change_index = self.last_change_index(stream).unwrap_or_default();
+        let stream = self.keyspace.find_stream(stream)?;
         let counters = stream.entries.counters();
         Ok(StreamInfo {
             length: counters.length,
@@ -94,7 +94,7 @@ impl State {
             first: (counters.length > 0).then_some(counters.first_id),
             last: stream.entries.last_live(),
             bytes: counters.bytes,
-            last_change_index: stream.last_change_index(),
+            last_change_index,
             config: *stream.config(),
             producers: stream.producers.len() as u64,
             idempotency_keys: stream.producers.keys() as u64,
@@ -103,42 +103,11 @@ impl State {
         })
     }
 
-    /// The log index of the last command that changed the stream or one of its groups; `None` if the stream does not
-    /// exist.
-    pub fn last_change_index(&self, stream: &StreamName) -> Option<u64> {
-        self.streams.get(stream).map(Stream::last_change_index)
-    }
-
-    /// Examines at most `looks` streams after `after`, in byte order of their names. Returns those whose entries or
-    /// idempotency keys expire at `now_ms`, and where to continue; `None` at the end.
-    pub fn retention_due(
-        &self,
-        now_ms: u64,
-        after: Option<&StreamName>,
-        looks: usize,
-    ) -> (Vec<StreamName>, Option<StreamName>) {
-        let mut due = Vec::new();
-        let mut streams = self.streams.retained_after(after);
-        let mut last = None;
-        for (name, stream) in streams.by_ref().take(looks) {
-            if stream.is_due(now_ms) {
-                due.push(name.clone());
-            }
-            last = Some(name);
-        }
-        let next = streams.next().and(last).cloned();
-        (due, next)
-    }
-
-    pub fn stream_count(&self) -> usize {
-        self.streams.len()
-    }
-
     /// At most `count` streams after `after` whose names start with `prefix`, in byte order of their names.
     pub fn list_streams(&self, prefix: &str, after: Option<&StreamName>, count: usize) -> Vec<StreamSummary> {
         let from = after.map_or(prefix, |after| after.as_str().max(prefix));
-        self.streams
-            .iter_from(from)
+        self.keyspace
+            .streams_from(from)
             .take_while(|(name, _)| name.as_str().starts_with(prefix))
             .filter(|(name, _)| after != Some(name))
             .take(count)

@@ -70,11 +70,12 @@ pub(crate) fn look(
             let index = state.last_change_index(&parse::stream(args)?);
             writeln!(out, "changed at {}", show::option(index))?;
         }
-        "due" => {
-            let looks = key(args, "looks")?.unwrap_or(1000);
-            let after = args.take_key("after").map(StreamName::new).transpose()?;
-            let (due, next) = state.retention_due(now_ms, after.as_ref(), looks);
-            writeln!(out, "due {due:?}, next {}", show::option(next))?;
+        "timers" => {
+            let name = |timer: &Timer| match timer {
+                Timer::Key(key) => format!("{:?}", key.name),
+            };
+            let timers: Vec<_> = state.timers().map(|(at_ms, timer)| format!("{} at {at_ms}", name(timer))).collect();
+            writeln!(out, "timers [{}]", timers.join(", "))?;
         }
         "next_claimable" => {
             let (stream, group) = (parse::stream(args)?, GroupName::new(pos(args, "group")?)?);

@@ -72,18 +72,28 @@ pub(crate) fn all(model: &Model, core: &State, store: &Store) -> Result<(), Stri
     Ok(())
 }
 
-/// Compares the streams whose retention is due. The state machine can report one without need only if groups may refer
-/// to its entries.
+/// Checks the timers. A stream with something to remove has a timer that fires at the next tick. If groups may refer to its
+/// entries, the timer can fire later, or without need.
 fn retention(model: &Model, core: &State) -> Result<(), String> {
-    let (due, next) = core.retention_due(model.clock_ms, None, 1000);
-    same("next stream to look after", &None, &next)?;
+    let of_streams =
+        core.timers().filter(|(_, timer)| model.streams.keys().any(|name| **timer == Timer::Key(name.into())));
+    same("timers of existing streams", &core.timers().count(), &of_streams.count())?;
     for (name, stream) in &model.streams {
         let mut after = stream.clone();
         let trimmed = retain(&mut after, model.clock_ms, &mut Corners::default());
         let has_work = trimmed + expire(&mut after, model.clock_ms) > 0;
-        let is_due = due.contains(name);
-        if has_work != is_due && (has_work || stream.config.retention.references != References::Acked) {
-            return Err(format!("retention of {name:?} is due: model: {has_work}, core: {is_due}"));
+        let may_keep = stream.config.retention.references == References::Acked;
+        let timers: Vec<_> =
+            core.timers().filter(|(_, timer)| **timer == Timer::Key(name.into())).map(|(ms, _)| ms).collect();
+        let delay_ms = limits::RETENTION_INTERVAL_MS << if may_keep { limits::RETENTION_DOUBLINGS_MAX } else { 0 };
+        let is_right = match timers[..] {
+            [] => !has_work,
+            [at_ms] if has_work => at_ms <= model.clock_ms.saturating_add(delay_ms),
+            [at_ms] => may_keep || model.clock_ms < at_ms || at_ms == u64::MAX,
+            _ => false,
+        };
+        if !is_right {
+            return Err(format!("{name:?} has timers {timers:?} at {}, and work to do: {has_work}", model.clock_ms));
         }
     }
     Ok(())

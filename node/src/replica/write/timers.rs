@@ -1,0 +1,58 @@
+//! Fires the timers of the state: the leader sleeps until the first deadline, and proposes a command for the timers that are due.
+//!
+//! An idle cluster without deadlines writes nothing to the log. A new leader continues from the timers of its own state.
+
+use std::time::Duration;
+
+use millstream_streams::limits::RETENTION_STREAMS_MAX;
+use millstream_streams::{EnforceRetention, Timer};
+
+use crate::replica::handle::Replica;
+use crate::replica::outcome::Leadership;
+use crate::world::spawn;
+
+/// The longest sleep before a deadline, because the wall clock may be set meanwhile. It is also the pause after a failure.
+const SLEEP_MAX: Duration = Duration::from_secs(1);
+
+/// Fires timers while the replica runs and leads.
+pub(crate) fn fire_timers(replica: &Replica) {
+    let replica = replica.clone();
+    let mut ready = replica.inner.ready.subscribe();
+    let mut first_deadline = replica.inner.shared.first_deadline_ms.subscribe();
+    spawn(async move {
+        loop {
+            let leadership_changed = replica.leadership_changed();
+            first_deadline.mark_unchanged();
+            let sleep = fire_due(&replica).await;
+            tokio::select! {
+                biased;
+                stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
+                () = leadership_changed => {}
+                _ = first_deadline.changed(), if matches!(replica.leadership(), Leadership::Leader { .. }) => {}
+                () = tokio::time::sleep(sleep.unwrap_or_default()), if sleep.is_some() => {}
+            }
+        }
+    });
+}
+
+/// Proposes one command if timers are due. Returns how long to sleep; `None`: until the timers or the leader change.
+async fn fire_due(replica: &Replica) -> Option<Duration> {
+    let Leadership::Leader { .. } = replica.leadership() else { return None };
+    let first_ms = replica.with_state(|state| state.timers().next().map(|(deadline_ms, _)| deadline_ms))?;
+    let now_ms = replica.stamp_ms();
+    if now_ms < first_ms {
+        return Some(Duration::from_millis(first_ms - now_ms).min(SLEEP_MAX));
+    }
+    let streams = replica.with_state(|state| {
+        let due = state.timers().take_while(|(deadline_ms, _)| *deadline_ms <= now_ms).take(RETENTION_STREAMS_MAX);
+        due.filter_map(|(_, Timer::Key(key))| key.name.as_stream_name().cloned()).collect()
+    });
+    replica.mark("retention_due");
+    match replica.propose(None, EnforceRetention { streams }.into()).await {
+        Ok(committed) if committed.outcome.is_ok() => Some(Duration::ZERO),
+        failed => {
+            tracing::debug!(?failed, "timers are delayed");
+            Some(SLEEP_MAX)
+        }
+    }
+}

@@ -1,0 +1,344 @@
+//! Sessions, which make requests safe to retry: the outcome of a request is recorded, and a repeated request gets the
+//! recorded outcome.
+//!
+//! A session records the outcomes of all requests from its floor on. The client raises the floor (`completed_below`) as
+//! it receives responses, which keeps sessions small. An unknown session is refused and never created implicitly:
+//! otherwise a retry after the session's expiry would be applied a second time.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use minicbor::{Decode, Encode, Encoder, encode};
+
+use crate::encoding::codec::{self, DecodeError};
+use crate::encoding::freeze::Piece;
+use crate::encoding::row::{RowKind, row_kind};
+use crate::limits::{SESSION_IDLE_MS_MAX, SESSION_PAGE_REPLIES, SESSION_WINDOW, SESSIONS_MAX};
+use crate::types::refusal::Refusal;
+
+/// What a changed session adds to the dirty bytes. More than its rows need: this limits how many sessions a freeze
+/// processes in one step.
+const SESSION_DIRTY_BYTES: u64 = 2048;
+
+/// Identifies a request of a session, so that a retry is recognised.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct RequestId {
+    /// The session's id, from [`OpenSession`](crate::OpenSession).
+    #[n(0)]
+    pub session: u64,
+    /// The number of the request in its session, from 1. A retry has the number of the first attempt.
+    #[n(1)]
+    pub sequence: u64,
+    /// All requests of the session with smaller sequences are finished and will not be retried. 0: none.
+    #[n(2)]
+    pub completed_below: u64,
+}
+
+row_kind! {
+    8 "Session" SessionKey { session: u64 } => SessionHead, ["active_ms", "floor"]
+}
+
+row_kind! {
+    /// Recorded outcomes. `page` is their sequence divided by [`SESSION_PAGE_REPLIES`].
+    9 "Replies" RepliesKey { session: u64, page: u64 } => RepliesPage, [".sequence", ".fingerprint", ".outcome"]
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Sessions {
+    sessions: BTreeMap<u64, Session>,
+    /// Sessions by a time that is not later than that of their last request. It is only updated when the session
+    /// becomes the first: keeping it exact would cost two map operations per request.
+    by_age: BTreeSet<(u64, u64)>,
+    /// Sessions that changed since the last freeze, including closed ones.
+    dirty: BTreeSet<u64>,
+    /// Pages of recorded outcomes that were deleted since the last freeze, with their sessions.
+    deleted: BTreeSet<(u64, u64)>,
+    /// Dirty bytes since the last freeze.
+    dirty_bytes: u64,
+}
+
+#[derive(Debug)]
+struct Session {
+    head: SessionHead,
+    /// The session's time in [`Sessions::by_age`].
+    noted_ms: u64,
+    /// Ascending by sequence. Requests arrive almost in order, so records are added near the end and removed at the front.
+    replies: VecDeque<SessionRecord>,
+    /// The session is in [`Sessions::dirty`].
+    queued: bool,
+    /// Pages that changed since the last freeze, including deleted ones.
+    dirty_pages: BTreeSet<u64>,
+    /// The page that was last added to them, which saves most lookups.
+    last_dirty: Option<u64>,
+}
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct SessionHead {
+    /// When its last request was applied, in milliseconds since the Unix epoch.
+    #[n(0)]
+    active_ms: u64,
+    /// The smallest sequence that it accepts.
+    #[n(1)]
+    floor: u64,
+    /// See [`OpenSession::owner`](crate::OpenSession::owner).
+    #[n(2)]
+    owner: Option<String>,
+}
+
+/// The recorded outcome of a request.
+#[derive(Debug, Clone)]
+struct Record {
+    /// A hash of the command.
+    fingerprint: u64,
+    /// Encoded.
+    outcome: Bytes,
+}
+
+/// A record with its sequence.
+type SessionRecord = (u64, Record);
+
+#[derive(Debug, Encode, Decode)]
+struct RecordRow {
+    #[n(0)]
+    sequence: u64,
+    #[n(1)]
+    fingerprint: u64,
+    #[n(2)]
+    #[cbor(with = "minicbor::bytes")]
+    outcome: Vec<u8>,
+}
+
+/// What to do with a request.
+#[derive(Debug)]
+pub(crate) enum Admission {
+    /// Apply it and record the outcome.
+    New,
+    /// Return this recorded outcome.
+    Repeated(Bytes),
+    /// Record nothing.
+    Refused(Refusal),
+}
+
+impl Sessions {
+    /// Opens a session. Closes all expired sessions, and the one that was idle longest if there are too many.
+    pub(crate) fn open(&mut self, session: u64, now_ms: u64, owner: Option<String>) {
+        while let Some(oldest) = self.oldest() {
+            let is_idle = now_ms.saturating_sub(oldest.0) > SESSION_IDLE_MS_MAX || crate::mutant!(SessionsComeBack);
+            if !is_idle && self.sessions.len() < SESSIONS_MAX {
+                break;
+            }
+            self.close(oldest.1);
+        }
+        let head = SessionHead { active_ms: now_ms, floor: 1, owner };
+        self.sessions.insert(session, Session { queued: true, ..Session::new(head) });
+        self.by_age.insert((now_ms, session));
+        self.dirty.insert(session);
+        self.dirty_bytes += SESSION_DIRTY_BYTES;
+    }
+
+    /// The session with the oldest last request, and the time of that request.
+    fn oldest(&mut self) -> Option<(u64, u64)> {
+        loop {
+            let &(noted_ms, id) = self.by_age.first()?;
+            let session = self.sessions.get_mut(&id)?;
+            if session.head.active_ms == noted_ms {
+                return Some((noted_ms, id));
+            }
+            session.noted_ms = session.head.active_ms;
+            self.by_age.pop_first();
+            self.by_age.insert((session.head.active_ms, id));
+        }
+    }
+
+    /// Closes a session; false if it does not exist.
+    pub(crate) fn close(&mut self, session: u64) -> bool {
+        let Some(mut closed) = self.sessions.remove(&session) else { return false };
+        self.by_age.remove(&(closed.noted_ms, session));
+        self.dirty.insert(session);
+        closed.dirty_pages.extend(closed.replies.iter().map(|(sequence, _)| page_of(*sequence)));
+        for page in closed.dirty_pages {
+            self.deleted.insert((session, page));
+        }
+        true
+    }
+
+    pub(crate) fn owner(&self, session: u64) -> Option<&str> {
+        self.sessions.get(&session)?.head.owner.as_deref()
+    }
+
+    /// Whether the outcome of a request is recorded, so that applying it again only returns that.
+    pub(crate) fn is_recorded(&self, request: &RequestId) -> bool {
+        self.sessions.get(&request.session).is_some_and(|session| session.get(request.sequence).is_some())
+    }
+
+    pub(crate) fn admit(&mut self, request: RequestId, fingerprint: u64, now_ms: u64) -> Admission {
+        let RequestId { session: id, sequence, completed_below } = request;
+        if !self.sessions.contains_key(&id) && crate::mutant!(SessionsComeBack) {
+            self.open(id, now_ms, None);
+        }
+        let Some(session) = self.sessions.get_mut(&id) else {
+            return Admission::Refused(Refusal::SessionNotFound { session: id });
+        };
+        if !session.queued {
+            session.queued = true;
+            self.dirty.insert(id);
+            self.dirty_bytes += SESSION_DIRTY_BYTES;
+        }
+        if session.head.active_ms + 1_000 < now_ms && crate::mutant!(DedupEvictedEarly) {
+            session.replies.clear();
+        }
+        session.head.active_ms = now_ms;
+        session.raise_floor(completed_below);
+        let floor = session.head.floor;
+        if sequence < floor || sequence - floor >= SESSION_WINDOW {
+            return Admission::Refused(Refusal::SequenceOutOfWindow { sequence, floor });
+        }
+        match session.get(sequence) {
+            None => Admission::New,
+            _ if crate::mutant!(DedupOff) => Admission::New,
+            Some(record) if record.fingerprint == fingerprint => Admission::Repeated(record.outcome.clone()),
+            Some(_) => Admission::Refused(Refusal::SequenceReused { sequence }),
+        }
+    }
+
+    /// Records the outcome of an admitted request, unless the session was closed in the meantime.
+    pub(crate) fn record(&mut self, request: RequestId, fingerprint: u64, outcome: Bytes) {
+        if let Some(session) = self.sessions.get_mut(&request.session) {
+            session.mark_dirty(request.sequence);
+            session.insert(request.sequence, Record { fingerprint, outcome });
+        }
+    }
+}
+
+fn page_of(sequence: u64) -> u64 {
+    sequence / SESSION_PAGE_REPLIES
+}
+
+impl Session {
+    fn new(head: SessionHead) -> Self {
+        let (replies, dirty_pages) = Default::default();
+        Self { noted_ms: head.active_ms, head, replies, queued: false, dirty_pages, last_dirty: None }
+    }
+
+    /// The position of a sequence in the records, or where it would be.
+    fn position(&self, sequence: u64) -> Result<usize, usize> {
+        match self.replies.back() {
+            Some((last, _)) if sequence <= *last => self.replies.binary_search_by_key(&sequence, |record| record.0),
+            _ => Err(self.replies.len()),
+        }
+    }
+
+    fn get(&self, sequence: u64) -> Option<&Record> {
+        self.replies.get(self.position(sequence).ok()?).map(|(_, record)| record)
+    }
+
+    fn insert(&mut self, sequence: u64, record: Record) {
+        match self.position(sequence) {
+            Ok(at) => self.replies[at].1 = record,
+            Err(at) => self.replies.insert(at, (sequence, record)),
+        }
+    }
+
+    fn mark_dirty(&mut self, sequence: u64) {
+        let page = page_of(sequence);
+        if self.last_dirty.replace(page) != Some(page) {
+            self.dirty_pages.insert(page);
+        }
+    }
+
+    fn raise_floor(&mut self, completed_below: u64) {
+        if completed_below <= self.head.floor {
+            return;
+        }
+        self.head.floor = completed_below;
+        while let Some((sequence, _)) = self.replies.pop_front_if(|(sequence, _)| *sequence < completed_below) {
+            self.mark_dirty(sequence);
+        }
+    }
+
+    /// Returns `None` if the page is empty.
+    fn page(&self, page: u64) -> Option<RepliesPage> {
+        let (Ok(from) | Err(from)) = self.position(page * SESSION_PAGE_REPLIES);
+        let records = self.replies.range(from..).take_while(|(sequence, _)| page_of(*sequence) == page);
+        Some(RepliesPage(records.cloned().collect())).filter(|page| !page.0.is_empty())
+    }
+}
+
+/// A page that shares its outcomes with the session. It is encoded as a list of [`RecordRow`].
+pub(crate) struct RepliesPage(Vec<SessionRecord>);
+
+impl Encode<()> for RepliesPage {
+    fn encode<W: encode::Write>(&self, e: &mut Encoder<W>, (): &mut ()) -> Result<(), encode::Error<W::Error>> {
+        e.array(self.0.len() as u64)?;
+        self.0.iter().try_for_each(|(sequence, Record { fingerprint, outcome })| {
+            e.encode(RecordRow { sequence: *sequence, fingerprint: *fingerprint, outcome: outcome.to_vec() })?.ok()
+        })
+    }
+}
+
+/// Rows: a head per session, and pages of records.
+impl Sessions {
+    /// Dirty bytes since the last freeze, besides those of the recorded outcomes.
+    pub(crate) fn dirty_bytes(&self) -> u64 {
+        self.dirty_bytes
+    }
+
+    /// Takes the changes since the last freeze.
+    pub(crate) fn freeze(&mut self, frozen: &mut Piece) {
+        self.dirty_bytes = 0;
+        // The ids of sessions are never reused, so these pages are not written in the same freeze.
+        for (session, page) in std::mem::take(&mut self.deleted) {
+            frozen.set(RepliesKey { session, page }, None);
+        }
+        for id in std::mem::take(&mut self.dirty) {
+            let Some(session) = self.sessions.get_mut(&id) else {
+                frozen.set(SessionKey { session: id }, None);
+                continue;
+            };
+            (session.queued, session.last_dirty) = (false, None);
+            session.replies.shrink_to_fit();
+            frozen.put(SessionKey { session: id }, session.head.clone());
+            for page in std::mem::take(&mut session.dirty_pages) {
+                if !crate::mutant!(DedupNotInCheckpoint) {
+                    frozen.set(RepliesKey { session: id, page }, session.page(page));
+                }
+            }
+        }
+    }
+
+    pub(crate) fn all_rows(&self, frozen: &mut Piece) {
+        for (id, session) in &self.sessions {
+            frozen.put(SessionKey { session: *id }, session.head.clone());
+            let pages: BTreeSet<u64> = session.replies.iter().map(|(sequence, _)| page_of(*sequence)).collect();
+            pages.into_iter().for_each(|page| frozen.set(RepliesKey { session: *id, page }, session.page(page)));
+        }
+    }
+
+    /// Adds a session from its head row; its pages are added later.
+    pub(crate) fn restore(&mut self, SessionKey { session: id }: SessionKey, row: &[u8]) -> Result<(), DecodeError> {
+        let head = SessionKey::decode_value(row)?;
+        self.by_age.insert((head.active_ms, id));
+        self.sessions.insert(id, Session::new(head));
+        Ok(())
+    }
+
+    /// Adds a page of records from its row, after the session's head.
+    pub(crate) fn restore_page(
+        &mut self,
+        RepliesKey { session: id, page }: RepliesKey,
+        row: &[u8],
+    ) -> Result<(), DecodeError> {
+        let malformed = |problem: &str| DecodeError::Malformed { problem: problem.to_owned() };
+        let session = self
+            .sessions
+            .get_mut(&id)
+            .ok_or_else(|| malformed("recorded outcomes of a session that does not exist"))?;
+        for RecordRow { sequence, fingerprint, outcome } in codec::decode::<Vec<RecordRow>>(row)? {
+            if page_of(sequence) != page {
+                return Err(malformed("a recorded outcome is in the wrong page"));
+            }
+            session.insert(sequence, Record { fingerprint, outcome: outcome.into() });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,150 @@
+//! Applies the entries of the log to the state.
+
+use bytes::Bytes;
+
+use super::apply::Context;
+use super::proposal::{Proposal, decode_outcome, decode_proposal, encode_outcome};
+use super::{Outcome, Reply};
+use crate::cluster::sessions::Admission;
+use crate::encoding::block::{BlockError, Blocks};
+use crate::encoding::codec::DecodeError;
+use crate::encoding::digest::{self, Summary};
+use crate::state::State;
+use crate::types::budget::Budget;
+use crate::types::change::Change;
+use crate::types::entry::Entry;
+use crate::types::refusal::Refusal;
+
+/// Bytes of rows that a checkpoint writes per command, besides those of the command and its outcome: heads, keys and
+/// others.
+const DIRTY_OVERHEAD: u64 = 64;
+
+/// A proposal with its bytes, for a caller that examines the command before it is applied.
+#[derive(Debug, Clone)]
+pub struct Decoded {
+    bytes: Bytes,
+    proposal: Proposal,
+    /// A hash of the command.
+    fingerprint: u64,
+}
+
+impl Decoded {
+    /// Fails if the bytes are damaged, or of a later version.
+    pub fn new(bytes: &Bytes) -> Result<Decoded, ApplyError> {
+        let (proposal, fingerprint) = decode_proposal(bytes)?;
+        Ok(Decoded { bytes: bytes.clone(), proposal, fingerprint })
+    }
+
+    pub fn proposal(&self) -> &Proposal {
+        &self.proposal
+    }
+}
+
+/// The result of applying a proposal.
+#[derive(Debug, Clone)]
+pub struct Applied {
+    /// The log index of the proposal.
+    pub index: u64,
+    /// Equal on every replica.
+    pub outcome: Outcome,
+    /// The outcome is the recorded one of an earlier attempt; nothing was applied now.
+    pub repeated: bool,
+    /// The payloads of the ids in the reply, in the same order; `None` for an entry that was deleted. Only if
+    /// requested, and only for group reads, queries, claims and auto-claims without `ids_only`, and batches of these.
+    pub entries: Vec<Option<Entry>>,
+    /// Events for waiting readers. Empty for repeated and refused commands.
+    pub changes: Vec<Change>,
+}
+
+/// Why this replica cannot continue. Never a refusal, since other replicas may have applied the command. The state may
+/// be partly changed and must not be used again.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ApplyError {
+    /// The log contains a command that this version cannot decode.
+    #[error("cannot decode the command: {0}")]
+    Undecodable(#[from] DecodeError),
+    /// A block that the command needs cannot be read.
+    #[error(transparent)]
+    Block(#[from] BlockError),
+}
+
+/// Returns true if a repeated request is applied again instead of returning this outcome. An empty delivery has changed
+/// nothing, and a reader that continues to wait with the same request must not get it.
+fn is_empty_delivery(outcome: &Outcome) -> bool {
+    matches!(outcome, Ok(Reply::Delivered(delivered)) if delivered.is_empty() || crate::mutant!(DeliveriesNotRecorded))
+}
+
+impl State {
+    /// Applies the proposal at log index `index`, which must be greater than the previous one. If `serve` is set, also
+    /// returns the payloads of the reply ([`Applied::entries`]), which only a node with a waiting client needs.
+    ///
+    /// After an error, the state may be partly changed and must not be used again.
+    pub fn apply(
+        &mut self,
+        index: u64,
+        proposal: &Bytes,
+        blocks: &dyn Blocks,
+        serve: bool,
+    ) -> Result<Applied, ApplyError> {
+        self.apply_decoded(index, Decoded::new(proposal)?, blocks, serve)
+    }
+
+    /// Applies a proposal that is decoded already. See [`State::apply`].
+    pub fn apply_decoded(
+        &mut self,
+        index: u64,
+        decoded: Decoded,
+        blocks: &dyn Blocks,
+        serve: bool,
+    ) -> Result<Applied, ApplyError> {
+        let Decoded { bytes, proposal: Proposal { at_ms, request, command, bytes_max, users_at }, fingerprint } =
+            decoded;
+        debug_assert!(self.meta.applied < index);
+        let at_ms = at_ms + u64::from(serve && crate::mutant!(NodeLocalTime));
+        self.meta.clock_ms = if crate::mutant!(ClockGoesBack) { at_ms } else { self.meta.clock_ms.max(at_ms) };
+
+        let admission = match request {
+            Some(request) => self.sessions.admit(request, fingerprint, self.meta.clock_ms),
+            None => Admission::New,
+        };
+        let (mut changes, mut entries) = (Vec::new(), Vec::new());
+        let (outcome, repeated) = match admission {
+            // Not recorded: the request is repeated after another check.
+            Admission::New if command.needs_permission() && users_at != self.users.changed_at() => {
+                (Err(Refusal::UsersChanged { changed_at: self.users.changed_at() }), false)
+            }
+            Admission::New => {
+                let payloads = serve.then_some(&mut entries);
+                let (now_ms, budget) = (self.meta.clock_ms, Budget::shared(bytes_max));
+                let changes = &mut changes;
+                let mut context = Context { state: self, index, now_ms, blocks, changes, budget, payloads };
+                let outcome = command.run(&mut context)?;
+                self.keyspace.update_timers(&mut self.timers, now_ms);
+                if let Some(request) = request
+                    && !is_empty_delivery(&outcome)
+                {
+                    let encoded = encode_outcome(&outcome);
+                    self.command_bytes += encoded.len() as u64;
+                    self.sessions.record(request, fingerprint, encoded);
+                }
+                (outcome, false)
+            }
+            Admission::Repeated(encoded) => {
+                let outcome = decode_outcome(&encoded)?;
+                if serve && let Ok(reply) = &outcome {
+                    command.collect_payloads(reply, self, blocks, &mut entries)?;
+                }
+                (outcome, true)
+            }
+            Admission::Refused(refusal) => (Err(refusal), false),
+        };
+
+        let mut summary = Summary::new();
+        command.summarize_outcome(&outcome, &mut summary);
+        self.meta.digest = digest::chain(self.meta.digest, index, &bytes, &summary);
+        self.meta.applied = index;
+        self.command_bytes += (bytes.len() + summary.len()) as u64 + DIRTY_OVERHEAD;
+
+        Ok(Applied { index, outcome, repeated, entries, changes })
+    }
+}

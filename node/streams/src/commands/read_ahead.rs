@@ -1,0 +1,106 @@
+//! Finds the stored blocks that group reads and claims are going to read, so that a node can load them before it applies
+//! the commands. The result is an estimate: it affects the time that a command takes, and never its outcome.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
+
+use crate::commands::{AutoClaim, Claim, Command, GroupReadFrom, ReadGroup};
+use crate::encoding::block::{BlockError, BlockKey, Blocks};
+use crate::limits::{AUTOCLAIM_SCAN_FACTOR, LOOKS_MAX};
+use crate::queries::ReadQuery;
+use crate::state::State;
+use crate::stream::Stream;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{GroupName, StreamName};
+
+/// Stored blocks with their numbers of entries: one list for each reader, in the order in which it needs them.
+#[derive(Debug, Clone, Default)]
+pub struct ReadAhead(Vec<Vec<(BlockKey, u32)>>);
+
+impl ReadAhead {
+    /// Gets the first blocks of each reader, until they have `bytes_max` bytes. Fails at the first block that is missing or
+    /// damaged.
+    pub fn run(&self, blocks: &dyn Blocks, bytes_max: usize) -> Result<(), BlockError> {
+        for keys in &self.0 {
+            let mut bytes = 0;
+            for &(key, entries) in keys {
+                bytes += blocks.get(key, entries)?.heap_bytes();
+                if bytes_max <= bytes {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, keys: impl Iterator<Item = (BlockKey, u32)>) {
+        let mut keys: Vec<_> = keys.collect();
+        keys.dedup();
+        if !keys.is_empty() {
+            self.0.push(keys);
+        }
+    }
+
+    /// Adds the blocks of single entries, and subtracts their number from `looks_left`.
+    fn add_ids(&mut self, stream: &Stream, ids: impl Iterator<Item = EntryId>, looks_left: &mut usize) {
+        let ids = ids.take(*looks_left).inspect(|_| *looks_left -= 1);
+        self.add(ids.filter_map(|id| stream.entries.plan(id, id, false).next()?.stored));
+    }
+}
+
+impl State {
+    /// Plans the blocks for commands that are going to be applied one after the other, at `now_ms`. Examines at most
+    /// [`LOOKS_MAX`] pending entries.
+    pub fn read_ahead<'a>(&self, commands: impl Iterator<Item = &'a Command>, now_ms: u64) -> ReadAhead {
+        let (mut ahead, mut looks_left) = (ReadAhead::default(), LOOKS_MAX as usize);
+        // Each read of new entries continues where the one before it has ended.
+        let mut new: BTreeMap<(&StreamName, &GroupName), u32> = BTreeMap::new();
+        for operation in commands.flat_map(Command::operations) {
+            match operation {
+                Command::ReadGroup(read) => {
+                    for of_new in read.streams.iter().filter(|it| it.from == GroupReadFrom::New) {
+                        let count = new.entry((&of_new.stream, &read.group)).or_default();
+                        *count = count.saturating_add(read.count);
+                    }
+                    self.add_pending(&mut ahead, read, now_ms, &mut looks_left);
+                }
+                Command::Claim(Claim { stream, ids, .. }) => {
+                    let Some(stream) = self.keyspace.stream(stream) else { continue };
+                    ahead.add_ids(stream, ids.iter().copied(), &mut looks_left);
+                }
+                Command::AutoClaim(AutoClaim { stream, group, start, count, .. }) => {
+                    let Ok((stream, group)) = self.keyspace.find_group(stream, group) else { continue };
+                    let examined = group.pending().iter_from(*start).take(*count as usize * AUTOCLAIM_SCAN_FACTOR);
+                    ahead.add_ids(stream, examined.map(|pending| pending.id), &mut looks_left);
+                }
+                _ => {}
+            }
+        }
+        for ((stream, group), count) in new {
+            let Ok((_, group)) = self.keyspace.find_group(stream, group) else { continue };
+            let plan = self.read(&ReadQuery { stream: stream.clone(), after: group.last_id(), count });
+            ahead.add(plan.parts.iter().filter_map(|part| part.stored));
+        }
+        ahead
+    }
+
+    /// Adds the pending entries that a group read repeats or claims.
+    fn add_pending(&self, ahead: &mut ReadAhead, read: &ReadGroup, now_ms: u64, looks_left: &mut usize) {
+        let count = read.count as usize;
+        for of_stream in &read.streams {
+            let Ok((stream, group)) = self.keyspace.find_group(&of_stream.stream, &read.group) else { continue };
+            match (of_stream.from, read.claim_min_idle_ms) {
+                (GroupReadFrom::PendingAfter(after), _) => {
+                    let Some(owner) = group.number(&read.consumer).and_then(|it| group.consumer(it)) else { continue };
+                    let own = owner.pending().range((Excluded(after), Unbounded));
+                    ahead.add_ids(stream, own.take(count).copied(), looks_left);
+                }
+                (GroupReadFrom::New, Some(min_idle_ms)) => {
+                    let idle = group.pending().in_order().take_while(|it| it.is_claimable(min_idle_ms, now_ms));
+                    ahead.add_ids(stream, idle.take(count).map(|pending| pending.id), looks_left);
+                }
+                (GroupReadFrom::New, None) => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Tracks the changes of objects for checkpoints, rollback and timers.
+
+use super::object::Object;
+use crate::encoding::freeze::{Frozen, Piece};
+
+/// What a changed object adds to the dirty bytes, besides the size of the commands: for a stream, the rows of its head and of
+/// its open block.
+const OBJECT_DIRTY_BYTES: u64 = 384;
+
+/// Objects per [`Piece`] of a freeze.
+const PIECE_OBJECTS: usize = 128;
+
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    /// The number of the next freeze.
+    pub(super) freeze: u64,
+    /// Incarnations of objects that may have changed since the last freeze, including deleted ones.
+    pub(super) dirty: Vec<u64>,
+    /// Objects whose changes the current freeze has not taken yet.
+    pub(super) awaiting: Vec<u64>,
+    /// The changes that the current freeze has taken.
+    pub(super) taken: Frozen,
+    /// The number of objects that freezes have taken.
+    taken_count: usize,
+    /// Dirty bytes since the last freeze, besides the size of the commands.
+    pub(super) dirty_bytes: u64,
+    /// Undoes the changes of an atomic batch.
+    pub(super) journal: Option<Journal>,
+    /// Objects whose timers must be updated at the end of the current log entry.
+    pub(super) unscheduled: Vec<u64>,
+}
+
+#[derive(Debug)]
+pub(super) struct Journal {
+    pub(super) incarnations: u64,
+    /// In the order of the changes.
+    pub(super) undo: Vec<Undo>,
+}
+
+#[derive(Debug)]
+pub(super) enum Undo {
+    /// The object with this incarnation was created.
+    Created(u64),
+    /// The last deletion took place.
+    Deleted,
+    /// The object may have changed. It had these properties before.
+    Opened { incarnation: u64, last_change_index: u64, expires_at_ms: Option<u64> },
+}
+
+impl Changes {
+    /// Must be called before an object changes.
+    pub(super) fn open(&mut self, object: &mut Object) {
+        // The current freeze must get the object before this change, and before a journal records it.
+        self.take(object);
+        let incarnation = object.info.incarnation;
+        if self.journal.is_some() && object.begin() {
+            let (last_change_index, expires_at_ms) = (object.info.last_change_index, object.info.expires_at_ms);
+            self.record(Undo::Opened { incarnation, last_change_index, expires_at_ms });
+        }
+        if object.dirty_for.is_none() {
+            object.dirty_for = Some(self.freeze);
+            self.dirty.push(incarnation);
+            self.dirty_bytes += OBJECT_DIRTY_BYTES;
+        }
+    }
+
+    /// Must be called after the command at log index `index` has changed an object.
+    pub(super) fn touch(&mut self, object: &mut Object, index: u64) {
+        object.info.last_change_index = index;
+        self.dirty_bytes += object.mark_changed();
+        let incarnation = object.info.incarnation;
+        if (object.timer_ms.is_some() || object.may_have_deadline()) && self.unscheduled.last() != Some(&incarnation) {
+            self.unscheduled.push(incarnation);
+        }
+    }
+
+    pub(super) fn record(&mut self, undo: Undo) {
+        if let Some(journal) = &mut self.journal {
+            journal.undo.push(undo);
+        }
+    }
+
+    /// Passes the changes of an object to the current freeze, if that has not taken them yet.
+    pub(super) fn take(&mut self, object: &mut Object) {
+        if object.dirty_for.is_some_and(|freeze| freeze < self.freeze) {
+            if self.taken.pieces.is_empty() || self.taken_count.is_multiple_of(PIECE_OBJECTS) {
+                self.taken.pieces.push(Piece::default());
+            }
+            self.taken_count = self.taken_count.wrapping_add(1);
+            if let Some(piece) = self.taken.pieces.last_mut() {
+                object.freeze(piece);
+            }
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Passes the changes of the key space to checkpoints.
+
+use std::sync::Arc;
+
+use super::object::Value;
+use super::{Keyspace, Objects};
+use crate::encoding::block::{Block, BlockError, Blocks};
+use crate::encoding::freeze::{Deleted, Frozen, FrozenBody, Piece, Rows};
+
+impl Deleted for Vec<Objects> {
+    fn delete_rows(self, rows: &mut Rows) {
+        self.into_iter().flatten().for_each(|(_, object)| object.delete_rows(rows));
+    }
+}
+
+impl Keyspace {
+    /// Dirty bytes since the last freeze, besides the size of the commands.
+    pub(crate) fn dirty_bytes(&self) -> u64 {
+        self.changes.dirty_bytes
+    }
+
+    /// See [`crate::State::begin_freeze`].
+    pub(crate) fn begin_freeze(&mut self, mut piece: Piece) {
+        self.continue_freeze(usize::MAX);
+        piece.delete(std::mem::take(&mut self.gone));
+        self.gone_unscheduled = 0;
+        self.changes.taken = piece.into();
+        self.changes.freeze += 1;
+        self.changes.awaiting = std::mem::take(&mut self.changes.dirty);
+        // Objects are taken from the end, so the rows come in the order of their keys, and the objects in their order in memory.
+        self.changes.awaiting.sort_unstable_by(|a, b| b.cmp(a));
+        self.changes.dirty_bytes = 0;
+    }
+
+    /// See [`crate::State::continue_freeze`].
+    pub(crate) fn continue_freeze(&mut self, keys_max: usize) -> Option<Frozen> {
+        let from = self.changes.awaiting.len().saturating_sub(keys_max);
+        let mut deleted_together: Vec<_> = self.gone.iter_mut().filter(|gone| 1 < gone.len()).collect();
+        for incarnation in self.changes.awaiting.split_off(from).into_iter().rev() {
+            // An object that was deleted during the freeze is as it was when the freeze started, or was taken before.
+            let deleted = deleted_together.iter_mut().find_map(|gone| gone.get_mut(&incarnation));
+            if let Some(object) = self.objects.get_mut(&incarnation).or(deleted) {
+                self.changes.take(object);
+            }
+        }
+        self.changes.awaiting.is_empty().then(|| std::mem::take(&mut self.changes.taken))
+    }
+
+    /// See [`crate::State::thaw`].
+    pub(crate) fn thaw(&mut self, body: &FrozenBody) -> Option<Arc<Block>> {
+        // This is not a change: the stream does not have to be written again.
+        let Value::Stream(stream) = &mut self.objects.get_mut(&body.key.stream)?.value;
+        stream.entries.thaw(body)
+    }
+
+    pub(crate) fn all_rows(&self, blocks: &dyn Blocks, frozen: &mut Piece) -> Result<(), BlockError> {
+        self.objects.values().try_for_each(|object| object.all_rows(blocks, frozen))
+    }
+}

@@ -1,0 +1,162 @@
+//! Builds the key space from its rows, which arrive in the order of their keys.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::Keyspace;
+use super::object::{Object, Value};
+use crate::encoding::codec::DecodeError;
+use crate::encoding::row::{DeletedKey, RowError, RowKind};
+use crate::stream::Stream;
+use crate::stream::entries::BlockIndexKey;
+use crate::stream::group::pending::PendingKey;
+use crate::stream::group::{ConsumerKey, Group, GroupKey};
+use crate::stream::producers::{Producers, ProducersKey};
+use crate::stream::rows::StreamKey;
+use crate::timers::Timers;
+use crate::types::names::GroupName;
+
+/// A key space that is being restored.
+#[derive(Default)]
+pub(crate) struct KeyspaceBuilder {
+    keyspace: Keyspace,
+    /// The stream and the name of each group by its incarnation, which is all that consumers and pending entries have of it.
+    groups: BTreeMap<u64, (u64, GroupName)>,
+    /// The pages of idempotency keys of one stream, with its incarnation.
+    producers: Option<(u64, BTreeMap<u64, Bytes>)>,
+    /// Incarnations of streams and groups that have rows but no head. These rows are garbage if a later row says so.
+    orphans: BTreeMap<u64, &'static str>,
+}
+
+impl KeyspaceBuilder {
+    /// `incarnations` is the last incarnation, from the meta row.
+    pub(crate) fn new(incarnations: u64) -> KeyspaceBuilder {
+        KeyspaceBuilder { keyspace: Keyspace { incarnations, ..Keyspace::default() }, ..KeyspaceBuilder::default() }
+    }
+
+    pub(crate) fn add_stream(&mut self, key: StreamKey, row: &[u8]) -> Result<(), RowError> {
+        if key.name.as_stream_name().is_none() {
+            return Err(DecodeError::malformed("the key is not the name of a stream").into());
+        }
+        let (info, stream) = Stream::restore(key, StreamKey::decode_value(row)?);
+        let (keyspace, incarnation) = (&mut self.keyspace, info.incarnation);
+        let is_new = incarnation <= keyspace.incarnations
+            && keyspace.link(&info.key, incarnation)
+            && keyspace.objects.insert(incarnation, Object::new(info, Value::Stream(stream))).is_none();
+        match is_new {
+            true => Ok(()),
+            false => Err(format!("incarnation {incarnation} of a stream is a duplicate or was never given").into()),
+        }
+    }
+
+    pub(crate) fn add_block(
+        &mut self,
+        BlockIndexKey { stream, first }: BlockIndexKey,
+        row: &[u8],
+    ) -> Result<(), RowError> {
+        let Some(object) = self.owner(stream, "blocks of stream") else { return Ok(()) };
+        let restored = object.stream_mut().entries.restore_block(first, BlockIndexKey::decode_value(row)?);
+        Ok(restored.map_err(|error| in_stream(object, &error))?)
+    }
+
+    pub(crate) fn add_group(&mut self, GroupKey { stream, name }: GroupKey, row: &[u8]) -> Result<(), RowError> {
+        let Some(object) = self.owner(stream, "a group of stream") else { return Ok(()) };
+        let group = Group::restore(row)?;
+        let incarnation = group.incarnation();
+        object.stream_mut().groups.insert(name.clone(), Box::new(group));
+        match self.groups.insert(incarnation, (stream, name)) {
+            Some((_, other)) => Err(format!("another group has the same incarnation as {other:?}").into()),
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn add_consumer(
+        &mut self,
+        ConsumerKey { group, consumer }: ConsumerKey,
+        row: &[u8],
+    ) -> Result<(), RowError> {
+        self.add_to_group(group, "consumer of group", |group| group.restore_consumer(consumer, row))
+    }
+
+    pub(crate) fn add_pending(&mut self, PendingKey { group, from }: PendingKey, row: &[u8]) -> Result<(), RowError> {
+        self.add_to_group(group, "pending entries of group", |group| group.restore_page(from, row))
+    }
+
+    pub(crate) fn add_producers(
+        &mut self,
+        ProducersKey { stream, page }: ProducersKey,
+        row: Bytes,
+    ) -> Result<(), RowError> {
+        if self.producers.as_ref().is_some_and(|(other, _)| *other != stream) {
+            self.finish_producers()?;
+        }
+        self.producers.get_or_insert((stream, BTreeMap::new())).1.insert(page, row);
+        Ok(())
+    }
+
+    /// Notes that the rows of a stream or group are garbage.
+    pub(crate) fn add_deleted(&mut self, DeletedKey { incarnation }: DeletedKey) -> Result<(), RowError> {
+        if let Some(object) = self.keyspace.objects.get(&incarnation) {
+            return Err(format!("stream {:?} exists although it is marked as deleted", object.info.key.name).into());
+        }
+        if let Some((_, name)) = self.groups.get(&incarnation) {
+            return Err(format!("group {name:?} exists although it is marked as deleted").into());
+        }
+        self.finish_producers()?;
+        self.orphans.remove(&incarnation);
+        Ok(())
+    }
+
+    /// Checks that the rows are complete, and sets the timers as of `now_ms`. The error describes a contradiction.
+    pub(crate) fn finish(mut self, timers: &mut Timers, now_ms: u64) -> Result<Keyspace, String> {
+        self.finish_producers()?;
+        if let Some((incarnation, what)) = self.orphans.first_key_value() {
+            return Err(format!("{what} {incarnation}, which does not exist"));
+        }
+        for object in self.keyspace.objects.values_mut() {
+            object.stream_mut().entries.finish_restore().map_err(|error| in_stream(object, &error))?;
+            object.schedule(timers, now_ms);
+        }
+        Ok(self.keyspace)
+    }
+
+    /// The object to which a row belongs. `what` describes the row, in case there is no such object.
+    fn owner(&mut self, incarnation: u64, what: &'static str) -> Option<&mut Object> {
+        let object = self.keyspace.objects.get_mut(&incarnation);
+        if object.is_none() {
+            self.orphans.insert(incarnation, what);
+        }
+        object.map(|object| &mut **object)
+    }
+
+    /// Passes the group with this incarnation to `add`. `what` describes the row, in case there is no such group.
+    fn add_to_group(
+        &mut self,
+        incarnation: u64,
+        what: &'static str,
+        add: impl FnOnce(&mut Group) -> Result<(), DecodeError>,
+    ) -> Result<(), RowError> {
+        let found = self.groups.get(&incarnation).and_then(|(stream, name)| {
+            Some((name, self.keyspace.objects.get_mut(stream)?.stream_mut().groups.get_mut(name)?))
+        });
+        match found {
+            Some((name, group)) => add(group).map_err(|error| format!("group {name:?}: {error}"))?,
+            None => drop(self.orphans.insert(incarnation, what)),
+        }
+        Ok(())
+    }
+
+    /// Passes the collected pages of idempotency keys to their stream.
+    fn finish_producers(&mut self) -> Result<(), String> {
+        let Some((incarnation, pages)) = self.producers.take() else { return Ok(()) };
+        let Some(object) = self.owner(incarnation, "idempotency keys of stream") else { return Ok(()) };
+        let restored = Producers::restore(object.stream().producers.counters(), pages);
+        object.stream_mut().producers = restored.map_err(|error| in_stream(object, &error))?;
+        Ok(())
+    }
+}
+
+fn in_stream(object: &Object, error: &DecodeError) -> String {
+    format!("stream {:?}: {error}", object.info.key.name)
+}

@@ -1,0 +1,127 @@
+//! The streams in the key space.
+
+use std::ops::{Bound, Deref, DerefMut};
+
+use super::Keyspace;
+use super::changes::{Changes, Undo};
+use super::object::{Object, Value};
+use crate::stream::Stream;
+use crate::stream::config::{StreamConfig, StreamDefaults};
+use crate::stream::entries::Entries;
+use crate::stream::group::Group;
+use crate::types::key::{DEFAULT_DB, Key, KeyInfo};
+use crate::types::names::{GroupName, StreamName};
+use crate::types::refusal::Refusal;
+
+/// A stream that a command may change.
+pub(crate) struct StreamMut<'a> {
+    object: &'a mut Object,
+    changes: &'a mut Changes,
+}
+
+impl StreamMut<'_> {
+    /// Must be called after the command at log index `index` has changed the stream or one of its groups.
+    pub(crate) fn touch(&mut self, index: u64) {
+        self.changes.touch(self.object, index);
+    }
+}
+
+impl Deref for StreamMut<'_> {
+    type Target = Stream;
+
+    fn deref(&self) -> &Stream {
+        self.object.stream()
+    }
+}
+
+impl DerefMut for StreamMut<'_> {
+    fn deref_mut(&mut self) -> &mut Stream {
+        self.object.stream_mut()
+    }
+}
+
+impl Object {
+    pub(crate) fn stream(&self) -> &Stream {
+        let Value::Stream(stream) = &self.value;
+        stream
+    }
+
+    pub(super) fn stream_mut(&mut self) -> &mut Stream {
+        let Value::Stream(stream) = &mut self.value;
+        stream
+    }
+}
+
+impl Keyspace {
+    pub(crate) fn stream(&self, name: &StreamName) -> Option<&Stream> {
+        self.get(DEFAULT_DB, name.as_bytes()).map(Object::stream)
+    }
+
+    /// Refuses with `StreamNotFound`.
+    pub(crate) fn find_stream(&self, name: &StreamName) -> Result<&Stream, Refusal> {
+        self.stream(name).ok_or_else(|| Refusal::StreamNotFound { stream: name.clone() })
+    }
+
+    /// The streams in byte order of their names, starting at `from`.
+    pub(crate) fn streams_from<'a>(
+        &'a self,
+        from: &str,
+    ) -> impl Iterator<Item = (&'a StreamName, &'a Stream)> + use<'a> {
+        let objects = self.range(DEFAULT_DB, Bound::Included(from.as_bytes()));
+        objects.filter_map(|object| Some((object.info.key.name.as_stream_name()?, object.stream())))
+    }
+
+    pub(crate) fn stream_mut(&mut self, name: &StreamName) -> Option<StreamMut<'_>> {
+        let object = self.objects.get_mut(&self.incarnation(DEFAULT_DB, name.as_bytes())?)?;
+        self.changes.open(object);
+        Some(StreamMut { object, changes: &mut self.changes })
+    }
+
+    /// Refuses with `StreamNotFound`.
+    pub(crate) fn find_stream_mut(&mut self, name: &StreamName) -> Result<StreamMut<'_>, Refusal> {
+        self.stream_mut(name).ok_or_else(|| Refusal::StreamNotFound { stream: name.clone() })
+    }
+
+    /// Creates a missing stream with `defaults`, or with the built-in settings.
+    pub(crate) fn stream_or_create(&mut self, name: &StreamName, defaults: Option<StreamDefaults>) -> StreamMut<'_> {
+        let incarnation = self.incarnation(DEFAULT_DB, name.as_bytes()).unwrap_or_else(|| {
+            let incarnation = self.next_incarnation();
+            self.link(&Key::from(name), incarnation);
+            self.changes.record(Undo::Created(incarnation));
+            incarnation
+        });
+        let object = self.objects.entry(incarnation).or_insert_with(|| {
+            let info = KeyInfo { key: name.into(), incarnation, last_change_index: 0, expires_at_ms: None };
+            let config = defaults.map_or_else(StreamConfig::default, StreamConfig::from);
+            Object::new(info, Value::Stream(Stream::new(incarnation, config)))
+        });
+        self.changes.open(object);
+        StreamMut { object, changes: &mut self.changes }
+    }
+
+    /// Refuses with `GroupNotFound` if the stream or the group does not exist.
+    pub(crate) fn find_group(&self, stream: &StreamName, group: &GroupName) -> Result<(&Stream, &Group), Refusal> {
+        self.stream(stream)
+            .and_then(|found| Some((found, &**found.groups.get(group)?)))
+            .ok_or_else(|| Refusal::group_not_found(stream, group))
+    }
+
+    /// The entries, and a group to change. Refuses with `GroupNotFound` if the stream or the group does not exist.
+    pub(crate) fn find_group_mut(
+        &mut self,
+        stream: &StreamName,
+        group: &GroupName,
+    ) -> Result<(&Entries, &mut Group), Refusal> {
+        self.stream_mut(stream)
+            .and_then(|StreamMut { object, .. }| object.stream_mut().with_group(group))
+            .ok_or_else(|| Refusal::group_not_found(stream, group))
+    }
+
+    /// Must be called after the command at log index `index` has changed a group from [`Keyspace::find_group_mut`].
+    pub(crate) fn touch(&mut self, name: &StreamName, index: u64) {
+        let incarnation = self.incarnation(DEFAULT_DB, name.as_bytes());
+        if let Some(object) = incarnation.and_then(|incarnation| self.objects.get_mut(&incarnation)) {
+            self.changes.touch(object, index);
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! The single values of the state.
+
+use minicbor::{Decode, Encode};
+
+use crate::encoding::codec;
+use crate::encoding::row::row_kind;
+
+row_kind! {
+    1 "Meta" MetaKey {} => Meta, ["clock_ms", "digest", "applied", "cluster_id", "incarnations", "users_changed_at"]
+}
+
+#[derive(Debug, Clone, Default, Encode, Decode)]
+pub(crate) struct Meta {
+    /// See [`crate::State::clock_ms`].
+    #[n(0)]
+    pub(crate) clock_ms: u64,
+    /// See [`crate::State::digest`].
+    #[n(1)]
+    #[cbor(with = "codec::wide")]
+    pub(crate) digest: u128,
+    /// See [`crate::State::applied_index`].
+    #[n(2)]
+    pub(crate) applied: u64,
+    /// See [`crate::State::cluster_id`].
+    #[n(3)]
+    pub(crate) cluster_id: Option<String>,
+    /// The last incarnation given to a stream or group.
+    #[n(4)]
+    pub(crate) incarnations: u64,
+    /// See [`crate::State::users_changed_at`]. `None`: there are no users.
+    #[n(5)]
+    pub(crate) users_changed_at: Option<u64>,
+}

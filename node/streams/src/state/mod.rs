@@ -1,0 +1,175 @@
+//! The whole state. It provides checkpoints with its changes, and is restored from their rows.
+
+pub(crate) mod describe;
+mod garbage;
+mod kinds;
+mod meta;
+pub(crate) mod restore;
+pub mod rows;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use self::meta::{Meta, MetaKey};
+use crate::cluster::nodes::{NodeRecord, Nodes};
+use crate::cluster::sessions::{RequestId, Sessions};
+use crate::cluster::users::{UserRecord, Users};
+use crate::encoding::block::{Block, BlockError, Blocks};
+use crate::encoding::digest;
+use crate::encoding::freeze::{Frozen, FrozenBody, Piece};
+use crate::encoding::row::RowKey;
+use crate::keyspace::Keyspace;
+use crate::timers::{Timer, Timers};
+
+/// The key space, the sessions, and the records of the cluster, its nodes and its users.
+#[derive(Debug, Default)]
+pub struct State {
+    pub(crate) meta: Meta,
+    pub(crate) keyspace: Keyspace,
+    pub(crate) timers: Timers,
+    pub(crate) nodes: Nodes,
+    pub(crate) sessions: Sessions,
+    pub(crate) users: Users,
+    /// What the commands since the last freeze add to [`State::dirty_bytes`]. It is 0 only if there were none.
+    pub(crate) command_bytes: u64,
+}
+
+impl State {
+    /// The state before the first command.
+    pub fn new() -> State {
+        State::default()
+    }
+
+    /// Milliseconds since the Unix epoch, as of the last command. Never decreases.
+    pub fn clock_ms(&self) -> u64 {
+        self.meta.clock_ms
+    }
+
+    /// The timers with their deadlines in milliseconds since the Unix epoch, the earliest first.
+    pub fn timers(&self) -> impl Iterator<Item = (u64, &Timer)> {
+        self.timers.iter()
+    }
+
+    /// A hash of all applied proposals and their outcomes: equal on replicas that have applied the same log.
+    pub fn digest(&self) -> u128 {
+        self.meta.digest
+    }
+
+    /// The log index of the last applied proposal; 0 before the first.
+    pub fn applied_index(&self) -> u64 {
+        self.meta.applied
+    }
+
+    /// Returns true if the outcome of a request is recorded. Applying the request again then only returns that outcome.
+    pub fn request_recorded(&self, request: &RequestId) -> bool {
+        self.sessions.is_recorded(request)
+    }
+
+    /// `None` until the cluster is created.
+    pub fn cluster_id(&self) -> Option<&str> {
+        self.meta.cluster_id.as_deref()
+    }
+
+    /// Sets the cluster's id if it has none, and returns the current one.
+    pub(crate) fn create_cluster(&mut self, cluster_id: &str) -> &str {
+        self.meta.cluster_id.get_or_insert_with(|| cluster_id.to_owned())
+    }
+
+    /// The registered nodes, by id.
+    pub fn nodes(&self) -> impl Iterator<Item = &NodeRecord> {
+        self.nodes.all()
+    }
+
+    /// `None` if the node never registered.
+    pub fn node(&self, node_id: u64) -> Option<&NodeRecord> {
+        self.nodes.get(node_id)
+    }
+
+    /// The users, by name. The default user is missing until it is changed.
+    pub fn users(&self) -> impl Iterator<Item = &UserRecord> {
+        self.users.all()
+    }
+
+    /// The user who may use a session, if it exists and has one. See [`OpenSession::owner`](crate::OpenSession::owner).
+    pub fn session_owner(&self, session: u64) -> Option<&str> {
+        self.sessions.owner(session)
+    }
+
+    /// The log index of the last change of the users; 0: there was none.
+    pub fn users_changed_at(&self) -> u64 {
+        self.users.changed_at()
+    }
+
+    /// Approximate size of the next checkpoint in bytes. Mostly an upper bound, since a row that changes several times
+    /// is counted several times.
+    pub fn dirty_bytes(&self) -> u64 {
+        self.command_bytes + self.keyspace.dirty_bytes() + self.sessions.dirty_bytes()
+    }
+
+    /// Size of all entries of all streams in bytes, as in [`StreamInfo::bytes`](crate::StreamInfo::bytes). Visits each
+    /// stream.
+    pub fn entry_bytes(&self) -> u64 {
+        self.keyspace.streams_from("").map(|(_, stream)| stream.entries.counters().bytes).sum()
+    }
+
+    /// Starts to take all changes since the last freeze, as of now; later commands do not affect them. It only sorts
+    /// the numbers of the changed keys, so commands wait some milliseconds at most. A freeze must be completed with [`State::continue_freeze`],
+    /// or its changes are lost.
+    pub fn begin_freeze(&mut self) {
+        let mut frozen = Piece::default();
+        if 0 < std::mem::take(&mut self.command_bytes) {
+            self.put_meta(&mut frozen);
+        }
+        self.nodes.freeze(&mut frozen);
+        self.sessions.freeze(&mut frozen);
+        self.users.freeze(&mut frozen);
+        self.keyspace.begin_freeze(frozen);
+    }
+
+    /// Continues a freeze with up to `keys_max` keys, at some microseconds each. Returns all changes when it is
+    /// complete. Commands can be applied between the steps: a command that changes a key first takes its changes for
+    /// the freeze.
+    pub fn continue_freeze(&mut self, keys_max: usize) -> Option<Frozen> {
+        self.keyspace.continue_freeze(keys_max)
+    }
+
+    /// Takes all changes since the last freeze. The entries stay in memory until [`State::thaw`].
+    pub fn freeze(&mut self) -> Frozen {
+        self.begin_freeze();
+        self.continue_freeze(usize::MAX).unwrap_or_default()
+    }
+
+    /// Removes entries from memory after their rows are on stable storage, unless their blocks have been replaced
+    /// since. Can be called for some of the bodies at a time. Returns what contained the entries, so that the caller
+    /// can free it later.
+    #[must_use = "freeing it takes time: not under a lock"]
+    pub fn thaw(&mut self, bodies: &[FrozenBody]) -> Vec<Arc<Block>> {
+        bodies.iter().filter_map(|body| self.keyspace.thaw(body)).collect()
+    }
+
+    /// All rows, including bodies of blocks, in key order: for tests and integrity checks. Does not depend on which
+    /// entries are in memory or on how bodies are split into rows.
+    pub fn all_rows(&self, blocks: &dyn Blocks) -> Result<Vec<(RowKey, Bytes)>, BlockError> {
+        let mut all = Piece::default();
+        self.put_meta(&mut all);
+        self.nodes.all_rows(&mut all);
+        self.keyspace.all_rows(blocks, &mut all)?;
+        self.sessions.all_rows(&mut all);
+        self.users.all_rows(&mut all);
+        Ok(Frozen::from(all).into_rows().rows.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
+    }
+
+    /// A hash of [`State::all_rows`].
+    pub fn logical_hash(&self, blocks: &dyn Blocks) -> Result<u128, BlockError> {
+        Ok(digest::rows(&self.all_rows(blocks)?))
+    }
+
+    fn put_meta(&self, frozen: &mut Piece) {
+        let users_changed_at = Some(self.users.changed_at()).filter(|index| *index != 0);
+        frozen.put(
+            MetaKey {},
+            Meta { incarnations: self.keyspace.incarnations(), users_changed_at, ..self.meta.clone() },
+        );
+    }
+}

@@ -1,0 +1,91 @@
+//! The settings of a stream: replicated state that [`ConfigureStream`](crate::ConfigureStream) changes.
+
+use minicbor::{Decode, Encode};
+
+use super::references::References;
+use crate::limits::{
+    IDEMPOTENCY_DURATION_S_DEFAULT, IDEMPOTENCY_DURATION_S_MAX, IDEMPOTENCY_KEYS_DEFAULT, IDEMPOTENCY_KEYS_MAX,
+};
+use crate::types::entry_id::EntryId;
+use crate::types::refusal::Refusal;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct StreamConfig {
+    /// How long idempotency keys are remembered, in seconds: 1 to
+    /// [`IDEMPOTENCY_DURATION_S_MAX`](crate::limits::IDEMPOTENCY_DURATION_S_MAX) (IDMP-DURATION).
+    #[n(0)]
+    pub idempotency_duration_s: u32,
+    /// How many idempotency keys are remembered per producer: 1 to
+    /// [`IDEMPOTENCY_KEYS_MAX`](crate::limits::IDEMPOTENCY_KEYS_MAX) (IDMP-MAXSIZE).
+    #[n(1)]
+    pub idempotency_keys_max: u32,
+    #[n(2)]
+    pub retention: Retention,
+}
+
+/// Automatic trimming of the oldest entries, within about a second, until all limits that are set hold.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Retention {
+    /// Maximum number of entries. `None`: no limit.
+    #[n(0)]
+    pub max_length: Option<u64>,
+    /// Delete entries with smaller ids. `None`: no such limit.
+    #[n(1)]
+    pub min_id: Option<EntryId>,
+    /// Maximum age in milliseconds, at least 1, by the millisecond part of the entry's id. `None`: no limit.
+    #[n(2)]
+    pub max_age_ms: Option<u64>,
+    /// Maximum size in bytes, as in [`StreamInfo::bytes`](crate::StreamInfo::bytes). `None`: no limit.
+    #[n(3)]
+    pub max_bytes: Option<u64>,
+    /// What happens to the groups' references. With `Acked`, entries that a group refers to are kept.
+    #[n(4)]
+    pub references: References,
+}
+
+/// The settings that a stream gets when a command creates it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct StreamDefaults {
+    /// See [`StreamConfig::idempotency_duration_s`].
+    #[n(0)]
+    pub idempotency_duration_s: u32,
+    /// See [`StreamConfig::idempotency_keys_max`].
+    #[n(1)]
+    pub idempotency_keys_max: u32,
+}
+
+impl StreamDefaults {
+    /// For commands that name none.
+    pub const BUILT_IN: StreamDefaults = StreamDefaults {
+        idempotency_duration_s: IDEMPOTENCY_DURATION_S_DEFAULT,
+        idempotency_keys_max: IDEMPOTENCY_KEYS_DEFAULT,
+    };
+
+    /// Refuses values that no stream can have.
+    pub(crate) fn check(self) -> Result<(), Refusal> {
+        check_idempotency(Some(self.idempotency_duration_s), Some(self.idempotency_keys_max))
+    }
+}
+
+impl From<StreamDefaults> for StreamConfig {
+    fn from(StreamDefaults { idempotency_duration_s, idempotency_keys_max }: StreamDefaults) -> Self {
+        StreamConfig { idempotency_duration_s, idempotency_keys_max, retention: Retention::default() }
+    }
+}
+
+impl Default for StreamConfig {
+    fn default() -> Self {
+        StreamDefaults::BUILT_IN.into()
+    }
+}
+
+/// Refuses given settings of idempotency that are out of range.
+pub(crate) fn check_idempotency(duration_s: Option<u32>, keys_max: Option<u32>) -> Result<(), Refusal> {
+    let check = |field: &str, value: Option<u32>, max: u32| match value {
+        Some(0) => Err(Refusal::invalid(field, "must be at least 1")),
+        Some(value) => Refusal::check_limit(field, value.into(), max.into()),
+        None => Ok(()),
+    };
+    check("idempotency_duration_s", duration_s, IDEMPOTENCY_DURATION_S_MAX)?;
+    check("idempotency_keys_max", keys_max, IDEMPOTENCY_KEYS_MAX)
+}

@@ -1,0 +1,522 @@
+//! The entries of one stream: an index of blocks, of which the newest can be open for more entries.
+//!
+//! An append decides where a block ends, so the blocks are equal on every replica, and so are their index rows, except
+//! for the rows of their bodies. Which entries are in memory and which only in the store can differ, and no command
+//! depends on it. An append reads nothing from the store.
+//!
+//! The id of a new entry is greater than all ids in the open block, including deleted ones. It can be smaller than the
+//! ids of earlier entries, since the last id can be lowered down to the last entry. Deleted entries of sealed blocks
+//! can then overlap with later blocks. This is harmless: an id is looked up in the last block that starts at or before
+//! it, and a block starts at the smallest id it ever contained, which is greater than all ids that were live in earlier
+//! blocks.
+
+mod block_map;
+mod index;
+mod rows;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
+use std::sync::Arc;
+
+use super::counters::Counters;
+use super::trim::{Bound, Verdict};
+use crate::encoding::block::{Block, BlockError, BlockKey, Blocks, EntryRef};
+use crate::limits::ENTRIES_ADDED_MAX;
+use crate::types::entry::Fields;
+use crate::types::entry_id::EntryId;
+use block_map::BlockMap;
+pub(crate) use index::{BlockIndexKey, IndexRow, is_dead};
+use index::{GoneBlock, IndexedBlock, Open, View, size};
+
+#[derive(Debug)]
+pub(crate) struct Entries {
+    /// The stream's incarnation.
+    stream: u64,
+    counters: Counters,
+    /// By the first id that was ever in the block.
+    blocks: BlockMap,
+    /// The last block, if it accepts more entries.
+    open: Option<Open>,
+    /// The counters changed since the last freeze.
+    dirty_head: bool,
+    /// Blocks whose index rows changed since the last freeze, including deleted blocks.
+    dirty_blocks: BTreeSet<EntryId>,
+    /// Obsolete blocks and bodies that a freeze has passed on for writing, so that their rows must be deleted.
+    gone: Vec<GoneBlock>,
+    /// Undoes the changes since [`Entries::begin`].
+    journal: Option<Box<Journal>>,
+}
+
+/// The state at [`Entries::begin`].
+#[derive(Debug)]
+struct Journal {
+    counters: Counters,
+    open: Option<Open>,
+    /// The length of [`Entries::gone`].
+    gone: usize,
+    /// The blocks that changed, as they were; `None`: the block did not exist.
+    blocks: BTreeMap<EntryId, Option<IndexedBlock>>,
+}
+
+/// What a query plan needs of one block.
+#[derive(Debug, Clone)]
+pub(crate) struct PlanPart {
+    /// The body to read and its number of entries, if any of the requested entries are not in memory.
+    pub(crate) stored: Option<(BlockKey, u32)>,
+    pub(crate) held: Option<Arc<Block>>,
+    /// The position in the body of the first entry in `held`.
+    pub(crate) held_from: usize,
+    /// Which entries are deleted: bit n is the n-th of the body.
+    pub(crate) dead: u128,
+    /// Number of entries that are not deleted.
+    pub(crate) live: u64,
+}
+
+impl Entries {
+    pub(crate) fn new(stream: u64) -> Entries {
+        Entries {
+            stream,
+            counters: Counters::default(),
+            blocks: BlockMap::default(),
+            open: None,
+            dirty_head: true,
+            dirty_blocks: BTreeSet::new(),
+            gone: Vec::new(),
+            journal: None,
+        }
+    }
+
+    pub(crate) fn counters(&self) -> &Counters {
+        &self.counters
+    }
+
+    /// The greatest id that is not deleted; `None` if the stream is empty.
+    pub(crate) fn last_live(&self) -> Option<EntryId> {
+        self.blocks.last().map(|(_, block)| block.meta.last_live)
+    }
+
+    /// Appends an entry. Its id must be greater than the last id.
+    pub(crate) fn append(&mut self, id: EntryId, fields: &Fields) {
+        debug_assert!(self.counters.last_id < id);
+        let size = size(fields.packed_len());
+        match (self.blocks.last_mut(), &mut self.open) {
+            (Some((first, block)), Some(open)) if block.meta.fits(size) => {
+                if self.dirty_blocks.last() != Some(&first) {
+                    self.dirty_blocks.insert(first);
+                }
+                if let Some(journal) = &mut self.journal {
+                    journal.save(first, Some(block));
+                }
+                block.push(id, fields);
+                open.last = id;
+            }
+            (sealed, open) => {
+                // The previously open block is sealed, and its index row must say so.
+                if let Some((first, block)) = sealed.filter(|_| open.is_some()) {
+                    self.dirty_blocks.insert(first);
+                    block.seal();
+                }
+                if let Some(journal) = &mut self.journal {
+                    journal.save(id, None);
+                }
+                let mut body = Block::default();
+                body.push(id, fields);
+                self.counters.bodies += 1;
+                if let Some(block) = IndexedBlock::of(body, self.counters.bodies) {
+                    self.blocks.insert(id, block);
+                }
+                self.dirty_blocks.insert(id);
+                *open = Some(Open { last: id, last_stored: EntryId::MIN });
+            }
+        }
+        let counters = &mut self.counters;
+        counters.last_id = id;
+        counters.entries_added = counters.entries_added.saturating_add(1).min(ENTRIES_ADDED_MAX);
+        counters.length += 1;
+        counters.bytes += size;
+        if counters.length == 1 {
+            counters.first_id = id;
+        }
+        self.dirty_head = true;
+    }
+
+    /// Deletes the entry; false if it does not exist.
+    pub(crate) fn delete(&mut self, id: EntryId, blocks: &dyn Blocks) -> Result<bool, BlockError> {
+        let Some((first, block)) = self.blocks.containing(id) else { return Ok(false) };
+        if !block.meta.spans(id) {
+            return Ok(false);
+        }
+        let body = self.view(first, block, blocks)?;
+        let Some(position) = body.position(id) else { return Ok(false) };
+        if is_dead(block.meta.dead, position) {
+            return Ok(false);
+        }
+        self.mark_deleted(first, &body, 1u128 << position);
+        self.counters.max_deleted_id = self.counters.max_deleted_id.max(id);
+        Ok(true)
+    }
+
+    /// Deletes whole blocks, the oldest first, while the bound does not hold and would not hold with a part of the
+    /// block, and at most `limit` entries; returns the number of deleted entries. Does not raise `max_deleted_id`.
+    pub(crate) fn trim_blocks(&mut self, bound: Bound, limit: Option<u64>) -> u64 {
+        let mut removed = 0;
+        while let Some((first, block)) = self.blocks.first() {
+            let live = block.meta.live();
+            let is_excess = match bound {
+                Bound::Length(keep) => keep.saturating_add(live) <= self.counters.length,
+                Bound::MinId(min_id) => block.meta.last_live < min_id,
+                Bound::Bytes(keep) => keep.saturating_add(block.meta.live_bytes.into()) <= self.counters.bytes,
+            };
+            if !is_excess || limit.is_some_and(|limit| limit < removed + live) {
+                break;
+            }
+            self.drop_block(first);
+            removed += live;
+        }
+        if removed > 0 {
+            self.refresh_first_id();
+        }
+        removed
+    }
+
+    /// The number of entries with an id below `id`, but at most `max`. Reads one block at most.
+    pub(crate) fn count_before(&self, id: EntryId, max: u64, blocks: &dyn Blocks) -> Result<u64, BlockError> {
+        let mut count = 0;
+        for (first, block) in self.blocks.range(..) {
+            if max <= count || id <= block.meta.first_live {
+                break;
+            }
+            count += match block.meta.last_live < id {
+                true => block.meta.live(),
+                false => {
+                    let body = self.view(first, block, blocks)?;
+                    body.live(block.meta.dead).take_while(|(_, entry)| entry.id() < id).count() as u64
+                }
+            };
+        }
+        Ok(count.min(max))
+    }
+
+    /// Deletes entries, the oldest first, until the bound holds or `limit` are deleted; returns their number. Does not
+    /// raise `max_deleted_id`.
+    pub(crate) fn trim(&mut self, bound: Bound, limit: Option<u64>, blocks: &dyn Blocks) -> Result<u64, BlockError> {
+        let whole = self.trim_blocks(bound, limit);
+        let limit = limit.map(|limit| limit - whole);
+        Ok(whole + self.trim_where(bound, limit, blocks, |_| Verdict::Remove)?)
+    }
+
+    /// As [`Entries::trim`], but `judge` decides about each entry that would be deleted.
+    pub(crate) fn trim_where(
+        &mut self,
+        bound: Bound,
+        limit: Option<u64>,
+        blocks: &dyn Blocks,
+        mut judge: impl FnMut(EntryId) -> Verdict,
+    ) -> Result<u64, BlockError> {
+        let mut removed = 0;
+        let mut next = self.blocks.first().map(|(first, _)| first);
+        while let Some(first) = next {
+            let Some(block) = self.blocks.get(first) else { break };
+            let Counters { mut length, mut bytes, .. } = self.counters;
+            let is_done = |length: u64, bytes: u64, oldest: EntryId, removed: u64| {
+                bound.holds(length, bytes, oldest) || limit.is_some_and(|limit| limit <= removed)
+            };
+            if is_done(length, bytes, block.meta.first_live, removed) {
+                break;
+            }
+            let body = self.view(first, block, blocks)?;
+            let (mut marks, mut stopped) = (0u128, false);
+            for (position, entry) in body.live(block.meta.dead) {
+                stopped = is_done(length, bytes, entry.id(), removed);
+                if stopped {
+                    break;
+                }
+                match judge(entry.id()) {
+                    Verdict::Remove => {
+                        marks |= 1u128 << position;
+                        length = length.saturating_sub(1);
+                        bytes = bytes.saturating_sub(size(entry.packed_len()));
+                        removed += 1;
+                    }
+                    Verdict::PassOver => {}
+                    Verdict::Stop => {
+                        stopped = true;
+                        break;
+                    }
+                }
+            }
+            next = self.blocks.range((Excluded(first), Unbounded)).next().map(|(first, _)| first);
+            if marks != 0 {
+                self.mark_deleted(first, &body, marks);
+            }
+            if stopped {
+                break;
+            }
+        }
+        Ok(removed)
+    }
+
+    /// Sets the last id, which must not be smaller than that of the last entry, and the counters that clients can set;
+    /// false if nothing changes.
+    pub(crate) fn set_last_id(&mut self, last_id: EntryId, entries_added: u64, max_deleted_id: EntryId) -> bool {
+        debug_assert!(self.last_live().is_none_or(|last_live| last_live <= last_id));
+        let counters = Counters { last_id, entries_added, max_deleted_id, ..self.counters };
+        if counters == self.counters {
+            return false;
+        }
+        self.counters = counters;
+        self.dirty_head = true;
+        // The open block can contain deleted entries with ids greater than the new last id. These ids can be used
+        // again, but not in this block, so it is sealed.
+        if self.open.is_some_and(|open| last_id < open.last) {
+            self.dirty_blocks.extend(self.blocks.last().map(|(first, _)| first));
+            self.open = None;
+        }
+        true
+    }
+
+    /// Marks entries of a block as deleted. Removes the block if none are left, and rewrites it if most are deleted.
+    fn mark_deleted(&mut self, first: EntryId, body: &View, marks: u128) {
+        let is_last = self.is_last(first);
+        let Some(block) = self.blocks.get_mut(first) else { return };
+        let dead = block.meta.dead | marks;
+        let (Some((_, oldest)), Some((_, newest))) = (body.live(dead).next(), body.live(dead).next_back()) else {
+            self.drop_block(first);
+            self.refresh_first_id();
+            return;
+        };
+        if let Some(journal) = &mut self.journal {
+            journal.save(first, Some(block));
+        }
+        let bytes: u64 = body.marked(marks).map(|entry| size(entry.packed_len())).sum();
+        block.meta.dead = dead;
+        block.meta.live_bytes = block.meta.live_bytes.saturating_sub(bytes as u32);
+        block.meta.first_live = oldest.id();
+        block.meta.last_live = newest.id();
+        self.counters.length = self.counters.length.saturating_sub(marks.count_ones().into());
+        self.counters.bytes = self.counters.bytes.saturating_sub(bytes);
+        self.dirty_blocks.insert(first);
+        let mostly_dead = dead.count_ones() * 2 > block.meta.entries;
+        if mostly_dead {
+            let mut rewritten = Block::from_entries(body.live(dead).map(|(_, entry)| entry));
+            rewritten.seal();
+            self.gone.extend(GoneBlock::body(first, block));
+            self.counters.bodies += 1;
+            if let Some(rewritten) = IndexedBlock::of(rewritten, self.counters.bodies) {
+                *block = IndexedBlock { indexed: block.indexed, ..rewritten };
+            }
+            if let Some(open) = self.open.as_mut().filter(|_| is_last) {
+                *open = Open { last: newest.id(), last_stored: EntryId::MIN };
+            }
+        }
+        self.refresh_first_id();
+    }
+
+    fn drop_block(&mut self, first: EntryId) {
+        // Only the last block can be open. If this is not the last, the open block is unchanged.
+        if self.is_last(first) {
+            self.open = None;
+        }
+        let Some(block) = self.blocks.remove(first) else { return };
+        self.counters.length = self.counters.length.saturating_sub(block.meta.live());
+        self.counters.bytes = self.counters.bytes.saturating_sub(block.meta.live_bytes.into());
+        self.gone.extend(GoneBlock::whole(first, &block));
+        if let Some(journal) = &mut self.journal {
+            journal.save(first, Some(&block));
+        }
+    }
+
+    fn is_last(&self, first: EntryId) -> bool {
+        self.blocks.last().is_some_and(|(last, _)| last == first)
+    }
+
+    /// The data of the open block, if it is this one.
+    fn open_at(&self, first: EntryId) -> Option<Open> {
+        self.open.filter(|_| self.is_last(first))
+    }
+
+    fn refresh_first_id(&mut self) {
+        self.counters.first_id = self.blocks.first().map_or(EntryId::MIN, |(_, b)| b.meta.first_live);
+        self.dirty_head = true;
+    }
+
+    fn key(&self, first: EntryId, block: &IndexedBlock) -> BlockKey {
+        BlockKey { stream: self.stream, first, version: block.meta.version }
+    }
+
+    /// Reads all entries of a block.
+    fn view(&self, first: EntryId, block: &IndexedBlock, blocks: &dyn Blocks) -> Result<View, BlockError> {
+        self.view_from(EntryId::MIN, first, block, blocks)
+    }
+
+    /// Reads at least the entries of a block from the id `start` on; those in memory are not read from the store.
+    fn view_from(
+        &self,
+        start: EntryId,
+        first: EntryId,
+        block: &IndexedBlock,
+        blocks: &dyn Blocks,
+    ) -> Result<View, BlockError> {
+        let stored = match self.stored_from(start, first, block) {
+            Some((key, entries)) => {
+                let stored = get(blocks, key, entries)?;
+                let next = block.held.as_ref().and_then(|held| held.first_id());
+                if let (Some(last), Some(next)) = (stored.last_id(), next)
+                    && next <= last
+                {
+                    let problem = format!("its entry {last} is not before {next}");
+                    return Err(BlockError::Corrupt { key, problem });
+                }
+                Some(stored)
+            }
+            None => None,
+        };
+        Ok(View::new(block, stored))
+    }
+
+    /// The body and the number of its entries that are not in memory. `None` if all of these are before `start`.
+    fn stored_from(&self, start: EntryId, first: EntryId, block: &IndexedBlock) -> Option<(BlockKey, u32)> {
+        let is_wanted = match (self.open_at(first), block.held.as_ref().and_then(|held| held.first_id())) {
+            (Some(open), _) => start <= open.last_stored,
+            (None, Some(held)) => start < held,
+            (None, None) => true,
+        };
+        (is_wanted && block.stored() > 0).then(|| (self.key(first, block), block.stored()))
+    }
+
+    /// The blocks that can contain ids from `start` on, oldest first.
+    fn blocks_from(&self, start: EntryId) -> impl Iterator<Item = (EntryId, &IndexedBlock)> {
+        let from = self.blocks.containing(start).map_or(start, |(first, _)| first);
+        self.blocks.range(from..)
+    }
+
+    /// Passes the entries after `after` to `visit`, oldest first, until it returns false.
+    pub(crate) fn scan(
+        &self,
+        after: EntryId,
+        blocks: &dyn Blocks,
+        mut visit: impl FnMut(EntryRef<'_>) -> bool,
+    ) -> Result<(), BlockError> {
+        for (first, block) in self.blocks_from(after) {
+            if block.meta.last_live <= after {
+                continue;
+            }
+            let body = match after.next() {
+                Some(start) => self.view_from(start, first, block, blocks)?,
+                None => return Ok(()),
+            };
+            for (position, entry) in body.iter() {
+                if entry.id() > after && !is_dead(block.meta.dead, position) && !visit(entry) {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Looks up entries by id. The last block is cached, since ids are mostly in order.
+    pub(crate) fn cursor<'a>(&'a self, blocks: &'a dyn Blocks) -> Cursor<'a> {
+        Cursor { entries: self, blocks, at: None }
+    }
+
+    /// Returns what a query needs of the blocks that overlap with a range. Newest first if `reverse`.
+    pub(crate) fn plan(&self, start: EntryId, end: EntryId, reverse: bool) -> impl Iterator<Item = PlanPart> {
+        let from = self.blocks.containing(start).map_or(start, |(first, _)| first);
+        // `range` panics if the end is before the start.
+        let mut range = (start <= end).then(|| self.blocks.range(from..=end));
+        std::iter::from_fn(move || {
+            let range = range.as_mut()?;
+            if reverse { range.next_back() } else { range.next() }
+        })
+        .filter(move |(_, block)| block.meta.last_live >= start && block.meta.first_live <= end)
+        .map(move |(first, block)| PlanPart {
+            stored: self.stored_from(start, first, block),
+            held: block.held.clone(),
+            held_from: block.held_from.into(),
+            dead: block.meta.dead,
+            live: block.meta.live(),
+        })
+    }
+}
+
+/// Reads exactly the first `entries` entries of a body.
+pub(crate) fn get(blocks: &dyn Blocks, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
+    let body = blocks.get(key, entries)?;
+    // Deleted entries are marked by position: with a different body, the marks would apply to other entries.
+    if body.len() != entries as usize {
+        let problem = format!("{} entries instead of {entries}", body.len());
+        return Err(BlockError::Corrupt { key, problem });
+    }
+    Ok(body)
+}
+
+/// Looks up entries of one stream by id.
+pub(crate) struct Cursor<'a> {
+    entries: &'a Entries,
+    blocks: &'a dyn Blocks,
+    at: Option<(EntryId, &'a IndexedBlock, View)>,
+}
+
+impl Cursor<'_> {
+    /// Returns the entry; `None` if it is not in the stream.
+    pub(crate) fn get(&mut self, id: EntryId) -> Result<Option<EntryRef<'_>>, BlockError> {
+        let (first, block) = match self.at {
+            // The ranges of live ids do not overlap.
+            Some((first, block, _)) if block.meta.spans(id) => (first, block),
+            _ => match self.entries.blocks.containing(id) {
+                Some((first, block)) if block.meta.spans(id) => (first, block),
+                _ => return Ok(None),
+            },
+        };
+        let is_there = |at: &View| at.is_whole() || self.entries.stored_from(id, first, block).is_none();
+        if !self.at.as_ref().is_some_and(|(at, _, body)| *at == first && is_there(body)) {
+            self.at = Some((first, block, self.entries.view_from(id, first, block, self.blocks)?));
+        }
+        let Some((_, block, body)) = &self.at else { return Ok(None) };
+        let live = body.position(id).filter(|position| !is_dead(block.meta.dead, *position));
+        Ok(live.and_then(|position| body.get(position)))
+    }
+
+    pub(crate) fn contains(&mut self, id: EntryId) -> Result<bool, BlockError> {
+        Ok(self.get(id)?.is_some())
+    }
+}
+
+/// Rollback, for atomic batches.
+impl Entries {
+    /// Starts to record how to undo changes.
+    pub(crate) fn begin(&mut self) {
+        let (counters, open, gone) = (self.counters, self.open, self.gone.len());
+        self.journal = Some(Box::new(Journal { counters, open, gone, blocks: BTreeMap::new() }));
+    }
+
+    /// Keeps the changes and stops recording.
+    pub(crate) fn commit(&mut self) {
+        self.journal = None;
+    }
+
+    /// Undoes the changes since [`Entries::begin`]. Dirty marks are kept.
+    pub(crate) fn rollback(&mut self) {
+        let Some(journal) = self.journal.take() else { return };
+        let Journal { counters, open, gone, blocks } = *journal;
+        self.counters = counters;
+        self.open = open;
+        self.gone.truncate(gone);
+        for (first, block) in blocks {
+            match block {
+                Some(block) => self.blocks.insert(first, block),
+                None => drop(self.blocks.remove(first)),
+            }
+        }
+    }
+}
+
+impl Journal {
+    /// Records a block before its first change.
+    fn save(&mut self, first: EntryId, block: Option<&IndexedBlock>) {
+        self.blocks.entry(first).or_insert_with(|| block.cloned());
+    }
+}
+
+#[cfg(test)]
+mod tests;

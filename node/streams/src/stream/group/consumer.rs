@@ -1,0 +1,72 @@
+//! A consumer of a group.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use minicbor::{Decode, Encode};
+
+use crate::encoding::row::row_kind;
+use crate::types::entry_id::EntryId;
+use crate::types::names::ConsumerName;
+
+row_kind! {
+    6 "Consumer" ConsumerKey { group: u64, consumer: u64 } => ConsumerRow, ["name", "seen_ms", "active_ms"]
+}
+
+#[derive(Debug)]
+pub(crate) struct Consumer {
+    pub(super) row: ConsumerRow,
+    /// The ids of its pending entries.
+    pub(super) pending: BTreeSet<EntryId>,
+    /// When it last tried to read and found nothing, in milliseconds since the Unix epoch; 0: unknown. Only the leader
+    /// records it, without a command: it is not stored, and nothing replicated may depend on it.
+    pub(super) attempted_ms: AtomicU64,
+}
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ConsumerRow {
+    #[n(0)]
+    pub(super) name: ConsumerName,
+    /// When it last tried to read or claim, in milliseconds since the Unix epoch.
+    #[n(1)]
+    pub(super) seen_ms: u64,
+    /// When an entry was last delivered to it or claimed by it, in milliseconds since the Unix epoch; `None`: never.
+    #[n(2)]
+    pub(super) active_ms: Option<u64>,
+}
+
+impl Consumer {
+    pub(super) fn new(row: ConsumerRow) -> Consumer {
+        Consumer { row, pending: BTreeSet::new(), attempted_ms: AtomicU64::new(0) }
+    }
+
+    /// When it last tried to read and found nothing, in milliseconds since the Unix epoch; 0 if this replica does not
+    /// know.
+    pub(crate) fn attempted_ms(&self) -> u64 {
+        self.attempted_ms.load(Ordering::Relaxed)
+    }
+
+    /// Records an attempt to read that found nothing.
+    pub(crate) fn note_attempt(&self, at_ms: u64) {
+        self.attempted_ms.fetch_max(at_ms, Ordering::Relaxed);
+    }
+
+    pub(crate) fn name(&self) -> &ConsumerName {
+        &self.row.name
+    }
+
+    /// When it last tried to read or claim, in milliseconds since the Unix epoch.
+    pub(crate) fn seen_ms(&self) -> u64 {
+        self.row.seen_ms
+    }
+
+    /// When an entry was last delivered to it or claimed by it, in milliseconds since the Unix epoch; `None`: never.
+    pub(crate) fn active_ms(&self) -> Option<u64> {
+        self.row.active_ms
+    }
+
+    /// The ids of its pending entries.
+    pub(crate) fn pending(&self) -> &BTreeSet<EntryId> {
+        &self.pending
+    }
+}

@@ -1,0 +1,377 @@
+//! Consumer groups: their positions, consumers and pending entries.
+//!
+//! The group has one list of its pending entries; each consumer has the set of its own ids, so that its history and
+//! count are available at once. Only the list is stored: everything derived from it is rebuilt after a restart.
+
+mod consumer;
+pub(crate) mod pending;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
+
+use minicbor::{Decode, Encode};
+
+use self::pending::{Pending, PendingList};
+use crate::encoding::codec::DecodeError;
+use crate::encoding::freeze::{Piece, Rows};
+use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, GroupName};
+
+pub(crate) use consumer::{Consumer, ConsumerKey, ConsumerRow};
+
+row_kind! {
+    5 "Group" GroupKey { stream: u64, name: GroupName } => GroupHead,
+    ["incarnation", "last_id", "entries_read", "next_consumer", "next_put"]
+}
+
+#[derive(Debug)]
+pub(crate) struct Group {
+    head: GroupHead,
+    /// The consumers' numbers by name.
+    numbers: BTreeMap<ConsumerName, u64>,
+    /// By number.
+    consumers: BTreeMap<u64, Consumer>,
+    pending: PendingList,
+    dirty_head: bool,
+    /// Rows of the group were passed on for writing.
+    stored: bool,
+    /// Consumers that changed since the last freeze, including deleted ones.
+    dirty_consumers: BTreeSet<u64>,
+    /// Undoes the changes since [`Group::begin`].
+    journal: Option<Box<Journal>>,
+}
+
+/// The group at [`Group::begin`], without its pending entries.
+#[derive(Debug)]
+struct Journal {
+    head: GroupHead,
+    /// The consumers that changed, as they were, with their last attempts; `None`: the consumer did not exist.
+    consumers: BTreeMap<u64, Option<(ConsumerRow, u64)>>,
+}
+
+#[derive(Debug, Clone, Copy, Encode, Decode)]
+pub(crate) struct GroupHead {
+    /// A number that is never reused, and part of the keys of its rows.
+    #[n(0)]
+    incarnation: u64,
+    /// The id of the last entry delivered as new.
+    #[n(1)]
+    last_id: EntryId,
+    /// Number of entries read; `None` if unknown.
+    #[n(2)]
+    entries_read: Option<u64>,
+    /// The number of the next consumer.
+    #[n(3)]
+    next_consumer: u64,
+    /// The number of the next change of a pending entry.
+    #[n(4)]
+    next_put: u64,
+}
+
+impl Group {
+    pub(crate) fn new(incarnation: u64, last_id: EntryId, entries_read: Option<u64>) -> Group {
+        Group {
+            head: GroupHead { incarnation, last_id, entries_read, next_consumer: 0, next_put: 0 },
+            numbers: BTreeMap::new(),
+            consumers: BTreeMap::new(),
+            pending: PendingList::default(),
+            dirty_head: true,
+            stored: false,
+            dirty_consumers: BTreeSet::new(),
+            journal: None,
+        }
+    }
+
+    /// A number that is never reused, and part of the keys of its rows.
+    pub(crate) fn incarnation(&self) -> u64 {
+        self.head.incarnation
+    }
+
+    /// The id of the last entry delivered as new.
+    pub(crate) fn last_id(&self) -> EntryId {
+        self.head.last_id
+    }
+
+    /// Number of entries read; `None` if unknown.
+    pub(crate) fn entries_read(&self) -> Option<u64> {
+        self.head.entries_read
+    }
+
+    pub(crate) fn set_position(&mut self, last_id: EntryId, entries_read: Option<u64>) {
+        self.head.last_id = last_id;
+        self.head.entries_read = entries_read;
+        self.dirty_head = true;
+    }
+
+    pub(crate) fn pending(&self) -> &PendingList {
+        &self.pending
+    }
+
+    /// Names and numbers, in byte order of the names.
+    pub(crate) fn consumers(&self) -> impl ExactSizeIterator<Item = (&ConsumerName, u64)> {
+        self.numbers.iter().map(|(name, number)| (name, *number))
+    }
+
+    /// The consumers with names after `after`, in byte order.
+    pub(crate) fn consumers_after(&self, after: Option<&ConsumerName>) -> impl Iterator<Item = (&ConsumerName, u64)> {
+        let from = after.map_or(Unbounded, Excluded);
+        self.numbers.range::<ConsumerName, _>((from, Unbounded)).map(|(name, number)| (name, *number))
+    }
+
+    pub(crate) fn consumer(&self, number: u64) -> Option<&Consumer> {
+        self.consumers.get(&number)
+    }
+
+    /// The name of the consumer that the entry was delivered to; `None` if it was released.
+    pub(crate) fn owner_name(&self, pending: &Pending) -> Option<&ConsumerName> {
+        self.consumer(pending.consumer?).map(Consumer::name)
+    }
+
+    pub(crate) fn number(&self, name: &ConsumerName) -> Option<u64> {
+        self.numbers.get(name).copied()
+    }
+
+    /// Must be called before a consumer is changed, created or deleted.
+    fn change_consumer(&mut self, number: u64) {
+        self.dirty_consumers.insert(number);
+        if let Some(journal) = &mut self.journal {
+            let before = || self.consumers.get(&number).map(|was| (was.row.clone(), was.attempted_ms()));
+            journal.consumers.entry(number).or_insert_with(before);
+        }
+    }
+
+    /// Creates the consumer if it does not exist. Returns its number, and whether it was created.
+    pub(crate) fn create_consumer(&mut self, name: &ConsumerName, now_ms: u64) -> (u64, bool) {
+        if let Some(number) = self.number(name) {
+            return (number, false);
+        }
+        let number = self.head.next_consumer;
+        self.head.next_consumer = number.saturating_add(1);
+        self.dirty_head = true;
+        self.change_consumer(number);
+        self.numbers.insert(name.clone(), number);
+        let row = ConsumerRow { name: name.clone(), seen_ms: now_ms, active_ms: None };
+        self.consumers.insert(number, Consumer::new(row));
+        (number, true)
+    }
+
+    /// Records that the consumer tries to read or claim; creates it if it does not exist. Returns its number.
+    pub(crate) fn seen(&mut self, name: &ConsumerName, now_ms: u64) -> u64 {
+        let (number, _) = self.create_consumer(name, now_ms);
+        self.change_consumer(number);
+        if let Some(consumer) = self.consumers.get_mut(&number) {
+            consumer.row.seen_ms = now_ms;
+        }
+        number
+    }
+
+    /// Records that an entry was delivered to the consumer or claimed by it.
+    pub(crate) fn active(&mut self, number: u64, now_ms: u64) {
+        self.change_consumer(number);
+        if let Some(consumer) = self.consumers.get_mut(&number) {
+            consumer.row.active_ms = Some(now_ms);
+        }
+    }
+
+    /// Deletes the consumer and its pending entries, and returns their number. `None` if it does not exist.
+    pub(crate) fn delete_consumer(&mut self, name: &ConsumerName) -> Option<u64> {
+        let number = self.number(name)?;
+        self.change_consumer(number);
+        self.numbers.remove(name);
+        let consumer = self.consumers.remove(&number)?;
+        for id in &consumer.pending {
+            self.pending.remove(*id);
+        }
+        Some(consumer.pending.len() as u64)
+    }
+
+    /// Makes an entry pending for a consumer, or changes a pending entry. Among the entries with the same delivery time
+    /// it is the last.
+    pub(crate) fn give(&mut self, id: EntryId, consumer: u64, delivered_ms: u64, delivery_count: u64) {
+        self.put(Pending {
+            id,
+            consumer: Some(consumer),
+            delivered_ms,
+            delivery_count,
+            put_number: self.head.next_put,
+        });
+    }
+
+    /// Makes an entry pending without a consumer. Among the released entries it is the last.
+    pub(crate) fn release(&mut self, id: EntryId, delivery_count: u64) {
+        self.put(Pending { id, consumer: None, delivered_ms: 0, delivery_count, put_number: self.head.next_put });
+    }
+
+    fn put(&mut self, pending: Pending) {
+        self.head.next_put = pending.put_number.saturating_add(1);
+        self.dirty_head = true;
+        let old = self.pending.put(pending);
+        if let Some(old) = old {
+            if old.consumer == pending.consumer {
+                return;
+            }
+            if !crate::mutant!(ClaimKeepsOwner) {
+                self.disown(&old);
+            }
+        }
+        self.own(&pending);
+    }
+
+    /// Removes a pending entry; false if it does not exist.
+    pub(crate) fn remove_pending(&mut self, id: EntryId) -> bool {
+        let Some(old) = self.pending.remove(id) else { return false };
+        self.disown(&old);
+        true
+    }
+
+    fn owner(&mut self, pending: &Pending) -> Option<&mut Consumer> {
+        self.consumers.get_mut(&pending.consumer?)
+    }
+
+    fn own(&mut self, pending: &Pending) {
+        if let Some(owner) = self.owner(pending) {
+            owner.pending.insert(pending.id);
+        }
+    }
+
+    fn disown(&mut self, pending: &Pending) {
+        if let Some(owner) = self.owner(pending) {
+            owner.pending.remove(&pending.id);
+        }
+    }
+}
+
+/// Rollback, for atomic batches.
+impl Group {
+    /// Starts to record how to undo changes. False if this is already the case.
+    pub(crate) fn begin(&mut self) -> bool {
+        if self.journal.is_some() {
+            return false;
+        }
+        self.journal = Some(Box::new(Journal { head: self.head, consumers: BTreeMap::new() }));
+        self.pending.begin();
+        true
+    }
+
+    /// Keeps the changes and stops recording.
+    pub(crate) fn commit(&mut self) {
+        self.journal = None;
+        self.pending.commit();
+    }
+
+    /// Undoes the changes since [`Group::begin`]. Dirty marks are kept.
+    pub(crate) fn rollback(&mut self) {
+        let Some(journal) = self.journal.take() else { return };
+        let Journal { head, consumers } = *journal;
+        self.head = head;
+        let (gone, back) = self.pending.rollback();
+        for pending in &gone {
+            self.disown(pending);
+        }
+        // Created consumers are removed before deleted ones are restored, since they can have the same names.
+        for (number, _) in consumers.iter().filter(|(_, before)| before.is_none()) {
+            if let Some(consumer) = self.consumers.remove(number) {
+                self.numbers.remove(consumer.name());
+            }
+        }
+        for (number, (row, attempted_ms)) in consumers.into_iter().filter_map(|(number, was)| Some((number, was?))) {
+            self.numbers.insert(row.name.clone(), number);
+            let pending = self.consumers.remove(&number).map(|consumer| consumer.pending).unwrap_or_default();
+            self.consumers.insert(number, Consumer { row, pending, attempted_ms: attempted_ms.into() });
+        }
+        for pending in &back {
+            self.own(pending);
+        }
+    }
+}
+
+/// Rows: a head, consumers by number, pages of pending entries.
+impl Group {
+    /// Takes the changes since the last freeze.
+    pub(crate) fn freeze(&mut self, stream: u64, name: &GroupName, frozen: &mut Piece) {
+        let group = self.head.incarnation;
+        self.stored = true;
+        if std::mem::take(&mut self.dirty_head) {
+            let mut head = self.head;
+            if crate::mutant!(GroupPositionNotStored) {
+                head.last_id = EntryId::MIN;
+            }
+            frozen.put(GroupKey { stream, name: name.clone() }, head);
+        }
+        for number in std::mem::take(&mut self.dirty_consumers) {
+            let row = self.consumers.get(&number).map(|consumer| consumer.row.clone());
+            frozen.set(ConsumerKey { group, consumer: number }, row);
+        }
+        self.pending.freeze(group, frozen);
+    }
+
+    pub(crate) fn all_rows(&self, stream: u64, name: &GroupName, frozen: &mut Piece) {
+        let group = self.head.incarnation;
+        frozen.put(GroupKey { stream, name: name.clone() }, self.head);
+        for (&consumer, Consumer { row, .. }) in &self.consumers {
+            frozen.put(ConsumerKey { group, consumer }, row.clone());
+        }
+        self.pending.all_rows(group, frozen);
+    }
+
+    /// Deletes the head of a deleted group, and marks its other rows as garbage.
+    pub(crate) fn delete_rows(&self, key: &GroupKey, rows: &mut Rows) {
+        if self.stored {
+            rows.delete(key.encode());
+        }
+        self.mark_as_garbage(rows);
+    }
+
+    /// Marks the consumers and pending entries of a deleted group as garbage.
+    pub(crate) fn mark_as_garbage(&self, rows: &mut Rows) {
+        if self.stored {
+            rows.put(&DeletedKey { incarnation: self.incarnation() }, &DeletedRow {});
+        }
+    }
+
+    /// Bytes that became dirty since the last call or the last freeze.
+    pub(crate) fn take_dirty_bytes(&mut self) -> u64 {
+        self.pending.take_dirty_bytes()
+    }
+
+    /// Starts to restore with the head row; consumers and then pages are added later.
+    pub(crate) fn restore(head: &[u8]) -> Result<Group, DecodeError> {
+        let head = GroupKey::decode_value(head)?;
+        let mut group = Group::new(head.incarnation, head.last_id, head.entries_read);
+        group.head = head;
+        group.dirty_head = false;
+        group.stored = true;
+        Ok(group)
+    }
+
+    pub(crate) fn restore_consumer(&mut self, number: u64, row: &[u8]) -> Result<(), DecodeError> {
+        let row = ConsumerKey::decode_value(row)?;
+        let is_new = self.numbers.insert(row.name.clone(), number).is_none();
+        if !is_new || number >= self.head.next_consumer {
+            return Err(DecodeError::Malformed {
+                problem: "the consumer's name or number is a duplicate, or its number was never given".to_owned(),
+            });
+        }
+        self.consumers.insert(number, Consumer::new(row));
+        Ok(())
+    }
+
+    /// Adds a page of pending entries from its row. All consumers must have been added before.
+    pub(crate) fn restore_page(&mut self, from: EntryId, row: &[u8]) -> Result<(), DecodeError> {
+        for pending in self.pending.restore_page(from, row)? {
+            let problem = if pending.put_number >= self.head.next_put {
+                "with a number that was never given"
+            } else if pending.consumer.is_some() && self.owner(&pending).is_none() {
+                "for a consumer that does not exist"
+            } else {
+                self.own(&pending);
+                continue;
+            };
+            return Err(DecodeError::Malformed { problem: format!("{} is pending {problem}", pending.id) });
+        }
+        Ok(())
+    }
+}

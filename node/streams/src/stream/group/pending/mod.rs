@@ -1,0 +1,197 @@
+//! The pending entries of a group: by id, and in the order in which a group read with CLAIM examines them.
+//!
+//! Only the list by id is stored. Each pending entry contains the number of its last change, so that the exact order
+//! can be rebuilt from the rows.
+
+mod pages;
+
+use std::collections::BTreeMap;
+
+use minicbor::{Decode, Encode};
+
+use crate::encoding::codec::DecodeError;
+use crate::encoding::freeze::Piece;
+use crate::types::entry_id::EntryId;
+use pages::Pages;
+pub(crate) use pages::PendingKey;
+
+/// An entry that was delivered and not yet acknowledged. The entry itself may have been deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Pending {
+    #[n(0)]
+    pub(crate) id: EntryId,
+    /// The number, in its group, of the consumer that it was delivered to. `None`: it was released.
+    #[n(1)]
+    pub(crate) consumer: Option<u64>,
+    /// When it was last delivered, in milliseconds since the Unix epoch; 0 if it was released.
+    #[n(2)]
+    pub(crate) delivered_ms: u64,
+    #[n(3)]
+    pub(crate) delivery_count: u64,
+    /// The number of its last change in its group. Every change gets a greater number than those before.
+    #[n(4)]
+    pub(crate) put_number: u64,
+}
+
+impl Pending {
+    /// Milliseconds since the last delivery; since the Unix epoch if it was released.
+    pub(crate) fn idle_ms(&self, now_ms: u64) -> u64 {
+        now_ms.saturating_sub(self.delivered_ms)
+    }
+
+    /// Whether it was released, or the last delivery was at least this many milliseconds ago.
+    pub(crate) fn is_claimable(&self, min_idle_ms: u64, now_ms: u64) -> bool {
+        self.consumer.is_none() || self.idle_ms(now_ms) >= min_idle_ms || crate::mutant!(ClaimIgnoresIdle)
+    }
+
+    fn rank(&self) -> Rank {
+        Rank::new(self.consumer.map(|_| self.delivered_ms), self.put_number)
+    }
+}
+
+/// The position in the order of pending entries: first the released ones, in the order of their release; then the
+/// others by the time of their last delivery, and with equal times by their last change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    /// 0: released; otherwise the time of the last delivery plus one. Not an `Option`, since there can be millions of
+    /// these.
+    delivered: u64,
+    put_number: u64,
+}
+
+impl Rank {
+    /// `delivered_ms` is `None` for a released entry.
+    fn new(delivered_ms: Option<u64>, put_number: u64) -> Rank {
+        Rank { delivered: delivered_ms.map_or(0, |ms| ms.saturating_add(1)), put_number }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct PendingList {
+    pages: Pages,
+    /// Contains all pending entries.
+    order: BTreeMap<Rank, EntryId>,
+    /// Number of released entries.
+    released: u64,
+}
+
+impl PendingList {
+    pub(crate) fn len(&self) -> u64 {
+        self.order.len() as u64
+    }
+
+    pub(crate) fn released(&self) -> u64 {
+        self.released
+    }
+
+    pub(crate) fn get(&self, id: EntryId) -> Option<&Pending> {
+        self.pages.get(id)
+    }
+
+    /// Returns the previous pending entry with this id.
+    pub(crate) fn put(&mut self, pending: Pending) -> Option<Pending> {
+        let old = self.pages.put(pending);
+        if let Some(old) = &old {
+            self.leave_order(old);
+        }
+        let is_free = self.enter_order(&pending);
+        debug_assert!(is_free);
+        old
+    }
+
+    pub(crate) fn remove(&mut self, id: EntryId) -> Option<Pending> {
+        let pending = self.pages.remove(id)?;
+        self.leave_order(&pending);
+        Some(pending)
+    }
+
+    /// In ascending order of ids, starting at `start`.
+    pub(crate) fn iter_from(&self, start: EntryId) -> impl Iterator<Item = &Pending> {
+        self.pages.iter_from(start)
+    }
+
+    /// The pending entry with the greatest id.
+    pub(crate) fn last(&self) -> Option<&Pending> {
+        self.pages.last()
+    }
+
+    /// The released ones in the order of their release, then the others by the time of their last delivery.
+    pub(crate) fn in_order(&self) -> impl Iterator<Item = &Pending> {
+        self.in_order_from(None)
+    }
+
+    /// As [`PendingList::in_order`], but without released entries and without those delivered before `from_ms`. `None`:
+    /// all.
+    pub(crate) fn in_order_from(&self, from_ms: Option<u64>) -> impl Iterator<Item = &Pending> {
+        let from = Rank::new(from_ms, 0);
+        self.order.range(from..).filter_map(|(_, id)| self.pages.get(*id))
+    }
+
+    /// False if another entry has the same position.
+    fn enter_order(&mut self, pending: &Pending) -> bool {
+        self.released += u64::from(pending.consumer.is_none());
+        self.order.insert(pending.rank(), pending.id).is_none()
+    }
+
+    fn leave_order(&mut self, pending: &Pending) {
+        self.released -= u64::from(pending.consumer.is_none());
+        self.order.remove(&pending.rank());
+    }
+}
+
+/// Rollback, for atomic batches.
+impl PendingList {
+    /// Starts to record how to undo changes.
+    pub(crate) fn begin(&mut self) {
+        self.pages.begin();
+    }
+
+    /// Keeps the changes and stops recording.
+    pub(crate) fn commit(&mut self) {
+        self.pages.commit();
+    }
+
+    /// Undoes the changes since [`PendingList::begin`], including the layout of the pages. Returns the removed and the
+    /// restored pending entries; unchanged ones can be in both lists.
+    pub(crate) fn rollback(&mut self) -> (Vec<Pending>, Vec<Pending>) {
+        let (gone, back) = self.pages.rollback();
+        for pending in &gone {
+            self.leave_order(pending);
+        }
+        for pending in &back {
+            self.enter_order(pending);
+        }
+        (gone, back)
+    }
+}
+
+/// Rows: one per page of the list by id.
+impl PendingList {
+    /// Takes the pages that changed since the last freeze. `group` is the group's incarnation.
+    pub(crate) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
+        self.pages.freeze(group, frozen);
+    }
+
+    pub(crate) fn all_rows(&self, group: u64, frozen: &mut Piece) {
+        self.pages.all_rows(group, frozen);
+    }
+
+    /// Bytes that became dirty since the last call or the last freeze.
+    pub(crate) fn take_dirty_bytes(&mut self) -> u64 {
+        self.pages.take_dirty_bytes()
+    }
+
+    /// Adds a page from its row and returns its entries. Pages must be added in order.
+    pub(crate) fn restore_page(&mut self, from: EntryId, row: &[u8]) -> Result<Vec<Pending>, DecodeError> {
+        let page = self.pages.restore_page(from, row)?.to_vec();
+        for pending in &page {
+            let is_whole = pending.consumer.is_some() || pending.delivered_ms == 0;
+            if !self.enter_order(pending) || !is_whole {
+                return Err(DecodeError::Malformed {
+                    problem: format!("pending entry {} contradicts the others", pending.id),
+                });
+            }
+        }
+        Ok(page)
+    }
+}

@@ -1,0 +1,214 @@
+//! Deletion by time: entries beyond a stream's retention, and expired idempotency keys.
+
+use super::config::{Retention, StreamConfig};
+use super::counters::Counters;
+use super::idempotency::{IdempotencyKey, ProducerId};
+use super::references::References;
+use super::trim::Bound;
+use crate::encoding::block::{BlockError, Blocks};
+use crate::stream::Stream;
+use crate::types::entry_id::EntryId;
+
+impl StreamConfig {
+    /// Idempotency keys of entries up to this millisecond have expired at `now_ms`; `None`: none has.
+    pub(crate) fn expired_ms(&self, now_ms: u64) -> Option<u64> {
+        now_ms.checked_sub(u64::from(self.idempotency_duration_s) * 1000)
+    }
+}
+
+impl Retention {
+    /// The limits that are set, as of `now_ms`.
+    fn bounds(&self, now_ms: u64) -> impl Iterator<Item = Bound> + use<> {
+        let Retention { max_length, min_id, max_age_ms, max_bytes, references: _ } = *self;
+        let young = max_age_ms.and_then(|age_ms| now_ms.checked_sub(age_ms)).map(|ms| EntryId::new(ms, 0));
+        [
+            // `None` is less than any id.
+            min_id.max(young).map(Bound::MinId),
+            max_length.map(Bound::Length),
+            max_bytes.map(Bound::Bytes),
+        ]
+        .into_iter()
+        .flatten()
+    }
+}
+
+impl Stream {
+    /// Returns true if the stream has a retention or idempotency keys, so that it can have a deadline.
+    pub(crate) fn can_expire(&self) -> bool {
+        let Retention { max_length, min_id, max_age_ms, max_bytes, references: _ } = self.config.retention;
+        max_length.is_some()
+            || min_id.is_some()
+            || max_age_ms.is_some()
+            || max_bytes.is_some()
+            || self.producers.keys() > 0
+    }
+
+    /// The time from which [`Stream::enforce_retention`] has something to delete, unless the stream changes before. It may
+    /// find nothing if entries that a group refers to are kept, since only reading the entries shows which those are.
+    pub(crate) fn deadline_ms(&self) -> Option<u64> {
+        let duration_ms = u64::from(self.config.idempotency_duration_s) * 1000;
+        let of_keys = self.producers.oldest_ms().and_then(|ms| ms.checked_add(duration_ms));
+        of_keys.into_iter().chain(self.trim_deadline_ms()).min()
+    }
+
+    fn trim_deadline_ms(&self) -> Option<u64> {
+        let &Counters { length, bytes, first_id, .. } = self.entries.counters();
+        let retention = &self.config.retention;
+        // At time 0 no entry is too old, so this checks the other limits.
+        let deadline_ms = match retention.bounds(0).all(|bound| bound.holds(length, bytes, first_id)) {
+            true => first_id.ms.checked_add(retention.max_age_ms?)?.checked_add(1)?,
+            false => 0,
+        };
+        // A group that has not read the first entry refers to all of them.
+        let is_held = retention.references == References::Acked
+            && self.smallest_position().is_some_and(|position| position < first_id);
+        (length > 0 && !is_held).then_some(deadline_ms)
+    }
+
+    /// Trims at most `limit` entries by the stream's retention, and removes at most `limit` expired keys; returns both
+    /// numbers. `passes`: see [`Stream::trim_to`].
+    pub(crate) fn enforce_retention(
+        &mut self,
+        now_ms: u64,
+        limit: u64,
+        passes: &mut u64,
+        blocks: &dyn Blocks,
+    ) -> Result<(u64, u64), BlockError> {
+        let retention = self.config().retention;
+        let mut trimmed = 0;
+        for bound in retention.bounds(now_ms) {
+            trimmed += self.trim_to(bound, Some(limit - trimmed), retention.references, passes, blocks)?;
+        }
+        Ok((trimmed, self.expire_keys(now_ms, limit - trimmed)))
+    }
+
+    /// The entry that the producer appended with this key; `None` if there is none, or if the key has expired at
+    /// `now_ms`.
+    pub(crate) fn appended_under(&self, producer: &ProducerId, key: &IdempotencyKey, now_ms: u64) -> Option<EntryId> {
+        let expired_ms = self.config().expired_ms(now_ms);
+        self.producers.find(producer, key).filter(|id| expired_ms.is_none_or(|expired_ms| expired_ms < id.ms))
+    }
+
+    /// Removes at most `limit` expired idempotency keys, the oldest first; returns their number.
+    pub(crate) fn expire_keys(&mut self, now_ms: u64, limit: u64) -> u64 {
+        self.config().expired_ms(now_ms).map_or(0, |ms| self.producers.expire(ms, limit))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::*;
+
+    fn stream() -> StreamName {
+        StreamName::new("s").unwrap()
+    }
+
+    fn apply(state: &mut State, at_ms: u64, command: impl Into<Command>) -> Outcome {
+        let proposal = Proposal { at_ms, request: None, command: command.into(), bytes_max: 0, users_at: 0 }.encode();
+        state.apply(state.applied_index() + 1, &proposal, &NoBlocks, false).unwrap().outcome
+    }
+
+    fn append(key: Option<&str>) -> Append {
+        let idempotency = key.map(|key| Idempotency {
+            producer: ProducerId::new("p").unwrap(),
+            key: Some(IdempotencyKey::new(key.to_owned()).unwrap()),
+        });
+        let fields = Fields::from_pairs([("f", [b'x'; 80])]).unwrap();
+        Append { stream: stream(), id: NewId::Auto, fields, no_create: false, trim: None, idempotency, defaults: None }
+    }
+
+    fn configure(duration_s: Option<u32>, keys_max: Option<u32>, retention: Option<Retention>) -> ConfigureStream {
+        ConfigureStream {
+            stream: stream(),
+            create_stream: true,
+            idempotency_duration_s: duration_s,
+            idempotency_keys_max: keys_max,
+            retention,
+        }
+    }
+
+    fn enforce(state: &mut State, at_ms: u64) -> (u64, u64) {
+        match apply(state, at_ms, EnforceRetention { streams: vec![stream()] }) {
+            Ok(Reply::RetentionEnforced(RetentionEnforced { trimmed, expired })) => (trimmed, expired),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn every_bound_holds_afterwards() {
+        let none = Retention::default();
+        let min_id = |ms| Some(EntryId::new(ms, 0));
+        // Of 250 entries of 100 bytes, appended at 1,001 to 1,250; enforced at 1,300.
+        let cases = [
+            (none, 0),
+            (Retention { max_length: Some(250), ..none }, 0),
+            (Retention { max_length: Some(120), ..none }, 130),
+            (Retention { max_length: Some(0), ..none }, 250),
+            (Retention { min_id: min_id(1001), ..none }, 0),
+            (Retention { min_id: min_id(1003), ..none }, 2),
+            (Retention { max_age_ms: Some(5_000), ..none }, 0),
+            // The entry of 1,200 is not older than 100 ms.
+            (Retention { max_age_ms: Some(100), ..none }, 199),
+            (Retention { max_age_ms: Some(100), min_id: min_id(1003), ..none }, 199),
+            (Retention { max_bytes: Some(25_000), ..none }, 0),
+            (Retention { max_bytes: Some(24_999), ..none }, 1),
+            (Retention { max_bytes: Some(12_050), ..none }, 130),
+            (Retention { max_bytes: Some(99), ..none }, 250),
+            (Retention { max_bytes: Some(12_050), max_length: Some(110), ..none }, 140),
+        ];
+        for (retention, trimmed) in cases {
+            let mut state = State::new();
+            for n in 1..=250 {
+                apply(&mut state, 1000 + n, append(None)).unwrap();
+            }
+            assert_eq!(state.keyspace.stream(&stream()).unwrap().entries.counters().bytes, 25_000);
+            apply(&mut state, 1300, configure(None, None, Some(retention))).unwrap();
+            let found = state.keyspace.stream(&stream()).unwrap();
+            let before = state.last_change_index(&stream());
+            assert_eq!(found.deadline_ms().is_some_and(|ms| ms <= 1300), trimmed > 0, "{retention:?}");
+            assert_eq!(enforce(&mut state, 1300), (trimmed, 0), "{retention:?}");
+            let found = state.keyspace.stream(&stream()).unwrap();
+            assert!(found.deadline_ms().is_none_or(|ms| 1300 < ms), "{retention:?}");
+            assert_eq!(before < state.last_change_index(&stream()), trimmed > 0, "{retention:?}");
+            assert_eq!(state.timers().count(), usize::from(retention.max_age_ms.is_some()), "{retention:?}");
+            assert_eq!(enforce(&mut state, 1300), (0, 0), "{retention:?}");
+        }
+    }
+
+    #[test]
+    fn keys_expire_to_the_millisecond() {
+        let mut state = State::new();
+        let appended = |outcome: Outcome| match outcome {
+            Ok(Reply::Appended(Appended { id, duplicate, .. })) => (id.ms, duplicate),
+            other => panic!("{other:?}"),
+        };
+        apply(&mut state, 0, configure(Some(1), None, None)).unwrap();
+        assert_eq!(appended(apply(&mut state, 500, append(Some("k")))), (500, false));
+        assert_eq!(state.timers().count(), 1);
+        assert_eq!(appended(apply(&mut state, 1499, append(Some("k")))), (500, true));
+        assert_eq!(appended(apply(&mut state, 1500, append(Some("k")))), (1500, false));
+        // Only the new key is left, and it has not expired.
+        assert_eq!(enforce(&mut state, 2499), (0, 0));
+        assert_eq!(enforce(&mut state, 2500), (0, 1));
+        assert_eq!(state.timers().count(), 0);
+        let counters = state.keyspace.stream(&stream()).unwrap().producers.counters();
+        assert_eq!((counters.added, counters.duplicates), (2, 1));
+    }
+
+    #[test]
+    fn only_a_change_of_the_settings_discards_the_keys() {
+        let mut state = State::new();
+        let keys = |state: &State| state.keyspace.stream(&stream()).map_or(0, |stream| stream.producers.keys());
+        let cases = [(Some(100), None, 1), (None, Some(100), 1), (Some(99), None, 0), (Some(99), Some(9), 0)];
+        for (duration_s, keys_max, left) in cases {
+            apply(&mut state, 0, append(Some("k"))).unwrap();
+            assert_eq!(keys(&state), 1);
+            let before = state.last_change_index(&stream());
+            apply(&mut state, 0, configure(duration_s, keys_max, None)).unwrap();
+            assert_eq!(keys(&state), left, "{duration_s:?} {keys_max:?}");
+            let after = state.last_change_index(&stream());
+            assert_eq!(before < after, left == 0, "{duration_s:?} {keys_max:?}");
+        }
+    }
+}

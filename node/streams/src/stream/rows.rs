@@ -1,0 +1,118 @@
+//! The rows of a stream: a head, and the rows of its entries, groups and idempotency keys.
+
+use minicbor::{Decode, Encode};
+
+use super::Stream;
+use super::config::StreamConfig;
+use super::counters::Counters;
+use super::entries::Entries;
+use super::group::{Group, GroupKey};
+use super::producers::{ProducerCounters, Producers};
+use crate::encoding::block::{BlockError, Blocks};
+use crate::encoding::freeze::{Deleted, Piece, Rows};
+use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
+use crate::types::key::{DEFAULT_DB, Key, KeyInfo, KeyName};
+use crate::types::names::GroupName;
+
+row_kind! {
+    /// The head of a stream in the default database.
+    3 "Stream" StreamKey { name: KeyName } => StreamHead,
+    [
+        "incarnation",
+        "counters", "counters.length", "counters.last_id", "counters.max_deleted_id", "counters.entries_added", "counters.bytes",
+        "counters.bodies",
+        "config", "config.idempotency_duration_s", "config.idempotency_keys_max", "config.retention",
+        "last_change_index", "producers", "expires_at_ms",
+    ]
+}
+
+#[derive(Debug, Encode, Decode)]
+pub(crate) struct StreamHead {
+    #[n(0)]
+    incarnation: u64,
+    #[n(1)]
+    counters: Counters,
+    #[n(2)]
+    config: StreamConfig,
+    #[n(3)]
+    last_change_index: u64,
+    #[n(4)]
+    producers: ProducerCounters,
+    #[n(5)]
+    expires_at_ms: Option<u64>,
+}
+
+/// The deleted groups of the stream with this incarnation.
+struct GoneGroups(u64, Vec<(GroupName, Group)>);
+
+impl Deleted for GoneGroups {
+    fn delete_rows(self, rows: &mut Rows) {
+        let GoneGroups(stream, groups) = self;
+        groups.into_iter().for_each(|(name, group)| group.delete_rows(&GroupKey { stream, name }, rows));
+    }
+}
+
+impl Stream {
+    /// Creates a stream from its head row. Its blocks, groups and idempotency keys are added later.
+    pub(crate) fn restore(StreamKey { name }: StreamKey, head: StreamHead) -> (KeyInfo, Stream) {
+        let StreamHead { incarnation, counters, config, last_change_index, producers, expires_at_ms } = head;
+        let stream = Stream {
+            entries: Entries::restore(incarnation, counters),
+            producers: Producers::with_counters(producers),
+            dirty_head: false,
+            stored: true,
+            ..Stream::new(incarnation, config)
+        };
+        (KeyInfo { key: Key { db: DEFAULT_DB, name }, incarnation, last_change_index, expires_at_ms }, stream)
+    }
+
+    fn put_head(&self, info: &KeyInfo, frozen: &mut Piece) {
+        let head = StreamHead {
+            incarnation: info.incarnation,
+            counters: *self.entries.counters(),
+            config: self.config,
+            last_change_index: info.last_change_index,
+            producers: self.producers.counters(),
+            expires_at_ms: info.expires_at_ms,
+        };
+        frozen.put(StreamKey { name: info.key.name.clone() }, head);
+    }
+
+    /// Takes the changes since the last freeze.
+    pub(crate) fn freeze(&mut self, info: &KeyInfo, frozen: &mut Piece) {
+        self.stored = true;
+        self.dirty_bytes = 0;
+        if !self.gone_groups.is_empty() {
+            frozen.delete(GoneGroups(info.incarnation, std::mem::take(&mut self.gone_groups)));
+        }
+        let dirty_counters = self.entries.take_dirty_head();
+        if std::mem::take(&mut self.dirty_head) || dirty_counters {
+            self.put_head(info, frozen);
+        }
+        self.entries.freeze(frozen);
+        self.producers.freeze(info.incarnation, frozen);
+        for name in std::mem::take(&mut self.dirty_groups) {
+            if let Some(group) = self.groups.get_mut(&name) {
+                group.freeze(info.incarnation, &name, frozen);
+            }
+        }
+    }
+
+    pub(crate) fn all_rows(&self, info: &KeyInfo, blocks: &dyn Blocks, frozen: &mut Piece) -> Result<(), BlockError> {
+        self.put_head(info, frozen);
+        self.entries.all_rows(blocks, frozen)?;
+        self.producers.all_rows(info.incarnation, frozen);
+        self.groups.iter().for_each(|(name, group)| group.all_rows(info.incarnation, name, frozen));
+        Ok(())
+    }
+
+    /// Deletes the head of a deleted stream, and marks its other rows as garbage. These include the heads of its groups.
+    pub(crate) fn delete_rows(&self, info: &KeyInfo, rows: &mut Rows) {
+        self.groups.values().for_each(|group| group.mark_as_garbage(rows));
+        self.gone_groups.iter().for_each(|(_, group)| group.mark_as_garbage(rows));
+        if self.stored {
+            rows.delete(StreamKey { name: info.key.name.clone() }.encode());
+            rows.put(&DeletedKey { incarnation: info.incarnation }, &DeletedRow {});
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! Timers: an index of the deadlines in the state.
+//!
+//! The leader sleeps until the first deadline, and then proposes a command that names the timers that are due. That command
+//! checks each deadline against the state again. So the index only decides when the leader acts: it is not stored, and may differ
+//! between replicas. A timer may be early, but must not be missing.
+//!
+//! # The time that a read sees
+//!
+//! A deadline is compared only with the state's clock, which only log entries advance. A read never compares a deadline with the
+//! clock of its node. So two nodes that have applied the same log agree on which deadlines have passed, and a linearizable read
+//! cannot see one pass and then not pass. The clock of a node only measures idle times, which must grow without log entries.
+
+use std::collections::BTreeSet;
+
+use minicbor::{Decode, Encode};
+
+use crate::types::key::Key;
+
+/// Something in the state that has a deadline.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum Timer {
+    /// The expiry of a key, or the deadline of its value: the retention and the idempotency keys of a stream.
+    #[n(0)]
+    Key(#[n(0)] Key),
+}
+
+/// Timers by their deadlines, in milliseconds since the Unix epoch. The owner of a timer remembers its deadline.
+#[derive(Debug, Default)]
+pub(crate) struct Timers(BTreeSet<(u64, Timer)>);
+
+impl Timers {
+    /// Moves a timer from the deadline in `current` to a new one. `None` stands for a timer that is not set.
+    pub(crate) fn set(&mut self, timer: impl Fn() -> Timer, current: &mut Option<u64>, new: Option<u64>) {
+        if *current == new {
+            return;
+        }
+        if let Some(deadline_ms) = std::mem::replace(current, new) {
+            self.0.remove(&(deadline_ms, timer()));
+        }
+        self.0.extend(new.map(|deadline_ms| (deadline_ms, timer())));
+    }
+
+    /// Removes the timers of all keys.
+    pub(crate) fn remove_keys(&mut self) {
+        self.0.retain(|(_, timer)| !matches!(timer, Timer::Key(_)));
+    }
+
+    /// The timers with their deadlines, the earliest first.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, &Timer)> {
+        self.0.iter().map(|(deadline_ms, timer)| (*deadline_ms, timer))
+    }
+}
+
+/// The first multiple of `interval_ms` that is after `now_ms`, and not before `deadline_ms`.
+pub(crate) fn next_tick(deadline_ms: u64, now_ms: u64, interval_ms: u64) -> u64 {
+    deadline_ms.max(now_ms.saturating_add(1)).checked_next_multiple_of(interval_ms).unwrap_or(u64::MAX)
+}

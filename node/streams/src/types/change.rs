@@ -1,0 +1,34 @@
+//! The events for which blocked readers wait.
+
+use super::names::{GroupName, StreamName};
+
+/// A change that waiting readers may wait for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Change {
+    /// Entries were appended.
+    Appended {
+        stream: StreamName,
+        entries: u64,
+    },
+    /// A stream was deleted with its groups.
+    StreamDeleted {
+        stream: StreamName,
+    },
+    /// All streams were deleted.
+    AllDeleted,
+    /// Pending entries of a group were released.
+    Released {
+        stream: StreamName,
+        group: GroupName,
+        entries: u64,
+    },
+    GroupDeleted {
+        stream: StreamName,
+        group: GroupName,
+    },
+    /// The position of a group was lowered, so it may have entries to deliver that are not new.
+    GroupMovedBack {
+        stream: StreamName,
+        group: GroupName,
+    },
+}

@@ -1,0 +1,229 @@
+//! Refusals. A refusal is a result that is equal on every replica, in contrast to an error of one node.
+
+use minicbor::{Decode, Decoder, Encode};
+
+use super::entry_id::EntryId;
+use super::names::{GroupName, StreamName};
+
+/// Why a command was refused. A refused command changes nothing but the state's clock and the record of its session.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Encode, Decode)]
+pub enum Refusal {
+    /// A field has a value that is invalid in every state.
+    #[n(0)]
+    #[error("{field}: {problem}")]
+    InvalidArgument {
+        /// The field's name in the .proto file; a path if it is nested.
+        #[n(0)]
+        field: String,
+        #[n(1)]
+        problem: String,
+    },
+    /// A list, a count or an entry is too large.
+    #[n(1)]
+    #[error("{field} exceeds the limit of {limit}")]
+    LimitExceeded {
+        /// The field's name in the .proto file.
+        #[n(0)]
+        field: String,
+        /// The maximum, in the unit of the field (bytes, ids, entries).
+        #[n(1)]
+        limit: u64,
+    },
+    /// The explicit id of a new entry is 0-0.
+    #[n(2)]
+    #[error("the id of an entry must be greater than 0-0")]
+    IdZero,
+    /// The id of a new entry is not greater than the stream's last id.
+    #[n(3)]
+    #[error("the id is not greater than the last id of the stream, {last_id}")]
+    IdNotGreater {
+        /// The stream's last id. Its entry may have been deleted.
+        #[n(0)]
+        last_id: EntryId,
+    },
+    /// The stream's last id is the greatest possible one.
+    #[n(4)]
+    #[error("the stream has used its last possible id")]
+    IdExhausted,
+    #[n(5)]
+    #[error("stream {stream:?} does not exist")]
+    StreamNotFound {
+        #[n(0)]
+        stream: StreamName,
+    },
+    /// The stream or its group does not exist.
+    #[n(6)]
+    #[error("stream {stream:?} or its group {group:?} does not exist")]
+    GroupNotFound {
+        #[n(0)]
+        stream: StreamName,
+        #[n(1)]
+        group: GroupName,
+    },
+    #[n(7)]
+    #[error("group {group:?} of stream {stream:?} exists already")]
+    GroupExists {
+        #[n(0)]
+        stream: StreamName,
+        #[n(1)]
+        group: GroupName,
+    },
+    /// The session was never opened, was closed, or has expired.
+    #[n(8)]
+    #[error("session {session} is not open")]
+    SessionNotFound {
+        #[n(0)]
+        session: u64,
+    },
+    /// The sequence was declared completed, or is too far ahead.
+    #[n(9)]
+    #[error("sequence {sequence} is outside the window that starts at {floor}")]
+    SequenceOutOfWindow {
+        #[n(0)]
+        sequence: u64,
+        /// The smallest sequence that the session accepts.
+        #[n(1)]
+        floor: u64,
+    },
+    /// The sequence was already used for another command.
+    #[n(10)]
+    #[error("sequence {sequence} was used for another command")]
+    SequenceReused {
+        #[n(0)]
+        sequence: u64,
+    },
+    /// The node id belongs to a different data directory.
+    #[n(11)]
+    #[error("node {node_id} is registered with another incarnation; a node that lost its data needs a new id")]
+    NodeIncarnationMismatch {
+        #[n(0)]
+        node_id: u64,
+    },
+    /// The new last id is too small.
+    #[n(12)]
+    #[error("the last id must not be smaller than {bound}, {id}")]
+    LastIdTooSmall {
+        #[n(0)]
+        bound: LastIdBound,
+        /// The id that `bound` refers to.
+        #[n(1)]
+        id: EntryId,
+    },
+    /// The new number of entries ever appended is smaller than the length of the stream.
+    #[n(13)]
+    #[error("entries_added must not be smaller than the length of the stream, {length}")]
+    EntriesAddedTooSmall {
+        #[n(0)]
+        length: u64,
+    },
+    #[n(14)]
+    #[error("entry {id} is not in stream {stream:?}")]
+    EntryNotFound {
+        #[n(0)]
+        stream: StreamName,
+        #[n(1)]
+        id: EntryId,
+    },
+    /// The producer used the idempotency key for another entry.
+    #[n(15)]
+    #[error("the producer used this idempotency key for entry {id}")]
+    IdempotencyConflict {
+        /// The id of that entry.
+        #[n(0)]
+        id: EntryId,
+    },
+    /// A guard of a batch does not hold.
+    #[n(16)]
+    #[error("guard {guard} does not hold: {}", show_change(.last_change_index))]
+    GuardFailed {
+        /// The index of the guard, from 0.
+        #[n(0)]
+        guard: u32,
+        /// The log index of the last command that changed the stream. `None`: there is no such stream.
+        #[n(1)]
+        last_change_index: Option<u64>,
+    },
+    /// An operation of a batch was refused, so none was applied.
+    #[n(17)]
+    #[error("operation {operation}: {refusal}")]
+    OperationRefused {
+        /// The index of the operation, from 0.
+        #[n(0)]
+        operation: u32,
+        #[n(1)]
+        #[cbor(decode_with = "decode_inner")]
+        refusal: Box<Refusal>,
+    },
+    /// The users have changed since the permission for the command was checked, so it must be checked again.
+    #[n(18)]
+    #[error("the users were changed at log index {changed_at}, after the permission was checked")]
+    UsersChanged {
+        #[n(0)]
+        changed_at: u64,
+    },
+}
+
+/// What a stream's last id must not be smaller than.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum LastIdBound {
+    /// The greatest deleted id given in the same command.
+    #[n(0)]
+    GivenMaxDeletedId,
+    /// The greatest deleted id of the stream.
+    #[n(1)]
+    MaxDeletedId,
+    #[n(2)]
+    LastEntry,
+}
+
+impl std::fmt::Display for LastIdBound {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            LastIdBound::GivenMaxDeletedId => "the greatest deleted id given with it",
+            LastIdBound::MaxDeletedId => "the greatest deleted id of the stream",
+            LastIdBound::LastEntry => "the id of the last entry",
+        })
+    }
+}
+
+const OPERATION_REFUSED: u32 = 17;
+
+/// Decodes a refusal that contains no other: decoding is recursive, and damaged bytes could nest without limit.
+fn decode_inner<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Box<Refusal>, minicbor::decode::Error> {
+    let mut inner = d.clone();
+    inner.array()?;
+    if inner.u32()? == OPERATION_REFUSED {
+        return Err(minicbor::decode::Error::message("too many nested refusals"));
+    }
+    d.decode_with(context)
+}
+
+fn show_change(last_change_index: &Option<u64>) -> String {
+    match last_change_index {
+        Some(index) => format!("the stream was changed at log index {index}"),
+        None => "there is no such stream".to_owned(),
+    }
+}
+
+impl Refusal {
+    /// The variant's number in the encoding.
+    pub(crate) fn number(&self) -> u32 {
+        let encoded = minicbor::to_vec(self).unwrap_or_default();
+        let mut d = Decoder::new(&encoded);
+        // An enum is encoded as an array that starts with the number of the variant.
+        d.array().and_then(|_| d.u32()).unwrap_or(u32::MAX)
+    }
+
+    pub(crate) fn invalid(field: &str, problem: impl Into<String>) -> Refusal {
+        Refusal::InvalidArgument { field: field.to_owned(), problem: problem.into() }
+    }
+
+    pub(crate) fn group_not_found(stream: &StreamName, group: &GroupName) -> Refusal {
+        Refusal::GroupNotFound { stream: stream.clone(), group: group.clone() }
+    }
+
+    pub(crate) fn check_limit(field: &str, value: u64, limit: u64) -> Result<(), Refusal> {
+        if value <= limit { Ok(()) } else { Err(Refusal::LimitExceeded { field: field.to_owned(), limit }) }
+    }
+}
