@@ -20,7 +20,7 @@ const LAYERS: [&[&str]; 9] = [
 
 /// Modules of the state machine by layer, the lowest first.
 const CORE_LAYERS: [&[&str]; 10] = [
-    &["limits", "mutants"],
+    &["limits", "levels", "mutants"],
     &["types"],
     &["encoding"],
     &["stream", "cluster", "timers"],
@@ -33,7 +33,7 @@ const CORE_LAYERS: [&[&str]; 10] = [
 ];
 
 /// The sources in which no two files import each other.
-const WITHOUT_CYCLES: [&str; 2] = ["src", "streams/src"];
+const WITHOUT_CYCLES: [&str; 5] = ["src", "streams/src", "streams/model/src", "../sim-tests/src", "../client/src"];
 
 /// Libraries and the only modules that may use them.
 const WRAPPERS: [(&str, &[&str]); 4] = [

@@ -3,6 +3,7 @@
 use std::hint::black_box;
 
 use millstream_streams::UserRecord;
+use millstream_streams::redis::table::find;
 
 use crate::{OPERATIONS, counted};
 
@@ -11,7 +12,7 @@ use crate::{OPERATIONS, counted};
 #[path = "../../src/access/mod.rs"]
 mod access;
 
-use access::{Users, find};
+use access::Users;
 
 /// XADD by a user who may write to two groups of streams.
 pub(crate) fn check() {
@@ -21,7 +22,7 @@ pub(crate) fn check() {
     let caller = users.authenticate("shop", b"password").expect("the right password");
     counted(|| {
         for _ in 0..OPERATIONS {
-            let action = find(black_box("xadd"), None).expect("a known command");
+            let action = find(black_box(b"xadd"), None).expect("a known command");
             let stream: &[u8] = black_box(b"orders:2026");
             assert!(black_box(&caller).check(action, [stream].into_iter()).is_ok());
         }

@@ -3,18 +3,15 @@
 use std::hint::black_box;
 
 use bytes::{Bytes, BytesMut};
+use millstream_streams::redis::{Resp, Version};
 
 use crate::{OPERATIONS, counted};
 
-// Both are private to the RESP server, so this program includes their files.
-#[allow(dead_code, reason = "only the encoder is used")]
-#[path = "../../src/resp/protocol/reply.rs"]
-mod reply;
+// The parser is private to the RESP server, so this program includes its file.
 #[allow(dead_code, reason = "only the parser is used")]
 #[path = "../../src/resp/protocol/request.rs"]
 mod request;
 
-use reply::{Reply, Version};
 use request::{Bounds, Parser};
 
 /// A pipeline of XADDs with values of 100 bytes, in reads of 4 KiB.
@@ -42,10 +39,10 @@ pub(crate) fn parse_request() {
 pub(crate) fn encode_reply() {
     let value = Bytes::from(vec![b'x'; 100]);
     let entry = |n: u64| {
-        let fields = Reply::Array(vec![Reply::text("data"), Reply::Bulk(value.clone())]);
-        Reply::Array(vec![Reply::text(format!("1800000000000-{n}")), fields])
+        let fields = Resp::Array(vec![Resp::text("data"), Resp::Bulk(value.clone())]);
+        Resp::Array(vec![Resp::text(format!("1800000000000-{n}")), fields])
     };
-    let reply = Reply::Pairs(vec![(Reply::text("orders"), Reply::Array((0..10).map(entry).collect()))]);
+    let reply = Resp::Pairs(vec![(Resp::text("orders"), Resp::Array((0..10).map(entry).collect()))]);
     let mut out = BytesMut::new();
     counted(|| {
         for _ in 0..OPERATIONS {

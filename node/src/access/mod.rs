@@ -4,8 +4,8 @@
 //! connection. Its permission is checked when a request arrives. A command is then applied only if the users have not changed
 //! until its place in the log; otherwise the service asks [`Caller::renewed`] and repeats it.
 //!
-//! - [`actions`]: the table of everything that needs a permission, with the commands and RPCs that do it.
-//! - [`commands`]: what a command of the state machine needs.
+//! An *action* is a row of the [command table](millstream_streams::redis::table) for which a user can have a permission.
+//!
 //! - [`rules`]: the rules of ACL SETUSER. [`redis_commands`]: further names that they accept.
 //! - [`updates`]: how callers share the work of bringing the users up to date before a refusal.
 //! - [`attempts`]: limits wrong passwords.
@@ -13,10 +13,7 @@
 //! - [`node`]: what the servers of a node share.
 
 mod action_set;
-mod actions;
 mod attempts;
-mod commands;
-mod glob;
 mod log;
 mod node;
 mod redis_commands;
@@ -24,8 +21,6 @@ mod rules;
 mod updates;
 mod users;
 
-pub(crate) use actions::{ACTIONS, Action, CATEGORIES, by_rpc, find};
-pub(crate) use glob::matches;
 pub(crate) use log::{Refused, RefusedBecause};
 pub(crate) use node::Access;
 pub(crate) use rules::{hash, hex, patterns_text, unrestricted, user_text};

@@ -5,10 +5,10 @@
 
 use std::fmt;
 
+use millstream_streams::redis::{CATEGORIES, CommandSpec, table};
 use millstream_streams::{PasswordHash, StreamPattern, User};
 
 use super::action_set::ActionSet;
-use super::actions::{self, ACTIONS, Action, CATEGORIES};
 use super::redis_commands;
 
 /// A rule that cannot be applied.
@@ -183,7 +183,7 @@ fn change_commands(commands: &mut String, sign: char, name: &str) -> Result<(), 
 
 /// Accepts a category, a command or subcommand of Millstream or Redis, and `+command|argument`.
 fn check_name(sign: char, name: &str) -> Result<(), &'static str> {
-    let known = || ACTIONS.iter().map(|action| action.name).chain(redis_commands::names());
+    let known = || table::permissions().map(|action| action.name).chain(redis_commands::names());
     let is_category = name.strip_prefix('@').is_some_and(|category| CATEGORIES.contains(&category));
     if is_category || known().any(|known| known == name) {
         return Ok(());
@@ -200,24 +200,25 @@ fn check_name(sign: char, name: &str) -> Result<(), &'static str> {
 }
 
 /// Whether a rule about a command or category applies to an action.
-fn concerns(name: &str, action: &Action) -> bool {
+fn concerns(name: &str, action: &CommandSpec) -> bool {
     match name.strip_prefix('@') {
         Some("all") => true,
         Some(category) => action.categories().any(|known| known == category),
-        None => action.is_named(name),
+        None => name == action.name || name == action.command,
     }
 }
 
 /// The actions that rules such as `+select|0` permit with one first argument, each with that argument.
 pub(super) fn first_arguments(commands: &str) -> Vec<(usize, String)> {
-    let mut permitted: Vec<(usize, String)> = Vec::new();
+    let mut permitted: Vec<(&CommandSpec, String)> = Vec::new();
     for (sign, name) in commands.split(' ').filter_map(|rule| rule.split_at_checked(1)) {
-        permitted.retain(|(action, _)| !ACTIONS.get(*action).is_some_and(|action| concerns(name, action)));
+        permitted.retain(|(action, _)| !concerns(name, action));
         if let Some((command, argument)) = name.split_once('|').filter(|_| sign == "+") {
-            permitted.extend(actions::find(command, None).map(|action| (action, argument.to_owned())));
+            let action = table::permissions().find(|action| action.name == command);
+            permitted.extend(action.map(|action| (action, argument.to_owned())));
         }
     }
-    permitted
+    permitted.into_iter().map(|(action, argument)| (action.index, argument)).collect()
 }
 
 /// The actions that the rules permit. Names that this version does not know have no effect.
@@ -229,9 +230,9 @@ pub(super) fn actions(commands: &str) -> ActionSet {
             Some(("-", name)) => (false, name),
             _ => continue,
         };
-        for (n, action) in ACTIONS.iter().enumerate() {
+        for action in table::permissions() {
             if concerns(name, action) {
-                set.set(n, is_permitted);
+                set.set(action, is_permitted);
             }
         }
     }
@@ -339,7 +340,7 @@ mod tests {
 
     #[test]
     fn a_later_rule_about_a_command_replaces_its_first_arguments() {
-        let select = actions::find("select", None).unwrap();
+        let select = table::named("select").index;
         assert_eq!(first_arguments("-@all +select|0 +get|a +config|get -@write"), [(select, "0".to_owned())]);
         assert_eq!(first_arguments("-@all +select|0 -@connection"), []);
         assert_eq!(actions("-@all +select|0 +get +cluster|info"), ActionSet::default());
@@ -347,10 +348,7 @@ mod tests {
 
     #[test]
     fn later_rules_take_precedence() {
-        let permitted = |commands: &str, name: &str| {
-            let at = ACTIONS.iter().position(|action| action.name == name).unwrap();
-            actions(commands).has(at)
-        };
+        let permitted = |commands: &str, name: &str| actions(commands).has(table::named(name));
         assert!(permitted("-@all +@read", "xrange") && !permitted("-@all +@read", "xadd"));
         assert!(permitted("+@all -@write +xadd", "xadd") && !permitted("+@all -@write +xadd", "xdel"));
         assert!(permitted("+xgroup -xgroup|create", "xgroup|setid"));

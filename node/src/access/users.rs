@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use millstream_streams::redis::{CommandSpec, KeyAccess, glob, permissions, table};
 use millstream_streams::{Command, DEFAULT_USER, State, StreamPattern, User, UserRecord};
 use subtle::ConstantTimeEq;
 
 use super::action_set::ActionSet;
-use super::actions::{ACTIONS, Streams};
+use super::rules;
 use super::rules::RuleError;
-use super::{actions, commands, glob, rules};
 
 /// A user and what it may do.
 #[derive(Debug)]
@@ -27,13 +27,13 @@ pub(crate) struct Account {
 impl Account {
     fn new(UserRecord { user, created_at }: UserRecord) -> Self {
         let actions = rules::actions(&user.commands);
-        let all_actions = (0..ACTIONS.len()).all(|action| actions.has(action));
+        let all_actions = table::permissions().all(|action| actions.has(action));
         let is_all = |pattern: &StreamPattern| pattern.pattern == "*" && pattern.read && pattern.write;
         let is_unrestricted = all_actions && user.patterns.iter().any(is_all);
         Self { created_at, actions, first_arguments: rules::first_arguments(&user.commands), is_unrestricted, user }
     }
 
-    fn may_access(&self, stream: &[u8], access: Streams) -> bool {
+    fn may_access(&self, stream: &[u8], access: KeyAccess) -> bool {
         let permits = |pattern: &StreamPattern| {
             (pattern.read || !access.read)
                 && (pattern.write || !access.write)
@@ -43,16 +43,19 @@ impl Account {
     }
 
     /// Checks an action without its streams.
-    pub(crate) fn check_action(&self, action: usize) -> Result<(), Denied> {
+    pub(crate) fn check_action(&self, action: &CommandSpec) -> Result<(), Denied> {
         if self.is_unrestricted || self.actions.has(action) {
             return Ok(());
         }
-        let action = ACTIONS.get(action).map_or("", |action| action.name);
-        Err(Denied::Action { user: self.user.name.to_owned(), action })
+        Err(Denied::Action { user: self.user.name.to_owned(), action: action.name })
     }
 
     /// Checks an action on streams.
-    pub(crate) fn check<'s>(&self, action: usize, streams: impl Iterator<Item = &'s [u8]>) -> Result<(), Denied> {
+    pub(crate) fn check<'s>(
+        &self,
+        action: &CommandSpec,
+        streams: impl Iterator<Item = &'s [u8]>,
+    ) -> Result<(), Denied> {
         if self.is_unrestricted {
             return Ok(());
         }
@@ -60,15 +63,16 @@ impl Account {
         self.check_streams(action, streams)
     }
 
-    /// The same for a request of a Redis client, which a rule may permit by its first argument.
+    /// Checks a request of a Redis client, which a rule may permit by its first argument.
     pub(crate) fn check_request<'s>(
         &self,
-        action: usize,
+        action: &CommandSpec,
         first_argument: Option<&[u8]>,
         streams: impl Iterator<Item = &'s [u8]>,
     ) -> Result<(), Denied> {
         let permits = |(permitted, argument): &(usize, String)| {
-            *permitted == action && first_argument.is_some_and(|first| first.eq_ignore_ascii_case(argument.as_bytes()))
+            *permitted == action.index
+                && first_argument.is_some_and(|first| first.eq_ignore_ascii_case(argument.as_bytes()))
         };
         match self.first_arguments.iter().any(permits) {
             true => self.check_streams(action, streams),
@@ -76,10 +80,9 @@ impl Account {
         }
     }
 
-    fn check_streams<'s>(&self, action: usize, streams: impl Iterator<Item = &'s [u8]>) -> Result<(), Denied> {
-        let access = ACTIONS.get(action).map_or(Streams::ANY, |action| action.streams);
+    fn check_streams<'s>(&self, action: &CommandSpec, streams: impl Iterator<Item = &'s [u8]>) -> Result<(), Denied> {
         for stream in streams {
-            if !self.may_access(stream, access) {
+            if !self.may_access(stream, action.key_access) {
                 let stream = String::from_utf8_lossy(stream).into_owned();
                 return Err(Denied::Stream { user: self.user.name.clone(), stream });
             }
@@ -89,7 +92,7 @@ impl Account {
 
     /// Whether a client can authenticate as this user and change users.
     fn is_administrator(&self) -> bool {
-        let may_change = actions::find("acl", Some("setuser")).is_some_and(|action| self.actions.has(action));
+        let may_change = self.actions.has(const { table::named("acl|setuser") });
         self.user.enabled && (self.user.no_password || !self.user.passwords.is_empty()) && may_change
     }
 
@@ -180,7 +183,7 @@ impl Users {
         Ok(user)
     }
 
-    /// Those who can authenticate and change users.
+    /// The users that can authenticate and change users.
     pub(crate) fn administrators(&self) -> impl Iterator<Item = &User> {
         self.all().filter(|account| account.is_administrator()).map(|account| &account.user)
     }
@@ -262,11 +265,15 @@ impl Caller {
     }
 
     pub(crate) fn may_read(&self, stream: &[u8]) -> bool {
-        self.is_unrestricted() || self.account.may_access(stream, Streams::READ)
+        self.is_unrestricted() || self.account.may_access(stream, KeyAccess::READ)
     }
 
     /// Checks an action on streams.
-    pub(crate) fn check<'s>(&self, action: usize, streams: impl Iterator<Item = &'s [u8]>) -> Result<(), Denied> {
+    pub(crate) fn check<'s>(
+        &self,
+        action: &CommandSpec,
+        streams: impl Iterator<Item = &'s [u8]>,
+    ) -> Result<(), Denied> {
         self.account.check(action, streams)
     }
 
@@ -275,7 +282,7 @@ impl Caller {
         if self.is_unrestricted() {
             return Ok(());
         }
-        commands::check_needs(command, &mut |action, streams| {
+        permissions::check(command, &mut |action, streams| {
             self.check(action, streams.iter().map(|stream| stream.as_str().as_bytes()))
         })
     }

@@ -21,7 +21,7 @@ use super::call::{Api, Encoded, RpcResult, Rpcs};
 use super::codec::{BytesCodec, decode};
 use super::errors::ApiError;
 use super::values;
-use crate::access::{self, Caller};
+use crate::access::Caller;
 use crate::network::{MemberChange, MembersChanged, VOTERS_WAIT_MAX};
 use crate::replica::{self, Replica, Role};
 use crate::transport::grpc::Handler;
@@ -104,8 +104,7 @@ impl Api {
         rpc: &str,
         change: MemberChange,
     ) -> Result<MembersChanged, ApiError> {
-        // An RPC that is missing in the table is not permitted.
-        let action = access::by_rpc(&format!("/millstream.admin.v1.ClusterService/{rpc}")).unwrap_or(usize::MAX);
+        let action = super::credentials::permission_of(caller, &format!("/millstream.admin.v1.ClusterService/{rpc}"))?;
         self.service.change_members(caller, action, &change).await
     }
 }

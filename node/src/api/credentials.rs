@@ -6,10 +6,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::header::AUTHORIZATION;
 use http::{HeaderValue, Request};
+use millstream_streams::redis::{CommandSpec, table};
 use tonic::Status;
 
 use super::errors::ApiError;
-use crate::access::{self, Caller, Denied};
+use crate::access::{Caller, Denied};
 use crate::service::Service;
 use crate::world::Connection;
 
@@ -82,8 +83,12 @@ fn check_rpc(caller: &Caller, path: &str) -> Result<(), Denied> {
     if caller.is_unrestricted() || FOR_EVERY_USER.contains(&path) {
         return Ok(());
     }
-    // An RPC that is missing in the table is not permitted.
-    caller.check(access::by_rpc(path).unwrap_or(usize::MAX), [].into_iter())
+    caller.check(permission_of(caller, path)?, [].into_iter())
+}
+
+/// The permission that the RPC with this path needs. An RPC that is missing in the command table is not permitted.
+pub(super) fn permission_of(caller: &Caller, path: &str) -> Result<&'static CommandSpec, Denied> {
+    table::by_rpc(path).ok_or_else(|| Denied::Action { user: caller.name().to_owned(), action: "" })
 }
 
 async fn log_in(service: &Service, header: &HeaderValue, address: Option<IpAddr>) -> Result<Caller, Denied> {
@@ -156,7 +161,7 @@ mod tests {
             for service in &file.service {
                 for method in &service.method {
                     let path = format!("/{}.{}/{}", file.package(), service.name(), method.name());
-                    assert!(access::by_rpc(&path).is_some() != FOR_EVERY_USER.contains(&path.as_str()), "{path}");
+                    assert!(table::by_rpc(&path).is_some() != FOR_EVERY_USER.contains(&path.as_str()), "{path}");
                     rpcs += 1;
                 }
             }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::{NAME_BYTES_MAX, READ_STREAMS_MAX};
+use millstream_streams::redis::table;
 use millstream_streams::{
     Answer, Append, Command, ConfigureStream, ConsumerDetails, DeleteAll, DeleteEntries, DeleteStream, Found,
     GroupDetails, PendingDetails, Query, RangeQuery, ReadFrom, ReadStreams, RecordIdempotency, References, Removal,
@@ -414,7 +415,7 @@ impl Api {
         self.service.barrier(freshness).await.map_err(ApiError::from)?;
         // The state may be newer than the permission.
         let caller = caller.current(&self.service.replica.users()).map_err(ApiError::from)?;
-        caller.check(access::find("scan", None).unwrap_or(usize::MAX), [].into_iter()).map_err(ApiError::from)?;
+        caller.check(const { table::named("scan") }, [].into_iter()).map_err(ApiError::from)?;
         // One more than asked for shows whether there is a next page.
         let mut found = self.service.replica.with_state(|state| state.list_streams(&prefix, after.as_ref(), count + 1));
         let more = count < found.len();

@@ -2,6 +2,7 @@
 
 use millstream_proto::admin::v1 as pb;
 use millstream_proto::admin::v1::user_service_server::UserService;
+use millstream_streams::redis::table;
 use millstream_streams::{ChangeUsers, User};
 use tonic::{Request, Response};
 
@@ -40,7 +41,7 @@ impl UserService for Api {
         self.service.update_users().await;
         let users = self.service.replica.users();
         // The update may have withdrawn the permission.
-        let action = access::find("acl", Some("list")).unwrap_or(usize::MAX);
+        let action = const { table::named("acl|list") };
         caller.current(&users).and_then(|caller| caller.account.check_action(action)).map_err(ApiError::from)?;
         let users = users.all().map(|account| described(&account.user)).collect();
         Ok(Response::new(pb::ListUsersResponse { users }))

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use millstream_streams::levels::{FIRST_RELEASE, WITH_USERS};
 use millstream_streams::limits::COMMAND_BYTES_MAX;
 use millstream_streams::{Applied, BlockKey, Blocks, Command, Refusal, RequestId, State, encode_proposal};
 use openraft::async_runtime::WatchReceiver;
@@ -15,7 +16,7 @@ use super::checkpoint::blocks::Cached;
 use super::disk::pressure;
 use super::integrity::scrub;
 use super::leader::leadership::{View, is_alone, leadership_of, not_written};
-use super::membership::feature_levels::{WITH_PIPELINES, WITH_USERS, without_newer_fields, without_pipelines};
+use super::membership::feature_levels::without_newer_fields;
 use super::outcome::{Committed, Freshness, Leadership, Unavailable};
 use super::read::barrier::{self, ReadIndex};
 use super::state_machine::Raft;
@@ -36,7 +37,7 @@ const ADMISSION_TIME: Duration = Duration::from_secs(2);
 
 /// A leader that makes progress commits something more often than this: 2 s.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
-/// The same for a leader that is the only voter, whose commits depend on its own disk alone: 10 s.
+/// The limit for a leader that is the only voter, whose commits depend on its own disk alone: 10 s.
 const SILENCE_MAX_ALONE: Duration = Duration::from_secs(10);
 
 /// A replica. Cheap to clone.
@@ -104,11 +105,8 @@ impl Replica {
         // Other proposals may get an earlier place in the log with a later time. The state's clock never goes back.
         let at_ms = self.stamp_ms();
         let bytes_max = inner.shared.config.limits.response_bytes_max as u64;
-        if matches!(command, Command::ChangeUsers(_)) && self.feature_level() < WITH_USERS {
-            return Ok(Committed::refused(without_users()));
-        }
-        if command.needs_pipelines() && self.feature_level() < WITH_PIPELINES {
-            return Ok(Committed::refused(without_pipelines()));
+        if let Err(refusal) = check_level(command, || self.feature_level()) {
+            return Ok(Committed::refused(refusal));
         }
         let older = without_newer_fields(command, || self.feature_level());
         let proposal =
@@ -156,22 +154,9 @@ impl Replica {
         shared.admission.admit(bytes, timeout).await
     }
 
-    /// Refuses to send a change of the users to a leader that could not read it.
-    pub(crate) fn check_leader_has_users(&self) -> Result<(), Refusal> {
-        let leader = match self.leadership() {
-            Leadership::Follower { leader } => Some(leader.node_id),
-            Leadership::Leader { .. } | Leadership::NoLeader => None,
-        };
-        match self.inner.shared.feature_levels.lowest(leader.into_iter()) < WITH_USERS {
-            true => Err(without_users()),
-            false => Ok(()),
-        }
-    }
-
-    /// Refuses to send a command that needs pipelines to a leader that could not read it.
+    /// Refuses to send a command to a leader that could not decode it.
     pub(crate) fn check_leader_can_read(&self, leader: NodeId, command: &Command) -> Result<(), Refusal> {
-        let level = || self.inner.shared.feature_levels.lowest([leader].into_iter());
-        if command.needs_pipelines() && level() < WITH_PIPELINES { Err(without_pipelines()) } else { Ok(()) }
+        check_level(command, || self.inner.shared.feature_levels.lowest([leader].into_iter()))
     }
 
     /// The feature level of the cluster, as known to the leader.
@@ -316,7 +301,8 @@ impl Replica {
         self.inner.shared.removal.learn().await;
     }
 
-    /// The greater of the wall clock and the state's clock, for idle times in queries.
+    /// The greater of the wall clock and the state's clock, for idle times in queries. Never compare it with a deadline: only
+    /// the state's clock is equal on all nodes.
     pub fn now_ms(&self) -> u64 {
         self.inner.shared.world.clock.wall_ms().max(self.with_state(State::clock_ms))
     }
@@ -353,10 +339,12 @@ impl Replica {
     }
 }
 
-/// The refusal of a change of the users while a member may run a version without them.
-fn without_users() -> Refusal {
-    let problem = "a member did not answer yet, or runs a version without users".to_owned();
-    Refusal::InvalidArgument { field: "users".to_owned(), problem }
+/// Refuses a command that needs a higher feature level than `supported` returns. Most commands need none.
+fn check_level(command: &Command, supported: impl FnOnce() -> u32) -> Result<(), Refusal> {
+    match command.feature_level() {
+        needed if FIRST_RELEASE < needed && supported() < needed => Err(Refusal::unsupported(needed)),
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]

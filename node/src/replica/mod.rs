@@ -43,7 +43,6 @@ pub(crate) use integrity::inspect;
 pub use integrity::scrub::ScrubStatus;
 pub use lifecycle::{ReplicaParts, check_times};
 pub use membership::change::MembershipError;
-pub(crate) use membership::feature_levels::without_pipelines;
 pub use membership::join::choose_id;
 pub use outcome::{Committed, Freshness, LeaderHint, Leadership, Unavailable};
 pub use snapshot::backup::{Backup, BackupError, Restore, RestoreError, Restored, restore};

@@ -2,16 +2,16 @@
 //!
 //! Any node accepts any command. The state of a connection (MULTI, WATCH, names) is known only to the node that holds it.
 //!
-//! - [`protocol`] parses requests and encodes replies.
-//! - [`commands`] has the parser and the encoder of each command.
+//! - [`protocol`] reads requests from a socket and writes replies. [`millstream_streams::redis`] has the commands.
+//! - [`errors`] has the replies for failures of the node.
 //! - [`connection`] executes the requests of one client through [`crate::service`].
 //! - [`local`] executes the commands about the connection, the node and the users.
 //! - [`server`] has what all connections share.
 //!
 //! There are no types other than streams, no scripts and no subscriptions.
 
-mod commands;
 mod connection;
+mod errors;
 mod local;
 mod protocol;
 mod server;

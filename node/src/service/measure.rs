@@ -1,5 +1,6 @@
-//! Counts the calls of clients, if somebody reads the counts.
+//! Counts the calls of clients, if metrics are enabled.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -10,27 +11,11 @@ use super::{Error, Result, Service};
 use crate::metrics::{Metrics, Outcome};
 use crate::replica::Unavailable;
 
-/// The names of queries.
-const QUERIES: [&str; 8] =
-    ["range", "read", "get_stream", "inspect_stream", "pending_summary", "pending", "list_groups", "list_consumers"];
-
 /// The names of everything that clients can call.
 pub(crate) fn operations() -> impl Iterator<Item = &'static str> {
     // A query has a name of its own, and a pipeline counts as a batch.
-    Command::NAMES.iter().copied().filter(|name| !["query", "pipeline"].contains(name)).chain(QUERIES)
-}
-
-pub(crate) fn name_of(query: &Query) -> &'static str {
-    match query {
-        Query::Range(_) => "range",
-        Query::Read(_) => "read",
-        Query::Stream(_) | Query::Length(_) => "get_stream",
-        Query::Details { .. } => "inspect_stream",
-        Query::PendingSummary { .. } => "pending_summary",
-        Query::Pending(_) => "pending",
-        Query::Groups { .. } => "list_groups",
-        Query::Consumers { .. } => "list_consumers",
-    }
+    let commands = Command::NAMES.iter().filter(|name| !["query", "pipeline"].contains(name));
+    commands.chain(Query::NAMES).copied().collect::<BTreeSet<_>>().into_iter()
 }
 
 /// A call under way. If it is dropped before its end, the client did not wait for the outcome.

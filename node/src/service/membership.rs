@@ -4,6 +4,7 @@
 //! changed since. The change is sent once: the client can safely repeat it.
 
 use millstream_proto::admin::v1 as admin;
+use millstream_streams::redis::CommandSpec;
 
 use super::{Service, remote_calls_max};
 use crate::access::{Caller, Denied};
@@ -19,7 +20,7 @@ impl Service {
     pub(crate) async fn change_members<E: From<MembershipError> + From<Denied>>(
         &self,
         caller: &Caller,
-        action: usize,
+        action: &CommandSpec,
         change: &MemberChange,
     ) -> Result<MembersChanged, E> {
         let mut users_at = caller.users_at;

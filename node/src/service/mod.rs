@@ -43,7 +43,7 @@ use crate::replica::{Committed, Freshness, LeaderHint, Leadership, Replica, Unav
 use crate::watch::Full;
 use batch_queue::BatchQueue;
 pub(crate) use leader::LeaderCalls;
-pub(crate) use measure::{name_of, operations};
+pub(crate) use measure::operations;
 pub(crate) use query::Answered;
 use sessions::Sessions;
 

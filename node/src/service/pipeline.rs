@@ -4,7 +4,7 @@ use millstream_streams::{Batch, BatchMode, Batched, Command, Pipeline, Pipelined
 
 use super::{Error, Result, Service};
 use crate::access::Caller;
-use crate::replica::{Committed, without_pipelines};
+use crate::replica::Committed;
 
 impl Service {
     /// Executes the first commands, at least one, in one log entry; each has the outcome that it would have had alone. The
@@ -14,14 +14,14 @@ impl Service {
         measured.end(self.execute_together(caller, commands).await)
     }
 
-    /// The same, without counting the call.
+    /// Executes commands like [`Service::execute_pipeline`], but does not count the call.
     pub(super) async fn execute_together(&self, caller: &Caller, mut commands: Vec<Command>) -> Result<Vec<Committed>> {
         // Every version can apply a batch, so it is preferred where it has the same effect.
         let independent = commands.iter().take_while(|command| is_independent(command)).count();
         if independent < commands.len() {
             let first = commands.iter().take(independent).cloned().collect();
             match self.execute_split(caller, Pipeline { requests: commands }.into()).await {
-                Err(Error::Refused(refusal)) if refusal == without_pipelines() && 1 < independent => commands = first,
+                Err(Error::Refused(refusal)) if refusal.is_unsupported() && 1 < independent => commands = first,
                 result => return result.inspect(|_| self.replica.mark("pipeline_applied")),
             }
         }
@@ -32,7 +32,7 @@ impl Service {
     /// Executes one command without a request id, and without counting the call.
     pub(super) async fn execute_alone(&self, caller: &Caller, command: &Command) -> Result<Committed> {
         match (self.execute_permitted(None, caller, command).await, command) {
-            (Err(Error::Refused(refusal)), Command::Batch(batch)) if refusal == without_pipelines() => {
+            (Err(Error::Refused(refusal)), Command::Batch(batch)) if refusal.is_unsupported() => {
                 Box::pin(self.execute_permitted(None, caller, &without_lengths(batch.clone()))).await
             }
             (result, _) => result,

@@ -5,7 +5,6 @@ use std::ops::ControlFlow;
 use millstream_streams::limits::COUNT_MAX;
 use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, RangeQuery};
 
-use super::measure::name_of;
 use super::{Error, Result, Service};
 use crate::replica::{Freshness, Replica};
 
@@ -25,7 +24,7 @@ impl Service {
     /// Answers a query. The answer has at most `bytes_max` bytes of entries and as many of other rows, but at least one entry
     /// if there is any.
     pub(crate) async fn query(&self, query: &Query, freshness: Freshness, bytes_max: usize) -> Result<Answered> {
-        let measured = self.measure(name_of(query));
+        let measured = self.measure(query.name());
         let answered = async {
             self.barrier(freshness).await?;
             self.answer(query, bytes_max).await
@@ -33,7 +32,7 @@ impl Service {
         measured.end(answered.await)
     }
 
-    /// The same after a barrier.
+    /// Answers a query after the caller has passed a read barrier.
     pub(crate) async fn answer(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
         let mut answered = self.look_up(query, bytes_max).await?;
         self.update_idle_times(query, &mut answered.answer).await;
@@ -52,7 +51,7 @@ impl Service {
         Box::pin(answered).await.unwrap_or(Err(Error::Internal("a query panicked")))
     }
 
-    /// The same, but fails if the query needs entries that are not in memory.
+    /// Answers from the state as it is, but fails if the query needs entries that are not in memory.
     pub(crate) fn look_up_cached(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
         run(&self.replica, &self.replica.cached_blocks(), query, bytes_max)
     }

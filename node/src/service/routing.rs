@@ -21,7 +21,7 @@ use super::sessions::{BORROW_TIME_MAX, BorrowedSession, Sessions};
 use super::{Error, Result, Service, remote_calls_max};
 use crate::access::Caller;
 use crate::network::{Committed, Execute, PeerError};
-use crate::replica::{Leadership, Unavailable, without_pipelines};
+use crate::replica::{Leadership, Unavailable};
 
 /// The shortest and the longest pause before a command is sent again. A change of leaders ends the pause.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -460,8 +460,8 @@ fn leaves_outcome_open(refusal: &Refusal, command: &Command) -> bool {
         Refusal::SessionNotFound { .. } | Refusal::SequenceOutOfWindow { .. } => true,
         // Leaders that know different feature levels encode the command differently, so it looks like another one.
         Refusal::SequenceReused { .. } => command.is_newer_than_first_release(),
-        // An earlier leader may have known that all members have pipelines.
-        refusal => *refusal == without_pipelines(),
+        // An earlier leader may have known that all members support the command.
+        refusal => refusal.is_unsupported(),
     }
 }
 

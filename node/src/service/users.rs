@@ -101,7 +101,6 @@ impl Service {
                     prepare()?
                 }
             };
-            self.replica.check_leader_has_users().map_err(Error::from)?;
             match self.execute(None, &caller, &command).await {
                 Ok(committed) => {
                     let Ok(Reply::UsersChanged(changed)) = committed.outcome else {

@@ -4,20 +4,28 @@
 //! Its input is a [`Proposal`] from the replicated log; its output is an [`Applied`] with a [`Reply`] or a [`Refusal`],
 //! equal on every replica.
 //!
-//! - [`State`] is the whole state. [`commands`] change it, [`queries`] read it.
-//! - [`Block`]s contain up to 100 entries each. The state keeps their index and the newest entries in memory; older
-//!   ones are in the node's store and are read through [`Blocks`].
-//! - [`RowKey`] and [`Frozen`] define what a checkpoint writes; [`State::restore`] reads it.
+//! The modules form layers, and each imports only from those before it:
+//!
+//! 1. [`limits`], [`levels`] and `types`: constants, ids, names, keys, refusals.
+//! 2. `encoding`: the bytes of rows and [`Block`]s, and what a checkpoint writes ([`Frozen`]).
+//! 3. `stream`, `cluster` and `timers`: the data structures. Each encodes, freezes and restores its own rows.
+//! 4. `keyspace`: maps keys to values.
+//! 5. `state`: the whole [`State`]. It keeps the index of the blocks and the newest entries in memory, and reads older entries
+//!    through [`Blocks`].
+//! 6. [`queries`] read the state, and [`commands`] change it. The command table is in [`commands`].
+//! 7. [`redis`]: converts requests of Redis clients to commands, and their outcomes to replies.
 //!
 //! This crate has no I/O, no clock, no randomness, no threads and no hash maps: time is part of the proposal. A command
 //! is either answered or refused. Only a log or store that cannot be read is an error ([`ApplyError`]), and stops the
 //! replica.
 
 pub mod commands;
+pub mod levels;
 pub mod limits;
 #[cfg(feature = "mutants")]
 pub mod mutants;
 pub mod queries;
+pub mod redis;
 
 mod cluster;
 mod encoding;

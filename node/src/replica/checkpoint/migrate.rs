@@ -5,9 +5,10 @@
 
 use std::time::Duration;
 
+use millstream_streams::levels::WITH_PACKS;
+
 use super::write::Checkpoints;
 use crate::replica::handle::Replica;
-use crate::replica::membership::feature_levels::WITH_PACKS;
 use crate::storage::{Migration, StoreError};
 use crate::world::{is_disk_full, spawn};
 

@@ -7,29 +7,11 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use millstream_streams::{Command, Refusal};
+use millstream_streams::Command;
+use millstream_streams::levels::{FEATURE_LEVEL, WITH_ALL_FIELDS, WITH_NODE_SETTINGS};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::types::NodeId;
-
-/// The level of this version. The first release has 0, since it did not send any.
-pub(crate) const FEATURE_LEVEL: u32 = WITH_PACKS;
-/// The first level with owners of sessions, and with releases that skip released entries.
-const WITH_ALL_FIELDS: u32 = 1;
-/// The first level with users.
-pub(crate) const WITH_USERS: u32 = 2;
-/// The first level whose commands can have settings of the node that received them.
-const WITH_NODE_SETTINGS: u32 = 3;
-/// The first level with pipelines and queries for a length in the log, and with the call Confirm.
-pub(crate) const WITH_PIPELINES: u32 = 4;
-/// The first level whose state stores have packs.
-pub(crate) const WITH_PACKS: u32 = 5;
-
-/// The refusal of a command that [needs pipelines](Command::needs_pipelines) while a member may run a version without them.
-pub(crate) fn without_pipelines() -> Refusal {
-    let problem = "a member did not answer yet, or runs a version without pipelines".to_owned();
-    Refusal::InvalidArgument { field: "pipeline".to_owned(), problem }
-}
 
 /// The command without the fields that a member would ignore; `None` if it has no such fields. `level` returns the level of the
 /// cluster, and is not called for most commands.
@@ -49,7 +31,7 @@ pub(crate) fn without_newer_fields(command: &Command, level: impl FnOnce() -> u3
 /// The levels that other nodes support.
 #[derive(Debug, Default)]
 pub(crate) struct FeatureLevels {
-    /// According to their last message. A std lock, held for moments.
+    /// According to their last message.
     known: Mutex<BTreeMap<NodeId, u32>>,
     /// The highest level of the whole cluster that this node has heard of.
     cluster: AtomicU32,
@@ -85,6 +67,7 @@ impl FeatureLevels {
 
 #[cfg(test)]
 mod tests {
+    use millstream_streams::levels::WITH_USERS;
     use millstream_streams::{
         Append, Batch, BatchMode, CreateGroup, EntryId, Fields, GroupName, GroupPosition, Nack, NackMode, NewId,
         NodeSize, References, StreamDefaults, StreamName, Trim, TrimPolicy, TrimThreshold,

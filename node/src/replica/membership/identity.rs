@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use millstream_proto::internal::v1 as pb;
+use millstream_streams::levels::FEATURE_LEVEL;
 
-use super::feature_levels::FEATURE_LEVEL;
 use crate::network::{IdentityError, PeerContext, Stamp};
 use crate::replica::subsystems::Subsystems;
 use crate::types::{LeaderId, NodeId};

@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use futures::future::try_join_all;
+use millstream_streams::levels::WITH_PIPELINES;
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
 
 use crate::network::Peers;
-use crate::replica::membership::feature_levels::WITH_PIPELINES;
 use crate::replica::state_machine::Raft;
 use crate::replica::subsystems::Subsystems;
 use crate::types::{LeaderId, LogId, NodeId};

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_proto::internal::v1 as pb;
+use millstream_streams::levels::FEATURE_LEVEL;
 use tokio::time::Instant;
 
 use super::install::fill;
@@ -15,7 +16,6 @@ use crate::config::Config;
 use crate::network::{
     IdentityError, JoinRequest, NetworkOptions, PeerContext, PeerError, Peers, SnapshotSink, ask_to_join,
 };
-use crate::replica::membership::feature_levels::FEATURE_LEVEL;
 use crate::replica::membership::identity::GROUP;
 use crate::storage::{DataDir, Identity, StateDir, StateStore};
 use crate::types::{NodeId, SnapshotMeta};

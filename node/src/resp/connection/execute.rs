@@ -3,15 +3,17 @@
 use std::io;
 
 use bytes::Bytes;
+use millstream_streams::redis::CommandSpec;
+use millstream_streams::redis::Resp;
+use millstream_streams::redis::call::Call;
+use millstream_streams::redis::encode;
+use millstream_streams::redis::local::Local;
+use millstream_streams::redis::{Flag, dispatch};
 use tokio::time::Instant;
 
 use super::Connection;
 use super::pipeline::{Request, Work};
 use crate::replica::Committed;
-use crate::resp::commands::call::Call;
-use crate::resp::commands::dispatch::Found;
-use crate::resp::commands::encode;
-use crate::resp::protocol::reply::Reply;
 
 impl Connection {
     /// Executes a request and replies to it. All earlier requests have their replies.
@@ -35,13 +37,13 @@ impl Connection {
                 Box::pin(self.wait_and_read(read, count, wait)).await
             }
             Work::Call(Call::ReadGroup { read, count, wait }) => Box::pin(self.read_group(read, count, wait)).await,
-            Work::Call(Call::Local) => Box::pin(self.execute_local(found, &arguments, true)).await,
+            Work::Call(Call::Local(local)) => Box::pin(self.execute_local(local, found, &arguments, true)).await,
             Work::Transaction(transaction) => Some(Box::pin(self.execute_transaction(transaction)).await),
         };
         began.into_iter().for_each(|began| self.note_if_slow(&arguments, began));
         let reply = match self.still_permits(found, &arguments) {
             Ok(()) => reply,
-            Err(why) => reply.map(|_| Reply::Error(self.refuse(&why, found, None))),
+            Err(why) => reply.map(|_| Resp::Error(self.refuse(&why, found, None))),
         };
         match reply {
             Some(reply) => self.send(&reply).await,
@@ -51,13 +53,13 @@ impl Connection {
 
     /// The reply to a request that was applied in a shared entry. If the request needs further commands, the entry has ended
     /// after it, and this executes them.
-    pub(super) async fn reply_to_shared(&mut self, request: Request, committed: Committed) -> Reply {
+    pub(super) async fn reply_to_shared(&mut self, request: Request, committed: Committed) -> Resp {
         match request.work {
             Work::Transaction(transaction) => {
                 Box::pin(self.reply_to_transaction(transaction, (committed.outcome, committed.entries))).await
             }
             Work::Call(Call::ReadGroup { read, count, .. }) => self.reply_to_group_read(&read, count, committed).await,
-            Work::Call(call) => match call.within_multi(request.found.row().encode) {
+            Work::Call(call) => match dispatch::without_waiting(request.found, call) {
                 Call::Execute(operation) if operation.takes_several() => {
                     self.write_parts(operation, Some((committed.outcome, committed.entries))).await
                 }
@@ -67,7 +69,7 @@ impl Connection {
         }
     }
 
-    /// Adds a request that began then to the slow log if it took long.
+    /// Adds a request to the slow log if it was slow.
     pub(super) fn note_if_slow(&self, request: &[Bytes], began: Instant) {
         let (server, time) = (&self.server, began.elapsed());
         if let Some(entries_max) = server.settings.slow_entries_max(time) {
@@ -77,17 +79,22 @@ impl Connection {
     }
 }
 
-/// Whether a request may wait for entries or for followers.
-fn may_block(found: Found, work: &Work) -> bool {
+/// Returns true if a request may wait for entries or for followers.
+fn may_block(found: &'static CommandSpec, work: &Work) -> bool {
     match work {
         Work::Call(Call::Read { wait, .. } | Call::ReadGroup { wait, .. }) => wait.is_some(),
-        Work::Call(Call::Local) => found.command.has("blocking"),
+        Work::Call(Call::Local(_)) => found.has(Flag::Blocking),
         _ => false,
     }
 }
 
-/// Whether a request belongs into the slow log if it takes long: not if it may block, nor if it may contain a password.
-fn is_timed(found: Found, work: &Work) -> bool {
-    let may_have_password = || found.command.group == "connection" || ["acl", "config"].contains(&found.command.name);
-    !(may_block(found, work) || matches!(work, Work::Call(Call::Local)) && may_have_password())
+/// Returns true if the slow log may record a request. It records none that may block or contain a password.
+fn is_timed(found: &'static CommandSpec, work: &Work) -> bool {
+    let may_have_password = match work {
+        Work::Call(Call::Local(local)) => {
+            found.group == "connection" || matches!(local, Local::Acl(_) | Local::Config(_))
+        }
+        _ => false,
+    };
+    !may_block(found, work) && !may_have_password
 }

@@ -29,6 +29,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_streams::Guard;
+use millstream_streams::redis::CommandSpec;
+use millstream_streams::redis::{Resp, Version};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -36,8 +38,6 @@ use self::deadline::Deadline;
 use crate::access::{Caller, Denied};
 use crate::config::RespOptions;
 use crate::replica::Unavailable;
-use crate::resp::commands::dispatch::Found;
-use crate::resp::protocol::reply::{Reply, Version};
 use crate::resp::protocol::request::Bounds;
 use crate::resp::protocol::wire::Wire;
 use crate::resp::server::Server;
@@ -54,7 +54,7 @@ const UNAUTHENTICATED_ARGUMENTS_MAX: usize = 1_000;
 
 /// How long a client may take to read the last replies and to close a connection that the server ends.
 const CLOSE_TIME_MAX: Duration = Duration::from_secs(10);
-/// The same for a connection that was refused, and does not count.
+/// How long a refused client may take for that. Its connection does not count against the limit.
 const REFUSAL_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Which replies are sent (CLIENT REPLY).
@@ -69,7 +69,7 @@ pub(crate) enum Replies {
 /// A transaction that MULTI has begun.
 #[derive(Debug, Default)]
 pub(crate) struct Multi {
-    pub(crate) queued: Vec<(Found, Vec<Bytes>)>,
+    pub(crate) queued: Vec<(&'static CommandSpec, Vec<Bytes>)>,
     pub(crate) bytes: usize,
     /// The number of commands on streams among them.
     pub(crate) operations: usize,
@@ -103,7 +103,7 @@ pub(crate) struct Connection {
     /// Log index of the last write of this connection, for WAIT.
     pub(crate) last_write: u64,
     deadline: Deadline,
-    /// What spares the requests that have arrived another read barrier.
+    /// The last barrier. Requests that arrived before it need no other one.
     barrier: Option<Barrier>,
     pub(crate) closing: bool,
     /// Approximate bytes held by the current requests and their replies.
@@ -117,7 +117,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
     let mut wire = Wire::new(io, bounds(options, false), options.write_time_max);
     let Some(connected) = connected else {
         server.count(&server.refused_connections);
-        wire.put(&Reply::Error("ERR max number of clients reached".into()), Version::Two);
+        wire.put(&Resp::Error("ERR max number of clients reached".into()), Version::Two);
         if wire.finish().await.is_ok() {
             close(wire, REFUSAL_TIME_MAX, &mut stop).await;
         }
@@ -201,11 +201,11 @@ impl Connection {
                 }
             }
             self.wire.send_some().await?;
-            self.weigh();
+            self.report_memory();
             if self.closing || !self.more().await? {
                 return self.wire.finish().await;
             }
-            self.weigh();
+            self.report_memory();
         }
     }
 
@@ -233,14 +233,14 @@ impl Connection {
     }
 
     /// Replies, unless CLIENT REPLY says otherwise.
-    fn reply(&mut self, reply: &Reply) {
-        if matches!(reply, Reply::Error(_)) {
+    fn reply(&mut self, reply: &Resp) {
+        if matches!(reply, Resp::Error(_)) {
             self.server.count(&self.server.errors);
         }
         match self.replies {
             Replies::On => {
                 self.wire.put(reply, self.version);
-                self.weigh();
+                self.report_memory();
             }
             Replies::Off => {}
             Replies::Skip => self.replies = Replies::On,
@@ -248,7 +248,7 @@ impl Connection {
     }
 
     /// Updates the bytes that this connection holds: input and replies that wait, queued commands, current requests.
-    pub(crate) fn weigh(&self) {
+    pub(crate) fn report_memory(&self) {
         self.server.clients.hold(&self.client, self.held());
     }
 
@@ -257,7 +257,7 @@ impl Connection {
     }
 
     /// Replies, and sends the replies if they have many bytes.
-    async fn send(&mut self, reply: &Reply) -> io::Result<()> {
+    async fn send(&mut self, reply: &Resp) -> io::Result<()> {
         self.reply(reply);
         self.wire.send_much().await
     }

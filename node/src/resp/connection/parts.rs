@@ -1,7 +1,7 @@
 //! Requests that need several commands of the state machine, one after the other.
 //!
-//! A command has limits, so that one entry of the log does not delay the others for long. Redis has none, so clients do not
-//! know of them: XREAD continues page by page, and XREADGROUP, XACK and the like with further entries of the log. Between
+//! A command has limits, so that one log entry does not delay the others for long. Redis has none, so clients do not
+//! know of them: XREAD continues page by page, and XREADGROUP, XACK and the like with further log entries. Between
 //! those, commands of other clients may be executed, which Redis rules out. Within MULTI the limits apply.
 
 use std::collections::VecDeque;
@@ -9,9 +9,13 @@ use std::future::Future;
 use std::ops::ControlFlow;
 
 use millstream_streams::limits::{COUNT_MAX, GROUP_READ_STREAMS_MAX};
+use millstream_streams::redis::call::{Executed, Operation};
+use millstream_streams::redis::encode;
+use millstream_streams::redis::streams::reads;
+use millstream_streams::redis::{Resp, Written};
 use millstream_streams::{
     Answer, Claim, Claimed, Command, Delivered, Delivery, Entry, EntryId, Found, GroupRead, GroupReadFrom, RangeQuery,
-    ReadGroup, ReadStreams, Refusal, Reply as Done, State, StreamRead,
+    ReadGroup, ReadStreams, Refusal, Reply, State, StreamRead,
 };
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -20,10 +24,7 @@ use super::Connection;
 use crate::access::Caller;
 use crate::network::Committed;
 use crate::replica::Freshness;
-use crate::resp::commands::call::{Executed, Operation};
-use crate::resp::commands::encode;
-use crate::resp::commands::streams::reads;
-use crate::resp::protocol::reply::{Reply, Written};
+use crate::resp::errors;
 use crate::resp::server::Server;
 use crate::service::{self, Answered, Error};
 
@@ -63,7 +64,7 @@ impl Gathered {
             self.streams.extend((0..streams).map(|_| Default::default()));
             return Ok(());
         };
-        let Done::Delivered(delivered) = committed.outcome? else {
+        let Reply::Delivered(delivered) = committed.outcome? else {
             return Err(Error::Internal("the reply does not fit the command"));
         };
         self.more |= delivered.more;
@@ -80,7 +81,7 @@ impl Gathered {
         self.streams.iter().all(|(delivery, _)| delivery.ids.is_empty())
     }
 
-    pub(crate) fn reply(self, read: &ReadGroup) -> Reply {
+    pub(crate) fn reply(self, read: &ReadGroup) -> Resp {
         let (streams, entries): (Vec<_>, Vec<_>) = self.streams.into_iter().unzip();
         let entries: Vec<_> = entries.into_iter().flatten().collect();
         reads::deliveries(read, &Delivered { streams, more: self.more }, &mut entries.into_iter())
@@ -90,7 +91,7 @@ impl Gathered {
 impl Connection {
     /// The reply to an XREAD, which reads on where a page had fewer entries than the client wants: `count` of each stream, or
     /// all. What does not fit into the reply is left for the next call of the client.
-    pub(crate) async fn rest_of_read(&mut self, read: &ReadStreams, count: Option<u64>, found: Answered) -> Reply {
+    pub(crate) async fn rest_of_read(&mut self, read: &ReadStreams, count: Option<u64>, found: Answered) -> Resp {
         let Answer::Read(pages) = found.answer else { return encode::mismatched() };
         let mut entries = found.entries.into_iter();
         let no_limit = |max: u64| if max == 0 { u64::MAX } else { max };
@@ -119,24 +120,19 @@ impl Connection {
                 let query =
                     RangeQuery { stream: stream.clone(), start, end: EntryId::MAX, reverse: false, count: COUNT_MAX };
                 if let Err(error) = server.service.scan(query, left, take).await {
-                    return encode::failed(&error);
+                    return errors::failed(&error);
                 }
             }
-            if 0 < written.len() {
+            if !written.is_empty() {
                 (held_before, len_before) = (held_before + written.held(), len_before + written.len());
-                streams.push((Reply::text(stream.as_str()), Reply::Written(written)));
+                streams.push((Resp::text(stream.as_str()), Resp::Written(written)));
             }
         }
-        if streams.is_empty() { Reply::NullArray } else { Reply::Pairs(streams) }
+        if streams.is_empty() { Resp::NullArray } else { Resp::Pairs(streams) }
     }
 
     /// The reply to a group read whose first command was applied in a shared entry.
-    pub(super) async fn reply_to_group_read(
-        &mut self,
-        read: &ReadGroup,
-        count: Option<u64>,
-        first: Committed,
-    ) -> Reply {
+    pub(super) async fn reply_to_group_read(&mut self, read: &ReadGroup, count: Option<u64>, first: Committed) -> Resp {
         let mut gathered = Gathered::default();
         if let Err(error) = gathered.add(read.streams.len(), Some(first)) {
             return failed_group_read(read, &error);
@@ -195,9 +191,9 @@ impl Connection {
         }
     }
 
-    /// Executes an operation as several entries of the log: it names too many ids for one, or claims more entries than one
+    /// Executes an operation as several log entries: it names too many ids for one, or claims more entries than one
     /// returns. `first` is the outcome of its first command, if that was applied in a shared entry.
-    pub(super) async fn write_parts(&mut self, mut operation: Operation, mut first: Option<Executed>) -> Reply {
+    pub(super) async fn write_parts(&mut self, mut operation: Operation, mut first: Option<Executed>) -> Resp {
         let mut left = VecDeque::from(std::mem::take(&mut operation.commands));
         let (mut commands, mut results) = (Vec::new(), Vec::new());
         let mut bytes = 0;
@@ -212,14 +208,14 @@ impl Connection {
                     if self.server.options.reply_bytes_max <= bytes {
                         // The other entries are not claimed.
                         left.clear();
-                    } else if let (Command::Claim(claim), Ok(Done::Claimed(claimed))) = (&command, &outcome) {
+                    } else if let (Command::Claim(claim), Ok(Reply::Claimed(claimed))) = (&command, &outcome) {
                         rest_of_claim(claim, claimed).into_iter().for_each(|rest| left.push_front(rest.into()));
                     }
                     results.push((outcome, entries));
                     commands.push(command);
                 }
-                Err(error) if results.is_empty() => return encode::failed(&error),
-                Err(_) => return Reply::Error("UNKNOWN the first of the ids were done, perhaps all of them".into()),
+                Err(error) if results.is_empty() => return errors::failed(&error),
+                Err(_) => return Resp::Error("UNKNOWN the first of the ids were done, perhaps all of them".into()),
             }
         }
         operation.commands = commands;
@@ -228,12 +224,12 @@ impl Connection {
 }
 
 /// The reply to a group read that has failed or was refused.
-pub(super) fn failed_group_read(read: &ReadGroup, error: &Error) -> Reply {
+pub(super) fn failed_group_read(read: &ReadGroup, error: &Error) -> Resp {
     match error {
         Error::Refused(Refusal::GroupNotFound { stream, .. } | Refusal::StreamNotFound { stream }) => {
             reads::no_group(stream, &read.group)
         }
-        error => encode::failed(error),
+        error => errors::failed(error),
     }
 }
 

@@ -10,15 +10,15 @@ use std::io;
 
 use bytes::Bytes;
 use millstream_streams::Command;
+use millstream_streams::redis::CommandSpec;
+use millstream_streams::redis::Resp;
+use millstream_streams::redis::call::{Access, Call};
 use tokio::time::Instant;
 
 use super::transactions::Transaction;
 use super::{ARGUMENT_BYTES, Connection};
 use crate::replica::Unavailable;
-use crate::resp::commands::call::{Access, Call};
-use crate::resp::commands::dispatch::Found;
-use crate::resp::commands::encode;
-use crate::resp::protocol::reply::Reply;
+use crate::resp::errors;
 use crate::service::Error;
 
 /// Operations in the queue. This limits the time for which one entry delays other connections.
@@ -28,7 +28,7 @@ const BYTES_MAX: usize = 1 << 20;
 
 /// A parsed and permitted request.
 pub(super) struct Request {
-    pub(super) found: Found,
+    pub(super) found: &'static CommandSpec,
     pub(super) arguments: Vec<Bytes>,
     pub(super) work: Work,
 }
@@ -49,7 +49,7 @@ pub(super) struct Pipeline {
 
 enum Queued {
     /// A reply that does not depend on the requests before it.
-    Reply(Reply),
+    Reply(Resp),
     Request(Request),
 }
 
@@ -129,7 +129,7 @@ impl Connection {
             self.finish(pipeline).await?;
         }
         self.current_bytes = pipeline.bytes + bytes;
-        self.weigh();
+        self.report_memory();
         if access != Access::Write && pipeline.is_empty() {
             self.execute_alone(request).await?;
             self.current_bytes = 0;
@@ -151,7 +151,7 @@ impl Connection {
     }
 
     /// Sends a reply after those of the earlier requests.
-    pub(super) async fn submit_reply(&mut self, pipeline: &mut Pipeline, reply: Reply) -> io::Result<()> {
+    pub(super) async fn submit_reply(&mut self, pipeline: &mut Pipeline, reply: Resp) -> io::Result<()> {
         let bytes = size_of::<Queued>() + reply.bytes();
         if !pipeline.has_room(0, bytes) {
             self.finish(pipeline).await?;
@@ -212,7 +212,7 @@ impl Connection {
                     match self.next_request(pipeline).await? {
                         // A read has no outcome that could be unknown.
                         Some(read) if read.access() == Access::Read => self.execute_alone(read).await?,
-                        Some(_) => self.send(&encode::failed(&error)).await?,
+                        Some(_) => self.send(&errors::failed(&error)).await?,
                         None => break,
                     }
                 }

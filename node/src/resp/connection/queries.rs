@@ -5,13 +5,14 @@
 
 use std::ops::ControlFlow;
 
-use millstream_streams::{Command, Entry, Query, RangeQuery, ReadStreams, Reply as Done, State};
+use millstream_streams::redis::call::{Executed, Operation};
+use millstream_streams::redis::{Resp, Written};
+use millstream_streams::redis::{encode, pages};
+use millstream_streams::{Command, Entry, Query, RangeQuery, ReadStreams, Reply, State};
 
 use super::{Barrier, Connection};
 use crate::replica::Freshness;
-use crate::resp::commands::call::{Executed, Operation};
-use crate::resp::commands::{encode, pages};
-use crate::resp::protocol::reply::{Reply, Written};
+use crate::resp::errors;
 use crate::service::{self, Answered, Error};
 
 /// The usual bytes of an entry in a reply, beside its fields.
@@ -41,29 +42,29 @@ impl Connection {
     }
 
     /// Answers the queries of a request.
-    pub(super) async fn query(&mut self, operation: Operation) -> Reply {
+    pub(super) async fn query(&mut self, operation: Operation) -> Resp {
         let measured = self.server.service.measure(operation.commands.first().map_or("", name_of));
         let reply = match self.barrier().await {
             Ok(()) => self.answer_all(operation).await,
-            Err(error) => encode::failed(&error),
+            Err(error) => errors::failed(&error),
         };
-        measured.end_with(encode::end_of(&reply));
+        measured.end_with(errors::outcome_of(&reply));
         reply
     }
 
     /// XRANGE, XREVRANGE.
-    pub(super) async fn range(&mut self, query: RangeQuery, count: Option<u64>) -> Reply {
+    pub(super) async fn range(&mut self, query: RangeQuery, count: Option<u64>) -> Resp {
         let measured = self.server.service.measure("range");
         let reply = match self.barrier().await {
             Ok(()) => self.scan_range(query, count).await,
-            Err(error) => encode::failed(&error),
+            Err(error) => errors::failed(&error),
         };
-        measured.end_with(encode::end_of(&reply));
+        measured.end_with(errors::outcome_of(&reply));
         reply
     }
 
     /// XREAD without BLOCK.
-    pub(super) async fn read(&mut self, read: ReadStreams, count: Option<u64>) -> Reply {
+    pub(super) async fn read(&mut self, read: ReadStreams, count: Option<u64>) -> Resp {
         let query = Query::Read(read.clone());
         if let Err(refusal) = Command::from(query.clone()).check() {
             return encode::refused(&refusal);
@@ -75,13 +76,13 @@ impl Connection {
         };
         let reply = match found {
             Ok(found) => self.rest_of_read(&read, count, found).await,
-            Err(error) => encode::failed(&error),
+            Err(error) => errors::failed(&error),
         };
-        measured.end_with(encode::end_of(&reply));
+        measured.end_with(errors::outcome_of(&reply));
         reply
     }
 
-    async fn answer_all(&mut self, operation: Operation) -> Reply {
+    async fn answer_all(&mut self, operation: Operation) -> Resp {
         if operation.is_about_presence() {
             let exists = |state: &State| operation.commands.iter().map(|command| exists(state, command)).collect();
             let exists = self.server.service.replica.with_state(exists);
@@ -99,21 +100,21 @@ impl Connection {
     }
 
     /// Answers a query with all its rows, page by page. The error is the reply.
-    async fn all_pages(&mut self, query: &Query) -> Result<Executed, Reply> {
-        let mut result = self.page(&pages::first(query.clone())).await.map_err(|error| encode::failed(&error))?;
+    async fn all_pages(&mut self, query: &Query) -> Result<Executed, Resp> {
+        let mut result = self.page(&pages::first(query.clone())).await.map_err(|error| errors::failed(&error))?;
         let bytes_max = self.server.options.reply_bytes_max;
-        let Ok(Done::Answer(all)) = &mut result.0 else { return Ok(result) };
+        let Ok(Reply::Answer(all)) = &mut result.0 else { return Ok(result) };
         let (mut left, mut bytes) = (pages::rest(query, all), 0);
         while let Some(query) = left {
             // A long list must not keep other tasks of this thread waiting.
             tokio::task::yield_now().await;
-            let next = self.page(&pages::first(query.clone())).await.map_err(|error| encode::failed(&error))?;
+            let next = self.page(&pages::first(query.clone())).await.map_err(|error| errors::failed(&error))?;
             // The stream or the group was deleted meanwhile.
-            let (Ok(Done::Answer(next)), _) = next else { break };
+            let (Ok(Reply::Answer(next)), _) = next else { break };
             left = pages::rest(&query, &next);
             bytes += pages::extend(all, next);
             if bytes_max < bytes {
-                return Err(Reply::Error(format!("ERR the reply would have more than {bytes_max} bytes; use COUNT")));
+                return Err(Resp::Error(format!("ERR the reply would have more than {bytes_max} bytes; use COUNT")));
             }
         }
         Ok(result)
@@ -121,13 +122,15 @@ impl Connection {
 
     async fn page(&mut self, query: &Query) -> service::Result<Executed> {
         match self.server.service.answer(query, self.server.options.reply_bytes_max).await {
-            Ok(Answered { answer, entries }) => Ok((Ok(Done::Answer(answer)), entries.into_iter().map(Some).collect())),
+            Ok(Answered { answer, entries }) => {
+                Ok((Ok(Reply::Answer(answer)), entries.into_iter().map(Some).collect()))
+            }
             Err(Error::Refused(refusal)) => Ok((Err(refusal), Vec::new())),
             Err(error) => Err(error),
         }
     }
 
-    async fn scan_range(&mut self, query: RangeQuery, count: Option<u64>) -> Reply {
+    async fn scan_range(&mut self, query: RangeQuery, count: Option<u64>) -> Resp {
         let bytes_max = self.server.options.reply_bytes_max;
         let (server, client, held) = (&self.server, &self.client, self.held());
         let mut written = Written::default();
@@ -138,11 +141,11 @@ impl Connection {
             if bytes_max < written.len() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
         match server.service.scan(query, count, take).await {
-            Ok(ControlFlow::Continue(())) => Reply::Written(written),
+            Ok(ControlFlow::Continue(())) => Resp::Written(written),
             Ok(ControlFlow::Break(())) => {
-                Reply::Error(format!("ERR the reply would have more than {bytes_max} bytes; use COUNT"))
+                Resp::Error(format!("ERR the reply would have more than {bytes_max} bytes; use COUNT"))
             }
-            Err(error) => encode::failed(&error),
+            Err(error) => errors::failed(&error),
         }
     }
 }
@@ -150,7 +153,7 @@ impl Connection {
 /// The name of a query in metrics.
 fn name_of(command: &Command) -> &'static str {
     match command {
-        Command::Query(query) => service::name_of(query),
+        Command::Query(query) => query.name(),
         command => command.name(),
     }
 }

@@ -4,20 +4,22 @@ use std::io;
 
 use bytes::Bytes;
 use millstream_streams::Command;
+use millstream_streams::redis::CommandSpec;
+use millstream_streams::redis::Resp;
+use millstream_streams::redis::arguments::{ErrorReply, is_word};
+use millstream_streams::redis::call::Call;
+use millstream_streams::redis::dispatch;
+use millstream_streams::redis::local::Local;
 use tokio::time::Instant;
 
 use super::pipeline::{Pipeline, Request, Work};
 use super::{Connection, bounds};
-use crate::resp::commands::arguments::{ErrorReply, is_word};
-use crate::resp::commands::call::Call;
-use crate::resp::commands::dispatch::{self, Found};
-use crate::resp::commands::encode;
-use crate::resp::protocol::reply::Reply;
+use crate::resp::errors;
 use crate::resp::protocol::request::ProtocolError;
 
 /// What remains to be done for a request.
 enum Next {
-    Reply(Reply),
+    Reply(Resp),
     Execute(Request),
     /// The users that this node knows do not permit it, but they may be out of date.
     CheckAgain(Vec<Bytes>),
@@ -48,7 +50,7 @@ impl Connection {
                     Next::Reply(reply) => self.submit_reply(&mut pipeline, reply).await?,
                     Next::Execute(request) => self.submit(&mut pipeline, request).await?,
                 },
-                Ok(None) if pipeline.has_several() && self.read_rest().await => self.weigh(),
+                Ok(None) if pipeline.has_several() && self.read_rest().await => self.report_memory(),
                 Ok(None) if pipeline.is_empty() => break,
                 // A group read adds input to the buffer while it waits, so the buffer must be checked again afterwards.
                 Ok(None) => self.finish(&mut pipeline).await?,
@@ -56,7 +58,7 @@ impl Connection {
                     self.server.count(&self.server.commands);
                     let text = self.too_large(&name);
                     let text = self.not_a_request(&[name], text);
-                    self.submit_reply(&mut pipeline, Reply::Error(text)).await?;
+                    self.submit_reply(&mut pipeline, Resp::Error(text)).await?;
                 }
                 Err(error @ ProtocolError::Http) => {
                     self.server.warn_of_http(&self.client);
@@ -65,7 +67,7 @@ impl Connection {
                 }
                 Err(error) => {
                     self.finish(&mut pipeline).await?;
-                    self.reply(&Reply::Error(format!("ERR Protocol error: {error}")));
+                    self.reply(&Resp::Error(format!("ERR Protocol error: {error}")));
                     self.closing = true;
                 }
             }
@@ -82,7 +84,7 @@ impl Connection {
     /// The error for a request whose arguments are too large.
     fn too_large(&self, name: &[u8]) -> String {
         if let Err(why) = &self.caller {
-            return encode::denied(why);
+            return errors::denied(why);
         }
         match is_word(name, "XADD") {
             true => format!("ERR an entry may have {} bytes at most", self.server.service.limits.entry_bytes_max),
@@ -97,10 +99,10 @@ impl Connection {
     fn begin(&mut self, arguments: Vec<Bytes>, pipeline: &Pipeline) -> Next {
         let found = match dispatch::find(&arguments) {
             Ok(found) => found,
-            Err(ErrorReply(text)) => return Next::Reply(Reply::Error(self.not_a_request(&arguments, text))),
+            Err(ErrorReply(text)) => return Next::Reply(Resp::Error(self.not_a_request(&arguments, text))),
         };
-        let names = (found.command.name, found.subcommand.map(|subcommand| subcommand.name));
-        self.client.facts(|facts| (facts.command, facts.last_used) = (names, Some(Instant::now())));
+        let names = (found.command, found.subcommand);
+        self.client.with_info(|info| (info.command, info.last_used) = (names, Some(Instant::now())));
         if pipeline.is_empty() {
             // Requests that share a log entry also share a permission as of one change of the users.
             self.refresh_caller();
@@ -110,21 +112,21 @@ impl Connection {
                 return Next::CheckAgain(arguments);
             }
             let text = self.refuse(&why, found, None);
-            return Next::Reply(Reply::Error(self.not_a_request(&arguments, text)));
+            return Next::Reply(Resp::Error(self.not_a_request(&arguments, text)));
         }
-        if self.multi.is_some() && !found.command.ends_multi() {
+        if self.multi.is_some() && found.is_queued_by_multi() {
             return Next::Reply(self.queue(found, arguments));
         }
         let work = match self.parse(found, &arguments) {
-            Err(ErrorReply(text)) => return Next::Reply(Reply::Error(text)),
+            Err(ErrorReply(text)) => return Next::Reply(Resp::Error(text)),
             Ok(Call::Reply(reply)) => return Next::Reply(reply),
-            Ok(Call::Local) if found.command.name == "exec" && self.permits_queued() => match self.end_multi() {
+            Ok(Call::Local(Local::Exec)) if self.permits_queued() => match self.end_multi() {
                 Ok(transaction) => Work::Transaction(transaction),
                 Err(reply) => return Next::Reply(reply),
             },
-            Ok(Call::Local) => match self.answer_at_once(found, &arguments) {
+            Ok(Call::Local(local)) => match self.answer_at_once(local, &arguments) {
                 Some(reply) => return Next::Reply(reply),
-                None => Work::Call(Call::Local),
+                None => Work::Call(Call::Local(local)),
             },
             Ok(call) => Work::Call(call),
         };
@@ -132,7 +134,7 @@ impl Connection {
     }
 
     /// Parses a request and applies the settings of this node.
-    pub(super) fn parse(&self, found: Found, request: &[Bytes]) -> Result<Call, ErrorReply> {
+    pub(super) fn parse(&self, found: &'static CommandSpec, request: &[Bytes]) -> Result<Call, ErrorReply> {
         let mut call = dispatch::parse(found, request)?;
         if let Call::Execute(operation) = &mut call {
             let settings = self.server.settings.of_streams();

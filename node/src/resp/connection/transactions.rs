@@ -1,19 +1,22 @@
-//! MULTI, EXEC, DISCARD, WATCH, UNWATCH: the queued commands become one entry of the log, which is applied only if the watched
+//! MULTI, EXEC, DISCARD, WATCH, UNWATCH: the queued commands become one log entry, which is applied only if the watched
 //! streams have not changed.
 //!
 //! Commands that the node answers by itself, such as PING, are not part of the entry; their replies stand in order.
 
 use bytes::Bytes;
 use millstream_streams::limits::{BATCH_GUARDS_MAX, BATCH_OPERATIONS_MAX};
-use millstream_streams::{Command, Guard, Refusal, Reply as Done, State};
+use millstream_streams::redis::CommandSpec;
+use millstream_streams::redis::Resp;
+use millstream_streams::redis::arguments::{ErrorReply, is_word};
+use millstream_streams::redis::call::{self, Access, Call, Executed, Operation};
+use millstream_streams::redis::encode;
+use millstream_streams::redis::keys;
+use millstream_streams::redis::local::Local;
+use millstream_streams::redis::{Execution, dispatch};
+use millstream_streams::{Command, Guard, Refusal, Reply, State};
 
 use super::{ARGUMENT_BYTES, Connection, Multi};
-use crate::resp::commands::arguments::{ErrorReply, is_word};
-use crate::resp::commands::call::{self, Access, Call, Executed, Operation};
-use crate::resp::commands::dispatch::Found;
-use crate::resp::commands::encode;
-use crate::resp::commands::keys;
-use crate::resp::protocol::reply::Reply;
+use crate::resp::errors;
 
 /// The maximum size of the queued commands, in bytes.
 const QUEUED_BYTES_MAX: usize = 8 << 20;
@@ -24,9 +27,9 @@ const SHARED_BYTES_MIN: usize = 64 << 10;
 
 /// A queued command.
 enum Slot {
-    Ready(Reply),
+    Ready(Resp),
     Execute(Operation),
-    Local(Found, Vec<Bytes>),
+    Local(Local, &'static CommandSpec, Vec<Bytes>),
 }
 
 /// The commands of a transaction after EXEC has checked and parsed them.
@@ -57,35 +60,35 @@ impl Transaction {
 }
 
 impl Connection {
-    pub(crate) fn begin_multi(&mut self) -> Reply {
+    pub(crate) fn begin_multi(&mut self) -> Resp {
         if self.multi.is_some() {
-            return Reply::Error("ERR MULTI calls can not be nested".into());
+            return Resp::Error("ERR MULTI calls can not be nested".into());
         }
         self.multi = Some(Multi::default());
-        self.publish_facts();
-        Reply::OK
+        self.publish_info();
+        Resp::OK
     }
 
     /// Queues a command. Its arguments are parsed by EXEC.
-    pub(crate) fn queue(&mut self, found: Found, request: Vec<Bytes>) -> Reply {
-        let Some(multi) = &mut self.multi else { return Reply::OK };
+    pub(crate) fn queue(&mut self, found: &'static CommandSpec, request: Vec<Bytes>) -> Resp {
+        let Some(multi) = &mut self.multi else { return Resp::OK };
         if multi.is_broken {
             // One error is enough, and EXEC will refuse the transaction. Clients need much longer for an error than for a
             // reply.
-            return Reply::Simple("QUEUED");
+            return Resp::Simple("QUEUED");
         }
         let bytes = QUEUED_BYTES + request.iter().map(|argument| argument.len() + ARGUMENT_BYTES).sum::<usize>();
         // Each command on streams is at least one operation of the batch.
-        let operations = multi.operations + usize::from(found.command.group == "stream");
+        let operations = multi.operations + usize::from(matches!(found.execution, Execution::Parse(..)));
         if BATCH_OPERATIONS_MAX < operations {
             multi.is_broken = true;
             let text =
                 format!("ERR a transaction may have {BATCH_OPERATIONS_MAX} commands on streams at most in Millstream");
-            return Reply::Error(text);
+            return Resp::Error(text);
         }
         if QUEUED_BYTES_MAX < multi.bytes + bytes {
             multi.is_broken = true;
-            return Reply::Error(format!("ERR a transaction may have {QUEUED_BYTES_MAX} bytes at most"));
+            return Resp::Error(format!("ERR a transaction may have {QUEUED_BYTES_MAX} bytes at most"));
         }
         (multi.bytes, multi.operations) = (multi.bytes + bytes, operations);
         let own = |argument: Bytes| match argument.len() {
@@ -93,9 +96,9 @@ impl Connection {
             _ => argument,
         };
         multi.queued.push((found, request.into_iter().map(own).collect()));
-        self.weigh();
-        self.publish_facts();
-        Reply::Simple("QUEUED")
+        self.report_memory();
+        self.publish_info();
+        Resp::Simple("QUEUED")
     }
 
     /// The error for an unknown command or a wrong number of arguments. Within MULTI, EXEC will then refuse the transaction; an
@@ -113,30 +116,30 @@ impl Connection {
         error
     }
 
-    pub(crate) fn discard(&mut self) -> Reply {
+    pub(crate) fn discard(&mut self) -> Resp {
         if self.multi.take().is_none() {
-            return Reply::Error("ERR DISCARD without MULTI".into());
+            return Resp::Error("ERR DISCARD without MULTI".into());
         }
         self.unwatch();
-        Reply::OK
+        Resp::OK
     }
 
-    pub(crate) fn unwatch(&mut self) -> Reply {
+    pub(crate) fn unwatch(&mut self) -> Resp {
         self.watched.clear();
-        self.publish_facts();
-        Reply::OK
+        self.publish_info();
+        Resp::OK
     }
 
     /// WATCH: notes the last change of each of these streams.
-    pub(crate) async fn watch(&mut self, names: &[Bytes]) -> Reply {
+    pub(crate) async fn watch(&mut self, names: &[Bytes]) -> Resp {
         if self.multi.is_some() {
-            return Reply::Error("ERR WATCH inside MULTI is not allowed".into());
+            return Resp::Error("ERR WATCH inside MULTI is not allowed".into());
         }
         if BATCH_GUARDS_MAX < self.watched.len() + names.len() {
-            return Reply::Error(format!("ERR at most {BATCH_GUARDS_MAX} keys can be watched in Millstream"));
+            return Resp::Error(format!("ERR at most {BATCH_GUARDS_MAX} keys can be watched in Millstream"));
         }
         if let Err(error) = self.barrier().await {
-            return encode::failed(&error);
+            return errors::failed(&error);
         }
         let watched = &mut self.watched;
         self.server.service.replica.with_state(|state| {
@@ -153,12 +156,12 @@ impl Connection {
                 }
             }
         });
-        self.publish_facts();
-        Reply::OK
+        self.publish_info();
+        Resp::OK
     }
 
     /// EXEC, if the users must be updated first.
-    pub(crate) async fn exec(&mut self) -> Reply {
+    pub(crate) async fn exec(&mut self) -> Resp {
         self.update_caller().await;
         match self.end_multi() {
             Ok(transaction) => self.execute_transaction(transaction).await,
@@ -173,47 +176,47 @@ impl Connection {
     }
 
     /// Checks and parses the queued commands. The error is the reply to EXEC.
-    pub(super) fn end_multi(&mut self) -> Result<Transaction, Reply> {
-        let multi = self.multi.take().ok_or_else(|| Reply::Error("ERR EXEC without MULTI".into()))?;
+    pub(super) fn end_multi(&mut self) -> Result<Transaction, Resp> {
+        let multi = self.multi.take().ok_or_else(|| Resp::Error("ERR EXEC without MULTI".into()))?;
         let guards = std::mem::take(&mut self.watched);
-        self.publish_facts();
+        self.publish_info();
         if multi.is_broken {
-            return Err(Reply::Error("EXECABORT Transaction discarded because of previous errors.".into()));
+            return Err(Resp::Error("EXECABORT Transaction discarded because of previous errors.".into()));
         }
         let slots = multi.queued.into_iter().map(|(found, request)| self.slot(found, request)).collect();
         Ok(Transaction { slots, guards, bytes: multi.bytes })
     }
 
     /// Executes a transaction if its guards hold, and returns the reply to EXEC.
-    pub(super) async fn execute_transaction(&mut self, transaction: Transaction) -> Reply {
+    pub(super) async fn execute_transaction(&mut self, transaction: Transaction) -> Resp {
         if transaction.commands().next().is_some() {
             return match self.write(&transaction.to_command()).await {
                 Ok(executed) => self.reply_to_transaction(transaction, executed).await,
-                Err(error) => encode::failed(&error),
+                Err(error) => errors::failed(&error),
             };
         }
         match self.guards_hold(&transaction.guards).await {
             Ok(true) => self.reply_to_slots(transaction.slots, Vec::new()).await,
-            Ok(false) => Reply::NullArray,
+            Ok(false) => Resp::NullArray,
             Err(reply) => reply,
         }
     }
 
     /// The reply to EXEC, from the outcome of the transaction's batch.
-    pub(super) async fn reply_to_transaction(&mut self, transaction: Transaction, executed: Executed) -> Reply {
+    pub(super) async fn reply_to_transaction(&mut self, transaction: Transaction, executed: Executed) -> Resp {
         match executed {
-            (Ok(Done::Batched(batched)), entries) => {
+            (Ok(Reply::Batched(batched)), entries) => {
                 let results = call::split_batch(transaction.commands(), batched.results, entries);
                 self.reply_to_slots(transaction.slots, results).await
             }
-            (Err(Refusal::GuardFailed { .. }), _) => Reply::NullArray,
-            (Err(refusal), _) => Reply::Error(format!("EXECABORT Transaction discarded: {refusal}")),
+            (Err(Refusal::GuardFailed { .. }), _) => Resp::NullArray,
+            (Err(refusal), _) => Resp::Error(format!("EXECABORT Transaction discarded: {refusal}")),
             (Ok(_), _) => encode::mismatched(),
         }
     }
 
     /// Executes the commands that the node answers by itself, and returns all replies in order.
-    async fn reply_to_slots(&mut self, slots: Vec<Slot>, results: Vec<Executed>) -> Reply {
+    async fn reply_to_slots(&mut self, slots: Vec<Slot>, results: Vec<Executed>) -> Resp {
         let mut results = results.into_iter();
         // The replies of the state machine have a limit of their own.
         let mut bytes_left = self.server.options.reply_bytes_max;
@@ -226,40 +229,41 @@ impl Connection {
                     operation.reply_in_transaction(executed)
                 }
                 Slot::Local(..) if bytes_left == 0 => {
-                    Reply::Error("ERR the replies before this one are too large for a transaction in Millstream".into())
+                    Resp::Error("ERR the replies before this one are too large for a transaction in Millstream".into())
                 }
-                Slot::Local(found, request) => {
-                    let reply = Box::pin(self.execute_local(found, &request, false)).await.unwrap_or(Reply::Null);
+                Slot::Local(local, found, request) => {
+                    let reply = Box::pin(self.execute_local(local, found, &request, false)).await.unwrap_or(Resp::Null);
                     bytes_left = bytes_left.saturating_sub(reply.bytes());
                     self.current_bytes += reply.bytes();
-                    self.weigh();
+                    self.report_memory();
                     reply
                 }
             });
         }
-        Reply::Array(replies)
+        Resp::Array(replies)
     }
 
-    fn slot(&self, found: Found, request: Vec<Bytes>) -> Slot {
+    fn slot(&self, found: &'static CommandSpec, request: Vec<Bytes>) -> Slot {
         if let Err(why) = self.permit(found, &request) {
-            return Slot::Ready(Reply::Error(format!(
+            return Slot::Ready(Resp::Error(format!(
                 "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is \
                  no longer allowed for the following reason: {why}"
             )));
         }
-        match self.parse(found, &request).map(|call| call.within_multi(found.row().encode)) {
+        match self.parse(found, &request).map(|call| dispatch::without_waiting(found, call)) {
             Ok(Call::Reply(reply)) => Slot::Ready(reply),
             Ok(Call::Execute(operation)) => Slot::Execute(operation),
-            Ok(_) => Slot::Local(found, request),
-            Err(ErrorReply(text)) => Slot::Ready(Reply::Error(text)),
+            Ok(Call::Local(local)) => Slot::Local(local, found, request),
+            Ok(Call::Range { .. } | Call::Read { .. } | Call::ReadGroup { .. }) => Slot::Ready(encode::mismatched()),
+            Err(ErrorReply(text)) => Slot::Ready(Resp::Error(text)),
         }
     }
 
-    async fn guards_hold(&mut self, guards: &[Guard]) -> Result<bool, Reply> {
+    async fn guards_hold(&mut self, guards: &[Guard]) -> Result<bool, Resp> {
         if guards.is_empty() {
             return Ok(true);
         }
-        self.barrier().await.map_err(|error| encode::failed(&error))?;
+        self.barrier().await.map_err(|error| errors::failed(&error))?;
         let holds = |state: &State, guard: &Guard| match guard {
             Guard::Unchanged { stream, last_change_index } => {
                 state.last_change_index(stream) == Some(*last_change_index)
@@ -270,9 +274,9 @@ impl Connection {
     }
 
     /// Updates what CLIENT LIST shows of this connection.
-    pub(crate) fn publish_facts(&self) {
+    pub(crate) fn publish_info(&self) {
         let queued = self.multi.as_ref().map(|multi| multi.queued.len());
         let (watching, version) = (self.watched.len(), self.version);
-        self.client.facts(|facts| (facts.queued, facts.watching, facts.version) = (queued, watching, version));
+        self.client.with_info(|info| (info.queued, info.watching, info.version) = (queued, watching, version));
     }
 }

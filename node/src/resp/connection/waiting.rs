@@ -5,15 +5,15 @@ use std::sync::OnceLock;
 use std::task::Poll;
 use std::time::Duration;
 
+use millstream_streams::redis::Resp;
+use millstream_streams::redis::call::Wait;
 use millstream_streams::{ReadGroup, ReadStreams};
 use tokio::time::Instant;
 
 use super::Connection;
 use super::parts;
 use crate::replica::Freshness;
-use crate::resp::commands::call::Wait;
-use crate::resp::commands::encode;
-use crate::resp::protocol::reply::Reply;
+use crate::resp::errors;
 use crate::resp::server::clients::{Blocked, Unblock};
 use crate::service::Error;
 
@@ -30,19 +30,19 @@ fn deadline(wait: Wait) -> Instant {
 }
 
 /// The reply after CLIENT UNBLOCK ERROR.
-fn unblocked() -> Reply {
-    Reply::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".into())
+fn unblocked() -> Resp {
+    Resp::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".into())
 }
 
 impl Connection {
     /// XREAD with BLOCK. `None`: the client has disconnected.
-    pub(super) async fn wait_and_read(&mut self, read: ReadStreams, count: Option<u64>, wait: Wait) -> Option<Reply> {
+    pub(super) async fn wait_and_read(&mut self, read: ReadStreams, count: Option<u64>, wait: Wait) -> Option<Resp> {
         if let Err(refusal) = millstream_streams::Command::from(millstream_streams::Query::Read(read.clone())).check() {
-            return Some(Reply::Error(format!("ERR {refusal}")));
+            return Some(Resp::Error(format!("ERR {refusal}")));
         }
         let began = match self.begin_wait().await {
             Ok(began) => began,
-            Err(error) => return Some(encode::failed(&error)),
+            Err(error) => return Some(errors::failed(&error)),
         };
         let server = self.server.clone();
         let service = &server.service;
@@ -69,7 +69,7 @@ impl Connection {
             found = self.while_there(reading) => found?,
             how = cancel => match how {
                 Unblock::Error => return Some(unblocked()),
-                Unblock::Timeout => return Some(Reply::NullArray),
+                Unblock::Timeout => return Some(Resp::NullArray),
             }
         };
         // It no longer waits.
@@ -77,20 +77,15 @@ impl Connection {
         self.deadline.note(&found, began, server.options.wait);
         Some(match found {
             Ok(found) => self.rest_of_read(&read, count, found).await,
-            Err(error) => encode::failed(&error),
+            Err(error) => errors::failed(&error),
         })
     }
 
     /// XREADGROUP. `None`: the client has disconnected; entries of a delivery in progress stay pending, as in Redis.
-    pub(crate) async fn read_group(
-        &mut self,
-        read: ReadGroup,
-        count: Option<u64>,
-        wait: Option<Wait>,
-    ) -> Option<Reply> {
+    pub(crate) async fn read_group(&mut self, read: ReadGroup, count: Option<u64>, wait: Option<Wait>) -> Option<Resp> {
         let began = match self.begin_write().await {
             Ok(began) => began,
-            Err(error) => return Some(encode::failed(&error)),
+            Err(error) => return Some(errors::failed(&error)),
         };
         let (server, client) = (self.server.clone(), self.client.clone());
         let blocked: OnceLock<Blocked<'_>> = OnceLock::new();
@@ -110,7 +105,7 @@ impl Connection {
         let mut last_write = self.last_write;
         let caller = match &self.caller {
             Ok(caller) => caller.clone(),
-            Err(why) => return Some(encode::failed(&Error::Denied(why.clone()))),
+            Err(why) => return Some(errors::failed(&Error::Denied(why.clone()))),
         };
         let reading = parts::read_group(&server, &caller, &read, deadline, cancel, &on_blocked, &mut last_write);
         let done = self.while_there(reading).await?;
@@ -133,7 +128,7 @@ impl Connection {
     /// keeps what the client sends, up to a limit. A client that has only closed its sending side still gets its reply.
     pub(crate) async fn while_there<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
         let client = self.client.clone();
-        let is_blocked = || client.facts(|facts| facts.blocked);
+        let is_blocked = || client.with_info(|info| info.blocked);
         let ahead_max = self.server.options.argument_bytes_max;
         let mut work = std::pin::pin!(work);
         let mut input_ended = false;
@@ -159,7 +154,7 @@ impl Connection {
                 },
                 more = self.wire.exchange(has_room && !input_ended) => input_ended |= !more.unwrap_or(false),
             }
-            self.weigh();
+            self.report_memory();
         }
         self.closing = true;
         None

@@ -1,18 +1,18 @@
 //! Executes the commands of a connection on the leader.
 
 use millstream_streams::Command;
+use millstream_streams::redis::Resp;
+use millstream_streams::redis::call::{Executed, Operation};
 use tokio::time::Instant;
 
 use super::{Barrier, Connection};
 use crate::replica::Committed;
-use crate::resp::commands::call::{Executed, Operation};
-use crate::resp::commands::encode;
-use crate::resp::protocol::reply::Reply;
+use crate::resp::errors;
 use crate::service::{self, Error};
 
 impl Connection {
     /// Executes the commands of one request, and returns its reply.
-    pub(super) async fn write_operation(&mut self, operation: Operation) -> Reply {
+    pub(super) async fn write_operation(&mut self, operation: Operation) -> Resp {
         if operation.takes_several() {
             return Box::pin(self.write_parts(operation, None)).await;
         }
@@ -22,7 +22,7 @@ impl Connection {
         };
         match executed {
             Ok(executed) => operation.reply_to_command(executed),
-            Err(error) => encode::failed(&error),
+            Err(error) => errors::failed(&error),
         }
     }
 

@@ -1,15 +1,19 @@
 //! Users: AUTH, the permission for each request, and ACL.
 
 use bytes::Bytes;
+use millstream_streams::redis::CommandSpec;
+use millstream_streams::redis::Resp;
+use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed, is_word};
+use millstream_streams::redis::describe;
+use millstream_streams::redis::dispatch;
+use millstream_streams::redis::encode;
+use millstream_streams::redis::local::AclCommand;
+use millstream_streams::redis::{CATEGORIES, Flag, table};
 use millstream_streams::{ChangeUsers, DEFAULT_USER, User};
 
-use crate::access::{self, ACTIONS, Account, CATEGORIES, Caller, Denied, RefusedBecause, Users};
-use crate::resp::commands::arguments::{Arguments, ErrorReply, Parsed, is_word};
-use crate::resp::commands::describe;
-use crate::resp::commands::dispatch::{self, Found};
-use crate::resp::commands::encode;
+use crate::access::{self, Account, Caller, Denied, RefusedBecause, Users};
 use crate::resp::connection::Connection;
-use crate::resp::protocol::reply::Reply;
+use crate::resp::errors;
 use crate::service;
 
 /// The maximum length of a generated password in bits, and the default.
@@ -18,13 +22,11 @@ const PASSWORD_BITS: i64 = 256;
 /// Entries that ACL LOG returns by default.
 const LOG_COUNT: i64 = 10;
 
-/// Whether a user may execute a request.
-fn check(account: &Account, found: Found, request: &[Bytes]) -> Result<(), Denied> {
-    // An action that is missing in the table is not permitted.
-    let action = access::find(found.command.name, found.subcommand.map(|row| row.name)).unwrap_or(usize::MAX);
+/// Checks that a user may execute a request.
+fn check(account: &Account, found: &'static CommandSpec, request: &[Bytes]) -> Result<(), Denied> {
     // The command itself reports keys that it cannot find.
     let keys = describe::keys_of(found, request).unwrap_or_default();
-    account.check_request(action, request.get(1).map(|first| &**first), keys.into_iter().map(|key| &**key))
+    account.check_request(found, request.get(1).map(|first| &**first), keys.into_iter().map(|key| &**key))
 }
 
 impl Connection {
@@ -47,7 +49,7 @@ impl Connection {
         }
     }
 
-    /// Whether the users must be updated before the current request is refused.
+    /// Returns true if the users must be updated before the current request is refused.
     pub(crate) fn may_be_outdated(&self, why: &Denied) -> bool {
         self.wire.has_new_input && self.server.service.access.depends_on_users(why)
     }
@@ -61,18 +63,18 @@ impl Connection {
         self.refresh_caller();
     }
 
-    /// Whether the user may execute a request.
-    pub(crate) fn permit(&self, found: Found, request: &[Bytes]) -> Result<(), Denied> {
-        if self.caller.as_ref().is_ok_and(Caller::is_unrestricted) || found.row().has("no_auth") {
+    /// Checks that the user may execute a request.
+    pub(crate) fn permit(&self, found: &'static CommandSpec, request: &[Bytes]) -> Result<(), Denied> {
+        if self.caller.as_ref().is_ok_and(Caller::is_unrestricted) || found.has(Flag::NoAuth) {
             return Ok(());
         }
         let caller = self.caller.as_ref().map_err(Clone::clone)?;
         check(&caller.account, found, request)
     }
 
-    /// Whether the user may still read what it has asked for: the state that was read may be newer than the permission.
-    pub(crate) fn still_permits(&self, found: Found, request: &[Bytes]) -> Result<(), Denied> {
-        if self.server.service.replica.users_changed_at() == self.users_at || !found.row().has("readonly") {
+    /// Checks the permission of a read again, because the state that was read may be newer than the permission.
+    pub(crate) fn still_permits(&self, found: &'static CommandSpec, request: &[Bytes]) -> Result<(), Denied> {
+        if self.server.service.replica.users_changed_at() == self.users_at || !found.has(Flag::ReadOnly) {
             return Ok(());
         }
         // The connection keeps its caller: the writes that wait in its pipeline were checked with that.
@@ -80,15 +82,15 @@ impl Connection {
     }
 
     /// Adds a refusal to the log, and returns the error for it.
-    pub(crate) fn refuse(&self, why: &Denied, found: Found, user: Option<&str>) -> String {
+    pub(crate) fn refuse(&self, why: &Denied, found: &'static CommandSpec, user: Option<&str>) -> String {
         let own = self.caller.as_ref().map_or(DEFAULT_USER, |caller| caller.name());
         let in_multi = self.multi.is_some();
-        self.server.service.access.log.add(why, user.unwrap_or(own), found.command.name, in_multi, self.client.line());
-        encode::denied(why)
+        self.server.service.access.log.add(why, user.unwrap_or(own), found.command, in_multi, self.client.line());
+        errors::denied(why)
     }
 
     /// AUTH: `[user] password`.
-    pub(crate) async fn auth(&mut self, found: Found, arguments: &[Bytes]) -> Parsed<Reply> {
+    pub(crate) async fn auth(&mut self, found: &'static CommandSpec, arguments: &[Bytes]) -> Parsed<Resp> {
         if arguments.len() == 1 && self.default_has_no_password() {
             self.update_caller().await;
         }
@@ -108,7 +110,7 @@ impl Connection {
             Ok(caller) => {
                 (self.users_at, self.caller) = (caller.users_at, Ok(caller));
                 self.publish_user();
-                Ok(Reply::OK)
+                Ok(Resp::OK)
             }
             Err(why) => Err(ErrorReply(self.refuse(&why, found, Some(&user)))),
         }
@@ -122,44 +124,47 @@ impl Connection {
 
     /// Updates the user as other connections see it. If it was deleted, the connection ends after the current reply.
     pub(crate) fn publish_user(&mut self) {
-        self.client.facts(|facts| facts.caller = self.caller.as_ref().ok().cloned());
-        // After the facts, so that either this or `Clients::close_deleted` notices a deletion during a login.
+        self.client.with_info(|info| info.caller = self.caller.as_ref().ok().cloned());
+        // After the info, so that either this or `Clients::close_deleted` notices a deletion during a login.
         let users = self.server.service.replica.users();
         self.closing |= self.caller.as_ref().is_ok_and(|caller| caller.is_deleted(&users));
     }
 
-    pub(crate) async fn acl(&mut self, subcommand: &str, left: &mut Arguments<'_>) -> Parsed<Reply> {
-        if ["users", "list", "getuser", "dryrun"].contains(&subcommand) {
+    pub(crate) async fn acl(
+        &mut self,
+        subcommand: AclCommand,
+        found: &'static CommandSpec,
+        left: &mut Arguments<'_>,
+    ) -> Parsed<Resp> {
+        if matches!(subcommand, AclCommand::Users | AclCommand::List | AclCommand::GetUser | AclCommand::DryRun) {
             self.update_caller().await;
             // The update may have withdrawn the permission.
-            let action = access::find("acl", Some(subcommand)).unwrap_or(usize::MAX);
             let caller = self.caller.as_ref().map_err(Clone::clone);
             caller
-                .and_then(|caller| caller.account.check_action(action))
-                .map_err(|why| ErrorReply(encode::denied(&why)))?;
+                .and_then(|caller| caller.account.check_action(found))
+                .map_err(|why| ErrorReply(errors::denied(&why)))?;
         }
         let users = self.server.service.replica.users();
         match subcommand {
-            "whoami" => Ok(Reply::text(self.caller.as_ref().map_or(DEFAULT_USER, |caller| caller.name()))),
-            "users" => Ok(Reply::Array(users.all().map(|account| Reply::text(&*account.user.name)).collect())),
-            "list" => {
-                Ok(Reply::Array(users.all().map(|account| Reply::text(access::user_text(&account.user))).collect()))
+            AclCommand::WhoAmI => Ok(Resp::text(self.caller.as_ref().map_or(DEFAULT_USER, |caller| caller.name()))),
+            AclCommand::Users => Ok(Resp::Array(users.all().map(|account| Resp::text(&*account.user.name)).collect())),
+            AclCommand::List => {
+                Ok(Resp::Array(users.all().map(|account| Resp::text(access::user_text(&account.user))).collect()))
             }
-            "getuser" => {
+            AclCommand::GetUser => {
                 let name = String::from_utf8_lossy(left.next()?);
-                Ok(users.get(&name).map_or(Reply::Null, |account| described(&account.user)))
+                Ok(users.get(&name).map_or(Resp::Null, |account| described(&account.user)))
             }
-            "setuser" => self.set_user(left).await,
-            "deluser" => self.delete_users(left).await,
-            "cat" => categories(left),
-            "dryrun" => dry_run(&users, left),
-            "genpass" => self.generate_password(left),
-            "log" => self.denied_log(left),
-            other => Err(ErrorReply::err(format!("unknown subcommand '{other}'. Try ACL HELP."))),
+            AclCommand::SetUser => self.set_user(left).await,
+            AclCommand::DelUser => self.delete_users(left).await,
+            AclCommand::Cat => categories(left),
+            AclCommand::DryRun => dry_run(&users, left),
+            AclCommand::GenPass => self.generate_password(left),
+            AclCommand::Log => self.denied_log(left),
         }
     }
 
-    async fn set_user(&mut self, left: &mut Arguments<'_>) -> Parsed<Reply> {
+    async fn set_user(&mut self, left: &mut Arguments<'_>) -> Parsed<Resp> {
         let name = text(left.next()?)?;
         if name.contains([' ', '\0']) {
             return Err(ErrorReply::err("Usernames can't contain spaces or null characters"));
@@ -169,10 +174,10 @@ impl Connection {
             let user = users.changed(name, &rules).map_err(|(_, error)| ErrorReply::err(error.to_string()))?;
             Ok(ChangeUsers { set: vec![user], delete: Vec::new() })
         };
-        self.change_users(change).await.map(|_| Reply::OK)
+        self.change_users(change).await.map(|_| Resp::OK)
     }
 
-    async fn delete_users(&mut self, left: &mut Arguments<'_>) -> Parsed<Reply> {
+    async fn delete_users(&mut self, left: &mut Arguments<'_>) -> Parsed<Resp> {
         let mut names = left.rest().iter().map(|name| text(name).map(str::to_owned)).collect::<Parsed<Vec<_>>>()?;
         if names.iter().any(|name| name == DEFAULT_USER) {
             return Err(ErrorReply::err("The 'default' user cannot be removed"));
@@ -180,12 +185,12 @@ impl Connection {
         names.sort_unstable();
         names.dedup();
         let is_own = self.caller.as_ref().is_ok_and(|caller| names.iter().any(|name| name == caller.name()));
-        self.client.facts(|facts| facts.deletes_own_user |= is_own);
+        self.client.with_info(|info| info.deletes_own_user |= is_own);
         let deleted = self.change_users(|_| Ok(ChangeUsers { set: Vec::new(), delete: names.clone() })).await;
         if is_own && deleted.is_ok() {
             self.closing = true;
         } else if is_own {
-            self.client.facts(|facts| facts.deletes_own_user = false);
+            self.client.with_info(|info| info.deletes_own_user = false);
             // A deletion whose outcome is unknown may have been applied meanwhile.
             self.publish_user();
         }
@@ -194,15 +199,15 @@ impl Connection {
 
     /// Returns the number of deleted users.
     async fn change_users(&mut self, change: impl Fn(&Users) -> Parsed<ChangeUsers>) -> Parsed<u64> {
-        let caller = self.caller.clone().map_err(|why| ErrorReply(encode::denied(&why)))?;
+        let caller = self.caller.clone().map_err(|why| ErrorReply(errors::denied(&why)))?;
         let changed = self.server.service.change_users(&caller, change).await?;
         // The next request on this connection may need the new permissions.
         self.refresh_caller();
         Ok(changed.deleted)
     }
 
-    fn generate_password(&self, left: &mut Arguments<'_>) -> Parsed<Reply> {
-        let bits = if 0 < left.len() { left.integer()? } else { PASSWORD_BITS };
+    fn generate_password(&self, left: &mut Arguments<'_>) -> Parsed<Resp> {
+        let bits = if !left.is_empty() { left.integer()? } else { PASSWORD_BITS };
         let digits = match usize::try_from(bits) {
             Ok(bits @ 1..) if bits as i64 <= PASSWORD_BITS_MAX => bits.div_ceil(4),
             _ => {
@@ -215,17 +220,17 @@ impl Connection {
         let random = &self.server.world.random;
         let mut password: String = (0..digits.div_ceil(16)).map(|_| format!("{:016x}", random.next_u64())).collect();
         password.truncate(digits);
-        Ok(Reply::text(password))
+        Ok(Resp::text(password))
     }
 
     /// ACL LOG: `[count | RESET]`.
-    fn denied_log(&self, left: &mut Arguments<'_>) -> Parsed<Reply> {
+    fn denied_log(&self, left: &mut Arguments<'_>) -> Parsed<Resp> {
         let log = &self.server.service.access.log;
         if left.take_word("RESET") {
             log.clear();
-            return Ok(Reply::OK);
+            return Ok(Resp::OK);
         }
-        let count = if 0 < left.len() { left.integer()? } else { LOG_COUNT };
+        let count = if !left.is_empty() { left.integer()? } else { LOG_COUNT };
         let now_ms = self.server.world.clock.wall_ms();
         let ms_ago = |at: tokio::time::Instant| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
         let unix_ms = |at| encode::integer(now_ms.saturating_sub(ms_ago(at)));
@@ -241,24 +246,24 @@ impl Connection {
                     }),
                 ),
                 ("context", encode::text(if entry.in_multi { "multi" } else { "toplevel" })),
-                ("object", Reply::text(entry.object)),
-                ("username", Reply::text(entry.user)),
-                ("age-seconds", Reply::text(format!("{:.3}", entry.created.elapsed().as_secs_f64()))),
-                ("client-info", Reply::text(entry.client)),
+                ("object", Resp::text(entry.object)),
+                ("username", Resp::text(entry.user)),
+                ("age-seconds", Resp::text(format!("{:.3}", entry.created.elapsed().as_secs_f64()))),
+                ("client-info", Resp::text(entry.client)),
                 ("entry-id", encode::integer(entry.number)),
                 ("timestamp-created", unix_ms(entry.created)),
                 ("timestamp-last-updated", unix_ms(entry.updated)),
             ])
         };
         let newest = log.newest(usize::try_from(count).unwrap_or_default());
-        Ok(Reply::Array(newest.into_iter().map(entry).collect()))
+        Ok(Resp::Array(newest.into_iter().map(entry).collect()))
     }
 }
 
 impl From<service::Error> for ErrorReply {
     fn from(error: service::Error) -> Self {
-        match encode::failed(&error) {
-            Reply::Error(text) => Self(text),
+        match errors::failed(&error) {
+            Resp::Error(text) => Self(text),
             _ => Self::err("unknown"),
         }
     }
@@ -270,35 +275,37 @@ fn text(argument: &Bytes) -> Parsed<&str> {
 }
 
 /// ACL GETUSER.
-fn described(user: &User) -> Reply {
+fn described(user: &User) -> Resp {
     let flags = [(if user.enabled { "on" } else { "off" }, true), ("nopass", user.no_password)];
     let flags = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| encode::text(flag));
-    let passwords = user.passwords.iter().map(|hash| Reply::text(access::hex(hash)));
+    let passwords = user.passwords.iter().map(|hash| Resp::text(access::hex(hash)));
     encode::map(vec![
-        ("flags", Reply::Set(flags.collect())),
-        ("passwords", Reply::Array(passwords.collect())),
+        ("flags", Resp::Set(flags.collect())),
+        ("passwords", Resp::Array(passwords.collect())),
         ("commands", encode::text(&user.commands)),
-        ("keys", Reply::text(access::patterns_text(user))),
+        ("keys", Resp::text(access::patterns_text(user))),
         ("channels", encode::text("")),
-        ("selectors", Reply::Array(Vec::new())),
+        ("selectors", Resp::Array(Vec::new())),
     ])
 }
 
 /// ACL CAT: `[category]`.
-fn categories(left: &mut Arguments<'_>) -> Parsed<Reply> {
-    if left.len() == 0 {
-        return Ok(Reply::Array(CATEGORIES.iter().map(|name| encode::text(name)).collect()));
+fn categories(left: &mut Arguments<'_>) -> Parsed<Resp> {
+    if left.is_empty() {
+        return Ok(Resp::Array(CATEGORIES.iter().map(|name| encode::text(name)).collect()));
     }
     let wanted = left.next()?;
     if !CATEGORIES.iter().any(|name| is_word(wanted, name)) {
         return Err(ErrorReply::err(format!("Unknown category '{}'", String::from_utf8_lossy(wanted))));
     }
-    let is_in = |action: &&access::Action| action.categories().any(|name| is_word(wanted, name));
-    Ok(Reply::Array(ACTIONS.iter().filter(is_in).map(|action| encode::text(action.name)).collect()))
+    let rows = table::permissions().filter(|row| row.categories().any(|name| is_word(wanted, name)));
+    let mut names: Vec<_> = rows.map(|row| row.name).collect();
+    names.sort_unstable();
+    Ok(Resp::Array(names.into_iter().map(encode::text).collect()))
 }
 
 /// ACL DRYRUN: `username command [arg ...]`.
-fn dry_run(users: &Users, left: &mut Arguments<'_>) -> Parsed<Reply> {
+fn dry_run(users: &Users, left: &mut Arguments<'_>) -> Parsed<Resp> {
     let name = String::from_utf8_lossy(left.next()?);
     let account = users.get(&name).ok_or_else(|| ErrorReply::err(format!("User '{name}' not found")))?;
     let request = left.rest();
@@ -308,10 +315,10 @@ fn dry_run(users: &Users, left: &mut Arguments<'_>) -> Parsed<Reply> {
         false => ErrorReply(text),
     })?;
     Ok(match check(account, found, request) {
-        Ok(()) => Reply::OK,
+        Ok(()) => Resp::OK,
         Err(Denied::Stream { stream, .. }) => {
-            Reply::text(format!("User {name} has no permissions to access the '{stream}' key"))
+            Resp::text(format!("User {name} has no permissions to access the '{stream}' key"))
         }
-        Err(why) => Reply::text(encode::denied(&why).trim_start_matches("NOPERM ")),
+        Err(why) => Resp::text(errors::denied(&why).trim_start_matches("NOPERM ")),
     })
 }

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use millstream_streams::redis::Resp;
+use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed, integer, is_word, number};
+use millstream_streams::redis::encode;
+use millstream_streams::redis::local::ClientCommand;
 
-use crate::resp::commands::arguments::{Arguments, ErrorReply, Parsed, integer, is_word};
-use crate::resp::commands::encode;
 use crate::resp::connection::{Connection, Replies};
-use crate::resp::protocol::reply::Reply;
 use crate::resp::server::clients::{Client, Unblock};
 
 /// Bytes of a connection's name, and of the name and version of its library.
@@ -15,11 +16,11 @@ const NAME_BYTES_MAX: usize = 1 << 10;
 
 impl Connection {
     /// CLIENT REPLY, which has a reply only if it turns replies on.
-    pub(crate) fn client_reply(&mut self, left: &mut Arguments<'_>) -> Option<Reply> {
+    fn client_reply(&mut self, left: &mut Arguments<'_>) -> Option<Resp> {
         let word = left.next().ok()?;
         if is_word(word, "ON") {
             self.replies = Replies::On;
-            return Some(Reply::OK);
+            return Some(Resp::OK);
         }
         if is_word(word, "OFF") {
             self.replies = Replies::Off;
@@ -31,60 +32,66 @@ impl Connection {
             }
             return None;
         }
-        Some(Reply::Error(ErrorReply::syntax().0))
+        Some(Resp::Error(ErrorReply::syntax().0))
     }
 
-    pub(crate) fn client_command(&mut self, subcommand: &str, left: &mut Arguments<'_>) -> Parsed<Reply> {
-        match subcommand {
-            "id" => Ok(encode::integer(self.client.id)),
-            "getname" => Ok(match self.client.facts(|facts| facts.name.clone()) {
-                name if name.is_empty() => Reply::Null,
-                name => Reply::text(name),
+    /// Returns `None` if the command has no reply.
+    pub(crate) fn client_command(
+        &mut self,
+        subcommand: ClientCommand,
+        left: &mut Arguments<'_>,
+    ) -> Parsed<Option<Resp>> {
+        let reply = match subcommand {
+            ClientCommand::Reply => return Ok(self.client_reply(left)),
+            ClientCommand::Id => Ok(encode::integer(self.client.id)),
+            ClientCommand::GetName => Ok(match self.client.with_info(|info| info.name.clone()) {
+                name if name.is_empty() => Resp::Null,
+                name => Resp::text(name),
             }),
-            "setname" => {
+            ClientCommand::SetName => {
                 let name = client_name(left.next()?)?;
-                self.client.facts(|facts| facts.name = name);
-                Ok(Reply::OK)
+                self.client.with_info(|info| info.name = name);
+                Ok(Resp::OK)
             }
-            "setinfo" => self.set_info(left),
-            "info" => Ok(Reply::Verbatim(format!("{}\n", self.client.line()))),
-            "list" => self.list(left),
-            "kill" => self.kill(left),
-            "unblock" => self.unblock(left),
-            "no-evict" | "no-touch" => {
+            ClientCommand::SetInfo => self.set_info(left),
+            ClientCommand::Info => Ok(Resp::Verbatim(format!("{}\n", self.client.line()))),
+            ClientCommand::List => self.list(left),
+            ClientCommand::Kill => self.kill(left),
+            ClientCommand::Unblock => self.unblock(left),
+            ClientCommand::NoEvict | ClientCommand::NoTouch => {
                 let word = left.next()?;
                 let is_on = is_word(word, "ON");
                 if !is_on && !is_word(word, "OFF") {
                     return Err(ErrorReply::syntax());
                 }
-                self.client.facts(|facts| match subcommand {
-                    "no-evict" => facts.no_evict = is_on,
-                    _ => facts.no_touch = is_on,
+                self.client.with_info(|info| match subcommand {
+                    ClientCommand::NoEvict => info.no_evict = is_on,
+                    _ => info.no_touch = is_on,
                 });
-                Ok(Reply::OK)
+                Ok(Resp::OK)
             }
-            other => Err(ErrorReply::err(format!("unknown subcommand '{other}'. Try CLIENT HELP."))),
-        }
+        };
+        reply.map(Some)
     }
 
-    fn set_info(&self, left: &mut Arguments<'_>) -> Parsed<Reply> {
+    fn set_info(&self, left: &mut Arguments<'_>) -> Parsed<Resp> {
         let (attribute, value) = (left.next()?, left.next()?);
         let shown = String::from_utf8_lossy(attribute).into_owned();
         let value = client_name(value)
             .map_err(|_| ErrorReply::err(format!("{shown} cannot contain spaces, newlines or special characters.")))?;
         if is_word(attribute, "LIB-NAME") {
-            self.client.facts(|facts| facts.library = value);
+            self.client.with_info(|info| info.library = value);
         } else if is_word(attribute, "LIB-VER") {
-            self.client.facts(|facts| facts.library_version = value);
+            self.client.with_info(|info| info.library_version = value);
         } else {
             return Err(ErrorReply::err(format!("Unrecognized option '{shown}'")));
         }
-        Ok(Reply::OK)
+        Ok(Resp::OK)
     }
 
-    fn list(&self, left: &mut Arguments<'_>) -> Parsed<Reply> {
+    fn list(&self, left: &mut Arguments<'_>) -> Parsed<Resp> {
         let mut clients = self.server.clients.all();
-        while 0 < left.len() {
+        while !left.is_empty() {
             if left.take_option("TYPE", 1) {
                 if !is_normal(left.next()?)? {
                     clients.clear();
@@ -98,10 +105,10 @@ impl Connection {
             }
         }
         let lines: String = clients.iter().map(|client| client.line() + "\n").collect();
-        Ok(Reply::Verbatim(lines))
+        Ok(Resp::Verbatim(lines))
     }
 
-    fn kill(&mut self, left: &mut Arguments<'_>) -> Parsed<Reply> {
+    fn kill(&mut self, left: &mut Arguments<'_>) -> Parsed<Resp> {
         let old_style = left.len() == 1;
         let mut clients = self.server.clients.all();
         let mut skip_me = !old_style;
@@ -109,9 +116,9 @@ impl Connection {
             let address = left.next()?;
             clients.retain(|client| client.address().as_bytes() == &**address);
         }
-        while 0 < left.len() {
+        while !left.is_empty() {
             if left.take_option("ID", 1) {
-                let id = crate::resp::protocol::request::number(left.next()?).filter(|id| 0 < *id);
+                let id = number(left.next()?).filter(|id| 0 < *id);
                 let id = id.ok_or_else(|| ErrorReply::err("client-id should be greater than 0"))?;
                 clients.retain(|client| i64::try_from(client.id) == Ok(id));
             } else if left.take_option("ADDR", 1) {
@@ -129,7 +136,7 @@ impl Connection {
                 if self.server.service.replica.users().get(&user).is_none() {
                     return Err(ErrorReply::err(format!("No such user '{user}'")));
                 }
-                clients.retain(|client| client.facts(|facts| facts.user() == user));
+                clients.retain(|client| client.with_info(|info| info.user() == user));
             } else if left.take_option("MAXAGE", 1) {
                 let age = left.integer_or("maxage is not an integer or out of range")?;
                 let age = u64::try_from(age).ok().filter(|age| 0 < *age);
@@ -151,7 +158,7 @@ impl Connection {
         clients.iter().for_each(|client| self.close(client));
         match (old_style, clients.len()) {
             (true, 0) => Err(ErrorReply::err("No such client")),
-            (true, _) => Ok(Reply::OK),
+            (true, _) => Ok(Resp::OK),
             (false, count) => Ok(encode::integer(count as u64)),
         }
     }
@@ -161,7 +168,7 @@ impl Connection {
         if client.id == self.client.id { self.closing = true } else { client.kill() }
     }
 
-    fn unblock(&self, left: &mut Arguments<'_>) -> Parsed<Reply> {
+    fn unblock(&self, left: &mut Arguments<'_>) -> Parsed<Resp> {
         if 2 < left.len() {
             let text = "unknown subcommand or wrong number of arguments for 'UNBLOCK'. Try CLIENT HELP.";
             return Err(ErrorReply::err(text));
@@ -177,7 +184,7 @@ impl Connection {
         };
         let id = integer(id)?;
         let client = u64::try_from(id).ok().and_then(|id| self.server.clients.get(id));
-        Ok(Reply::Integer(i64::from(client.is_some_and(|client| client.unblock(how)))))
+        Ok(Resp::Integer(i64::from(client.is_some_and(|client| client.unblock(how)))))
     }
 }
 
@@ -190,7 +197,7 @@ fn is_normal(kind: &Bytes) -> Parsed<bool> {
 }
 
 fn client_id(argument: &Bytes) -> Parsed<i64> {
-    let id = crate::resp::protocol::request::number(argument).filter(|id| 0 < *id);
+    let id = number(argument).filter(|id| 0 < *id);
     id.ok_or_else(|| ErrorReply::err("Invalid client ID"))
 }
 

@@ -4,10 +4,10 @@ use std::fmt::Write;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use millstream_streams::redis::arguments::is_word;
 
 use crate::metrics::resident_bytes;
 use crate::replica::{Leadership, Role};
-use crate::resp::commands::arguments::is_word;
 use crate::resp::server::Server;
 
 /// The version of Redis whose stream commands are supported.
@@ -45,8 +45,8 @@ pub(crate) fn info(server: &Server, asked: &[Bytes], refused_connections: u64) -
     text
 }
 
-fn lines(facts: &[(&str, String)]) -> String {
-    facts.iter().map(|(name, value)| format!("{name}:{value}\r\n")).collect()
+fn lines(info: &[(&str, String)]) -> String {
+    info.iter().map(|(name, value)| format!("{name}:{value}\r\n")).collect()
 }
 
 fn server(server: &Server) -> String {
@@ -122,7 +122,7 @@ fn replication(server: &Server) -> String {
         Leadership::Follower { leader } => leader.node_id,
         Leadership::NoLeader => 0,
     };
-    let facts = [
+    let info = [
         ("role", "master".to_owned()),
         ("connected_slaves", others.clone().count().to_string()),
         ("master_repl_offset", status.applied_index.to_string()),
@@ -139,7 +139,7 @@ fn replication(server: &Server) -> String {
         .collect();
     // Numbered like Redis's replicas, so that each key is unique.
     let numbered = nodes.into_iter().enumerate().map(|(n, node)| format!("millstream_member{n}:{node}\r\n"));
-    lines(&facts) + &numbered.collect::<String>()
+    lines(&info) + &numbered.collect::<String>()
 }
 
 fn cluster(_: &Server) -> String {

@@ -8,19 +8,22 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
+use millstream_streams::redis::CommandSpec;
+use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed};
+use millstream_streams::redis::describe;
+use millstream_streams::redis::dispatch;
+use millstream_streams::redis::encode;
+use millstream_streams::redis::local::{ConfigCommand, Local};
+use millstream_streams::redis::{Resp, Version};
 use millstream_streams::{DEFAULT_DB, KeyName};
 use tokio::time::Instant;
 
 use self::client::client_name;
 use crate::replica::Replica;
-use crate::resp::commands::arguments::{Arguments, ErrorReply, Parsed};
-use crate::resp::commands::describe;
-use crate::resp::commands::dispatch::Found;
-use crate::resp::commands::encode;
-use crate::resp::commands::keys;
 use crate::resp::connection::{Connection, Replies};
-use crate::resp::protocol::reply::{Reply, Version};
+use crate::resp::errors;
 use crate::resp::server::clients::Blocked;
+use crate::resp::server::scans;
 
 /// The shortest and the longest pause between two checks of WAIT.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
@@ -28,65 +31,66 @@ const LOOK_AGAIN_MAX: Duration = Duration::from_millis(250);
 
 impl Connection {
     /// Executes a command that neither depends on earlier requests of a pipeline nor affects them; `None` for other commands.
-    pub(crate) fn answer_at_once(&mut self, found: Found, request: &[Bytes]) -> Option<Reply> {
+    pub(crate) fn answer_at_once(&mut self, local: Local, request: &[Bytes]) -> Option<Resp> {
         let arguments = request.get(1..).unwrap_or_default();
         let mut left = Arguments::new(arguments);
-        let answered = match found.command.name {
-            "multi" => Ok(self.begin_multi()),
-            "discard" => Ok(self.discard()),
-            "unwatch" => Ok(self.unwatch()),
-            "ping" => ping(arguments),
-            "echo" => left.next().map(|text| Reply::Bulk(text.clone())),
-            "select" => select(&mut left),
+        let answered = match local {
+            Local::Multi => Ok(self.begin_multi()),
+            Local::Discard => Ok(self.discard()),
+            Local::Unwatch => Ok(self.unwatch()),
+            Local::Ping => ping(arguments),
+            Local::Echo => left.next().map(|text| Resp::Bulk(text.clone())),
+            Local::Select => select(&mut left),
             _ => return None,
         };
-        Some(answered.unwrap_or_else(|ErrorReply(text)| Reply::Error(text)))
+        Some(answered.unwrap_or_else(|ErrorReply(text)| Resp::Error(text)))
     }
 
-    /// `None`: the command has no reply. Within a transaction nothing waits.
-    pub(crate) async fn execute_local(&mut self, found: Found, request: &[Bytes], may_wait: bool) -> Option<Reply> {
-        if let Some(reply) = self.answer_at_once(found, request) {
-            return Some(reply);
-        }
-        let behind = 1 + usize::from(found.subcommand.is_some());
-        let arguments = request.get(behind..).unwrap_or_default();
-        let mut left = Arguments::new(arguments);
-        let answered = match (found.command.name, found.subcommand.map(|row| row.name)) {
-            ("exec", _) => Ok(self.exec().await),
-            ("watch", _) => Ok(self.watch(arguments).await),
-            ("hello", _) => Box::pin(self.hello(found, &mut left)).await,
-            ("auth", _) => Box::pin(self.auth(found, arguments)).await,
-            ("acl", Some(subcommand)) => Box::pin(self.acl(subcommand, &mut left)).await,
-            ("quit", _) => {
+    /// Returns `None` if the command has no reply. `may_wait` is false within a transaction.
+    pub(crate) async fn execute_local(
+        &mut self,
+        local: Local,
+        found: &'static CommandSpec,
+        request: &[Bytes],
+        may_wait: bool,
+    ) -> Option<Resp> {
+        let mut left = dispatch::arguments(found, request);
+        let arguments = left.rest();
+        let answered = match local {
+            Local::Multi | Local::Discard | Local::Unwatch | Local::Ping | Local::Echo | Local::Select => {
+                return self.answer_at_once(local, request);
+            }
+            Local::Exec => Ok(self.exec().await),
+            Local::Watch => Ok(self.watch(arguments).await),
+            Local::Hello => Box::pin(self.hello(found, &mut left)).await,
+            Local::Auth => Box::pin(self.auth(found, arguments)).await,
+            Local::Acl(subcommand) => Box::pin(self.acl(subcommand, found, &mut left)).await,
+            Local::Quit => {
                 self.closing = true;
-                Ok(Reply::OK)
+                Ok(Resp::OK)
             }
-            ("reset", _) => Ok(self.reset()),
-            ("time", _) => Ok(self.time()),
-            ("wait", _) => self.wait(&mut left, may_wait).await,
-            ("waitaof", _) => self.wait_aof(&mut left, may_wait).await,
-            ("info", _) => Ok(Reply::Verbatim(info::info(&self.server, arguments, self.refused_connections()))),
-            ("dbsize", _) => self.dbsize().await,
-            ("keys", _) => self.keys(&mut left).await,
-            ("scan", _) => self.scan(&mut left).await,
-            ("config", Some("get")) => Ok(self.config_get(arguments)),
-            ("config", Some("set")) => self.config_set(arguments),
-            ("config", Some("resetstat")) => {
+            Local::Reset => Ok(self.reset()),
+            Local::Time => Ok(self.time()),
+            Local::Wait => self.wait(&mut left, may_wait).await,
+            Local::WaitAof => self.wait_aof(&mut left, may_wait).await,
+            Local::Info => Ok(Resp::Verbatim(info::info(&self.server, arguments, self.refused_connections()))),
+            Local::DbSize => self.dbsize().await,
+            Local::Keys => self.keys(&mut left).await,
+            Local::Scan => self.scan(&mut left).await,
+            Local::Config(ConfigCommand::Get) => Ok(self.config_get(arguments)),
+            Local::Config(ConfigCommand::Set) => self.config_set(arguments),
+            Local::Config(ConfigCommand::ResetStat) => {
                 self.server.reset_statistics();
-                Ok(Reply::OK)
+                Ok(Resp::OK)
             }
-            ("slowlog", Some(subcommand)) => self.server.slow_log.answer(subcommand, &mut left),
-            ("command", subcommand) => describe::answer(subcommand, arguments),
-            ("client", Some("reply")) => return self.client_reply(&mut left),
-            ("client", Some(subcommand)) => self.client_command(subcommand, &mut left),
-            (name, _) => Err(ErrorReply::err(format!(
-                "'{name}' is not implemented; this is a fault of the program, please report it"
-            ))),
+            Local::SlowLog(subcommand) => self.server.slow_log.answer(subcommand, &mut left),
+            Local::Command(subcommand) => describe::answer(subcommand, arguments),
+            Local::Client(subcommand) => self.client_command(subcommand, &mut left).transpose()?,
         };
-        Some(answered.unwrap_or_else(|ErrorReply(text)| Reply::Error(text)))
+        Some(answered.unwrap_or_else(|ErrorReply(text)| Resp::Error(text)))
     }
 
-    async fn hello(&mut self, found: Found, left: &mut Arguments<'_>) -> Parsed<Reply> {
+    async fn hello(&mut self, found: &'static CommandSpec, left: &mut Arguments<'_>) -> Parsed<Resp> {
         let mut version = self.version;
         if left.peek().is_some() {
             version = match left.integer_or("Protocol version is not an integer or out of range")? {
@@ -119,52 +123,52 @@ impl Connection {
         }
         self.version = version;
         if let Some(name) = name {
-            self.client.facts(|facts| facts.name = name);
+            self.client.with_info(|info| info.name = name);
         }
-        self.publish_facts();
-        let text = |text: &str| Reply::text(text);
-        Ok(Reply::Map(vec![
+        self.publish_info();
+        let text = |text: &str| Resp::text(text);
+        Ok(Resp::Map(vec![
             (text("server"), text("redis")),
             (text("version"), text(info::REDIS_VERSION)),
-            (text("proto"), Reply::Integer(if version == Version::Three { 3 } else { 2 })),
+            (text("proto"), Resp::Integer(if version == Version::Three { 3 } else { 2 })),
             (text("id"), encode::integer(self.client.id)),
             (text("mode"), text("standalone")),
             (text("role"), text("master")),
-            (text("modules"), Reply::Array(Vec::new())),
+            (text("modules"), Resp::Array(Vec::new())),
         ]))
     }
 
     /// Resets the connection to its initial state.
-    fn reset(&mut self) -> Reply {
+    fn reset(&mut self) -> Resp {
         (self.multi, self.version, self.replies) = (None, Version::Two, Replies::On);
         self.watched.clear();
         self.caller = self.server.service.anonymous();
         self.publish_user();
-        self.client.facts(|facts| {
-            facts.name.clear();
-            (facts.no_evict, facts.no_touch) = (false, false);
+        self.client.with_info(|info| {
+            info.name.clear();
+            (info.no_evict, info.no_touch) = (false, false);
         });
-        self.publish_facts();
-        Reply::Simple("RESET")
+        self.publish_info();
+        Resp::Simple("RESET")
     }
 
-    fn time(&self) -> Reply {
+    fn time(&self) -> Resp {
         let ms = self.server.world.clock.wall_ms();
-        let text = |number: u64| Reply::text(number.to_string());
-        Reply::Array(vec![text(ms / 1_000), text(ms % 1_000 * 1_000)])
+        let text = |number: u64| Resp::text(number.to_string());
+        Resp::Array(vec![text(ms / 1_000), text(ms % 1_000 * 1_000)])
     }
 
     /// WAIT: the number of followers that have the last write of this connection on stable storage, once there are enough or
     /// the timeout has passed.
-    async fn wait(&mut self, left: &mut Arguments<'_>, may_wait: bool) -> Parsed<Reply> {
+    async fn wait(&mut self, left: &mut Arguments<'_>, may_wait: bool) -> Parsed<Resp> {
         let wanted = left.integer()?;
         let timeout = timeout(left)?.filter(|_| may_wait).or((!may_wait).then_some(Duration::ZERO));
         let (_, elsewhere) = self.stored(0, wanted, timeout).await;
-        Ok(Reply::Integer(elsewhere))
+        Ok(Resp::Integer(elsewhere))
     }
 
-    /// WAITAOF: the same, and whether the leader has the write on stable storage.
-    async fn wait_aof(&mut self, left: &mut Arguments<'_>, may_wait: bool) -> Parsed<Reply> {
+    /// WAITAOF: like WAIT, and also reports whether the leader has the write on stable storage.
+    async fn wait_aof(&mut self, left: &mut Arguments<'_>, may_wait: bool) -> Parsed<Resp> {
         let here = left.integer()?;
         if !(0..=1).contains(&here) {
             return Err(ErrorReply::err("value is out of range, must be between 0 and 1"));
@@ -175,7 +179,7 @@ impl Connection {
         }
         let timeout = timeout(left)?.filter(|_| may_wait).or((!may_wait).then_some(Duration::ZERO));
         let (here, elsewhere) = self.stored(here, elsewhere, timeout).await;
-        Ok(Reply::Array(vec![Reply::Integer(here), Reply::Integer(elsewhere)]))
+        Ok(Resp::Array(vec![Resp::Integer(here), Resp::Integer(elsewhere)]))
     }
 
     async fn stored(&mut self, here: i64, elsewhere: i64, timeout: Option<Duration>) -> (i64, i64) {
@@ -207,47 +211,47 @@ impl Connection {
         found
     }
 
-    async fn dbsize(&mut self) -> Parsed<Reply> {
+    async fn dbsize(&mut self) -> Parsed<Resp> {
         if let Err(error) = self.barrier().await {
-            return Ok(encode::failed(&error));
+            return Ok(errors::failed(&error));
         }
         let count = self.server.service.replica.with_state(|state| state.key_count(DEFAULT_DB));
         Ok(encode::integer(count as u64))
     }
 
-    async fn keys(&mut self, left: &mut Arguments<'_>) -> Parsed<Reply> {
+    async fn keys(&mut self, left: &mut Arguments<'_>) -> Parsed<Resp> {
         let pattern = left.next()?;
         if let Err(error) = self.barrier().await {
-            return Ok(encode::failed(&error));
+            return Ok(errors::failed(&error));
         }
         let bytes_max = self.server.options.reply_bytes_max;
         let replica = self.server.service.replica.clone();
-        match keys::matching(pattern, bytes_max, |after, count| page(&replica, after, count)).await {
-            Some(names) => Ok(Reply::Array(names.iter().map(keys::bulk).collect())),
+        match scans::matching(pattern, bytes_max, |after, count| page(&replica, after, count)).await {
+            Some(names) => Ok(Resp::Array(names.iter().map(scans::bulk).collect())),
             None => Err(ErrorReply::err(format!("the reply would have more than {bytes_max} bytes; use SCAN"))),
         }
     }
 
-    async fn scan(&mut self, left: &mut Arguments<'_>) -> Parsed<Reply> {
-        let scan = keys::scan(left)?;
+    async fn scan(&mut self, left: &mut Arguments<'_>) -> Parsed<Resp> {
+        let scan = scans::scan(left)?;
         if let Err(error) = self.barrier().await {
-            return Ok(encode::failed(&error));
+            return Ok(errors::failed(&error));
         }
         let replica = &self.server.service.replica;
         self.server.scans.step(&scan, |after, count| page(replica, after, count))
     }
 
-    fn config_get(&self, patterns: &[Bytes]) -> Reply {
+    fn config_get(&self, patterns: &[Bytes]) -> Resp {
         let found = self.server.settings.get(patterns.iter().map(|pattern| &**pattern));
-        Reply::Map(found.into_iter().map(|(name, value)| (Reply::text(name), Reply::text(value))).collect())
+        Resp::Map(found.into_iter().map(|(name, value)| (Resp::text(name), Resp::text(value))).collect())
     }
 
-    fn config_set(&self, arguments: &[Bytes]) -> Parsed<Reply> {
+    fn config_set(&self, arguments: &[Bytes]) -> Parsed<Resp> {
         if !arguments.len().is_multiple_of(2) {
             return Err(ErrorReply::arity("config|set"));
         }
         let pairs: Vec<(&[u8], &[u8])> = arguments.chunks_exact(2).map(|pair| (&*pair[0], &*pair[1])).collect();
-        self.server.settings.set(&pairs).map(|()| Reply::OK).map_err(ErrorReply::err)
+        self.server.settings.set(&pairs).map(|()| Resp::OK).map_err(ErrorReply::err)
     }
 }
 
@@ -256,17 +260,17 @@ fn page(replica: &Replica, after: Option<&KeyName>, count: usize) -> Vec<KeyName
     replica.with_state(|state| state.key_names(DEFAULT_DB, after, count))
 }
 
-fn ping(arguments: &[Bytes]) -> Parsed<Reply> {
+fn ping(arguments: &[Bytes]) -> Parsed<Resp> {
     match arguments {
-        [] => Ok(Reply::Simple("PONG")),
-        [text] => Ok(Reply::Bulk(text.clone())),
+        [] => Ok(Resp::Simple("PONG")),
+        [text] => Ok(Resp::Bulk(text.clone())),
         _ => Err(ErrorReply::arity("ping")),
     }
 }
 
-fn select(left: &mut Arguments<'_>) -> Parsed<Reply> {
+fn select(left: &mut Arguments<'_>) -> Parsed<Resp> {
     match i32::try_from(left.integer()?) {
-        Ok(0) => Ok(Reply::OK),
+        Ok(0) => Ok(Resp::OK),
         Ok(_) => Err(ErrorReply::err("DB index is out of range")),
         Err(_) => Err(ErrorReply::err("value is out of range, value must between -2147483648 and 2147483647")),
     }

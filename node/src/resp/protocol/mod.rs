@@ -1,5 +1,4 @@
-//! The Redis protocol: [`request`] parses requests, [`reply`] encodes replies, and [`wire`] buffers both for a socket.
+//! The Redis protocol on a socket: [`request`] parses requests, and [`wire`] buffers requests and replies.
 
-pub(super) mod reply;
 pub(super) mod request;
 pub(super) mod wire;

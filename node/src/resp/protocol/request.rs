@@ -7,6 +7,7 @@
 //! Source: <https://redis.io/docs/latest/develop/reference/protocol-spec/>, and the error texts of Redis.
 
 use bytes::{Buf, Bytes, BytesMut};
+use millstream_streams::redis::arguments::number;
 
 /// The longest line, of an inline command or of a length, in bytes. As in Redis.
 const LINE_BYTES_MAX: usize = 64 << 10;
@@ -210,19 +211,6 @@ fn line(buffer: &[u8], end: usize) -> &[u8] {
     line.strip_suffix(b"\r").unwrap_or(line)
 }
 
-/// An integer in the format of Redis: an optional `-`, no leading zeros, no spaces.
-pub(crate) fn number(digits: &[u8]) -> Option<i64> {
-    let (sign, digits) = match digits {
-        [b'0'] => return Some(0),
-        [b'-', b'1'..=b'9', ..] => (-1, digits.get(1..)?),
-        [b'1'..=b'9', ..] => (1, digits),
-        _ => return None,
-    };
-    digits.iter().try_fold(0, |number: i64, digit| {
-        number.checked_mul(10)?.checked_add(sign * i64::from(char::from(*digit).to_digit(10)?))
-    })
-}
-
 /// An inline command: words, possibly in quotes.
 fn inline(buffer: &mut BytesMut) -> Result<Option<Vec<Bytes>>, ProtocolError> {
     if buffer.starts_with(&TLS_HANDSHAKE) {
@@ -355,27 +343,6 @@ mod tests {
             assert_eq!(error, None);
             let requests: Vec<_> = requests.iter().map(|request| shown(request)).collect();
             assert_eq!(requests, [r"XADD||a\r\nb\xff", "PING", "QUIT"], "in pieces of {piece}");
-        }
-    }
-
-    #[test]
-    fn numbers_are_written_in_one_way() {
-        for (text, expected) in [
-            ("0", Some(0)),
-            ("-1", Some(-1)),
-            ("9223372036854775807", Some(i64::MAX)),
-            ("-9223372036854775808", Some(i64::MIN)),
-            ("9223372036854775808", None),
-            ("-0", None),
-            ("01", None),
-            ("+1", None),
-            (" 1", None),
-            ("1 ", None),
-            ("-", None),
-            ("", None),
-            ("1x", None),
-        ] {
-            assert_eq!(number(text.as_bytes()), expected, "{text:?}");
         }
     }
 

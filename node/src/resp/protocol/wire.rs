@@ -12,10 +12,10 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use millstream_streams::redis::{Resp, Version};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::reply::{Reply, Version};
 use super::request::{Bounds, Parser, ProtocolError};
 use crate::world::BoxedIo;
 
@@ -188,7 +188,7 @@ impl Wire {
     }
 
     /// Adds a reply to the output.
-    pub(crate) fn put(&mut self, reply: &Reply, version: Version) {
+    pub(crate) fn put(&mut self, reply: &Resp, version: Version) {
         let before = self.output.len();
         reply.encode(version, &mut self.output);
         self.unsent += self.output.len() - before;

@@ -9,12 +9,12 @@ use std::task::Context;
 
 use futures::task::AtomicWaker;
 use millstream_streams::DEFAULT_USER;
+use millstream_streams::redis::Version;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::access::{Caller, Users};
-use crate::resp::protocol::reply::Version;
 
 /// All connections of a node.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ pub(crate) struct Client {
     peer: Option<SocketAddr>,
     local: Option<SocketAddr>,
     pub(crate) since: Instant,
-    facts: Mutex<Facts>,
+    info: Mutex<ClientInfo>,
     /// The connection must close at once.
     is_killed: AtomicBool,
     /// Wakes the task of the connection.
@@ -50,7 +50,7 @@ pub(crate) struct Client {
 
 /// What CLIENT LIST shows of a connection.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Facts {
+pub(crate) struct ClientInfo {
     pub(crate) name: String,
     pub(crate) library: String,
     pub(crate) library_version: String,
@@ -74,7 +74,7 @@ pub(crate) struct Facts {
     pub(crate) unblock: Option<Unblock>,
 }
 
-impl Facts {
+impl ClientInfo {
     /// The name of the user.
     pub(crate) fn user(&self) -> &str {
         self.caller.as_ref().map_or(DEFAULT_USER, Caller::name)
@@ -116,7 +116,7 @@ impl Clients {
             peer,
             local,
             since: Instant::now(),
-            facts: Mutex::default(),
+            info: Mutex::default(),
             is_killed: AtomicBool::new(false),
             task: AtomicWaker::new(),
             unblocked: Notify::new(),
@@ -153,10 +153,10 @@ impl Clients {
 
     /// Closes the connections of users that were deleted.
     pub(crate) fn close_deleted(&self, users: &Users) {
-        let is_deleted = |facts: &mut Facts| {
-            !facts.deletes_own_user && facts.caller.as_ref().is_some_and(|caller| caller.is_deleted(users))
+        let is_deleted = |info: &mut ClientInfo| {
+            !info.deletes_own_user && info.caller.as_ref().is_some_and(|caller| caller.is_deleted(users))
         };
-        self.all().iter().filter(|client| client.facts(is_deleted)).for_each(|client| client.kill());
+        self.all().iter().filter(|client| client.with_info(is_deleted)).for_each(|client| client.kill());
     }
 
     pub(crate) fn is_stopping(&self) -> bool {
@@ -189,7 +189,7 @@ impl Clients {
         let held = |client: &Arc<Client>| client.held.load(Ordering::Relaxed);
         // The bytes of connections that are being closed will soon be free.
         let mut all: usize = clients.iter().map(held).sum();
-        clients.sort_by_cached_key(|client| (client.facts(|facts| facts.no_evict), Reverse(held(client))));
+        clients.sort_by_cached_key(|client| (client.with_info(|info| info.no_evict), Reverse(held(client))));
         for client in clients {
             if all <= self.held_max {
                 break;
@@ -206,9 +206,9 @@ impl Clients {
 }
 
 impl Client {
-    /// Reads or changes the facts.
-    pub(crate) fn facts<R>(&self, f: impl FnOnce(&mut Facts) -> R) -> R {
-        f(&mut self.facts.lock())
+    /// Reads or changes the info.
+    pub(crate) fn with_info<R>(&self, f: impl FnOnce(&mut ClientInfo) -> R) -> R {
+        f(&mut self.info.lock())
     }
 
     pub(crate) fn kill(&self) {
@@ -225,10 +225,10 @@ impl Client {
 
     /// Ends its wait. False: it does not wait, or its wait is ending already.
     pub(crate) fn unblock(&self, how: Unblock) -> bool {
-        let ends = self.facts(|facts| {
-            let ends = facts.blocked && facts.unblock.is_none();
+        let ends = self.with_info(|info| {
+            let ends = info.blocked && info.unblock.is_none();
             if ends {
-                facts.unblock = Some(how);
+                info.unblock = Some(how);
             }
             ends
         });
@@ -240,20 +240,20 @@ impl Client {
 
     /// A line of CLIENT LIST.
     pub(crate) fn line(&self) -> String {
-        let facts = self.facts(|facts| facts.clone());
-        let idle = facts.last_used.map_or(0, |at| at.elapsed().as_secs());
+        let info = self.with_info(|info| info.clone());
+        let idle = info.last_used.map_or(0, |at| at.elapsed().as_secs());
         let age = self.since.elapsed().as_secs();
         let (address, local_address) = (self.address(), self.local_address());
-        let flags = [('b', facts.blocked), ('x', facts.queued.is_some()), ('e', facts.no_evict), ('T', facts.no_touch)];
+        let flags = [('b', info.blocked), ('x', info.queued.is_some()), ('e', info.no_evict), ('T', info.no_touch)];
         let mut flags: String = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag).collect();
         if flags.is_empty() {
             flags.push('N');
         }
         let held = self.held.load(Ordering::Relaxed);
-        let multi = facts.queued.map_or(-1, |queued| i64::try_from(queued).unwrap_or(i64::MAX));
-        let resp = if facts.version == Version::Three { 3 } else { 2 };
-        let user = facts.user().to_owned();
-        let Facts { name, library, library_version, command, watching, .. } = facts;
+        let multi = info.queued.map_or(-1, |queued| i64::try_from(queued).unwrap_or(i64::MAX));
+        let resp = if info.version == Version::Three { 3 } else { 2 };
+        let user = info.user().to_owned();
+        let ClientInfo { name, library, library_version, command, watching, .. } = info;
         let command = match command {
             ("", _) => "NULL".to_owned(),
             (command, None) => command.to_owned(),
@@ -305,20 +305,20 @@ pub(crate) struct Blocked<'c> {
 
 impl<'c> Blocked<'c> {
     pub(crate) fn new(clients: &'c Clients, client: &'c Client) -> Self {
-        client.facts(|facts| (facts.blocked, facts.unblock) = (true, None));
+        client.with_info(|info| (info.blocked, info.unblock) = (true, None));
         clients.blocked.fetch_add(1, Ordering::Release);
         Self { clients, client }
     }
 
     /// How CLIENT UNBLOCK has ended the wait, if it has.
     pub(crate) fn ended(&self) -> Option<Unblock> {
-        self.client.facts(|facts| facts.unblock)
+        self.client.with_info(|info| info.unblock)
     }
 }
 
 impl Drop for Blocked<'_> {
     fn drop(&mut self) {
-        self.client.facts(|facts| (facts.blocked, facts.unblock) = (false, None));
+        self.client.with_info(|info| (info.blocked, info.unblock) = (false, None));
         self.clients.blocked.fetch_sub(1, Ordering::Release);
     }
 }
@@ -353,7 +353,7 @@ mod tests {
         let connected: Vec<_> = (0..4).filter_map(|_| clients.connect(None, None, 4)).collect();
         let there = || clients.all().iter().map(|client| client.id).collect::<Vec<_>>();
         let [one, two, three, four] = [0, 1, 2, 3].map(|at: usize| &*connected[at].client);
-        one.facts(|facts| facts.no_evict = true);
+        one.with_info(|info| info.no_evict = true);
         clients.hold(one, 60);
         clients.hold(two, 25);
         clients.hold(three, 15);

@@ -1,6 +1,7 @@
 //! What all connections of the RESP server share.
 
 pub(super) mod clients;
+pub(super) mod scans;
 mod settings;
 mod slow_log;
 mod stream_settings;
@@ -12,10 +13,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use self::clients::{Client, Clients};
+use self::scans::Scans;
 use self::settings::Settings;
 use self::slow_log::SlowLog;
 use crate::config::RespOptions;
-use crate::resp::commands::keys::Scans;
 use crate::service::Service;
 use crate::world::{World, spawn};
 

@@ -11,11 +11,11 @@ use std::time::Duration;
 use millstream_streams::limits::{
     IDEMPOTENCY_DURATION_S_DEFAULT, IDEMPOTENCY_DURATION_S_MAX, IDEMPOTENCY_KEYS_DEFAULT, IDEMPOTENCY_KEYS_MAX,
 };
+use millstream_streams::redis::glob;
 use millstream_streams::{NodeSize, StreamDefaults};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::stream_settings::StreamSettings;
-use crate::access;
 use crate::config::RespOptions;
 use crate::world::{LOG_FILTER, Logging};
 
@@ -112,10 +112,10 @@ impl Settings {
         let mut found = BTreeMap::new();
         for pattern in patterns {
             let pattern = pattern.to_ascii_lowercase();
-            if access::matches(&pattern, LOG_LEVEL.as_bytes()) {
+            if glob::matches(&pattern, LOG_LEVEL.as_bytes()) {
                 found.insert(LOG_LEVEL.to_owned(), level_name(self.logging.filter()));
             }
-            let matching = settings.iter().filter(|(name, _)| access::matches(&pattern, name.as_bytes()));
+            let matching = settings.iter().filter(|(name, _)| glob::matches(&pattern, name.as_bytes()));
             found.extend(matching.map(|(name, value)| ((*name).to_owned(), value.clone())));
         }
         found.into_iter().collect()

@@ -4,12 +4,13 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
+use millstream_streams::redis::Resp;
+use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed};
+use millstream_streams::redis::encode;
+use millstream_streams::redis::local::SlowLogCommand;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::clients::Client;
-use crate::resp::commands::arguments::{Arguments, ErrorReply, Parsed};
-use crate::resp::commands::encode;
-use crate::resp::protocol::reply::Reply;
 
 /// Arguments that an entry keeps, and bytes of each of them, as in Redis.
 const ARGUMENTS_MAX: usize = 32;
@@ -43,7 +44,7 @@ impl SlowLog {
     /// Adds a command that took `time` and ended at `at`, a Unix time in seconds. The log keeps `entries_max` entries.
     pub(crate) fn add(&self, request: &[Bytes], time: Duration, at: u64, client: &Client, entries_max: usize) {
         let (request, address) = (shortened(request), client.address());
-        let name = client.facts(|facts| facts.name.clone());
+        let name = client.with_info(|info| info.name.clone());
         let mut log = self.entries();
         let number = log.next_number;
         log.next_number += 1;
@@ -52,9 +53,9 @@ impl SlowLog {
     }
 
     /// Executes a subcommand of SLOWLOG.
-    pub(crate) fn answer(&self, subcommand: &str, left: &mut Arguments<'_>) -> Parsed<Reply> {
+    pub(crate) fn answer(&self, subcommand: SlowLogCommand, left: &mut Arguments<'_>) -> Parsed<Resp> {
         match subcommand {
-            "get" => {
+            SlowLogCommand::Get => {
                 let count = match left.peek() {
                     Some(_) => left.integer_or(COUNT_ERROR)?,
                     None => COUNT_DEFAULT,
@@ -64,12 +65,12 @@ impl SlowLog {
                     Err(_) if count == -1 => usize::MAX,
                     Err(_) => return Err(ErrorReply::err(COUNT_ERROR)),
                 };
-                Ok(Reply::Array(self.entries().entries.iter().take(count).map(SlowCommand::reply).collect()))
+                Ok(Resp::Array(self.entries().entries.iter().take(count).map(SlowCommand::reply).collect()))
             }
-            "len" => Ok(encode::integer(self.entries().entries.len() as u64)),
-            _ => {
+            SlowLogCommand::Len => Ok(encode::integer(self.entries().entries.len() as u64)),
+            SlowLogCommand::Reset => {
                 self.entries().entries.clear();
-                Ok(Reply::OK)
+                Ok(Resp::OK)
             }
         }
     }
@@ -80,15 +81,15 @@ impl SlowLog {
 }
 
 impl SlowCommand {
-    fn reply(&self) -> Reply {
+    fn reply(&self) -> Resp {
         let micros = u64::try_from(self.time.as_micros()).unwrap_or(u64::MAX);
-        Reply::Array(vec![
+        Resp::Array(vec![
             encode::integer(self.number),
             encode::integer(self.at),
             encode::integer(micros),
-            Reply::Array(self.request.iter().cloned().map(Reply::Bulk).collect()),
-            Reply::text(&*self.address),
-            Reply::text(&*self.name),
+            Resp::Array(self.request.iter().cloned().map(Resp::Bulk).collect()),
+            Resp::text(&*self.address),
+            Resp::text(&*self.name),
         ])
     }
 }

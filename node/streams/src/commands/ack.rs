@@ -28,6 +28,14 @@ pub struct Acked {
 impl Apply for Ack {
     type Reply = Acked;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        size_of_val(self.ids.as_slice())
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         check_ids(&self.ids, 1)
     }

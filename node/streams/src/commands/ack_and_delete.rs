@@ -34,6 +34,14 @@ pub struct AckedAndDeleted {
 impl Apply for AckAndDelete {
     type Reply = AckedAndDeleted;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        size_of_val(self.ids.as_slice())
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         check_ids(&self.ids, 1)
     }

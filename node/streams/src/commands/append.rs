@@ -65,6 +65,14 @@ pub enum NewId {
 impl Apply for Append {
     type Reply = Appended;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        self.fields.byte_len()
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         if matches!(self.id, NewId::Explicit(id) if id.is_zero()) {
             return Err(Refusal::IdZero);

@@ -23,6 +23,12 @@ pub(crate) trait Apply {
     /// Applies the command. All checks come before the first change: a refusal must change nothing.
     fn apply(&self, context: &mut Context<'_>) -> Result<Self::Reply, Stop>;
 
+    /// The keys for which the user needs a permission.
+    fn keys(&self) -> Vec<&StreamName>;
+
+    /// Approximate size in the log in bytes, for admission and batching: entries and ids, without names.
+    fn byte_len(&self) -> usize;
+
     /// Number of ids in the command.
     fn ids(&self) -> u64 {
         0

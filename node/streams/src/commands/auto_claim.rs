@@ -48,6 +48,14 @@ pub struct AutoClaimed {
 impl Apply for AutoClaim {
     type Reply = AutoClaimed;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         if self.count == 0 {
             return Err(Refusal::invalid("count", "at least one entry must be asked for"));

@@ -73,6 +73,14 @@ pub struct Batched {
 impl Apply for Batch {
     type Reply = Batched;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        self.guards.iter().map(|(Guard::Unchanged { stream, .. } | Guard::Absent { stream })| stream).collect()
+    }
+
+    fn byte_len(&self) -> usize {
+        self.operations.iter().map(Command::byte_len_in_batch).sum()
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         if self.operations.is_empty() {
             return Err(Refusal::invalid("operations", "at least one operation is needed"));
@@ -80,7 +88,7 @@ impl Apply for Batch {
         Refusal::check_limit("operations", self.operations.len() as u64, BATCH_OPERATIONS_MAX as u64)?;
         Refusal::check_limit("guards", self.guards.len() as u64, BATCH_GUARDS_MAX as u64)?;
         for (operation, n) in self.operations.iter().zip(0..) {
-            if !may_stand_in_batch(operation) {
+            if !operation.is_operation() {
                 let problem = format!("{} cannot stand in a batch", operation.name());
                 return Err(Refusal::invalid(&format!("operations[{n}]"), problem));
             }
@@ -165,18 +173,4 @@ impl Guard {
         let found = context.state.last_change_index(stream);
         if found == expected { Ok(()) } else { Err(found) }
     }
-}
-
-pub(super) fn may_stand_in_batch(operation: &Command) -> bool {
-    !matches!(
-        operation,
-        Command::Batch(_)
-            | Command::Pipeline(_)
-            | Command::OpenSession(_)
-            | Command::CloseSession(_)
-            | Command::CreateCluster(_)
-            | Command::RegisterNode(_)
-            | Command::EnforceRetention(_)
-            | Command::ChangeUsers(_)
-    )
 }

@@ -6,6 +6,7 @@ use super::apply::{Apply, Context, Stop};
 use crate::cluster::users::{DEFAULT_USER, User};
 use crate::encoding::digest::Summary;
 use crate::limits::USERS_MAX;
+use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
 
 /// Creates, replaces and deletes users, all at once (ACL SETUSER, ACL DELUSER).
@@ -28,6 +29,14 @@ pub struct UsersChanged {
 
 impl Apply for ChangeUsers {
     type Reply = UsersChanged;
+
+    fn keys(&self) -> Vec<&StreamName> {
+        Vec::new()
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
 
     fn check(&self) -> Result<(), Refusal> {
         Refusal::check_limit("users", (self.set.len() + self.delete.len()) as u64, USERS_MAX as u64)?;

@@ -65,6 +65,14 @@ pub enum DeliveryTime {
 impl Apply for Claim {
     type Reply = Claimed;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        size_of_val(self.ids.as_slice())
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         check_ids(&self.ids, 0)?;
         Refusal::check_limit("delivery_count", self.delivery_count.unwrap_or(0), DELIVERY_COUNT_MAX)

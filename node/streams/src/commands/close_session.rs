@@ -1,6 +1,7 @@
 use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
+use crate::types::names::StreamName;
 
 /// Closes a session and discards its recorded outcomes.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -18,6 +19,14 @@ pub struct SessionClosed {
 
 impl Apply for CloseSession {
     type Reply = SessionClosed;
+
+    fn keys(&self) -> Vec<&StreamName> {
+        Vec::new()
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<SessionClosed, Stop> {
         Ok(SessionClosed { existed: context.state.sessions.close(self.session) })

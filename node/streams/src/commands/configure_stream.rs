@@ -34,6 +34,14 @@ pub struct StreamConfigured {
 impl Apply for ConfigureStream {
     type Reply = StreamConfigured;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         let &ConfigureStream { idempotency_duration_s, idempotency_keys_max, retention, .. } = self;
         if idempotency_duration_s.is_none() && idempotency_keys_max.is_none() && retention.is_none() {

@@ -2,6 +2,7 @@ use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
 use crate::limits::CLUSTER_ID_BYTES_MAX;
+use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
 
 /// Sets the cluster's id. Only the first such command has an effect.
@@ -21,6 +22,14 @@ pub struct ClusterCreated {
 
 impl Apply for CreateCluster {
     type Reply = ClusterCreated;
+
+    fn keys(&self) -> Vec<&StreamName> {
+        Vec::new()
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
 
     fn check(&self) -> Result<(), Refusal> {
         if self.cluster_id.is_empty() {

@@ -25,6 +25,14 @@ pub struct ConsumerCreated {
 impl Apply for CreateConsumer {
     type Reply = ConsumerCreated;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
     fn apply(&self, context: &mut Context<'_>) -> Result<ConsumerCreated, Stop> {
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =

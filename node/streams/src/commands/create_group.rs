@@ -45,6 +45,14 @@ pub enum GroupPosition {
 impl Apply for CreateGroup {
     type Reply = GroupCreated;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         self.defaults.map_or(Ok(()), StreamDefaults::check)
     }

@@ -3,6 +3,7 @@ use minicbor::{Decode, Encode};
 use super::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
 use crate::types::change::Change;
+use crate::types::names::StreamName;
 
 /// Deletes all streams with their entries and groups (FLUSHALL, FLUSHDB). Sessions and nodes are kept.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -17,6 +18,14 @@ pub struct AllDeleted {
 
 impl Apply for DeleteAll {
     type Reply = AllDeleted;
+
+    fn keys(&self) -> Vec<&StreamName> {
+        Vec::new()
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
 
     fn summarize(&self, reply: &AllDeleted, summary: &mut Summary) {
         summary.number(reply.streams);

@@ -26,6 +26,14 @@ pub struct ConsumerDeleted {
 impl Apply for DeleteConsumer {
     type Reply = ConsumerDeleted;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
     fn summarize(&self, reply: &ConsumerDeleted, summary: &mut Summary) {
         summary.number(reply.pending);
     }

@@ -30,6 +30,14 @@ pub struct EntriesDeleted {
 impl Apply for DeleteEntries {
     type Reply = EntriesDeleted;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        size_of_val(self.ids.as_slice())
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         check_ids(&self.ids, 1)
     }

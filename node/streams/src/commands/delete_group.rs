@@ -22,6 +22,14 @@ pub struct GroupDeleted {
 impl Apply for DeleteGroup {
     type Reply = GroupDeleted;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupDeleted, Stop> {
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let existed = stream.delete_group(&self.group);

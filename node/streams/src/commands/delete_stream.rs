@@ -21,6 +21,14 @@ pub struct StreamDeleted {
 impl Apply for DeleteStream {
     type Reply = StreamDeleted;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
     fn apply(&self, context: &mut Context<'_>) -> Result<StreamDeleted, Stop> {
         let existed = context.state.keyspace.delete(DEFAULT_DB, self.stream.as_bytes());
         if existed {

@@ -32,6 +32,14 @@ pub struct RetentionEnforced {
 impl Apply for EnforceRetention {
     type Reply = RetentionEnforced;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        Vec::new()
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         if self.streams.is_empty() {
             return Err(Refusal::invalid("streams", "at least one stream is needed"));

@@ -1,7 +1,18 @@
-//! Commands: everything that changes the state. Each has a file with its arguments, its reply and its implementation.
+//! The command table. It describes each command once, and everything else derives from it: the types of the log
+//! ([`Command`], [`Reply`], [`Query`]), RESP dispatch, COMMAND, permissions, admission, feature levels and metrics.
 //!
-//! The table below lists them. To add a command, create its file, its `mod` line, its line in the table and its arm in
-//! [`Command::growth`].
+//! The table is a macro that passes its rows to another macro. [`command`] and [`query`] make the types of the log from them,
+//! and [`crate::redis`] makes the Redis commands. So the commands of the log do not depend on their parsers, and the names of
+//! parsers and encoders in a row are those of `redis/table.rs`.
+//!
+//! ```text
+//! commands: number "name in metrics" module::Command => Reply, scope, growth, feature level [Redis commands]
+//! queries:  number "name in metrics" Variant(arguments), "permission", feature level [Redis commands]
+//! others:   [Redis commands that have no command of the log]
+//! ```
+//!
+//! The numbers are part of logs and snapshots, and must never change. See [`Scope`], [`Growth`] and [`crate::levels`] for the
+//! columns, and [`CommandSpec`](crate::redis::CommandSpec) for a Redis command. The descriptions follow those of Redis.
 
 mod ack;
 mod ack_and_delete;
@@ -12,6 +23,7 @@ mod batch;
 mod change_users;
 mod claim;
 mod close_session;
+mod command;
 mod configure_stream;
 mod create_cluster;
 mod create_consumer;
@@ -21,6 +33,7 @@ mod delete_consumer;
 mod delete_entries;
 mod delete_group;
 mod delete_stream;
+mod earlier_versions;
 mod enforce_retention;
 mod log;
 mod nack;
@@ -37,21 +50,10 @@ mod set_group_position;
 mod set_last_id;
 mod trim;
 
-use minicbor::{Decode, Encode};
-
-use self::apply::{Apply, Context, Stop};
-use crate::encoding::block::{BlockError, Blocks};
-use crate::encoding::digest::Summary;
-use crate::limits::IDS_MAX;
-use crate::state::State;
-use crate::types::entry::Entry;
-use crate::types::entry_id::EntryId;
-use crate::types::names::StreamName;
-use crate::types::refusal::Refusal;
-
 pub use append::NewId;
 pub use batch::{BatchMode, Guard};
 pub use claim::DeliveryTime;
+pub use command::*;
 pub use create_group::GroupPosition;
 pub use log::{Applied, ApplyError, Decoded};
 pub use nack::NackMode;
@@ -62,356 +64,461 @@ pub use query::{Found, QueryPlan, ReadFrom, ReadStreams, StreamRead};
 pub use read_ahead::ReadAhead;
 pub use read_group::{Delivery, GroupRead, GroupReadFrom, Redelivery};
 
-/// The result of a command: a reply or a refusal. Both are recorded and equal on every replica.
-pub type Outcome = Result<Reply, Refusal>;
-
-macro_rules! commands {
-    ($($(#[$doc:meta])* $number:literal $module:ident $name:ident => $reply_number:literal $reply:ident;)*) => {
-        $(pub use $module::{$name, $reply};)*
-
-        #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-        pub enum Command {
-            $($(#[$doc])* #[n($number)] $name(#[n(0)] $name),)*
+macro_rules! command_table {
+    ($expand:ident) => { $expand! {
+        commands {
+            /// Appends an entry.
+            0 "append" append::Append => Appended, Keys("xadd"), Unbounded, FIRST_RELEASE [
+                spec("xadd", -5, "write denyoom fast @stream", Parse(append::xadd, append::xadd_reply))
+                    .keys(FIRST, WRITE).rpcs(&["StreamService/Append"])
+                    .docs("stream", "5.0.0", "Appends an entry.",
+                        "key [NOMKSTREAM] [references(KEEPREF|DELREF|ACKED)] [idempotency(IDMPAUTO \
+                         producer-id|IDMP ids(producer-id idempotent-id))] [trim(strategy(MAXLEN|MINID) \
+                         [operator(=|~)] threshold [LIMIT count:integer])] selector(*|id) data(field value) ..."),
+            ]
+            /// Deletes entries by id.
+            1 "delete_entries" delete_entries::DeleteEntries => EntriesDeleted, Keys("xdel"), None, FIRST_RELEASE [
+                spec("xdel", -3, "write fast @stream", Parse(removal::xdel, encode::number_or_zero))
+                    .keys(FIRST, WRITE).rpcs(&["StreamService/DeleteEntries"])
+                    .docs("stream", "5.0.0", "Deletes entries.", "key id ..."),
+                spec("xdelex", -5, "write fast @stream", Parse(removal::xdelex, removal::removals_reply))
+                    .keys(FIRST, WRITE)
+                    .docs("stream", "8.2.0", "Deletes entries, with options for the references of groups.",
+                        "key [references(KEEPREF|DELREF|ACKED)] IDS ids(numids:integer id ...)"),
+            ]
+            /// Deletes the oldest entries.
+            2 "trim" trim::Trim => Trimmed, Keys("xtrim"), None, FIRST_RELEASE [
+                spec("xtrim", -4, "write @stream", Parse(append::xtrim, encode::number_or_zero))
+                    .keys(FIRST, WRITE).rpcs(&["StreamService/Trim"])
+                    .docs("stream", "5.0.0", "Deletes the oldest entries.",
+                        "key trim(strategy(MAXLEN|MINID) [operator(=|~)] threshold [LIMIT count:integer]) \
+                         [references(KEEPREF|DELREF|ACKED)]"),
+            ]
+            /// Deletes a stream.
+            3 "delete_stream" delete_stream::DeleteStream => StreamDeleted, Keys("del"), None, FIRST_RELEASE [
+                spec("del", -2, "write @keyspace", Parse(keys::del, encode::number_or_zero))
+                    .keys(ALL, WRITE).rpcs(&["StreamService/DeleteStream"])
+                    .docs("generic", "1.0.0", "Deletes streams.", "key ..."),
+                spec("unlink", -2, "write fast @keyspace", Parse(keys::del, encode::number_or_zero))
+                    .keys(ALL, WRITE)
+                    .docs("generic", "4.0.0", "Deletes streams.", "key ..."),
+            ]
+            /// Creates a group.
+            4 "create_group" create_group::CreateGroup => GroupCreated,
+                Keys("xgroup|create"), Unbounded, FIRST_RELEASE [
+                spec("xgroup|create", -5, "write denyoom @stream", Parse(groups::create, groups::ok_reply))
+                    .keys(SECOND, WRITE).rpcs(&["ConsumerGroupService/CreateGroup"])
+                    .docs("stream", "5.0.0", "Creates a group.",
+                        "key group selector(id|$) [MKSTREAM] [ENTRIESREAD entries-read:integer]"),
+            ]
+            /// Sets the position of a group.
+            5 "set_group_position" set_group_position::SetGroupPosition => GroupPositionSet,
+                Keys("xgroup|setid"), None, FIRST_RELEASE [
+                spec("xgroup|setid", -5, "write @stream", Parse(groups::set_id, groups::ok_reply))
+                    .keys(SECOND, WRITE).rpcs(&["ConsumerGroupService/SetGroupPosition"])
+                    .docs("stream", "5.0.0", "Sets the last delivered id of a group.",
+                        "key group selector(id|$) [ENTRIESREAD entries-read:integer]"),
+            ]
+            /// Deletes a group.
+            6 "delete_group" delete_group::DeleteGroup => GroupDeleted, Keys("xgroup|destroy"), None, FIRST_RELEASE [
+                spec("xgroup|destroy", 4, "write @stream", Parse(groups::destroy, groups::destroy_reply))
+                    .keys(SECOND, WRITE).rpcs(&["ConsumerGroupService/DeleteGroup"])
+                    .docs("stream", "5.0.0", "Deletes a group.", "key group"),
+            ]
+            /// Creates a consumer.
+            7 "create_consumer" create_consumer::CreateConsumer => ConsumerCreated,
+                Keys("xgroup|createconsumer"), Bounded, FIRST_RELEASE [
+                spec("xgroup|createconsumer", 5, "write denyoom @stream",
+                    Parse(groups::create_consumer, groups::number_reply))
+                    .keys(SECOND, WRITE).rpcs(&["ConsumerGroupService/CreateConsumer"])
+                    .docs("stream", "6.2.0", "Creates a consumer.", "key group consumer"),
+            ]
+            /// Deletes a consumer.
+            8 "delete_consumer" delete_consumer::DeleteConsumer => ConsumerDeleted,
+                Keys("xgroup|delconsumer"), None, FIRST_RELEASE [
+                spec("xgroup|delconsumer", 5, "write @stream", Parse(groups::delete_consumer, groups::number_reply))
+                    .keys(SECOND, WRITE).rpcs(&["ConsumerGroupService/DeleteConsumer"])
+                    .docs("stream", "5.0.0", "Deletes a consumer.", "key group consumer"),
+            ]
+            /// Delivers entries to a consumer.
+            9 "read_group" read_group::ReadGroup => Delivered, Keys("xreadgroup"), Bounded, FIRST_RELEASE [
+                spec("xreadgroup", -7, "write blocking @stream", Parse(reads::xreadgroup, reads::xreadgroup_reply))
+                    .keys(Streams { from: 4 }, READ).rpcs(&["ConsumerGroupService/ReadGroup"])
+                    .docs("stream", "5.0.0", "Delivers entries to a consumer, and can wait for them.",
+                        "GROUP group-block(group consumer) [COUNT count:integer] [BLOCK milliseconds:integer] \
+                         [CLAIM min-idle-time:integer] [NOACK] [MAXCOUNT maxcount:integer] [MAXSIZE \
+                         maxsize:integer] STREAMS streams(key ... id ...)"),
+            ]
+            /// Acknowledges entries.
+            10 "ack" ack::Ack => Acked, Keys("xack"), None, FIRST_RELEASE [
+                spec("xack", -4, "write fast @stream", Parse(removal::xack, encode::number_or_zero))
+                    .keys(FIRST, WRITE).rpcs(&["ConsumerGroupService/Ack"])
+                    .docs("stream", "5.0.0", "Acknowledges entries.", "key group id ..."),
+            ]
+            /// Transfers pending entries to a consumer.
+            11 "claim" claim::Claim => Claimed, Keys("xclaim"), Bounded, FIRST_RELEASE [
+                spec("xclaim", -6, "write fast @stream", Parse(pending::xclaim, pending::xclaim_reply))
+                    .keys(FIRST, READ_WRITE).rpcs(&["ConsumerGroupService/Claim"])
+                    .docs("stream", "5.0.0", "Claims pending entries by their ids.",
+                        "key group consumer min-idle-time id ... [IDLE ms:integer] [TIME \
+                         unix-time-milliseconds:unix-time] [RETRYCOUNT count:integer] [FORCE] [JUSTID] [LASTID \
+                         lastid]"),
+            ]
+            /// Transfers idle pending entries to a consumer.
+            12 "auto_claim" auto_claim::AutoClaim => AutoClaimed, Keys("xautoclaim"), None, FIRST_RELEASE [
+                spec("xautoclaim", -6, "write fast @stream", Parse(pending::xautoclaim, pending::xautoclaim_reply))
+                    .keys(FIRST, READ_WRITE).rpcs(&["ConsumerGroupService/AutoClaim"])
+                    .docs("stream", "6.2.0", "Claims pending entries that have been idle.",
+                        "key group consumer min-idle-time start [COUNT count:integer] [JUSTID]"),
+            ]
+            /// Opens a session. Clients may need one to free disk space, and sessions expire, so it counts as no growth.
+            13 "open_session" open_session::OpenSession => SessionOpened, Node, None, FIRST_RELEASE []
+            /// Closes a session.
+            14 "close_session" close_session::CloseSession => SessionClosed, Node, None, FIRST_RELEASE []
+            /// Sets the cluster's id.
+            15 "create_cluster" create_cluster::CreateCluster => ClusterCreated, Node, None, FIRST_RELEASE []
+            /// Records the addresses of a node.
+            16 "register_node" register_node::RegisterNode => NodeRegistered, Node, None, FIRST_RELEASE []
+            /// Sets a stream's last id and counters.
+            17 "set_last_id" set_last_id::SetLastId => LastIdSet, Keys("xsetid"), None, FIRST_RELEASE [
+                spec("xsetid", -3, "write denyoom fast @stream", Parse(append::xsetid, encode::ok))
+                    .keys(FIRST, WRITE).rpcs(&["StreamService/SetLastId"])
+                    .docs("stream", "5.0.0", "Sets a stream's last id.",
+                        "key last-id [ENTRIESADDED entries-added:integer] [MAXDELETEDID max-deleted-id]"),
+            ]
+            /// Changes a stream's settings.
+            18 "configure_stream" configure_stream::ConfigureStream => StreamConfigured,
+                Keys("xcfgset"), Bounded, FIRST_RELEASE [
+                spec("xcfgset", -2, "write fast @stream", Parse(append::xcfgset, encode::ok))
+                    .keys(FIRST, WRITE).rpcs(&["StreamService/ConfigureStream"])
+                    .docs("stream", "8.6.0", "Changes a stream's settings.",
+                        "key [IDMP-DURATION duration:integer] [IDMP-MAXSIZE maxsize:integer]"),
+            ]
+            /// Records that an entry was appended with an idempotency key.
+            19 "record_idempotency" record_idempotency::RecordIdempotency => IdempotencyRecorded,
+                Keys("xidmprecord"), Unbounded, FIRST_RELEASE [
+                spec("xidmprecord", 5, "write denyoom fast @stream", Parse(append::xidmprecord, encode::ok))
+                    .keys(FIRST, WRITE).rpcs(&["StreamService/RecordIdempotency"])
+                    .docs("stream", "8.6.2", "Records an idempotency key for an existing entry.",
+                        "key producer-id idempotent-id id"),
+            ]
+            /// Acknowledges entries and deletes them.
+            20 "ack_and_delete" ack_and_delete::AckAndDelete => AckedAndDeleted, Keys("xackdel"), None, FIRST_RELEASE [
+                spec("xackdel", -6, "write fast @stream", Parse(removal::xackdel, removal::removals_reply))
+                    .keys(FIRST, WRITE).rpcs(&["ConsumerGroupService/AckAndDelete"])
+                    .docs("stream", "8.2.0", "Acknowledges entries and deletes them.",
+                        "key group [references(KEEPREF|DELREF|ACKED)] IDS ids(numids:integer id ...)"),
+            ]
+            /// Releases pending entries.
+            21 "nack" nack::Nack => Nacked, Keys("xnack"), None, FIRST_RELEASE [
+                spec("xnack", -7, "write fast @stream", Parse(pending::xnack, pending::xnack_reply))
+                    .keys(FIRST, WRITE).rpcs(&["ConsumerGroupService/Nack"])
+                    .docs("stream", "8.8.0", "Releases pending entries for another delivery.",
+                        "key group mode(SILENT|FAIL|FATAL) IDS ids(numids:integer id ...) [RETRYCOUNT \
+                         count:integer] [FORCE]"),
+            ]
+            /// Deletes all keys.
+            22 "delete_all" delete_all::DeleteAll => AllDeleted, Keys("flushall"), None, FIRST_RELEASE [
+                spec("flushall", -1, "write @keyspace @dangerous", Parse(keys::flush, encode::ok))
+                    .rpcs(&["StreamService/DeleteAll"])
+                    .docs("server", "1.0.0", "Deletes all streams.", "[flush-type(ASYNC|SYNC)]"),
+                spec("flushdb", -1, "write @keyspace @dangerous", Parse(keys::flush, encode::ok))
+                    .docs("server", "1.0.0", "Deletes all streams.", "[flush-type(ASYNC|SYNC)]"),
+            ]
+            /// Trims streams by their retention, and removes expired idempotency keys.
+            23 "enforce_retention" enforce_retention::EnforceRetention => RetentionEnforced,
+                Node, None, FIRST_RELEASE []
+            /// Applies several operations atomically.
+            24 "batch" batch::Batch => Batched, Nested, None, FIRST_RELEASE [
+                spec("multi", 1, "noscript loading stale fast allow_busy @transaction", Node(Local::Multi))
+                    .rpcs(&["BatchService/Batch"])
+                    .docs("transactions", "1.2.0", "Begins a transaction.", ""),
+                spec("exec", 1, "noscript loading stale skip_slowlog @transaction", Node(Local::Exec))
+                    .docs("transactions", "1.2.0", "Executes all commands of a transaction.", ""),
+                spec("discard", 1, "noscript loading stale fast allow_busy @transaction", Node(Local::Discard))
+                    .docs("transactions", "2.0.0", "Discards a transaction.", ""),
+                spec("watch", -2, "noscript loading stale fast allow_busy @transaction", Node(Local::Watch))
+                    .keys(ALL, ANY)
+                    .docs("transactions", "2.2.0", "Makes the next transaction fail if a stream changes.", "key ..."),
+                spec("unwatch", 1, "noscript loading stale fast allow_busy @transaction", Node(Local::Unwatch))
+                    .docs("transactions", "2.2.0", "Stops watching all keys.", ""),
+            ]
+            /// Answers a query at this position in the log. Outside a batch or pipeline, use `State::plan_query`.
+            25 "query" query::Query => Answer, Query, None, FIRST_RELEASE []
+            /// Creates, replaces and deletes users.
+            26 "change_users" change_users::ChangeUsers => UsersChanged, Users, None, WITH_USERS [
+                spec("acl|setuser", -3, "admin noscript loading stale", Node(Local::Acl(AclCommand::SetUser)))
+                    .rpcs(&["UserService/SetUser"])
+                    .docs("server", "6.0.0", "Creates or changes a user.", "username [rule ...]"),
+                spec("acl|deluser", -3, "admin noscript loading stale", Node(Local::Acl(AclCommand::DelUser)))
+                    .rpcs(&["UserService/DeleteUsers"])
+                    .docs("server", "6.0.0", "Deletes users.", "username ..."),
+            ]
+            /// Applies independent requests, each with its own limits.
+            27 "pipeline" pipeline::Pipeline => Pipelined, Nested, None, WITH_PIPELINES []
         }
-
-        #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-        pub enum Reply {
-            $(#[doc = concat!("Answers [`Command::", stringify!($name), "`].")] #[n($reply_number)] $reply(#[n(0)] $reply),)*
+        queries {
+            /// The entries between two ids. Answered with [`Answer::Entries`].
+            0 "range" Range(#[n(0)] RangeQuery), "xrange", FIRST_RELEASE [
+                spec("xrange", -4, "readonly @stream", Parse(reads::xrange, reads::range_reply))
+                    .keys(FIRST, READ).rpcs(&["StreamService/Range"])
+                    .docs("stream", "5.0.0", "Returns entries between two ids.", "key start end [COUNT count:integer]"),
+                spec("xrevrange", -4, "readonly @stream", Parse(reads::xrevrange, reads::range_reply))
+                    .keys(FIRST, READ)
+                    .docs("stream", "5.0.0", "Returns entries between two ids, newest first.",
+                        "key end start [COUNT count:integer]"),
+            ]
+            /// The entries after given ids; does not wait. Answered with [`Answer::Read`].
+            1 "read" Read(#[n(0)] ReadStreams), "xread", FIRST_RELEASE [
+                spec("xread", -4, "readonly blocking @stream", Parse(reads::xread, reads::xread_reply))
+                    .keys(Streams { from: 1 }, READ).rpcs(&["StreamService/Read"])
+                    .docs("stream", "5.0.0", "Returns entries after the given ids, and can wait for them.",
+                        "[COUNT count:integer] [BLOCK milliseconds:integer] [MAXCOUNT maxcount:integer] [MAXSIZE \
+                         maxsize:integer] STREAMS streams(key ... id ...)"),
+            ]
+            /// A stream. Answered with [`Answer::Stream`].
+            2 "get_stream" Stream(#[n(0)] StreamName), "xinfo|stream", FIRST_RELEASE [
+                spec("xinfo|stream", -3, "readonly @stream", Parse(info::stream, info::stream_reply))
+                    .keys(SECOND, READ)
+                    .rpcs(&["StreamService/GetStream", "StreamService/InspectStream"])
+                    .docs("stream", "5.0.0", "Describes a stream.", "key [full-block(FULL [COUNT count:integer])]"),
+            ]
+            /// A stream with its groups and consumers, and at most `count` entries and pending entries of each.
+            /// Answered with [`Answer::Details`].
+            3 "inspect_stream" Details { #[n(0)] stream: StreamName, #[n(1)] count: u32 },
+                "xinfo|stream", FIRST_RELEASE []
+            /// The number of a group's pending entries. Answered with [`Answer::PendingSummary`].
+            4 "pending_summary" PendingSummary { #[n(0)] stream: StreamName, #[n(1)] group: GroupName },
+                "xpending", FIRST_RELEASE [
+                spec("xpending", -3, "readonly @stream", Parse(pending::xpending, pending::xpending_reply))
+                    .keys(FIRST, READ)
+                    .rpcs(&["ConsumerGroupService/GetPending", "ConsumerGroupService/ListPending"])
+                    .docs("stream", "5.0.0", "Returns the pending entries of a group.",
+                        "key group [filters([IDLE min-idle-time:integer] start end count:integer [consumer])]"),
+            ]
+            /// A range of a group's pending entries. Answered with [`Answer::Pending`].
+            5 "pending" Pending(#[n(0)] PendingQuery), "xpending", FIRST_RELEASE []
+            /// At most `count` groups with names after `after`. Answered with [`Answer::Groups`].
+            6 "list_groups" Groups {
+                #[n(0)] stream: StreamName, #[n(1)] after: Option<GroupName>, #[n(2)] count: u32
+            }, "xinfo|groups", FIRST_RELEASE [
+                spec("xinfo|groups", 3, "readonly @stream", Parse(info::groups, info::groups_reply))
+                    .keys(SECOND, READ).rpcs(&["ConsumerGroupService/ListGroups"])
+                    .docs("stream", "5.0.0", "Describes the groups of a stream.", "key"),
+            ]
+            /// At most `count` consumers with names after `after`. Answered with [`Answer::Consumers`].
+            7 "list_consumers" Consumers {
+                #[n(0)] stream: StreamName, #[n(1)] group: GroupName, #[n(2)] after: Option<ConsumerName>,
+                #[n(3)] count: u32
+            }, "xinfo|consumers", FIRST_RELEASE [
+                spec("xinfo|consumers", 4, "readonly @stream", Parse(info::consumers, info::consumers_reply))
+                    .keys(SECOND, READ).rpcs(&["ConsumerGroupService/ListConsumers"])
+                    .docs("stream", "5.0.0", "Describes the consumers of a group.", "key group"),
+            ]
+            /// The number of entries of a stream; reads no entry. Answered with [`Answer::Length`], or with
+            /// [`Answer::Stream`] if a node has replaced it by [`Query::Stream`] for members of earlier versions.
+            8 "get_stream" Length(#[n(0)] StreamName), "xlen", WITH_PIPELINES [
+                spec("xlen", 2, "readonly fast @stream", Parse(info::xlen, info::xlen_reply))
+                    .keys(FIRST, ANY)
+                    .docs("stream", "5.0.0", "Returns the number of entries.", "key"),
+                spec("exists", -2, "readonly fast @keyspace", Parse(keys::exists, encode::ok))
+                    .keys(ALL, ANY)
+                    .docs("generic", "1.0.0", "Counts the streams that exist.", "key ..."),
+                spec("type", 2, "readonly fast @keyspace", Parse(keys::key_type, encode::ok))
+                    .keys(FIRST, ANY)
+                    .docs("generic", "1.0.0", "Returns the type of a key: stream or none.", "key"),
+                spec("object|encoding", 3, "readonly @keyspace", Parse(keys::encoding, encode::ok))
+                    .keys(SECOND, ANY)
+                    .docs("generic", "2.2.3", "Returns the encoding of a key: stream.", "key"),
+            ]
         }
-
-        impl Command {
-            /// The names of all commands, in snake case.
-            pub const NAMES: &[&str] = &[$(stringify!($module),)*];
-
-            /// The command's name in metrics and logs, in snake case.
-            pub fn name(&self) -> &'static str {
-                match self { $(Command::$name(_) => stringify!($module),)* }
-            }
-
-            /// Refuses what is invalid in every state: values beyond their limits, or that contradict each other.
-            /// Called before a command is proposed, and again when it is applied.
-            pub fn check(&self) -> Result<(), Refusal> {
-                match self { $(Command::$name(command) => command.check(),)* }
-            }
-
-            pub(crate) fn ids(&self) -> u64 {
-                match self { $(Command::$name(command) => command.ids(),)* }
-            }
-
-            fn ids_mut(&mut self) -> Option<&mut Vec<EntryId>> {
-                match self { $(Command::$name(command) => command.ids_mut(),)* }
-            }
-
-            pub(crate) fn summarize(&self, reply: &Reply, summary: &mut Summary) {
-                match (self, reply) {
-                    $((Command::$name(command), Reply::$reply(reply)) => command.summarize(reply, summary),)*
-                    _ => {}
-                }
-            }
-
-            /// Number of payloads that come with `reply`.
-            pub fn payloads(&self, reply: &Reply) -> usize {
-                self.delivered(reply).iter().map(|(_, ids)| ids.len()).sum()
-            }
-
-            pub(crate) fn apply(&self, context: &mut Context<'_>) -> Result<Reply, Stop> {
-                match self { $(Command::$name(command) => Ok(Reply::$reply(command.apply(context)?)),)* }
-            }
-
-            /// The returned entries whose payloads the client needs, in the order of the reply.
-            pub(crate) fn delivered<'a>(&'a self, reply: &'a Reply) -> Vec<(&'a StreamName, &'a [EntryId])> {
-                match (self, reply) {
-                    $((Command::$name(command), Reply::$reply(reply)) => command.delivered(reply),)*
-                    _ => Vec::new(),
-                }
-            }
-        }
-
-        $(
-            impl From<$name> for Command {
-                fn from(command: $name) -> Command {
-                    Command::$name(command)
-                }
-            }
-
-            impl From<$reply> for Reply {
-                fn from(reply: $reply) -> Reply {
-                    Reply::$reply(reply)
-                }
-            }
-        )*
-    };
+        others [
+            spec("acl", -2, "", Container)
+                .docs("server", "6.0.0", "A container for commands on users.", ""),
+            spec("acl|cat", -2, "noscript loading stale", Node(Local::Acl(AclCommand::Cat)))
+                .docs("server", "6.0.0", "Lists the categories, or the commands of one category.", "[category]"),
+            spec("acl|dryrun", -4, "admin noscript loading stale", Node(Local::Acl(AclCommand::DryRun)))
+                .docs("server", "7.0.0", "Checks whether a user may execute a command.", "username command [arg ...]"),
+            spec("acl|genpass", -2, "noscript loading stale", Node(Local::Acl(AclCommand::GenPass)))
+                .docs("server", "6.0.0", "Returns a random password.", "[bits:integer]"),
+            spec("acl|getuser", 3, "admin noscript loading stale", Node(Local::Acl(AclCommand::GetUser)))
+                .docs("server", "6.0.0", "Returns the rules of a user.", "username"),
+            spec("acl|help", 2, "loading stale", Help)
+                .docs("server", "6.0.0", "Prints this help.", ""),
+            spec("acl|list", 2, "admin noscript loading stale", Node(Local::Acl(AclCommand::List)))
+                .rpcs(&["UserService/ListUsers"])
+                .docs("server", "6.0.0", "Returns the rules of all users.", ""),
+            spec("acl|log", -2, "admin noscript loading stale", Node(Local::Acl(AclCommand::Log)))
+                .docs("server", "6.0.0", "Lists the logins and commands that this node has denied.",
+                    "[operation(count:integer|RESET)]"),
+            spec("acl|users", 2, "admin noscript loading stale", Node(Local::Acl(AclCommand::Users)))
+                .docs("server", "6.0.0", "Returns the names of all users.", ""),
+            spec("acl|whoami", 2, "noscript loading stale", Node(Local::Acl(AclCommand::WhoAmI)))
+                .docs("server", "6.0.0", "Returns the user of the connection.", ""),
+            spec("auth", -2, "noscript loading stale fast no_auth allow_busy @connection", Node(Local::Auth))
+                .docs("connection", "1.0.0", "Authenticates the connection.", "[username] password"),
+            spec("client", -2, "", Container)
+                .docs("connection", "2.4.0", "A container for commands on connections.", ""),
+            spec("client|getname", 2, "noscript loading stale @connection", Node(Local::Client(ClientCommand::GetName)))
+                .docs("connection", "2.6.9", "Returns the connection's name.", ""),
+            spec("client|help", 2, "loading stale @connection", Help)
+                .docs("connection", "5.0.0", "Prints this help.", ""),
+            spec("client|id", 2, "noscript loading stale @connection", Node(Local::Client(ClientCommand::Id)))
+                .docs("connection", "5.0.0", "Returns the connection's id.", ""),
+            spec("client|info", 2, "noscript loading stale @connection", Node(Local::Client(ClientCommand::Info)))
+                .docs("connection", "6.2.0", "Returns information about the connection.", ""),
+            spec("client|kill", -3, "admin noscript loading stale @connection",
+                Node(Local::Client(ClientCommand::Kill)))
+                .docs("connection", "2.4.0", "Closes connections.",
+                    "filter(old-format|new-format([ID client-id:integer] [TYPE \
+                     client-type(NORMAL|MASTER|REPLICA|PUBSUB)] [USER username] [ADDR addr] [LADDR laddr] [SKIPME \
+                     skipme(YES|NO)] [MAXAGE maxage:integer]))"),
+            spec("client|list", -2, "admin noscript loading stale @connection",
+                Node(Local::Client(ClientCommand::List)))
+                .docs("connection", "2.4.0", "Lists the connections of the node.",
+                    "[TYPE client-type(NORMAL|MASTER|REPLICA|PUBSUB)] [ID client-id:integer ...]"),
+            spec("client|no-evict", 3, "admin noscript loading stale @connection",
+                Node(Local::Client(ClientCommand::NoEvict)))
+                .docs("connection", "7.0.0", "Protects the connection from eviction when clients use too much memory.",
+                    "enabled(ON|OFF)"),
+            spec("client|no-touch", 3, "noscript loading stale @connection",
+                Node(Local::Client(ClientCommand::NoTouch)))
+                .docs("connection", "7.2.0", "Has no effect, because keys are never evicted.", "enabled(ON|OFF)"),
+            spec("client|reply", 3, "noscript loading stale @connection", Node(Local::Client(ClientCommand::Reply)))
+                .docs("connection", "3.2.0", "Turns replies on or off.", "action(ON|OFF|SKIP)"),
+            spec("client|setinfo", 4, "noscript loading stale @connection", Node(Local::Client(ClientCommand::SetInfo)))
+                .docs("connection", "7.2.0", "Sets the name or version of the client's library.",
+                    "attribute(LIB-NAME libname|LIB-VER libver)"),
+            spec("client|setname", 3, "noscript loading stale @connection", Node(Local::Client(ClientCommand::SetName)))
+                .docs("connection", "2.6.9", "Sets the connection's name.", "connection-name"),
+            spec("client|unblock", -3, "admin noscript loading stale @connection",
+                Node(Local::Client(ClientCommand::Unblock)))
+                .docs("connection", "5.0.0", "Unblocks a blocked connection.",
+                    "client-id:integer [unblock-type(TIMEOUT|ERROR)]"),
+            spec("cluster|backup", 0, "admin", GrpcOnly)
+                .rpcs(&["ClusterService/Backup"]),
+            spec("cluster|members", 0, "admin", GrpcOnly)
+                .rpcs(&["ClusterService/AddLearner", "ClusterService/ChangeVoters", "ClusterService/TransferLeader"]),
+            spec("cluster|status", 0, "", GrpcOnly)
+                .rpcs(&["ClusterService/GetStatus"]),
+            spec("command", -1, "loading stale @connection", Node(Local::Command(Introspection::All)))
+                .docs("server", "2.8.13", "Lists the commands.", ""),
+            spec("command|count", 2, "loading stale @connection", Node(Local::Command(Introspection::Count)))
+                .docs("server", "2.8.13", "Returns the number of commands.", ""),
+            spec("command|docs", -2, "loading stale @connection", Node(Local::Command(Introspection::Docs)))
+                .docs("server", "7.0.0", "Returns the documentation of commands.", "[command-name ...]"),
+            spec("command|getkeys", -3, "loading stale @connection", Node(Local::Command(Introspection::GetKeys)))
+                .docs("server", "2.8.13", "Returns the keys of a request.", "command [arg ...]"),
+            spec("command|help", 2, "loading stale @connection", Help)
+                .docs("server", "5.0.0", "Prints this help.", ""),
+            spec("command|info", -2, "loading stale @connection", Node(Local::Command(Introspection::Info)))
+                .docs("server", "2.8.13", "Returns the arity, flags and key positions of commands.",
+                    "[command-name ...]"),
+            spec("command|list", -2, "loading stale @connection", Node(Local::Command(Introspection::List)))
+                .docs("server", "7.0.0", "Returns the names of commands.",
+                    "[FILTERBY filterby(MODULE module-name|ACLCAT category|PATTERN pattern:pattern)]"),
+            spec("config", -2, "", Container)
+                .docs("server", "2.0.0", "A container for commands on settings.", ""),
+            spec("config|get", -3, "admin noscript loading stale", Node(Local::Config(ConfigCommand::Get)))
+                .docs("server", "2.0.0", "Returns settings.", "parameter ..."),
+            spec("config|help", 2, "loading stale", Help)
+                .docs("server", "5.0.0", "Prints this help.", ""),
+            spec("config|resetstat", 2, "admin noscript loading stale", Node(Local::Config(ConfigCommand::ResetStat)))
+                .docs("server", "2.0.0", "Resets the statistics of INFO.", ""),
+            spec("config|set", -4, "admin noscript loading stale", Node(Local::Config(ConfigCommand::Set)))
+                .docs("server", "2.0.0", "Changes settings of this node.", "data(parameter value) ..."),
+            spec("dbsize", 1, "readonly fast @keyspace", Node(Local::DbSize))
+                .docs("server", "1.0.0", "Returns the number of streams.", ""),
+            spec("echo", 2, "loading stale fast @connection", Node(Local::Echo))
+                .docs("connection", "1.0.0", "Returns the given string.", "message"),
+            spec("expire", -3, "write fast @keyspace", Parse(keys::expire, encode::ok))
+                .keys(FIRST, WRITE)
+                .docs("generic", "1.0.0", "Not supported: streams have retention instead.",
+                    "key seconds:integer [condition(NX|XX|GT|LT)]"),
+            spec("expireat", -3, "write fast @keyspace", Parse(keys::expire, encode::ok))
+                .keys(FIRST, WRITE)
+                .docs("generic", "1.2.0", "Not supported: streams have retention instead.",
+                    "key unix-time-seconds:unix-time [condition(NX|XX|GT|LT)]"),
+            spec("function", -2, "", Container)
+                .docs("scripting", "7.0.0", "A container for commands on functions, which are not supported.", ""),
+            spec("function|flush", -2, "noscript write @scripting", Parse(keys::flush_nothing, encode::ok))
+                .docs("scripting", "7.0.0", "Has no effect: there are no functions.", "[flush-type(ASYNC|SYNC)]"),
+            spec("function|help", 2, "loading stale @scripting", Help)
+                .docs("scripting", "7.0.0", "Prints this help.", ""),
+            spec("hello", -1, "noscript loading stale fast no_auth allow_busy @connection", Node(Local::Hello))
+                .docs("connection", "6.0.0", "Selects the protocol version, and optionally authenticates.",
+                    "[arguments(protover:integer [AUTH auth(username password)] [SETNAME clientname])]"),
+            spec("info", -1, "loading stale @dangerous", Node(Local::Info))
+                .docs("server", "1.0.0", "Returns information about the node.", "[section ...]"),
+            spec("keys", 2, "readonly @keyspace @dangerous", Node(Local::Keys))
+                .docs("generic", "1.0.0", "Returns the names of the streams that match a pattern.", "pattern:pattern"),
+            spec("object", -2, "", Container)
+                .docs("generic", "2.2.3", "A container for commands that inspect a key.", ""),
+            spec("object|help", 2, "loading stale @keyspace", Help)
+                .docs("generic", "6.2.0", "Prints this help.", ""),
+            spec("persist", 2, "write fast @keyspace", Parse(keys::expire, encode::ok))
+                .keys(FIRST, WRITE)
+                .docs("generic", "2.2.0", "Not supported: streams have retention instead.", "key"),
+            spec("pexpire", -3, "write fast @keyspace", Parse(keys::expire, encode::ok))
+                .keys(FIRST, WRITE)
+                .docs("generic", "2.6.0", "Not supported: streams have retention instead.",
+                    "key milliseconds:integer [condition(NX|XX|GT|LT)]"),
+            spec("pexpireat", -3, "write fast @keyspace", Parse(keys::expire, encode::ok))
+                .keys(FIRST, WRITE)
+                .docs("generic", "2.6.0", "Not supported: streams have retention instead.",
+                    "key unix-time-milliseconds:unix-time [condition(NX|XX|GT|LT)]"),
+            spec("ping", -1, "fast @connection", Node(Local::Ping))
+                .docs("connection", "1.0.0", "Returns PONG, or the given string.", "[message]"),
+            spec("quit", -1, "noscript loading stale fast no_auth allow_busy @connection", Node(Local::Quit))
+                .docs("connection", "1.0.0", "Closes the connection.", ""),
+            spec("rename", 3, "write @keyspace", Parse(keys::rename, encode::ok))
+                .keys(FIRST_TWO, READ_WRITE)
+                .docs("generic", "1.0.0", "Not supported: a stream keeps its name.", "key newkey:key"),
+            spec("renamenx", 3, "write fast @keyspace", Parse(keys::rename, encode::ok))
+                .keys(FIRST_TWO, READ_WRITE)
+                .docs("generic", "1.0.0", "Not supported: a stream keeps its name.", "key newkey:key"),
+            spec("reset", 1, "noscript loading stale fast no_auth allow_busy @connection", Node(Local::Reset))
+                .docs("connection", "6.2.0", "Resets the connection.", ""),
+            spec("scan", -2, "readonly @keyspace", Node(Local::Scan))
+                .rpcs(&["StreamService/ListStreams"])
+                .docs("generic", "2.8.0", "Iterates over the names of streams.",
+                    "cursor:integer [MATCH pattern:pattern] [COUNT count:integer] [TYPE type]"),
+            spec("script", -2, "", Container)
+                .docs("scripting", "2.6.0", "A container for commands on scripts, which are not supported.", ""),
+            spec("script|flush", -2, "noscript @scripting", Parse(keys::flush_nothing, encode::ok))
+                .docs("scripting", "2.6.0", "Has no effect: there are no scripts.", "[flush-type(ASYNC|SYNC)]"),
+            spec("script|help", 2, "loading stale @scripting", Help)
+                .docs("scripting", "5.0.0", "Prints this help.", ""),
+            spec("select", 2, "loading stale fast @connection", Node(Local::Select))
+                .docs("connection", "1.0.0", "Selects database 0, which is the only one.", "index:integer"),
+            spec("slowlog", -2, "", Container)
+                .docs("server", "2.2.12", "A container for commands on the slow log.", ""),
+            spec("slowlog|get", -2, "admin loading stale", Node(Local::SlowLog(SlowLogCommand::Get)))
+                .docs("server", "2.2.12", "Returns the newest entries of the slow log.", "[count:integer]"),
+            spec("slowlog|help", 2, "loading stale", Help)
+                .docs("server", "6.2.0", "Prints this help.", ""),
+            spec("slowlog|len", 2, "admin loading stale", Node(Local::SlowLog(SlowLogCommand::Len)))
+                .docs("server", "2.2.12", "Returns the number of entries in the slow log.", ""),
+            spec("slowlog|reset", 2, "admin loading stale", Node(Local::SlowLog(SlowLogCommand::Reset)))
+                .docs("server", "2.2.12", "Empties the slow log.", ""),
+            spec("time", 1, "loading stale fast", Node(Local::Time))
+                .docs("server", "2.6.0", "Returns the time of the node.", ""),
+            spec("wait", 3, "blocking @connection", Node(Local::Wait))
+                .docs("generic", "3.0.0", "Waits until followers have stored the writes of the connection.",
+                    "numreplicas:integer timeout:integer"),
+            spec("waitaof", 4, "blocking @connection", Node(Local::WaitAof))
+                .docs("generic", "7.2.0", "Waits until the leader and followers have stored the writes of the connection.",
+                    "numlocal:integer numreplicas:integer timeout:integer"),
+            spec("xgroup", -2, "", Container)
+                .docs("stream", "5.0.0", "A container for commands on consumer groups.", ""),
+            spec("xgroup|help", 2, "loading stale @stream", Help)
+                .docs("stream", "5.0.0", "Prints this help.", ""),
+            spec("xinfo", -2, "", Container)
+                .docs("stream", "5.0.0", "A container for commands that describe streams.", ""),
+            spec("xinfo|help", 2, "loading stale @stream", Help)
+                .docs("stream", "5.0.0", "Prints this help.", ""),
+        ]
+    }};
 }
 
-// The numbers are part of logs and snapshots and must never change.
-commands! {
-    /// Append an entry (XADD).
-    0 append Append => 0 Appended;
-    /// Delete entries by id (XDEL).
-    1 delete_entries DeleteEntries => 1 EntriesDeleted;
-    /// Delete old entries (XTRIM).
-    2 trim Trim => 2 Trimmed;
-    /// Delete a stream (DEL).
-    3 delete_stream DeleteStream => 3 StreamDeleted;
-    /// Create a group (XGROUP CREATE).
-    4 create_group CreateGroup => 4 GroupCreated;
-    /// Set the position of a group (XGROUP SETID).
-    5 set_group_position SetGroupPosition => 5 GroupPositionSet;
-    /// Delete a group (XGROUP DESTROY).
-    6 delete_group DeleteGroup => 6 GroupDeleted;
-    /// Create a consumer (XGROUP CREATECONSUMER).
-    7 create_consumer CreateConsumer => 7 ConsumerCreated;
-    /// Delete a consumer (XGROUP DELCONSUMER).
-    8 delete_consumer DeleteConsumer => 8 ConsumerDeleted;
-    /// Deliver entries to a consumer (XREADGROUP).
-    9 read_group ReadGroup => 9 Delivered;
-    /// Acknowledge entries (XACK).
-    10 ack Ack => 10 Acked;
-    /// Transfer pending entries to a consumer (XCLAIM).
-    11 claim Claim => 11 Claimed;
-    /// Transfer idle pending entries to a consumer (XAUTOCLAIM).
-    12 auto_claim AutoClaim => 12 AutoClaimed;
-    /// Open a session.
-    13 open_session OpenSession => 13 SessionOpened;
-    /// Close a session.
-    14 close_session CloseSession => 14 SessionClosed;
-    /// Set the cluster's id.
-    15 create_cluster CreateCluster => 15 ClusterCreated;
-    /// Record the addresses of a node.
-    16 register_node RegisterNode => 16 NodeRegistered;
-    /// Set a stream's last id and counters (XSETID).
-    17 set_last_id SetLastId => 17 LastIdSet;
-    /// Change a stream's settings (XCFGSET).
-    18 configure_stream ConfigureStream => 18 StreamConfigured;
-    /// Record that an entry was appended with an idempotency key (XIDMPRECORD).
-    19 record_idempotency RecordIdempotency => 19 IdempotencyRecorded;
-    /// Acknowledge entries and delete them (XACKDEL).
-    20 ack_and_delete AckAndDelete => 20 AckedAndDeleted;
-    /// Release pending entries (XNACK).
-    21 nack Nack => 21 Nacked;
-    /// Delete all streams (FLUSHALL).
-    22 delete_all DeleteAll => 22 AllDeleted;
-    /// Trim streams by their retention, and remove expired idempotency keys.
-    23 enforce_retention EnforceRetention => 23 RetentionEnforced;
-    /// Apply several operations atomically (MULTI, EXEC, WATCH).
-    24 batch Batch => 24 Batched;
-    /// Answer a query at this position in the log. Only useful in a batch: see [`State::plan_query`] for others.
-    25 query Query => 25 Answer;
-    /// Create, replace and delete users (ACL SETUSER, ACL DELUSER).
-    26 change_users ChangeUsers => 26 UsersChanged;
-    /// Apply independent requests, each with its own limits.
-    27 pipeline Pipeline => 27 Pipelined;
-}
-
-/// How much a command can enlarge the state, besides the record of its outcome.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub enum Growth {
-    #[default]
-    None,
-    /// By some bytes of existing objects: owners of entries, consumers, settings. Consumers need these commands to
-    /// process their entries, so they are refused only when a disk is full.
-    Bounded,
-    /// By new entries, groups or keys. Refused while disks are nearly full.
-    Unbounded,
-}
-
-impl Command {
-    /// Checks and applies the command, and collects the payloads of its reply.
-    pub(crate) fn run(&self, context: &mut Context<'_>) -> Result<Outcome, BlockError> {
-        if let Err(refusal) = self.check() {
-            return Ok(Err(refusal));
-        }
-        let reply = match self.apply(context) {
-            Ok(reply) => reply,
-            Err(Stop::Refused(refusal)) => return Ok(Err(refusal)),
-            Err(Stop::Failed(error)) => return Err(error),
-        };
-        // The payloads of a batch were collected after each operation, since the next one could delete the entries.
-        if let Some(payloads) = &mut context.payloads
-            && !matches!(self, Command::Batch(_) | Command::Pipeline(_))
-        {
-            self.collect_payloads(&reply, context.state, context.blocks, payloads)?;
-        }
-        Ok(Ok(reply))
-    }
-
-    /// Adds the current payloads of the ids in a reply, in the same order.
-    pub(crate) fn collect_payloads(
-        &self,
-        reply: &Reply,
-        state: &State,
-        blocks: &dyn Blocks,
-        payloads: &mut Vec<Option<Entry>>,
-    ) -> Result<(), BlockError> {
-        for (stream, ids) in self.delivered(reply) {
-            // The stream may have been deleted if the reply is a recorded one.
-            let mut cursor = state.keyspace.stream(stream).map(|stream| stream.entries.cursor(blocks));
-            for id in ids {
-                payloads.push(match &mut cursor {
-                    Some(cursor) => cursor.get(*id)?.map(|entry| entry.to_entry()),
-                    None => None,
-                });
-            }
-        }
-        Ok(())
-    }
-
-    /// Adds an outcome to the digest's summary. A refusal is represented by its number only, since its text can change.
-    pub(crate) fn summarize_outcome(&self, outcome: &Outcome, summary: &mut Summary) {
-        match outcome {
-            Ok(reply) => {
-                summary.number(0);
-                self.summarize(reply, summary);
-            }
-            Err(refusal) => summary.number(1 + u64::from(refusal.number())),
-        }
-    }
-
-    pub fn growth(&self) -> Growth {
-        match self {
-            Command::Append(_) | Command::CreateGroup(_) | Command::RecordIdempotency(_) => Growth::Unbounded,
-            Command::ConfigureStream(configure) if configure.create_stream => Growth::Unbounded,
-            Command::ConfigureStream(_) | Command::CreateConsumer(_) | Command::ReadGroup(_) | Command::Claim(_) => {
-                Growth::Bounded
-            }
-            // Clients may need a session to delete or acknowledge. There are few sessions, and they expire.
-            Command::OpenSession(_) => Growth::None,
-            Command::DeleteEntries(_)
-            | Command::Trim(_)
-            | Command::DeleteStream(_)
-            | Command::SetGroupPosition(_)
-            | Command::DeleteGroup(_)
-            | Command::DeleteConsumer(_)
-            | Command::Ack(_)
-            | Command::AutoClaim(_)
-            | Command::CloseSession(_)
-            | Command::CreateCluster(_)
-            | Command::RegisterNode(_)
-            | Command::SetLastId(_)
-            | Command::AckAndDelete(_)
-            | Command::Nack(_)
-            | Command::DeleteAll(_)
-            | Command::EnforceRetention(_)
-            | Command::ChangeUsers(_)
-            | Command::Query(_) => Growth::None,
-            Command::Batch(_) | Command::Pipeline(_) => {
-                self.operations().map(Command::growth).max().unwrap_or_default()
-            }
-        }
-    }
-
-    /// The operations of a batch or of all requests of a pipeline. For other commands, the command itself.
-    pub fn operations(&self) -> impl Iterator<Item = &Command> {
-        let requests = match self {
-            Command::Pipeline(pipeline) => &pipeline.requests[..],
-            command => std::slice::from_ref(command),
-        };
-        requests.iter().flat_map(|request| match request {
-            Command::Batch(batch) => &batch.operations[..],
-            request => std::slice::from_ref(request),
-        })
-    }
-
-    /// Approximate size in the log in bytes: entries and ids, without names.
-    pub fn byte_len(&self) -> usize {
-        match self {
-            Command::Append(append) => append.fields.byte_len(),
-            Command::Batch(_) | Command::Pipeline(_) => self.operations().map(Command::byte_len_in_batch).sum(),
-            _ => usize::try_from(self.ids()).unwrap_or(usize::MAX).saturating_mul(size_of::<EntryId>()),
-        }
-    }
-
-    /// What the command adds to the [`byte_len`](Self::byte_len) of a batch.
-    pub fn byte_len_in_batch(&self) -> usize {
-        32 + self.byte_len()
-    }
-
-    /// Splits a command with more than [`IDS_MAX`] ids into several, in the order of the ids.
-    pub fn split(mut self) -> Vec<Command> {
-        let ids = match self.ids_mut() {
-            Some(ids) if IDS_MAX < ids.len() => std::mem::take(ids),
-            _ => return vec![self],
-        };
-        let part = |ids: &[EntryId]| {
-            let mut part = self.clone();
-            if let Some(part_ids) = part.ids_mut() {
-                part_ids.extend_from_slice(ids);
-            }
-            part
-        };
-        ids.chunks(IDS_MAX).map(part).collect()
-    }
-
-    /// Whether a user needs a permission for it. Nodes propose the other commands themselves, and a session alone changes
-    /// nothing.
-    pub fn needs_permission(&self) -> bool {
-        !matches!(
-            self,
-            Command::OpenSession(_)
-                | Command::CloseSession(_)
-                | Command::CreateCluster(_)
-                | Command::RegisterNode(_)
-                | Command::EnforceRetention(_)
-        )
-    }
-
-    /// Whether only versions with pipelines can decode the command.
-    pub fn needs_pipelines(&self) -> bool {
-        let is_length = |operation: &Command| matches!(operation, Command::Query(Query::Length(_)));
-        matches!(self, Command::Pipeline(_)) || self.operations().any(is_length)
-    }
-
-    /// Whether the command has fields that the first release ignores.
-    pub fn is_newer_than_first_release(&self) -> bool {
-        match self {
-            Command::Nack(nack) => nack.skip_released.is_some(),
-            Command::OpenSession(open) => open.owner.is_some(),
-            Command::Batch(batch) => batch.operations.iter().any(Command::is_newer_than_first_release),
-            command => command.has_node_settings(),
-        }
-    }
-
-    /// Removes the fields that the first release ignores, so that replicas of all versions apply the command in the
-    /// same way.
-    pub fn for_first_release(self) -> Command {
-        match self {
-            Command::Nack(nack) => Nack { skip_released: None, ..nack }.into(),
-            Command::OpenSession(_) => OpenSession::default().into(),
-            Command::Batch(batch) => {
-                let operations = batch.operations.into_iter().map(Command::for_first_release).collect();
-                Batch { operations, ..batch }.into()
-            }
-            command => command.without_node_settings(),
-        }
-    }
-
-    /// Whether the command has settings of the node that received it: defaults of a new stream, or a node size.
-    pub fn has_node_settings(&self) -> bool {
-        match self {
-            Command::Append(append) => {
-                append.defaults.is_some() || append.trim.is_some_and(|policy| policy.node_size.is_some())
-            }
-            Command::CreateGroup(create) => create.defaults.is_some(),
-            Command::Trim(trim) => trim.policy.node_size.is_some(),
-            Command::Batch(batch) => batch.operations.iter().any(Command::has_node_settings),
-            _ => false,
-        }
-    }
-
-    /// Removes those settings, which replicas of earlier versions would ignore.
-    pub fn without_node_settings(mut self) -> Command {
-        match &mut self {
-            Command::Append(append) => {
-                append.defaults = None;
-                append.trim.iter_mut().for_each(|policy| policy.node_size = None);
-            }
-            Command::CreateGroup(create) => create.defaults = None,
-            Command::Trim(trim) => trim.policy.node_size = None,
-            Command::Batch(batch) => {
-                batch.operations = batch.operations.drain(..).map(Command::without_node_settings).collect();
-            }
-            _ => {}
-        }
-        self
-    }
-}
+pub(crate) use command_table;

@@ -60,6 +60,14 @@ pub struct Nacked {
 impl Apply for Nack {
     type Reply = Nacked;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        size_of_val(self.ids.as_slice())
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         check_ids(&self.ids, 1)?;
         Refusal::check_limit("delivery_count", self.delivery_count.unwrap_or(0), DELIVERY_COUNT_MAX)

@@ -1,6 +1,7 @@
 use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
+use crate::types::names::StreamName;
 
 /// Opens a session, in which requests are safe to retry. Also closes sessions that have expired.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
@@ -19,6 +20,14 @@ pub struct SessionOpened {
 
 impl Apply for OpenSession {
     type Reply = SessionOpened;
+
+    fn keys(&self) -> Vec<&StreamName> {
+        Vec::new()
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<SessionOpened, Stop> {
         context.state.sessions.open(context.index, context.now_ms, self.owner.clone());

@@ -38,11 +38,19 @@ pub struct Pipelined {
 impl Apply for Pipeline {
     type Reply = Pipelined;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        Vec::new()
+    }
+
+    fn byte_len(&self) -> usize {
+        self.requests.iter().flat_map(Command::operations).map(Command::byte_len_in_batch).sum()
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         if self.requests.is_empty() {
             return Err(Refusal::invalid("requests", "at least one request is needed"));
         }
-        let is_allowed = |request: &Command| matches!(request, Command::Batch(_)) || batch::may_stand_in_batch(request);
+        let is_allowed = |request: &Command| matches!(request, Command::Batch(_)) || request.is_operation();
         if let Some(request) = self.requests.iter().find(|request| !is_allowed(request)) {
             return Err(Refusal::invalid("requests", format!("{} cannot stand in a pipeline", request.name())));
         }

@@ -6,7 +6,9 @@
 use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
+use super::command_table;
 use crate::encoding::block::{BlockError, Blocks, EntryRef};
+use crate::levels;
 use crate::limits::{COUNT_MAX, READ_STREAMS_MAX};
 use crate::queries::{
     ConsumerInfo, EntryPlan, GroupInfo, PendingPage, PendingQuery, PendingSummary, RangeQuery, ReadQuery,
@@ -19,68 +21,35 @@ use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub enum Query {
-    /// The entries between two ids (XRANGE, XREVRANGE). Answered with [`Answer::Entries`].
-    #[n(0)]
-    Range(#[n(0)] RangeQuery),
-    /// The entries after given ids (XREAD); does not wait. Answered with [`Answer::Read`].
-    #[n(1)]
-    Read(#[n(0)] ReadStreams),
-    /// A stream (XINFO STREAM). Answered with [`Answer::Stream`].
-    #[n(2)]
-    Stream(#[n(0)] StreamName),
-    /// A stream with its groups, consumers and pending entries (XINFO STREAM FULL). Answered with [`Answer::Details`].
-    #[n(3)]
-    Details {
-        #[n(0)]
-        stream: StreamName,
-        /// Maximum number of entries, and of pending entries per group and per consumer.
-        #[n(1)]
-        count: u32,
-    },
-    /// Number of a group's pending entries (XPENDING). Answered with [`Answer::PendingSummary`].
-    #[n(4)]
-    PendingSummary {
-        #[n(0)]
-        stream: StreamName,
-        #[n(1)]
-        group: GroupName,
-    },
-    /// A range of a group's pending entries (XPENDING with a range). Answered with [`Answer::Pending`].
-    #[n(5)]
-    Pending(#[n(0)] PendingQuery),
-    /// A stream's groups (XINFO GROUPS). Answered with [`Answer::Groups`].
-    #[n(6)]
-    Groups {
-        #[n(0)]
-        stream: StreamName,
-        /// Only groups with greater names. `None`: from the first.
-        #[n(1)]
-        after: Option<GroupName>,
-        /// Maximum number of groups.
-        #[n(2)]
-        count: u32,
-    },
-    /// A group's consumers (XINFO CONSUMERS). Answered with [`Answer::Consumers`].
-    #[n(7)]
-    Consumers {
-        #[n(0)]
-        stream: StreamName,
-        #[n(1)]
-        group: GroupName,
-        /// Only consumers with greater names. `None`: from the first.
-        #[n(2)]
-        after: Option<ConsumerName>,
-        /// Maximum number of consumers.
-        #[n(3)]
-        count: u32,
-    },
-    /// The number of entries of a stream (XLEN, EXISTS); reads no entry. Answered with [`Answer::Length`], or with
-    /// [`Answer::Stream`] if a node has replaced it by [`Query::Stream`] for members of earlier versions.
-    #[n(8)]
-    Length(#[n(0)] StreamName),
+macro_rules! queries {
+    (
+        commands $commands:tt
+        queries {$($(#[$doc:meta])* $number:literal $label:literal $name:ident $body:tt, $permission:literal, $level:ident $redis:tt)*}
+        others $others:tt
+    ) => {
+        #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+        pub enum Query {
+            $($(#[$doc])* #[n($number)] $name $body,)*
+        }
+
+        impl Query {
+            /// The names of all queries in metrics. Two queries can have the same name.
+            pub const NAMES: &[&str] = &[$($label,)*];
+
+            /// The query's name in metrics, in snake case.
+            pub fn name(&self) -> &'static str {
+                match self { $(Query::$name { .. } => $label,)* }
+            }
+
+            /// The feature level that a node needs to decode the query.
+            pub fn feature_level(&self) -> u32 {
+                match self { $(Query::$name { .. } => levels::$level,)* }
+            }
+        }
+    };
 }
+
+command_table!(queries);
 
 /// The entries of several streams after given ids (XREAD).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -196,6 +165,24 @@ pub struct Found {
 
 impl Apply for Query {
     type Reply = Answer;
+
+    fn keys(&self) -> Vec<&StreamName> {
+        match self {
+            Query::Read(read) => read.streams.iter().map(|read| &read.stream).collect(),
+            Query::Range(RangeQuery { stream, .. })
+            | Query::Stream(stream)
+            | Query::Details { stream, .. }
+            | Query::PendingSummary { stream, .. }
+            | Query::Pending(PendingQuery { stream, .. })
+            | Query::Groups { stream, .. }
+            | Query::Consumers { stream, .. }
+            | Query::Length(stream) => vec![stream],
+        }
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
 
     fn check(&self) -> Result<(), Refusal> {
         if let Query::Read(ReadStreams { streams, count, total_max, .. }) = self {

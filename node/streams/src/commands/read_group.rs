@@ -107,6 +107,14 @@ pub enum GroupReadFrom {
 impl Apply for ReadGroup {
     type Reply = Delivered;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        self.streams.iter().map(|read| &read.stream).collect()
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         if self.streams.is_empty() {
             return Err(Refusal::invalid("streams", "at least one stream is needed"));

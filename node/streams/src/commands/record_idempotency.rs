@@ -31,6 +31,14 @@ pub struct IdempotencyRecorded {
 impl Apply for RecordIdempotency {
     type Reply = IdempotencyRecorded;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
     fn apply(&self, context: &mut Context<'_>) -> Result<IdempotencyRecorded, Stop> {
         let RecordIdempotency { stream: name, producer, key, id } = self;
         let mut stream = context.state.keyspace.find_stream_mut(name)?;

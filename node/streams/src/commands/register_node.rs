@@ -3,6 +3,7 @@ use minicbor::{Decode, Encode};
 use super::apply::{Apply, Context, Stop};
 use crate::cluster::nodes::NodeRecord;
 use crate::limits::ADDRESS_BYTES_MAX;
+use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
 
 /// Records the addresses of a node, and binds its id to its data directory.
@@ -27,6 +28,14 @@ pub struct NodeRegistered {}
 
 impl Apply for RegisterNode {
     type Reply = NodeRegistered;
+
+    fn keys(&self) -> Vec<&StreamName> {
+        Vec::new()
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
 
     fn check(&self) -> Result<(), Refusal> {
         Refusal::check_limit("peer_address", self.peer_address.len() as u64, ADDRESS_BYTES_MAX as u64)?;

@@ -26,6 +26,14 @@ pub struct GroupPositionSet {}
 impl Apply for SetGroupPosition {
     type Reply = GroupPositionSet;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupPositionSet, Stop> {
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (entries, group) =

@@ -30,6 +30,14 @@ pub struct LastIdSet {}
 impl Apply for SetLastId {
     type Reply = LastIdSet;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         Refusal::check_limit("entries_added", self.entries_added.unwrap_or(0), ENTRIES_ADDED_MAX)
     }

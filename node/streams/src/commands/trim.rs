@@ -26,6 +26,14 @@ pub struct Trimmed {
 impl Apply for Trim {
     type Reply = Trimmed;
 
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
     fn check(&self) -> Result<(), Refusal> {
         self.policy.check("policy")
     }

@@ -1,22 +1,23 @@
 //! XDEL, XDELEX, XACK, XACKDEL. Redis checks their ids only if the stream, or the group, exists.
 
 use bytes::Bytes;
-use millstream_streams::{
-    Ack, AckAndDelete, Command, DeleteEntries, EntryId, GroupName, Outcome, References, Refusal, Removal,
-    Reply as Done, StreamName,
-};
 
 use super::append::references;
-use crate::resp::commands::arguments::{Arguments, ErrorReply, Parsed, strict_id};
-use crate::resp::commands::call::{Call, Encoder};
-use crate::resp::commands::encode::{self, Payloads};
-use crate::resp::protocol::reply::Reply;
+use crate::commands::{Ack, AckAndDelete, Command, DeleteEntries, Outcome, Reply};
+use crate::redis::arguments::{Arguments, ErrorReply, Parsed, strict_id};
+use crate::redis::call::{Call, Encoder};
+use crate::redis::encode::{self, Payloads};
+use crate::redis::resp::Resp;
+use crate::stream::references::{References, Removal};
+use crate::types::entry_id::EntryId;
+use crate::types::names::{GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 pub(crate) fn xdel(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let stream = arguments.stream()?;
     Ok(match arguments.strict_ids() {
         Ok(ids) => Call::command(DeleteEntries { stream, ids, references: References::Keep }, encode),
-        Err(error) => if_exists(stream, None, Reply::Integer(0), error),
+        Err(error) => if_exists(stream, None, Resp::Integer(0), error),
     })
 }
 
@@ -24,7 +25,7 @@ pub(crate) fn xack(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
     let (stream, group) = (arguments.stream()?, arguments.group()?);
     Ok(match arguments.strict_ids() {
         Ok(ids) => Call::command(Ack { stream, group, ids }, encode),
-        Err(error) => if_exists(stream, Some(group), Reply::Integer(0), error),
+        Err(error) => if_exists(stream, Some(group), Resp::Integer(0), error),
     })
 }
 
@@ -49,7 +50,7 @@ pub(crate) fn xackdel(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<
 /// `[KEEPREF | DELREF | ACKED] IDS numids id ...`, in either order.
 fn block<'r>(arguments: &mut Arguments<'r>) -> Parsed<(References, &'r [Bytes])> {
     let (mut kept, mut ids) = (None, None);
-    while 0 < arguments.len() {
+    while !arguments.is_empty() {
         if kept.is_none()
             && let Some(references) = references(arguments)
         {
@@ -81,19 +82,19 @@ fn parse(ids: &[Bytes]) -> Parsed<Vec<EntryId>> {
     ids.iter().map(|id| strict_id(id, 0)).collect()
 }
 
-fn none_of(ids: usize) -> Reply {
-    Reply::Array(vec![Reply::Integer(-1); ids])
+fn none_of(ids: usize) -> Resp {
+    Resp::Array(vec![Resp::Integer(-1); ids])
 }
 
-fn if_exists(stream: StreamName, group: Option<GroupName>, missing: Reply, ErrorReply(text): ErrorReply) -> Call {
-    Call::presence(stream, group, missing, Reply::Error(text))
+fn if_exists(stream: StreamName, group: Option<GroupName>, missing: Resp, ErrorReply(text): ErrorReply) -> Call {
+    Call::presence(stream, group, missing, Resp::Error(text))
 }
 
 /// The reply to XDELEX and XACKDEL: a number for each id.
-pub(crate) fn removals_reply(command: &Command, outcome: &Outcome, _: &mut Payloads) -> Reply {
+pub(crate) fn removals_reply(command: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
     let results = match outcome {
-        Ok(Done::EntriesDeleted(deleted)) => &deleted.results,
-        Ok(Done::AckedAndDeleted(done)) => &done.results,
+        Ok(Reply::EntriesDeleted(deleted)) => &deleted.results,
+        Ok(Reply::AckedAndDeleted(done)) => &done.results,
         Ok(_) => return encode::mismatched(),
         Err(Refusal::StreamNotFound { .. } | Refusal::GroupNotFound { .. }) => {
             return none_of(match command {
@@ -105,9 +106,9 @@ pub(crate) fn removals_reply(command: &Command, outcome: &Outcome, _: &mut Paylo
         Err(refusal) => return encode::refused(refusal),
     };
     let result = |removal: &Removal| match removal {
-        Removal::Deleted => Reply::Integer(1),
-        Removal::NotFound => Reply::Integer(-1),
-        Removal::Referenced => Reply::Integer(2),
+        Removal::Deleted => Resp::Integer(1),
+        Removal::NotFound => Resp::Integer(-1),
+        Removal::Referenced => Resp::Integer(2),
     };
-    Reply::Array(results.iter().map(result).collect())
+    Resp::Array(results.iter().map(result).collect())
 }

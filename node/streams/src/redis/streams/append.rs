@@ -1,14 +1,16 @@
 //! XADD, XTRIM, XSETID, XCFGSET, XIDMPRECORD.
 
-use millstream_streams::{
-    Append, Command, ConfigureStream, EntryId, Fields, FieldsError, Idempotency, IdempotencyKey, NewId, Outcome,
-    ProducerId, RecordIdempotency, References, Refusal, Reply as Done, SetLastId, Trim, TrimPolicy, TrimThreshold,
-};
-
-use crate::resp::commands::arguments::{Arguments, ErrorReply, Parsed, stream, strict_id};
-use crate::resp::commands::call::{Call, Encoder};
-use crate::resp::commands::encode::{self, Payloads};
-use crate::resp::protocol::reply::Reply;
+use crate::commands::{Append, Command, ConfigureStream, NewId, Outcome, RecordIdempotency, Reply, SetLastId, Trim};
+use crate::redis::arguments::{Arguments, ErrorReply, Parsed, stream, strict_id};
+use crate::redis::call::{Call, Encoder};
+use crate::redis::encode::{self, Payloads};
+use crate::redis::resp::Resp;
+use crate::stream::idempotency::{Idempotency, IdempotencyKey, ProducerId};
+use crate::stream::references::References;
+use crate::stream::trim::{TrimPolicy, TrimThreshold};
+use crate::types::entry::{Fields, FieldsError};
+use crate::types::entry_id::EntryId;
+use crate::types::refusal::Refusal;
 
 /// The options of both XADD and XTRIM.
 #[derive(Default)]
@@ -131,11 +133,11 @@ pub(crate) fn xadd(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
 }
 
 /// The id of the new entry; null if there is no such stream and NOMKSTREAM forbids to create it.
-pub(crate) fn xadd_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Reply {
+pub(crate) fn xadd_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
     match outcome {
-        Ok(Done::Appended(appended)) => encode::id(appended.id),
+        Ok(Reply::Appended(appended)) => encode::id(appended.id),
         Ok(_) => encode::mismatched(),
-        Err(Refusal::StreamNotFound { .. }) => Reply::Null,
+        Err(Refusal::StreamNotFound { .. }) => Resp::Null,
         Err(refusal) => encode::refused(refusal),
     }
 }
@@ -177,7 +179,7 @@ fn idempotent(arguments: &mut Arguments<'_>, again: bool, with_key: bool) -> Par
 pub(crate) fn xtrim(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let name = arguments.next()?;
     let mut trimming = Trimming::default();
-    while 0 < arguments.len() {
+    while !arguments.is_empty() {
         if !trimming.take(arguments)? && !trimming.take_references(arguments) {
             return Err(ErrorReply::syntax());
         }
@@ -190,7 +192,7 @@ pub(crate) fn xsetid(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
     let name = arguments.next()?;
     let last_id = arguments.strict_id()?;
     let (mut entries_added, mut max_deleted_id) = (None, None);
-    while 0 < arguments.len() {
+    while !arguments.is_empty() {
         if arguments.take_option("ENTRIESADDED", 1) {
             let count = arguments.integer()?;
             let count = u64::try_from(count).map_err(|_| ErrorReply::err("entries_added must be positive"))?;
@@ -222,14 +224,14 @@ pub(crate) fn xcfgset(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<
         }
         // Redis looks up the key before it checks the arguments.
         Err(ErrorReply(text)) => {
-            Ok(Call::presence(stream, None, Reply::Error("ERR no such key".into()), Reply::Error(text)))
+            Ok(Call::presence(stream, None, Resp::Error("ERR no such key".into()), Resp::Error(text)))
         }
     }
 }
 
 fn settings(arguments: &mut Arguments<'_>) -> Parsed<(Option<u32>, Option<u32>)> {
     let (mut duration_s, mut keys_max) = (None, None);
-    while 0 < arguments.len() {
+    while !arguments.is_empty() {
         if arguments.take_option("IDMP-DURATION", 1) {
             set(&mut duration_s, arguments, "IDMP-DURATION", (1, 86_400), "seconds")?;
         } else if arguments.take_option("IDMP-MAXSIZE", 1) {

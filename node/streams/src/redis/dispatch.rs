@@ -4,55 +4,25 @@ use bytes::Bytes;
 
 use super::arguments::{Arguments, ErrorReply, Parsed};
 use super::call::Call;
-use super::syntax;
-use super::table::{self, CommandSpec};
-use crate::resp::protocol::reply::Reply;
+use super::resp::Resp;
+use super::spec::{CommandSpec, Execution};
+use super::{syntax, table};
 
 /// Bytes of a command's name, and of its arguments, that the error for an unknown command repeats.
 const SHOWN_BYTES: usize = 128;
 
-/// A command and its subcommand.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Found {
-    pub(crate) command: &'static CommandSpec,
-    pub(crate) subcommand: Option<&'static CommandSpec>,
-}
-
-impl Found {
-    /// The row of the subcommand, or of the command if it has none.
-    pub(crate) fn row(&self) -> &'static CommandSpec {
-        self.subcommand.unwrap_or(self.command)
-    }
-
-    /// As COMMAND names it: `xgroup|create`.
-    pub(crate) fn name(&self) -> String {
-        match self.subcommand {
-            Some(subcommand) => format!("{}|{}", self.command.name, subcommand.name),
-            None => self.command.name.to_owned(),
-        }
-    }
-}
-
 /// Finds the command of a request. Checks its name, its subcommand and the number of its arguments, in this order as Redis
 /// does.
-pub(crate) fn find(request: &[Bytes]) -> Parsed<Found> {
+pub fn find(request: &[Bytes]) -> Parsed<&'static CommandSpec> {
     let name = request.first().map(|name| &**name).unwrap_or_default();
-    let command = table::find(name).ok_or_else(|| unknown(request))?;
-    let subcommand = match (command.subcommands, request.get(1)) {
-        ([], _) | (_, None) => None,
-        (_, Some(subcommand)) => Some(command.subcommand(subcommand).ok_or_else(|| {
-            let container = command.name.to_uppercase();
-            ErrorReply::err(format!(
-                "unknown subcommand '{}'. Try {container} HELP.",
-                shortened(subcommand, SHOWN_BYTES)
-            ))
-        })?),
-    };
-    let found = Found { command, subcommand };
-    match found.row().takes(request.len()) {
-        true => Ok(found),
-        false => Err(ErrorReply::arity(&found.name())),
+    let mut spec = table::find(name, None).ok_or_else(|| unknown(request))?;
+    if let Some(subcommand) = request.get(1).filter(|_| spec.has_subcommands()) {
+        spec = table::find(name, Some(subcommand)).ok_or_else(|| {
+            let (subcommand, container) = (shortened(subcommand, SHOWN_BYTES), spec.name.to_uppercase());
+            ErrorReply::err(format!("unknown subcommand '{subcommand}'. Try {container} HELP."))
+        })?;
     }
+    if spec.takes(request.len()) { Ok(spec) } else { Err(ErrorReply::arity(spec.name)) }
 }
 
 fn unknown(request: &[Bytes]) -> ErrorReply {
@@ -67,40 +37,54 @@ fn unknown(request: &[Bytes]) -> ErrorReply {
     ErrorReply::err(format!("unknown command '{}'{with}{shown}", shortened(name, SHOWN_BYTES)))
 }
 
-/// At most so many bytes, without line ends, which would end the reply.
+/// Truncates the text to `bytes` bytes, and replaces line ends, which would end the reply.
 fn shortened(text: &[u8], bytes: usize) -> String {
     String::from_utf8_lossy(text.get(..bytes).unwrap_or(text)).replace(['\r', '\n'], " ")
 }
 
-/// Parses the arguments of a command.
-pub(crate) fn parse(found: Found, request: &[Bytes]) -> Parsed<Call> {
-    let Found { command, subcommand } = found;
-    if subcommand.is_some_and(|subcommand| subcommand.name == "help") {
-        return Ok(Call::Reply(help(command)));
-    }
-    let Some(parse) = found.row().parse else { return Ok(Call::Local) };
-    let mut arguments = match (subcommand, request) {
+/// The arguments after the name of the command and of its subcommand.
+pub fn arguments<'r>(spec: &CommandSpec, request: &'r [Bytes]) -> Arguments<'r> {
+    match (spec.subcommand, request) {
         (Some(_), [_, subcommand, rest @ ..]) => Arguments::of_subcommand(subcommand, rest),
         (_, request) => Arguments::new(request.get(1..).unwrap_or_default()),
-    };
-    parse(&mut arguments, found.row().encode)
+    }
+}
+
+/// Parses the arguments of a request for which [`find`] has returned `spec`.
+pub fn parse(spec: &CommandSpec, request: &[Bytes]) -> Parsed<Call> {
+    match spec.execution {
+        Execution::Parse(parse, encode) => parse(&mut arguments(spec, request), encode),
+        Execution::Node(local) => Ok(Call::Local(local)),
+        Execution::Help => {
+            table::find(spec.command.as_bytes(), None).map(help).map(Call::Reply).ok_or_else(|| unknown(request))
+        }
+        Execution::Container | Execution::GrpcOnly => Err(unknown(request)),
+    }
+}
+
+/// Converts a call to the form that it has within MULTI or a shared log entry, where nothing waits.
+pub fn without_waiting(spec: &CommandSpec, call: Call) -> Call {
+    match spec.execution {
+        Execution::Parse(_, encode) => call.within_multi(encode),
+        Execution::Node(_) | Execution::Help | Execution::Container | Execution::GrpcOnly => call,
+    }
 }
 
 /// The reply to HELP.
-fn help(command: &CommandSpec) -> Reply {
+fn help(command: &CommandSpec) -> Resp {
     let mut lines =
         vec![format!("{} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", command.name.to_uppercase())];
     if command.takes(1) {
         lines.extend(["(no subcommand)".to_owned(), format!("    {}", command.summary)]);
     }
-    let (help, others): (Vec<&CommandSpec>, Vec<&CommandSpec>) =
-        command.subcommands.iter().partition(|row| row.name == "help");
-    for row in others.into_iter().chain(help) {
+    let mut subcommands = table::subcommands(command);
+    subcommands.sort_by_key(|row| matches!(row.execution, Execution::Help));
+    for row in subcommands {
         let arguments = syntax::arguments(row.arguments).into_iter().map(|argument| format!(" {argument}"));
-        lines.push(row.name.to_uppercase() + &arguments.collect::<String>());
+        lines.push(row.subcommand.unwrap_or_default().to_uppercase() + &arguments.collect::<String>());
         lines.push(format!("    {}", row.summary));
     }
-    Reply::Array(lines.into_iter().map(Reply::Line).collect())
+    Resp::Array(lines.into_iter().map(Resp::Line).collect())
 }
 
 #[cfg(test)]
@@ -109,7 +93,7 @@ mod tests {
 
     fn found(words: &[&'static str]) -> Parsed<String> {
         let request: Vec<Bytes> = words.iter().map(|word| Bytes::from_static(word.as_bytes())).collect();
-        find(&request).map(|found| found.name())
+        find(&request).map(|found| found.name.to_owned())
     }
 
     #[test]

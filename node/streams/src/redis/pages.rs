@@ -4,14 +4,16 @@
 //! queries are made, each for the rows after those of the one before. Within MULTI there is only one, and an incomplete answer
 //! is an error.
 
-use millstream_streams::limits::COUNT_MAX;
-use millstream_streams::{Answer, ConsumerName, PendingQuery, Query};
+use crate::commands::{Answer, Query};
+use crate::limits::COUNT_MAX;
+use crate::queries::PendingQuery;
+use crate::types::names::ConsumerName;
 
 /// The bytes of a row in a reply, beside its names.
 const ROW_BYTES: usize = 64;
 
 /// The query for the first page.
-pub(crate) fn first(mut query: Query) -> Query {
+pub fn first(mut query: Query) -> Query {
     if let Query::Pending(PendingQuery { count, .. }) | Query::Groups { count, .. } | Query::Consumers { count, .. } =
         &mut query
     {
@@ -21,7 +23,7 @@ pub(crate) fn first(mut query: Query) -> Query {
 }
 
 /// The query for the rows after a page; `None`: there are none.
-pub(crate) fn rest(query: &Query, answer: &Answer) -> Option<Query> {
+pub fn rest(query: &Query, answer: &Answer) -> Option<Query> {
     let left = |count: u32, rows: usize| {
         let left = count.saturating_sub(u32::try_from(rows).unwrap_or(u32::MAX));
         (0 < left).then_some(left)
@@ -48,7 +50,7 @@ pub(crate) fn rest(query: &Query, answer: &Answer) -> Option<Query> {
 }
 
 /// Adds the rows of the next page; returns their approximate size in bytes.
-pub(crate) fn extend(answer: &mut Answer, next: Answer) -> usize {
+pub fn extend(answer: &mut Answer, next: Answer) -> usize {
     match (answer, next) {
         (Answer::Pending(all), Answer::Pending(page)) => {
             let owner_bytes = |owner: &Option<ConsumerName>| owner.as_ref().map_or(0, |name| name.as_str().len());

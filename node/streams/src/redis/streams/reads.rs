@@ -3,16 +3,20 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use millstream_streams::limits::COUNT_MAX;
-use millstream_streams::{
-    Answer, Command, ConsumerName, Delivered, EntryId, GroupName, GroupRead, GroupReadFrom, Outcome, Query, RangeQuery,
-    ReadFrom, ReadGroup, ReadStreams, Redelivery, Refusal, Reply as Done, StreamName, StreamRead,
-};
 
-use crate::resp::commands::arguments::{self, Arguments, ErrorReply, Parsed, interval_end, interval_start, strict_id};
-use crate::resp::commands::call::{Call, Encoder, Wait, Wanted};
-use crate::resp::commands::encode::{self, Payloads, integer, text};
-use crate::resp::protocol::reply::Reply;
+use crate::commands::{
+    Answer, Command, Delivered, GroupRead, GroupReadFrom, Outcome, Query, ReadFrom, ReadGroup, ReadStreams, Redelivery,
+    Reply, StreamRead,
+};
+use crate::limits::COUNT_MAX;
+use crate::queries::RangeQuery;
+use crate::redis::arguments::{self, Arguments, ErrorReply, Parsed, interval_end, interval_start, strict_id};
+use crate::redis::call::{Call, Encoder, Wait, Wanted};
+use crate::redis::encode::{self, Payloads, integer, text};
+use crate::redis::resp::Resp;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 pub(crate) fn xrange(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Call> {
     range(arguments, false)
@@ -28,7 +32,7 @@ fn range(arguments: &mut Arguments<'_>, reverse: bool) -> Parsed<Call> {
     let (start, end) = if reverse { (second, first) } else { (first, second) };
     let (start, end) = (interval_start(start)?, interval_end(end)?);
     let mut count = None;
-    while 0 < arguments.len() {
+    while !arguments.is_empty() {
         if !arguments.take_option("COUNT", 1) {
             return Err(ErrorReply::syntax());
         }
@@ -37,7 +41,7 @@ fn range(arguments: &mut Arguments<'_>, reverse: bool) -> Parsed<Call> {
     let stream = arguments::stream(name)?;
     if count.is_some_and(|count| count <= 0) {
         // As in Redis: an empty array for a missing stream, and null for no entries of an existing one.
-        let (missing, present) = (Reply::Array(Vec::new()), Reply::NullArray);
+        let (missing, present) = (Resp::Array(Vec::new()), Resp::NullArray);
         return Ok(Call::presence(stream, None, missing, present));
     }
     let count = count.and_then(|count| u64::try_from(count).ok());
@@ -46,9 +50,9 @@ fn range(arguments: &mut Arguments<'_>, reverse: bool) -> Parsed<Call> {
 }
 
 /// The reply within MULTI.
-pub(crate) fn range_reply(_: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Reply {
+pub(crate) fn range_reply(_: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Resp {
     match outcome {
-        Ok(Done::Answer(Answer::Entries { ids, .. })) => encode::entries(ids, payloads),
+        Ok(Reply::Answer(Answer::Entries { ids, .. })) => encode::entries(ids, payloads),
         Ok(_) => encode::mismatched(),
         Err(refusal) => encode::refused(refusal),
     }
@@ -89,9 +93,9 @@ pub(crate) fn xread(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Call> {
 }
 
 /// The reply within MULTI: the streams that have entries.
-pub(crate) fn xread_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Reply {
+pub(crate) fn xread_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Resp {
     let (read, found) = match (command, outcome) {
-        (Command::Query(Query::Read(read)), Ok(Done::Answer(Answer::Read(found)))) => (read, found),
+        (Command::Query(Query::Read(read)), Ok(Reply::Answer(Answer::Read(found)))) => (read, found),
         (_, Ok(_)) => return encode::mismatched(),
         (_, Err(refusal)) => return encode::refused(refusal),
     };
@@ -102,7 +106,7 @@ pub(crate) fn xread_reply(command: &Command, outcome: &Outcome, payloads: &mut P
             streams.push((text(read.stream.as_str()), entries));
         }
     }
-    if streams.is_empty() { Reply::NullArray } else { Reply::Pairs(streams) }
+    if streams.is_empty() { Resp::NullArray } else { Resp::Pairs(streams) }
 }
 
 pub(crate) fn xreadgroup(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Call> {
@@ -118,7 +122,7 @@ pub(crate) fn xreadgroup(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Ca
         wanted.push(Wanted { stream: stream.clone(), group: Some(group.clone()), missing });
         match group_read_from(id) {
             Ok(from) => streams.push(GroupRead { stream, from }),
-            Err(ErrorReply(text)) => return Ok(Call::all_present(wanted, Reply::Error(text))),
+            Err(ErrorReply(text)) => return Ok(Call::all_present(wanted, Resp::Error(text))),
         }
     }
     let (count, total_max, bytes_max) = options.bounds()?;
@@ -129,9 +133,9 @@ pub(crate) fn xreadgroup(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Ca
 }
 
 /// The reply within MULTI.
-pub(crate) fn xreadgroup_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Reply {
+pub(crate) fn xreadgroup_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Resp {
     match (command, outcome) {
-        (Command::ReadGroup(read), Ok(Done::Delivered(delivered))) => deliveries(read, delivered, payloads),
+        (Command::ReadGroup(read), Ok(Reply::Delivered(delivered))) => deliveries(read, delivered, payloads),
         (Command::ReadGroup(read), Err(Refusal::GroupNotFound { stream, .. } | Refusal::StreamNotFound { stream })) => {
             no_group(stream, &read.group)
         }
@@ -141,7 +145,7 @@ pub(crate) fn xreadgroup_reply(command: &Command, outcome: &Outcome, payloads: &
 }
 
 /// The streams that have entries, and all those whose history was read.
-pub(crate) fn deliveries(read: &ReadGroup, delivered: &Delivered, payloads: &mut Payloads) -> Reply {
+pub fn deliveries(read: &ReadGroup, delivered: &Delivered, payloads: &mut Payloads) -> Resp {
     let mut streams = Vec::new();
     for (GroupRead { stream, from }, delivery) in read.streams.iter().zip(&delivered.streams) {
         let is_new = *from == GroupReadFrom::New;
@@ -152,23 +156,23 @@ pub(crate) fn deliveries(read: &ReadGroup, delivered: &Delivered, payloads: &mut
         let entries = delivery.ids.iter().zip(before).map(|(wanted, before)| {
             let (id, fields) = match payloads.next().flatten() {
                 Some(found) => (encode::id(found.id), encode::fields(&found)),
-                None => (encode::id(*wanted), Reply::NullArray),
+                None => (encode::id(*wanted), Resp::NullArray),
             };
             match claims {
-                true => Reply::Array(vec![id, fields, integer(before.idle_ms), integer(before.delivery_count)]),
-                false => Reply::Array(vec![id, fields]),
+                true => Resp::Array(vec![id, fields, integer(before.idle_ms), integer(before.delivery_count)]),
+                false => Resp::Array(vec![id, fields]),
             }
         });
         let entries: Vec<_> = entries.collect();
         if !is_new || !entries.is_empty() {
-            streams.push((text(stream.as_str()), Reply::Array(entries)));
+            streams.push((text(stream.as_str()), Resp::Array(entries)));
         }
     }
-    if streams.is_empty() { Reply::NullArray } else { Reply::Pairs(streams) }
+    if streams.is_empty() { Resp::NullArray } else { Resp::Pairs(streams) }
 }
 
-pub(crate) fn no_group(stream: &StreamName, group: &GroupName) -> Reply {
-    Reply::Error(format!("NOGROUP No such key '{stream}' or consumer group '{group}' in XREADGROUP with GROUP option"))
+pub fn no_group(stream: &StreamName, group: &GroupName) -> Resp {
+    Resp::Error(format!("NOGROUP No such key '{stream}' or consumer group '{group}' in XREADGROUP with GROUP option"))
 }
 
 fn group_read_from(id: &[u8]) -> Parsed<GroupReadFrom> {

@@ -1,22 +1,22 @@
 //! XPENDING, XCLAIM, XAUTOCLAIM, XNACK.
 
-use millstream_streams::limits::COUNT_MAX;
-use millstream_streams::{
-    Answer, AutoClaim, Claim, Command, DeliveryTime, EntryId, GroupName, Nack, NackMode, Outcome, PendingQuery, Query,
-    Refusal, Reply as Done, StreamName,
-};
-
-use crate::resp::commands::arguments::{self, Arguments, ErrorReply, Parsed, interval_end, interval_start, strict_id};
-use crate::resp::commands::call::{Call, Encoder};
-use crate::resp::commands::encode::{self, Payloads, integer};
-use crate::resp::protocol::reply::Reply;
+use crate::commands::{Answer, AutoClaim, Claim, Command, DeliveryTime, Nack, NackMode, Outcome, Query, Reply};
+use crate::limits::COUNT_MAX;
+use crate::queries::PendingQuery;
+use crate::redis::arguments::{self, Arguments, ErrorReply, Parsed, interval_end, interval_start, strict_id};
+use crate::redis::call::{Call, Encoder};
+use crate::redis::encode::{self, Payloads, integer};
+use crate::redis::resp::Resp;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// Redis's default of XAUTOCLAIM.
 const AUTO_CLAIM_COUNT: u32 = 100;
 
 pub(crate) fn xpending(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let (name, group_name) = (arguments.next()?, arguments.next()?);
-    if arguments.len() == 0 {
+    if arguments.is_empty() {
         let (stream, group) = named(name, group_name)?;
         return Ok(Call::command(Query::PendingSummary { stream, group }, encode));
     }
@@ -33,11 +33,11 @@ pub(crate) fn xpending(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed
     let (start, end) = (arguments.next()?, arguments.next()?);
     let count = arguments.integer()?;
     let (start, end) = (interval_start(start)?, interval_end(end)?);
-    let consumer = if 0 < arguments.len() { Some(arguments.consumer()?) } else { None };
+    let consumer = if !arguments.is_empty() { Some(arguments.consumer()?) } else { None };
     let (stream, group) = named(name, group_name)?;
     if count <= 0 {
         let missing = encode::no_group(&stream, &group);
-        return Ok(Call::presence(stream, Some(group), missing, Reply::Array(Vec::new())));
+        return Ok(Call::presence(stream, Some(group), missing, Resp::Array(Vec::new())));
     }
     let count = u32::try_from(count).unwrap_or(u32::MAX);
     let query = PendingQuery { stream, group, start, end, count, consumer, min_idle_ms };
@@ -45,28 +45,28 @@ pub(crate) fn xpending(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed
 }
 
 /// A summary, or a row for each entry.
-pub(crate) fn xpending_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Reply {
+pub(crate) fn xpending_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
     match outcome {
-        Ok(Done::Answer(Answer::PendingSummary(summary))) => {
+        Ok(Reply::Answer(Answer::PendingSummary(summary))) => {
             let consumers = summary.consumers.iter().map(|row| {
                 // The count is a string, as in Redis.
-                Reply::Array(vec![encode::text(row.consumer.as_str()), Reply::text(row.count.to_string())])
+                Resp::Array(vec![encode::text(row.consumer.as_str()), Resp::text(row.count.to_string())])
             });
             let consumers: Vec<_> = consumers.collect();
-            Reply::Array(vec![
+            Resp::Array(vec![
                 integer(summary.count),
-                summary.min_id.map_or(Reply::Null, encode::id),
-                summary.max_id.map_or(Reply::Null, encode::id),
-                if summary.count == 0 { Reply::NullArray } else { Reply::Array(consumers) },
+                summary.min_id.map_or(Resp::Null, encode::id),
+                summary.max_id.map_or(Resp::Null, encode::id),
+                if summary.count == 0 { Resp::NullArray } else { Resp::Array(consumers) },
             ])
         }
-        Ok(Done::Answer(Answer::Pending(page))) => {
+        Ok(Reply::Answer(Answer::Pending(page))) => {
             let rows = page.entries.iter().map(|row| {
                 let consumer = row.consumer.as_ref().map_or("", |consumer| consumer.as_str());
-                let idle = row.idle_ms.map_or(Reply::Integer(-1), integer);
-                Reply::Array(vec![encode::id(row.id), encode::text(consumer), idle, integer(row.delivery_count)])
+                let idle = row.idle_ms.map_or(Resp::Integer(-1), integer);
+                Resp::Array(vec![encode::id(row.id), encode::text(consumer), idle, integer(row.delivery_count)])
             });
-            Reply::Array(rows.collect())
+            Resp::Array(rows.collect())
         }
         Ok(_) => encode::mismatched(),
         Err(refusal) => encode::refused(refusal),
@@ -83,17 +83,17 @@ pub(crate) fn xclaim(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
 }
 
 /// The claimed entries, or their ids with JUSTID.
-pub(crate) fn xclaim_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Reply {
+pub(crate) fn xclaim_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Resp {
     match (command, outcome) {
-        (Command::Claim(claim), Ok(Done::Claimed(claimed))) => claimed_entries(&claimed.ids, claim.ids_only, payloads),
+        (Command::Claim(claim), Ok(Reply::Claimed(claimed))) => claimed_entries(&claimed.ids, claim.ids_only, payloads),
         (_, Ok(_)) => encode::mismatched(),
         (_, Err(refusal)) => encode::refused(refusal),
     }
 }
 
-fn claimed_entries(ids: &[EntryId], ids_only: bool, payloads: &mut Payloads) -> Reply {
+fn claimed_entries(ids: &[EntryId], ids_only: bool, payloads: &mut Payloads) -> Resp {
     match ids_only {
-        true => Reply::Array(ids.iter().copied().map(encode::id).collect()),
+        true => Resp::Array(ids.iter().copied().map(encode::id).collect()),
         false => encode::entries(ids, payloads),
     }
 }
@@ -150,7 +150,7 @@ pub(crate) fn xautoclaim(arguments: &mut Arguments<'_>, encode: Encoder) -> Pars
     let min_idle = arguments.integer_or("Invalid min-idle-time argument for XAUTOCLAIM")?;
     let start = interval_start(arguments.next()?)?;
     let (mut count, mut ids_only) = (AUTO_CLAIM_COUNT, false);
-    while 0 < arguments.len() {
+    while !arguments.is_empty() {
         if arguments.take_option("COUNT", 1) {
             const POSITIVE: &str = "COUNT must be > 0";
             let wanted = arguments.integer_or(POSITIVE)?;
@@ -171,12 +171,12 @@ pub(crate) fn xautoclaim(arguments: &mut Arguments<'_>, encode: Encoder) -> Pars
 }
 
 /// A cursor, the claimed entries, and the ids of those that have been deleted.
-pub(crate) fn xautoclaim_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Reply {
+pub(crate) fn xautoclaim_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Resp {
     match (command, outcome) {
-        (Command::AutoClaim(claim), Ok(Done::AutoClaimed(claimed))) => Reply::Array(vec![
+        (Command::AutoClaim(claim), Ok(Reply::AutoClaimed(claimed))) => Resp::Array(vec![
             encode::id(claimed.cursor),
             claimed_entries(&claimed.ids, claim.ids_only, payloads),
-            Reply::Array(claimed.deleted.iter().copied().map(encode::id).collect()),
+            Resp::Array(claimed.deleted.iter().copied().map(encode::id).collect()),
         ]),
         (_, Ok(_)) => encode::mismatched(),
         (_, Err(refusal)) => encode::refused(refusal),
@@ -193,9 +193,9 @@ pub(crate) fn xnack(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Ca
 }
 
 /// The number of released entries.
-pub(crate) fn xnack_reply(command: &Command, outcome: &Outcome, _: &mut Payloads) -> Reply {
+pub(crate) fn xnack_reply(command: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
     match (command, outcome) {
-        (_, Ok(Done::Nacked(nacked))) => integer(nacked.released),
+        (_, Ok(Reply::Nacked(nacked))) => integer(nacked.released),
         (_, Ok(_)) => encode::mismatched(),
         (Command::Nack(nack), Err(Refusal::StreamNotFound { stream })) => encode::no_group(stream, &nack.group),
         (_, Err(refusal)) => encode::refused(refusal),
@@ -242,7 +242,7 @@ fn named(stream: &[u8], group: &[u8]) -> Parsed<(StreamName, GroupName)> {
 /// An error in the arguments, which Redis checks only after it has found the group.
 fn if_group_exists(stream: StreamName, group: GroupName, ErrorReply(text): ErrorReply) -> Call {
     let missing = encode::no_group(&stream, &group);
-    Call::presence(stream, Some(group), missing, Reply::Error(text))
+    Call::presence(stream, Some(group), missing, Resp::Error(text))
 }
 
 /// Redis takes times below 0 for 0.

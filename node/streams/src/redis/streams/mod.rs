@@ -1,11 +1,11 @@
 //! The commands on streams: for each a parser, which knows the order of Redis's checks and its errors, and an encoder of its
-//! reply. The [`table`](super::table) has both in the row of the command.
+//! reply. The command table names both in the row of the command.
 
 pub(super) mod append;
 pub(super) mod groups;
 pub(super) mod info;
 pub(super) mod pending;
-pub(crate) mod reads;
+pub mod reads;
 pub(super) mod removal;
 #[cfg(test)]
 mod tests;

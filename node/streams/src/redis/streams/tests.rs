@@ -1,15 +1,16 @@
 //! Requests against a state machine, with the replies of Redis.
 
-use bytes::{Bytes, BytesMut};
-use millstream_streams::{Command, NoBlocks, Outcome, Proposal, Query, State};
+use bytes::Bytes;
 
 use super::reads;
-use crate::resp::commands::arguments::ErrorReply;
-use crate::resp::commands::call::Call;
-use crate::resp::commands::dispatch;
-use crate::resp::commands::pages;
-use crate::resp::protocol::reply::Reply;
-use crate::resp::protocol::request::{Bounds, Parser};
+use crate::commands::{Command, Outcome, Proposal, Query};
+use crate::encoding::block::NoBlocks;
+use crate::redis::arguments::ErrorReply;
+use crate::redis::call::Call;
+use crate::redis::dispatch;
+use crate::redis::pages;
+use crate::redis::resp::Resp;
+use crate::state::State;
 
 /// A state machine with a clock.
 struct Machine {
@@ -23,7 +24,7 @@ impl Machine {
         Self { state: State::new(), index: 0, now_ms: 1_000 }
     }
 
-    fn run(&mut self, command: Command) -> (Outcome, Vec<Option<millstream_streams::Entry>>) {
+    fn run(&mut self, command: Command) -> (Outcome, Vec<Option<crate::Entry>>) {
         let command = match command {
             Command::Query(query) => pages::first(query).into(),
             command => command,
@@ -39,18 +40,17 @@ impl Machine {
 
     /// One request, as a person types it.
     fn ask(&mut self, line: &str) -> String {
-        let bounds = Bounds { arguments_max: 100, argument_bytes_max: 1_000, request_bytes_max: 10_000 };
-        let mut buffer = BytesMut::from(format!("{line}\n").as_bytes());
-        let words = Parser::new(bounds).next(&mut buffer).expect("good quotes").expect("a request");
-        let call = dispatch::find(&words)
-            .and_then(|found| Ok(dispatch::parse(found, &words)?.within_multi(found.row().encode)));
+        let word = |word: &str| if word == "''" { Bytes::new() } else { Bytes::from(word.to_owned()) };
+        let words: Vec<_> = line.split(' ').map(word).collect();
+        let call =
+            dispatch::find(&words).and_then(|spec| Ok(dispatch::without_waiting(spec, dispatch::parse(spec, &words)?)));
         show(&match call {
             Ok(call) => self.call(call),
-            Err(ErrorReply(text)) => Reply::Error(text),
+            Err(ErrorReply(text)) => Resp::Error(text),
         })
     }
 
-    fn call(&mut self, call: Call) -> Reply {
+    fn call(&mut self, call: Call) -> Resp {
         match call {
             Call::Reply(reply) => reply,
             Call::Execute(operation) => {
@@ -63,29 +63,29 @@ impl Machine {
 }
 
 /// As short as can be: `[1-0 [f v]]`, `nil`, `nil[]`, `(ERR ...)`.
-fn show(reply: &Reply) -> String {
-    let all = |items: &[Reply]| items.iter().map(show).collect::<Vec<_>>().join(" ");
-    let pairs = |pairs: &[(Reply, Reply)]| {
+fn show(reply: &Resp) -> String {
+    let all = |items: &[Resp]| items.iter().map(show).collect::<Vec<_>>().join(" ");
+    let pairs = |pairs: &[(Resp, Resp)]| {
         pairs.iter().map(|(name, value)| format!("{}={}", show(name), show(value))).collect::<Vec<_>>().join(" ")
     };
     match reply {
-        Reply::Simple(line) => (*line).to_owned(),
-        Reply::Error(text) => format!("({text})"),
-        Reply::Integer(number) => number.to_string(),
-        Reply::Bulk(bytes) if bytes.is_empty() => "''".to_owned(),
-        Reply::Bulk(bytes) => String::from_utf8_lossy(bytes).into_owned(),
-        Reply::Verbatim(text) => text.clone(),
-        Reply::Line(line) => line.clone(),
-        Reply::Null => "nil".to_owned(),
-        Reply::NullArray => "nil[]".to_owned(),
-        Reply::Array(items) | Reply::Set(items) => format!("[{}]", all(items)),
-        Reply::Written(_) => "written".to_owned(),
-        Reply::Map(items) | Reply::Pairs(items) => format!("{{{}}}", pairs(items)),
+        Resp::Simple(line) => (*line).to_owned(),
+        Resp::Error(text) => format!("({text})"),
+        Resp::Integer(number) => number.to_string(),
+        Resp::Bulk(bytes) if bytes.is_empty() => "''".to_owned(),
+        Resp::Bulk(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+        Resp::Verbatim(text) => text.clone(),
+        Resp::Line(line) => line.clone(),
+        Resp::Null => "nil".to_owned(),
+        Resp::NullArray => "nil[]".to_owned(),
+        Resp::Array(items) | Resp::Set(items) => format!("[{}]", all(items)),
+        Resp::Written(_) => "written".to_owned(),
+        Resp::Map(items) | Resp::Pairs(items) => format!("{{{}}}", pairs(items)),
     }
 }
 
 #[track_caller]
-fn story(steps: &[(&str, &str)]) {
+fn check_replies(steps: &[(&str, &str)]) {
     let mut machine = Machine::new();
     for (request, expected) in steps {
         machine.now_ms += 10;
@@ -95,7 +95,7 @@ fn story(steps: &[(&str, &str)]) {
 
 #[test]
 fn appends() {
-    story(&[
+    check_replies(&[
         ("XADD s NOMKSTREAM * f v", "nil"),
         ("XLEN s", "0"),
         ("XADD s 5 f v", "5-0"),
@@ -127,7 +127,7 @@ fn appends() {
 
 #[test]
 fn ranges_and_reads() {
-    story(&[
+    check_replies(&[
         ("XRANGE s - + COUNT 0", "[]"),
         ("XADD s 1 a ''", "1-0"),
         ("XADD s 2 b 2", "2-0"),
@@ -174,7 +174,7 @@ fn ranges_and_reads() {
 
 #[test]
 fn groups() {
-    story(&[
+    check_replies(&[
         (
             "XGROUP CREATE s g $",
             "(ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM \
@@ -284,11 +284,11 @@ fn descriptions() {
 fn arguments_are_any_bytes_and_names_are_text() {
     let mut machine = Machine::new();
     assert_eq!(machine.ask(r#"XADD s 1 "a\xff" "\x00""#), "1-0");
-    let Reply::Array(found) = machine.call(Call::command(
-        Query::Range(millstream_streams::RangeQuery {
-            stream: millstream_streams::StreamName::new("s").expect("a name"),
-            start: millstream_streams::EntryId::MIN,
-            end: millstream_streams::EntryId::MAX,
+    let Resp::Array(found) = machine.call(Call::command(
+        Query::Range(crate::RangeQuery {
+            stream: crate::StreamName::new("s").expect("a name"),
+            start: crate::EntryId::MIN,
+            end: crate::EntryId::MAX,
             reverse: false,
             count: 10,
         }),
@@ -296,15 +296,15 @@ fn arguments_are_any_bytes_and_names_are_text() {
     )) else {
         panic!("no array");
     };
-    let Some(Reply::Array(entry)) = found.first() else { panic!("no entry") };
-    let fields = Reply::Array(vec![Reply::Bulk(Bytes::from_static(b"a\xff")), Reply::Bulk(Bytes::from_static(b"\0"))]);
+    let Some(Resp::Array(entry)) = found.first() else { panic!("no entry") };
+    let fields = Resp::Array(vec![Resp::Bulk(Bytes::from_static(b"a\xff")), Resp::Bulk(Bytes::from_static(b"\0"))]);
     assert_eq!(entry.get(1), Some(&fields));
     assert_eq!(machine.ask(r#"XADD "s\xff" 1 a b"#), "(ERR the name of a stream must be UTF-8 in Millstream)");
 }
 
 #[test]
 fn an_entry_can_be_released_again() {
-    story(&[
+    check_replies(&[
         ("XADD s 1 f v", "1-0"),
         ("XADD s 2 f v", "2-0"),
         ("XGROUP CREATE s g 0", "OK"),

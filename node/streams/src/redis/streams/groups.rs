@@ -1,14 +1,13 @@
 //! XGROUP.
 
-use millstream_streams::{
-    Command, CreateConsumer, CreateGroup, DeleteConsumer, DeleteGroup, GroupPosition, Outcome, Refusal,
-    SetGroupPosition,
+use crate::commands::{
+    Command, CreateConsumer, CreateGroup, DeleteConsumer, DeleteGroup, GroupPosition, Outcome, SetGroupPosition,
 };
-
-use crate::resp::commands::arguments::{Arguments, ErrorReply, Parsed, id_or_end, strict_id};
-use crate::resp::commands::call::{Call, Encoder, Wanted};
-use crate::resp::commands::encode::{self, Payloads};
-use crate::resp::protocol::reply::Reply;
+use crate::redis::arguments::{Arguments, ErrorReply, Parsed, id_or_end, strict_id};
+use crate::redis::call::{Call, Encoder, Wanted};
+use crate::redis::encode::{self, Payloads};
+use crate::redis::resp::Resp;
+use crate::types::refusal::Refusal;
 
 /// CREATE.
 pub(crate) fn create(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
@@ -16,7 +15,7 @@ pub(crate) fn create(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
     let repeats_options = 6 < arguments.len();
     let (stream, group, position) = (arguments.stream()?, arguments.group()?, arguments.next()?);
     let (mut create_stream, mut entries_read) = (false, None);
-    while 0 < arguments.len() {
+    while !arguments.is_empty() {
         if arguments.take_word("MKSTREAM") {
             create_stream = true;
         } else if arguments.take_option("ENTRIESREAD", 1) {
@@ -37,7 +36,7 @@ pub(crate) fn create(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
         )),
         Err(error) if create_stream => Err(error),
         // Redis looks up the key before it checks the id.
-        Err(ErrorReply(text)) => Ok(Call::presence(stream, None, key_required(), Reply::Error(text))),
+        Err(ErrorReply(text)) => Ok(Call::presence(stream, None, key_required(), Resp::Error(text))),
     }
 }
 
@@ -46,7 +45,7 @@ pub(crate) fn set_id(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
     let repeats_options = 5 < arguments.len();
     let (stream, group, position) = (arguments.stream()?, arguments.group()?, arguments.next()?);
     let mut entries_read = None;
-    while 0 < arguments.len() {
+    while !arguments.is_empty() {
         if !arguments.take_option("ENTRIESREAD", 1) {
             return Err(arguments.invalid_tail("XGROUP"));
         }
@@ -66,7 +65,7 @@ pub(crate) fn set_id(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
                 Wanted { stream: stream.clone(), group: None, missing: key_required() },
                 Wanted { stream, group: Some(group), missing: no_group },
             ];
-            Ok(Call::all_present(wanted, Reply::Error(text)))
+            Ok(Call::all_present(wanted, Resp::Error(text)))
         }
     }
 }
@@ -86,24 +85,24 @@ pub(crate) fn delete_consumer(arguments: &mut Arguments<'_>, encode: Encoder) ->
 }
 
 /// The reply to CREATE and SETID.
-pub(crate) fn ok_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Reply {
+pub(crate) fn ok_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Resp {
     missing(outcome).unwrap_or_else(|| encode::ok(command, outcome, payloads))
 }
 
 /// The reply to CREATECONSUMER and DELCONSUMER.
-pub(crate) fn number_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Reply {
+pub(crate) fn number_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
     missing(outcome).unwrap_or_else(|| encode::number(outcome))
 }
 
-pub(crate) fn destroy_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Reply {
+pub(crate) fn destroy_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
     match outcome {
-        Err(Refusal::GroupNotFound { .. }) => Reply::Integer(0),
+        Err(Refusal::GroupNotFound { .. }) => Resp::Integer(0),
         outcome => missing(outcome).unwrap_or_else(|| encode::number(outcome)),
     }
 }
 
 /// The error of the subcommands for a missing stream or group.
-fn missing(outcome: &Outcome) -> Option<Reply> {
+fn missing(outcome: &Outcome) -> Option<Resp> {
     match outcome {
         Err(Refusal::StreamNotFound { .. }) => Some(key_required()),
         Err(Refusal::GroupNotFound { stream, group }) => Some(encode::no_group_for_key(stream, group)),
@@ -111,8 +110,8 @@ fn missing(outcome: &Outcome) -> Option<Reply> {
     }
 }
 
-fn key_required() -> Reply {
-    Reply::Error(
+fn key_required() -> Resp {
+    Resp::Error(
         "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option \
          to create an empty stream automatically."
             .into(),

@@ -3,89 +3,94 @@
 //! Source of the texts: `t_stream.c` and `object.c` of Redis.
 
 use bytes::Bytes;
-use millstream_streams::{ConsumerName, EntryId, GroupName, StreamName};
 
-use crate::resp::protocol::request::number;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, GroupName, StreamName};
 
 /// An error reply, with its code.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ErrorReply(pub(crate) String);
+pub struct ErrorReply(pub String);
 
-pub(crate) type Parsed<T> = Result<T, ErrorReply>;
+pub type Parsed<T> = Result<T, ErrorReply>;
 
 impl ErrorReply {
     /// An error with the general code.
-    pub(crate) fn err(text: impl AsRef<str>) -> Self {
+    pub fn err(text: impl AsRef<str>) -> Self {
         Self(format!("ERR {}", text.as_ref()))
     }
 
-    pub(crate) fn syntax() -> Self {
+    pub fn syntax() -> Self {
         Self::err("syntax error")
     }
 
-    pub(crate) fn not_an_integer() -> Self {
+    pub fn not_an_integer() -> Self {
         Self::err("value is not an integer or out of range")
     }
 
-    pub(crate) fn bad_id() -> Self {
+    pub fn bad_id() -> Self {
         Self::err("Invalid stream ID specified as stream command argument")
     }
 
     /// `command` as the table has it: `xadd`, `xgroup|create`.
-    pub(crate) fn arity(command: &str) -> Self {
+    pub fn arity(command: &str) -> Self {
         Self::err(format!("wrong number of arguments for '{command}' command"))
     }
 }
 
 /// The arguments that are left. Cheap to copy, to look ahead.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Arguments<'r> {
+pub struct Arguments<'r> {
     left: &'r [Bytes],
     /// The name of the subcommand as the client wrote it; empty if there is none.
     subcommand: &'r [u8],
 }
 
 impl<'r> Arguments<'r> {
-    pub(crate) fn new(arguments: &'r [Bytes]) -> Self {
+    pub fn new(arguments: &'r [Bytes]) -> Self {
         Self { left: arguments, subcommand: b"" }
     }
 
-    pub(crate) fn of_subcommand(subcommand: &'r [u8], arguments: &'r [Bytes]) -> Self {
+    pub fn of_subcommand(subcommand: &'r [u8], arguments: &'r [Bytes]) -> Self {
         Self { left: arguments, subcommand }
     }
 
     /// The error for arguments that do not fit the subcommand of `container`.
-    pub(crate) fn invalid_tail(&self, container: &str) -> ErrorReply {
+    pub fn invalid_tail(&self, container: &str) -> ErrorReply {
         let subcommand = String::from_utf8_lossy(self.subcommand);
         ErrorReply::err(format!(
             "unknown subcommand or wrong number of arguments for '{subcommand}'. Try {container} HELP."
         ))
     }
 
-    /// How many are left.
-    pub(crate) fn len(&self) -> usize {
+    pub fn is_empty(&self) -> bool {
+        self.left.is_empty()
+    }
+
+    /// The number of remaining arguments.
+    pub fn len(&self) -> usize {
         self.left.len()
     }
 
-    /// All that are left.
-    pub(crate) fn rest(&self) -> &'r [Bytes] {
+    /// The remaining arguments.
+    pub fn rest(&self) -> &'r [Bytes] {
         self.left
     }
 
-    /// The next one, which stays.
-    pub(crate) fn peek(&self) -> Option<&'r Bytes> {
+    /// Returns the next argument without taking it.
+    pub fn peek(&self) -> Option<&'r Bytes> {
         self.left.first()
     }
 
-    /// The next one; a syntax error if there is none.
-    pub(crate) fn next(&mut self) -> Parsed<&'r Bytes> {
+    /// Takes the next argument. Returns a syntax error if there is none.
+    #[expect(clippy::should_implement_trait, reason = "a missing argument is an error, unlike the end of an iterator")]
+    pub fn next(&mut self) -> Parsed<&'r Bytes> {
         let (first, rest) = self.left.split_first().ok_or_else(ErrorReply::syntax)?;
         self.left = rest;
         Ok(first)
     }
 
     /// Takes the next if it is this word, in any case.
-    pub(crate) fn take_word(&mut self, word: &str) -> bool {
+    pub fn take_word(&mut self, word: &str) -> bool {
         let is_it = self.peek().is_some_and(|next| is_word(next, word));
         if is_it {
             self.left = self.left.get(1..).unwrap_or_default();
@@ -94,76 +99,90 @@ impl<'r> Arguments<'r> {
     }
 
     /// Takes the next if it is this word and `values` more follow it: otherwise Redis takes it for something else.
-    pub(crate) fn take_option(&mut self, word: &str, values: usize) -> bool {
+    pub fn take_option(&mut self, word: &str, values: usize) -> bool {
         values < self.left.len() && self.take_word(word)
     }
 
-    pub(crate) fn integer(&mut self) -> Parsed<i64> {
+    pub fn integer(&mut self) -> Parsed<i64> {
         integer(self.next()?)
     }
 
-    /// An integer whose other values have an error text of their own.
-    pub(crate) fn integer_or(&mut self, text: &str) -> Parsed<i64> {
+    /// Takes an integer. `text` is the error if the argument is not one.
+    pub fn integer_or(&mut self, text: &str) -> Parsed<i64> {
         number(self.next()?).ok_or_else(|| ErrorReply::err(text))
     }
 
-    pub(crate) fn stream(&mut self) -> Parsed<StreamName> {
+    pub fn stream(&mut self) -> Parsed<StreamName> {
         stream(self.next()?)
     }
 
-    pub(crate) fn group(&mut self) -> Parsed<GroupName> {
+    pub fn group(&mut self) -> Parsed<GroupName> {
         group(self.next()?)
     }
 
-    pub(crate) fn consumer(&mut self) -> Parsed<ConsumerName> {
+    pub fn consumer(&mut self) -> Parsed<ConsumerName> {
         let text = text(self.next()?, "consumer")?;
         ConsumerName::new(text).map_err(|error| ErrorReply::err(error.to_string()))
     }
 
     /// An id, neither `-` nor `+`; a missing sequence is 0.
-    pub(crate) fn strict_id(&mut self) -> Parsed<EntryId> {
+    pub fn strict_id(&mut self) -> Parsed<EntryId> {
         strict_id(self.next()?, 0)
     }
 
-    /// All that are left, as strict ids.
-    pub(crate) fn strict_ids(&mut self) -> Parsed<Vec<EntryId>> {
+    /// Takes the remaining arguments as strict ids.
+    pub fn strict_ids(&mut self) -> Parsed<Vec<EntryId>> {
         let ids = self.left.iter().map(|id| strict_id(id, 0)).collect();
         self.left = &[];
         ids
     }
 }
 
-/// Whether an argument is this word, in any case.
-pub(crate) fn is_word(argument: &[u8], word: &str) -> bool {
+/// Compares an argument with a word, in any case.
+pub fn is_word(argument: &[u8], word: &str) -> bool {
     argument.eq_ignore_ascii_case(word.as_bytes())
 }
 
-pub(crate) fn integer(argument: &[u8]) -> Parsed<i64> {
+/// An integer in the format of Redis: an optional `-`, no leading zeros, no spaces.
+#[inline]
+pub fn number(digits: &[u8]) -> Option<i64> {
+    let (sign, digits) = match digits {
+        [b'0'] => return Some(0),
+        [b'-', b'1'..=b'9', ..] => (-1, digits.get(1..)?),
+        [b'1'..=b'9', ..] => (1, digits),
+        _ => return None,
+    };
+    digits.iter().try_fold(0, |number: i64, digit| {
+        number.checked_mul(10)?.checked_add(sign * i64::from(char::from(*digit).to_digit(10)?))
+    })
+}
+
+pub fn integer(argument: &[u8]) -> Parsed<i64> {
     number(argument).ok_or_else(ErrorReply::not_an_integer)
 }
 
-/// What is a name here is text. Redis takes any bytes.
+/// Names must be UTF-8 here, although Redis accepts any bytes.
 fn text<'a>(argument: &'a [u8], what: &str) -> Parsed<&'a str> {
     std::str::from_utf8(argument)
         .map_err(|_| ErrorReply::err(format!("the name of a {what} must be UTF-8 in Millstream")))
 }
 
-pub(crate) fn stream(argument: &[u8]) -> Parsed<StreamName> {
+pub fn stream(argument: &[u8]) -> Parsed<StreamName> {
     StreamName::new(text(argument, "stream")?).map_err(|error| ErrorReply::err(error.to_string()))
 }
 
-pub(crate) fn group(argument: &[u8]) -> Parsed<GroupName> {
+pub fn group(argument: &[u8]) -> Parsed<GroupName> {
     GroupName::new(text(argument, "group")?).map_err(|error| ErrorReply::err(error.to_string()))
 }
 
 /// `ms` or `ms-seq`.
-pub(crate) fn strict_id(argument: &[u8], default_seq: u64) -> Parsed<EntryId> {
+pub fn strict_id(argument: &[u8], default_seq: u64) -> Parsed<EntryId> {
     let text = std::str::from_utf8(argument).map_err(|_| ErrorReply::bad_id())?;
     EntryId::parse_with_seq(text, default_seq).map_err(|_| ErrorReply::bad_id())
 }
 
 /// `ms`, `ms-seq`, `-` or `+`.
-pub(crate) fn id_or_end(argument: &[u8], default_seq: u64) -> Parsed<EntryId> {
+pub fn id_or_end(argument: &[u8], default_seq: u64) -> Parsed<EntryId> {
     match argument {
         b"-" => Ok(EntryId::MIN),
         b"+" => Ok(EntryId::MAX),
@@ -172,7 +191,7 @@ pub(crate) fn id_or_end(argument: &[u8], default_seq: u64) -> Parsed<EntryId> {
 }
 
 /// The lower end of an interval, included; `(` excludes it.
-pub(crate) fn interval_start(argument: &[u8]) -> Parsed<EntryId> {
+pub fn interval_start(argument: &[u8]) -> Parsed<EntryId> {
     match argument.strip_prefix(b"(") {
         Some(excluded) => {
             let next = strict_id(excluded, 0)?.next();
@@ -183,7 +202,7 @@ pub(crate) fn interval_start(argument: &[u8]) -> Parsed<EntryId> {
 }
 
 /// The upper end of an interval, included; `(` excludes it.
-pub(crate) fn interval_end(argument: &[u8]) -> Parsed<EntryId> {
+pub fn interval_end(argument: &[u8]) -> Parsed<EntryId> {
     match argument.strip_prefix(b"(") {
         Some(excluded) => {
             let before = strict_id(excluded, u64::MAX)?.prev();
@@ -234,5 +253,26 @@ mod tests {
         assert!(left.take_word("limit"));
         assert_eq!(left.len(), 0);
         assert_eq!(left.next(), Err(ErrorReply::syntax()));
+    }
+
+    #[test]
+    fn numbers_have_the_strict_format_of_redis() {
+        for (text, expected) in [
+            ("0", Some(0)),
+            ("-1", Some(-1)),
+            ("9223372036854775807", Some(i64::MAX)),
+            ("-9223372036854775808", Some(i64::MIN)),
+            ("9223372036854775808", None),
+            ("-0", None),
+            ("01", None),
+            ("+1", None),
+            (" 1", None),
+            ("1 ", None),
+            ("-", None),
+            ("", None),
+            ("1x", None),
+        ] {
+            assert_eq!(number(text.as_bytes()), expected, "{text:?}");
+        }
     }
 }

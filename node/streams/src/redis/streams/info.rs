@@ -1,15 +1,15 @@
 //! XLEN, XINFO.
 
-use millstream_streams::limits::{BLOCK_ENTRIES, COUNT_MAX};
-use millstream_streams::{
-    Answer, Command, Entry, EntryId, GroupInfo, Outcome, PendingDetails, Query, Refusal, Reply as Done, StreamDetails,
-    StreamInfo,
-};
-
-use crate::resp::commands::arguments::{Arguments, ErrorReply, Parsed};
-use crate::resp::commands::call::{Call, Encoder};
-use crate::resp::commands::encode::{self, Payloads, entry, id, integer, map, text};
-use crate::resp::protocol::reply::Reply;
+use crate::commands::{Answer, Command, Outcome, Query, Reply};
+use crate::limits::{BLOCK_ENTRIES, COUNT_MAX};
+use crate::queries::{GroupInfo, PendingDetails, StreamDetails, StreamInfo};
+use crate::redis::arguments::{Arguments, ErrorReply, Parsed};
+use crate::redis::call::{Call, Encoder};
+use crate::redis::encode::{self, Payloads, entry, id, integer, map, text};
+use crate::redis::resp::Resp;
+use crate::types::entry::Entry;
+use crate::types::entry_id::EntryId;
+use crate::types::refusal::Refusal;
 
 /// Redis's default of XINFO STREAM FULL.
 const DETAILS_COUNT: u32 = 10;
@@ -18,13 +18,13 @@ pub(crate) fn xlen(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
     Ok(Call::command(Query::Length(arguments.stream()?), encode))
 }
 
-pub(crate) fn xlen_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Reply {
+pub(crate) fn xlen_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
     match outcome {
-        Ok(Done::Answer(Answer::Length(length))) => integer(*length),
+        Ok(Reply::Answer(Answer::Length(length))) => integer(*length),
         // Within MULTI, while a member runs a version without the query for the length.
-        Ok(Done::Answer(Answer::Stream { info, .. })) => integer(info.length),
+        Ok(Reply::Answer(Answer::Stream { info, .. })) => integer(info.length),
         Ok(_) => encode::mismatched(),
-        Err(Refusal::StreamNotFound { .. }) => Reply::Integer(0),
+        Err(Refusal::StreamNotFound { .. }) => Resp::Integer(0),
         Err(refusal) => encode::refused(refusal),
     }
 }
@@ -36,21 +36,19 @@ pub(crate) fn stream(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
         Ok(None) => Call::command(Query::Stream(stream), encode),
         Ok(Some(count)) => Call::command(Query::Details { stream, count }, encode),
         // Redis looks up the key before it checks the rest.
-        Err(ErrorReply(text)) => {
-            Call::presence(stream, None, Reply::Error("ERR no such key".into()), Reply::Error(text))
-        }
+        Err(ErrorReply(text)) => Call::presence(stream, None, Resp::Error("ERR no such key".into()), Resp::Error(text)),
     })
 }
 
 /// The number of entries, and of pending entries of each group and consumer; `None` without FULL.
 fn details(arguments: &mut Arguments<'_>) -> Parsed<Option<u32>> {
-    if arguments.len() == 0 {
+    if arguments.is_empty() {
         return Ok(None);
     }
     if !arguments.take_word("FULL") || !matches!(arguments.len(), 0 | 2) {
         return Err(arguments.invalid_tail("XINFO"));
     }
-    if arguments.len() == 0 {
+    if arguments.is_empty() {
         return Ok(Some(DETAILS_COUNT));
     }
     if !arguments.take_option("COUNT", 1) {
@@ -64,9 +62,9 @@ fn details(arguments: &mut Arguments<'_>) -> Parsed<Option<u32>> {
     }))
 }
 
-pub(crate) fn stream_reply(_: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Reply {
+pub(crate) fn stream_reply(_: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Resp {
     match outcome {
-        Ok(Done::Answer(Answer::Stream { info, ids })) => {
+        Ok(Reply::Answer(Answer::Stream { info, ids })) => {
             // The answer of a transaction has a limit, which may leave out an end.
             if 0 < info.length && ids.len() < 2 {
                 return encode::too_large_for_transaction();
@@ -75,12 +73,12 @@ pub(crate) fn stream_reply(_: &Command, outcome: &Outcome, payloads: &mut Payloa
             fields.push(("groups", integer(info.groups)));
             // If there is one entry, it is both the first and the last.
             let found: Vec<_> = ids.iter().map(|_| payloads.next().flatten()).collect();
-            let end = |at: Option<&Option<Entry>>| at.and_then(Option::as_ref).map_or(Reply::Null, entry);
+            let end = |at: Option<&Option<Entry>>| at.and_then(Option::as_ref).map_or(Resp::Null, entry);
             fields.push(("first-entry", end(found.first())));
             fields.push(("last-entry", end(found.last())));
             map(fields)
         }
-        Ok(Done::Answer(Answer::Details { details, ids })) => {
+        Ok(Reply::Answer(Answer::Details { details, ids })) => {
             let mut fields = head(&details.info);
             fields.push(("entries", encode::entries(ids, payloads)));
             fields.push(("groups", all_groups(details)));
@@ -93,7 +91,7 @@ pub(crate) fn stream_reply(_: &Command, outcome: &Outcome, payloads: &mut Payloa
 
 /// The common part of XINFO STREAM and its FULL form. Millstream has no radix trees; clients look for Redis's names, so these
 /// stand for as many nodes as Redis would have after the same appends and trims.
-fn head(info: &StreamInfo) -> Vec<(&'static str, Reply)> {
+fn head(info: &StreamInfo) -> Vec<(&'static str, Resp)> {
     let (size, removed) = (BLOCK_ENTRIES as u64, info.entries_added.saturating_sub(info.length));
     let nodes = if info.length == 0 { 0 } else { (removed + info.length).div_ceil(size) - removed / size };
     vec![
@@ -113,55 +111,55 @@ fn head(info: &StreamInfo) -> Vec<(&'static str, Reply)> {
     ]
 }
 
-fn all_groups(details: &StreamDetails) -> Reply {
+fn all_groups(details: &StreamDetails) -> Resp {
     let groups = details.groups.iter().map(|group| {
         let pending = |row: &PendingDetails| {
             let consumer = row.consumer.as_ref().map_or("", |consumer| consumer.as_str());
-            Reply::Array(vec![id(row.id), text(consumer), integer(row.delivered_ms), integer(row.delivery_count)])
+            Resp::Array(vec![id(row.id), text(consumer), integer(row.delivered_ms), integer(row.delivery_count)])
         };
         let consumers = group.consumers.iter().map(|consumer| {
             let pending = |row: &PendingDetails| {
-                Reply::Array(vec![id(row.id), integer(row.delivered_ms), integer(row.delivery_count)])
+                Resp::Array(vec![id(row.id), integer(row.delivered_ms), integer(row.delivery_count)])
             };
             map(vec![
                 ("name", text(consumer.consumer.as_str())),
                 ("seen-time", integer(consumer.seen_ms)),
-                ("active-time", consumer.active_ms.map_or(Reply::Integer(-1), integer)),
+                ("active-time", consumer.active_ms.map_or(Resp::Integer(-1), integer)),
                 ("pel-count", integer(consumer.pending_count)),
-                ("pending", Reply::Array(consumer.pending.iter().map(pending).collect())),
+                ("pending", Resp::Array(consumer.pending.iter().map(pending).collect())),
             ])
         });
         map(vec![
             ("name", text(group.info.group.as_str())),
             ("last-delivered-id", id(group.info.last_delivered_id)),
-            ("entries-read", group.info.entries_read.map_or(Reply::Null, integer)),
-            ("lag", group.info.lag.map_or(Reply::Null, integer)),
+            ("entries-read", group.info.entries_read.map_or(Resp::Null, integer)),
+            ("lag", group.info.lag.map_or(Resp::Null, integer)),
             ("pel-count", integer(group.info.pending)),
             ("nacked-count", integer(group.info.released)),
-            ("pending", Reply::Array(group.pending.iter().map(pending).collect())),
-            ("consumers", Reply::Array(consumers.collect())),
+            ("pending", Resp::Array(group.pending.iter().map(pending).collect())),
+            ("consumers", Resp::Array(consumers.collect())),
         ])
     });
-    Reply::Array(groups.collect())
+    Resp::Array(groups.collect())
 }
 
 pub(crate) fn groups(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     Ok(Call::command(Query::Groups { stream: arguments.stream()?, after: None, count: u32::MAX }, encode))
 }
 
-pub(crate) fn groups_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Reply {
+pub(crate) fn groups_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
     let group = |group: &GroupInfo| {
         map(vec![
             ("name", text(group.group.as_str())),
             ("consumers", integer(group.consumers)),
             ("pending", integer(group.pending)),
             ("last-delivered-id", id(group.last_delivered_id)),
-            ("entries-read", group.entries_read.map_or(Reply::Null, integer)),
-            ("lag", group.lag.map_or(Reply::Null, integer)),
+            ("entries-read", group.entries_read.map_or(Resp::Null, integer)),
+            ("lag", group.lag.map_or(Resp::Null, integer)),
         ])
     };
     match outcome {
-        Ok(Done::Answer(Answer::Groups { groups, .. })) => Reply::Array(groups.iter().map(group).collect()),
+        Ok(Reply::Answer(Answer::Groups { groups, .. })) => Resp::Array(groups.iter().map(group).collect()),
         Ok(_) => encode::mismatched(),
         Err(refusal) => encode::refused(refusal),
     }
@@ -172,18 +170,18 @@ pub(crate) fn consumers(arguments: &mut Arguments<'_>, encode: Encoder) -> Parse
     Ok(Call::command(Query::Consumers { stream, group, after: None, count: u32::MAX }, encode))
 }
 
-pub(crate) fn consumers_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Reply {
+pub(crate) fn consumers_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
     match outcome {
-        Ok(Done::Answer(Answer::Consumers { consumers, .. })) => {
+        Ok(Reply::Answer(Answer::Consumers { consumers, .. })) => {
             let rows = consumers.iter().map(|consumer| {
                 map(vec![
                     ("name", text(consumer.consumer.as_str())),
                     ("pending", integer(consumer.pending)),
                     ("idle", integer(consumer.idle_ms)),
-                    ("inactive", consumer.inactive_ms.map_or(Reply::Integer(-1), integer)),
+                    ("inactive", consumer.inactive_ms.map_or(Resp::Integer(-1), integer)),
                 ])
             });
-            Reply::Array(rows.collect())
+            Resp::Array(rows.collect())
         }
         Ok(_) => encode::mismatched(),
         Err(Refusal::GroupNotFound { stream, group }) => encode::no_group_for_key(stream, group),

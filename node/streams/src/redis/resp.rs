@@ -9,14 +9,15 @@ use bytes::{Bytes, BytesMut};
 
 /// The protocol version of a connection: 2 until `HELLO 3`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Version {
+pub enum Version {
     #[default]
     Two,
     Three,
 }
 
+/// A value of the Redis protocol.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Reply {
+pub enum Resp {
     /// A constant line.
     Simple(&'static str),
     /// A line. Line ends within it become spaces.
@@ -31,31 +32,26 @@ pub(crate) enum Reply {
     Null,
     /// Null in place of an array.
     NullArray,
-    Array(Vec<Reply>),
-    Set(Vec<Reply>),
-    Map(Vec<(Reply, Reply)>),
+    Array(Vec<Resp>),
+    Set(Vec<Resp>),
+    Map(Vec<(Resp, Resp)>),
     /// A map in RESP3 and an array of pairs in RESP2, for the streams of XREAD.
-    Pairs(Vec<(Reply, Reply)>),
+    Pairs(Vec<(Resp, Resp)>),
     /// An array that is encoded already.
     Written(Written),
 }
 
 /// An array of stream entries that are encoded one by one, for long replies: small entries take several times their size as
-/// [`Reply`] values. Both versions of the protocol encode them alike.
+/// [`Resp`] values. Both versions of the protocol encode them alike.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Written {
+pub struct Written {
     items: usize,
     bytes: BytesMut,
 }
 
 impl Written {
     /// Adds a stream entry: the two parts of its id, and `count` pairs of a name and a value.
-    pub(crate) fn push_entry<'a>(
-        &mut self,
-        id: (u64, u64),
-        count: usize,
-        fields: impl Iterator<Item = (&'a [u8], &'a [u8])>,
-    ) {
+    pub fn push_entry<'a>(&mut self, id: (u64, u64), count: usize, fields: impl Iterator<Item = (&'a [u8], &'a [u8])>) {
         let (out, mut ms, mut seq) = (&mut self.bytes, itoa::Buffer::new(), itoa::Buffer::new());
         let (ms, seq) = (ms.format(id.0).as_bytes(), seq.format(id.1).as_bytes());
         out.extend_from_slice(b"*2\r\n");
@@ -71,31 +67,35 @@ impl Written {
     }
 
     /// Reserves capacity for at least `bytes` more bytes.
-    pub(crate) fn reserve(&mut self, bytes: usize) {
+    pub fn reserve(&mut self, bytes: usize) {
         self.bytes.reserve(bytes);
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.items == 0
+    }
+
     /// Bytes of all items.
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.bytes.len()
     }
 
     /// Allocated bytes.
-    pub(crate) fn held(&self) -> usize {
+    pub fn held(&self) -> usize {
         self.bytes.capacity()
     }
 }
 
-impl Reply {
-    pub(crate) const OK: Self = Self::Simple("OK");
+impl Resp {
+    pub const OK: Self = Self::Simple("OK");
 
     /// A bulk string.
-    pub(crate) fn text(text: impl Into<String>) -> Self {
+    pub fn text(text: impl Into<String>) -> Self {
         Self::Bulk(text.into().into_bytes().into())
     }
 
     /// The approximate size in memory, in bytes.
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         let pair = |(name, value): &(Self, Self)| name.bytes() + value.bytes();
         size_of::<Self>()
             + match self {
@@ -108,12 +108,12 @@ impl Reply {
             }
     }
 
-    pub(crate) fn encode(&self, version: Version, out: &mut BytesMut) {
+    pub fn encode(&self, version: Version, out: &mut BytesMut) {
         let three = version == Version::Three;
         match self {
             Self::Simple(line) => put_line(out, b'+', line.as_bytes()),
             Self::Line(line) => put_line(out, b'+', &one_line(line)),
-            Self::Error(sentence) => put_line(out, b'-', &one_line(sentence)),
+            Self::Error(text) => put_line(out, b'-', &one_line(text)),
             Self::Integer(number) => put_number(out, b':', *number),
             Self::Bulk(bytes) => put_bulk(out, b'$', bytes),
             Self::Verbatim(text) if three => {
@@ -178,12 +178,12 @@ fn put_bulk(out: &mut BytesMut, kind: u8, bytes: &[u8]) {
     out.extend_from_slice(b"\r\n");
 }
 
-fn put_all(out: &mut BytesMut, kind: u8, items: &[Reply], version: Version) {
+fn put_all(out: &mut BytesMut, kind: u8, items: &[Resp], version: Version) {
     put_number(out, kind, items.len() as i64);
     items.iter().for_each(|item| item.encode(version, out));
 }
 
-fn put_flat(out: &mut BytesMut, pairs: &[(Reply, Reply)], version: Version) {
+fn put_flat(out: &mut BytesMut, pairs: &[(Resp, Resp)], version: Version) {
     for (name, value) in pairs {
         name.encode(version, out);
         value.encode(version, out);
@@ -194,7 +194,7 @@ fn put_flat(out: &mut BytesMut, pairs: &[(Reply, Reply)], version: Version) {
 mod tests {
     use super::*;
 
-    fn encoded(reply: &Reply, version: Version) -> String {
+    fn encoded(reply: &Resp, version: Version) -> String {
         let mut out = BytesMut::new();
         reply.encode(version, &mut out);
         String::from_utf8_lossy(&out).replace("\r\n", " ").trim_end().to_owned()
@@ -204,26 +204,26 @@ mod tests {
     fn written_entries_are_arrays_of_an_id_and_fields() {
         let mut written = Written::default();
         written.push_entry((17, 0), 1, [(&b"f"[..], &b"value"[..])].into_iter());
-        assert_eq!(encoded(&Reply::Written(written), Version::Three), "*1 *2 $4 17-0 *2 $1 f $5 value");
+        assert_eq!(encoded(&Resp::Written(written), Version::Three), "*1 *2 $4 17-0 *2 $1 f $5 value");
     }
 
     #[test]
     fn both_versions() {
-        let pair = || vec![(Reply::text("a"), Reply::Integer(-7))];
+        let pair = || vec![(Resp::text("a"), Resp::Integer(-7))];
         for (reply, two, three) in [
-            (Reply::OK, "+OK", "+OK"),
-            (Reply::Error("ERR a\r\nb".into()), "-ERR a  b", "-ERR a  b"),
-            (Reply::Integer(i64::MIN), ":-9223372036854775808", ":-9223372036854775808"),
-            (Reply::Array([9, 10, 99, 100].map(Reply::Integer).into()), "*4 :9 :10 :99 :100", "*4 :9 :10 :99 :100"),
-            (Reply::Line("a\nb".into()), "+a b", "+a b"),
-            (Reply::text(""), "$0", "$0"),
-            (Reply::Verbatim("hi".into()), "$2 hi", "=6 txt:hi"),
-            (Reply::Null, "$-1", "_"),
-            (Reply::NullArray, "*-1", "_"),
-            (Reply::Array(vec![Reply::Null, Reply::Array(Vec::new())]), "*2 $-1 *0", "*2 _ *0"),
-            (Reply::Set(vec![Reply::Integer(1)]), "*1 :1", "~1 :1"),
-            (Reply::Map(pair()), "*2 $1 a :-7", "%1 $1 a :-7"),
-            (Reply::Pairs(pair()), "*1 *2 $1 a :-7", "%1 $1 a :-7"),
+            (Resp::OK, "+OK", "+OK"),
+            (Resp::Error("ERR a\r\nb".into()), "-ERR a  b", "-ERR a  b"),
+            (Resp::Integer(i64::MIN), ":-9223372036854775808", ":-9223372036854775808"),
+            (Resp::Array([9, 10, 99, 100].map(Resp::Integer).into()), "*4 :9 :10 :99 :100", "*4 :9 :10 :99 :100"),
+            (Resp::Line("a\nb".into()), "+a b", "+a b"),
+            (Resp::text(""), "$0", "$0"),
+            (Resp::Verbatim("hi".into()), "$2 hi", "=6 txt:hi"),
+            (Resp::Null, "$-1", "_"),
+            (Resp::NullArray, "*-1", "_"),
+            (Resp::Array(vec![Resp::Null, Resp::Array(Vec::new())]), "*2 $-1 *0", "*2 _ *0"),
+            (Resp::Set(vec![Resp::Integer(1)]), "*1 :1", "~1 :1"),
+            (Resp::Map(pair()), "*2 $1 a :-7", "%1 $1 a :-7"),
+            (Resp::Pairs(pair()), "*1 *2 $1 a :-7", "%1 $1 a :-7"),
         ] {
             assert_eq!(encoded(&reply, Version::Two), two);
             assert_eq!(encoded(&reply, Version::Three), three);

@@ -11,7 +11,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use crate::resp::protocol::reply::Reply;
+use super::resp::Resp;
 
 /// One argument.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,10 +31,10 @@ const TOKEN: &str = "pure-token";
 const ONE_OF: &str = "oneof";
 const BLOCK: &str = "block";
 
-/// The rest of a line.
-struct Left(&'static str);
+/// Reads a line from the front.
+struct Scanner(&'static str);
 
-impl Left {
+impl Scanner {
     fn take(&mut self, sign: &str) -> bool {
         let rest = self.0.trim_start().strip_prefix(sign);
         self.0 = rest.unwrap_or(self.0);
@@ -87,38 +87,38 @@ impl Left {
 }
 
 pub(crate) fn arguments(line: &'static str) -> Vec<Argument> {
-    Left(line).arguments().0
+    Scanner(line).arguments().0
 }
 
 /// The arguments as COMMAND DOCS returns them.
-pub(crate) fn docs(arguments: &[Argument]) -> Reply {
-    Reply::Array(arguments.iter().map(Argument::docs).collect())
+pub(crate) fn docs(arguments: &[Argument]) -> Resp {
+    Resp::Array(arguments.iter().map(Argument::docs).collect())
 }
 
 impl Argument {
-    fn docs(&self) -> Reply {
-        let text = |text: &str| Reply::text(text);
+    fn docs(&self) -> Resp {
+        let text = |text: &str| Resp::text(text);
         let name = self.name.to_lowercase();
-        let mut facts = vec![(text("name"), text(&name)), (text("type"), text(self.kind))];
+        let mut fields = vec![(text("name"), text(&name)), (text("type"), text(self.kind))];
         if self.parts.is_empty() {
-            facts.push((text("display_text"), text(&name)));
+            fields.push((text("display_text"), text(&name)));
         }
         if self.kind == "key" {
-            facts.push((text("key_spec_index"), Reply::Integer(0)));
+            fields.push((text("key_spec_index"), Resp::Integer(0)));
         }
         if let Some(token) = self.token {
-            facts.push((text("token"), text(token)));
+            fields.push((text("token"), text(token)));
         }
         let flags = [(self.is_optional, "optional"), (self.is_multiple, "multiple")];
-        let flags: Vec<Reply> =
-            flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| Reply::Line(flag.to_owned())).collect();
+        let flags: Vec<Resp> =
+            flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| Resp::Line(flag.to_owned())).collect();
         if !flags.is_empty() {
-            facts.push((text("flags"), Reply::Set(flags)));
+            fields.push((text("flags"), Resp::Set(flags)));
         }
         if !self.parts.is_empty() {
-            facts.push((text("arguments"), docs(&self.parts)));
+            fields.push((text("arguments"), docs(&self.parts)));
         }
-        Reply::Map(facts)
+        Resp::Map(fields)
     }
 
     /// The form in HELP, without the token.
@@ -151,7 +151,7 @@ impl Display for Argument {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resp::commands::table::{CommandSpec, TABLE};
+    use crate::redis::{CommandSpec, table};
 
     /// An argument as the table writes it.
     fn line(argument: &Argument) -> String {
@@ -169,7 +169,7 @@ mod tests {
         if argument.is_optional { format!("[{text}]") } else { text }
     }
 
-    fn check(rows: &'static [CommandSpec]) {
+    fn check(rows: Vec<&CommandSpec>) {
         let kinds = [TOKEN, ONE_OF, BLOCK, "key", "string", "integer", "pattern", "unix-time"];
         fn all(arguments: &[Argument]) -> Vec<&Argument> {
             arguments.iter().flat_map(|argument| [vec![argument], all(&argument.parts)].concat()).collect()
@@ -182,13 +182,13 @@ mod tests {
             assert_eq!(row.since.split('.').filter_map(|part| part.parse::<u8>().ok()).count(), 3, "{}", row.name);
             let needed = |argument: &&Argument| !argument.is_optional;
             assert!(found.iter().filter(needed).count() < row.arity.unsigned_abs() as usize + 1, "{}", row.name);
-            check(row.subcommands);
+            check(table::subcommands(row));
         }
     }
 
     #[test]
-    fn every_command_has_a_line_that_is_understood() {
-        check(TABLE);
+    fn every_command_has_valid_documentation() {
+        check(table::commands());
     }
 
     #[test]
@@ -202,15 +202,15 @@ mod tests {
         assert_eq!(shown("[mode(ASYNC|SYNC)] [name ...]"), "[ASYNC|SYNC] [<name> ...]");
         assert_eq!(shown("[ID id:integer ...]"), "[ID <id> [<id> ...]]");
 
-        let text = |text: &str| Reply::text(text);
-        let flags = Reply::Set(vec![Reply::Line("optional".into())]);
-        let count = Reply::Map(vec![
+        let text = |text: &str| Resp::text(text);
+        let flags = Resp::Set(vec![Resp::Line("optional".into())]);
+        let count = Resp::Map(vec![
             (text("name"), text("count")),
             (text("type"), text("integer")),
             (text("display_text"), text("count")),
             (text("token"), text("COUNT")),
             (text("flags"), flags),
         ]);
-        assert_eq!(docs(&arguments("[COUNT count:integer]")), Reply::Array(vec![count]));
+        assert_eq!(docs(&arguments("[COUNT count:integer]")), Resp::Array(vec![count]));
     }
 }

@@ -1,7 +1,7 @@
 //! Patterns of KEYS and of the streams that a user may access: `*`, `?`, `[a-z]`, `[^a]` and `\`.
 
 /// Whether all of `text` matches `pattern`.
-pub(crate) fn matches(pattern: &[u8], text: &[u8]) -> bool {
+pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     // If the text after the last star does not match, the star takes one byte more. Going back to the last star is enough: an
     // earlier one could match nothing that the last one cannot.
     let mut star: Option<(&[u8], &[u8])> = None;

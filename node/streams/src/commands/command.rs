@@ -1,0 +1,268 @@
+//! [`Command`] and [`Reply`], as the command table defines them, and what applies to all commands.
+
+use minicbor::{Decode, Encode};
+
+use super::apply::{Apply, Context, Stop};
+use super::command_table;
+use crate::encoding::block::{BlockError, Blocks};
+use crate::encoding::digest::Summary;
+use crate::levels;
+use crate::limits::IDS_MAX;
+use crate::state::State;
+use crate::types::entry::Entry;
+use crate::types::entry_id::EntryId;
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
+
+/// The result of a command: a reply or a refusal. Both are recorded and equal on every replica.
+pub type Outcome = Result<Reply, Refusal>;
+
+/// What a command acts on. It determines the permission that the command needs, and whether a batch may contain it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// Keys. The user needs the permission for the Redis command of this name.
+    Keys(&'static str),
+    /// Keys, which it only reads. The row of the query names the permission.
+    Query,
+    /// Other commands, each of which needs its own permission.
+    Nested,
+    /// The users.
+    Users,
+    /// Sessions, nodes or timers. It needs no permission: a node proposes it, and a session alone changes nothing.
+    Node,
+}
+
+/// How much a command can enlarge the state, besides the record of its outcome.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum Growth {
+    #[default]
+    None,
+    /// By some bytes of existing objects: owners of entries, consumers, settings. Consumers need these commands to
+    /// process their entries, so they are refused only when a disk is full.
+    Bounded,
+    /// By new entries, groups or keys. Refused while disks are nearly full.
+    Unbounded,
+}
+
+macro_rules! commands {
+    (
+        commands {$(
+            $(#[$doc:meta])* $number:literal $label:literal $module:ident::$name:ident => $reply:ident,
+            $scope:ident $(($permission:literal))?, $growth:ident, $level:ident $redis:tt
+        )*}
+        $($rest:tt)*
+    ) => {
+        $(pub use super::$module::{$name, $reply};)*
+
+        #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+        pub enum Command {
+            $($(#[$doc])* #[n($number)] $name(#[n(0)] $name),)*
+        }
+
+        #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+        pub enum Reply {
+            $(#[doc = concat!("Answers [`Command::", stringify!($name), "`].")] #[n($number)] $reply(#[n(0)] $reply),)*
+        }
+
+        impl Command {
+            /// The names of all commands, in snake case.
+            pub const NAMES: &[&str] = &[$($label,)*];
+
+            /// The command's name in metrics and logs, in snake case.
+            pub fn name(&self) -> &'static str {
+                match self { $(Command::$name(_) => $label,)* }
+            }
+
+            pub fn scope(&self) -> Scope {
+                match self { $(Command::$name(_) => Scope::$scope $(($permission))?,)* }
+            }
+
+            fn growth_in_table(&self) -> Growth {
+                match self { $(Command::$name(_) => Growth::$growth,)* }
+            }
+
+            fn level_in_table(&self) -> u32 {
+                match self { $(Command::$name(_) => levels::$level,)* }
+            }
+
+            /// The keys that the command names itself, without those of its operations.
+            pub fn keys(&self) -> Vec<&StreamName> {
+                match self { $(Command::$name(command) => command.keys(),)* }
+            }
+
+            /// Approximate size in the log in bytes: entries and ids, without names.
+            pub fn byte_len(&self) -> usize {
+                match self { $(Command::$name(command) => command.byte_len(),)* }
+            }
+
+            /// Refuses what is invalid in every state: values beyond their limits, or that contradict each other.
+            /// Called before a command is proposed, and again when it is applied.
+            pub fn check(&self) -> Result<(), Refusal> {
+                match self { $(Command::$name(command) => command.check(),)* }
+            }
+
+            pub(crate) fn ids(&self) -> u64 {
+                match self { $(Command::$name(command) => command.ids(),)* }
+            }
+
+            fn ids_mut(&mut self) -> Option<&mut Vec<EntryId>> {
+                match self { $(Command::$name(command) => command.ids_mut(),)* }
+            }
+
+            pub(crate) fn summarize(&self, reply: &Reply, summary: &mut Summary) {
+                match (self, reply) {
+                    $((Command::$name(command), Reply::$reply(reply)) => command.summarize(reply, summary),)*
+                    _ => {}
+                }
+            }
+
+            /// Number of payloads that come with `reply`.
+            pub fn payloads(&self, reply: &Reply) -> usize {
+                self.delivered(reply).iter().map(|(_, ids)| ids.len()).sum()
+            }
+
+            pub(crate) fn apply(&self, context: &mut Context<'_>) -> Result<Reply, Stop> {
+                match self { $(Command::$name(command) => Ok(Reply::$reply(command.apply(context)?)),)* }
+            }
+
+            /// The returned entries whose payloads the client needs, in the order of the reply.
+            pub(crate) fn delivered<'a>(&'a self, reply: &'a Reply) -> Vec<(&'a StreamName, &'a [EntryId])> {
+                match (self, reply) {
+                    $((Command::$name(command), Reply::$reply(reply)) => command.delivered(reply),)*
+                    _ => Vec::new(),
+                }
+            }
+        }
+
+        $(
+            impl From<$name> for Command {
+                fn from(command: $name) -> Command {
+                    Command::$name(command)
+                }
+            }
+
+            impl From<$reply> for Reply {
+                fn from(reply: $reply) -> Reply {
+                    Reply::$reply(reply)
+                }
+            }
+        )*
+    };
+}
+
+command_table!(commands);
+
+impl Command {
+    /// Checks and applies the command, and collects the payloads of its reply.
+    pub(crate) fn run(&self, context: &mut Context<'_>) -> Result<Outcome, BlockError> {
+        if let Err(refusal) = self.check() {
+            return Ok(Err(refusal));
+        }
+        let reply = match self.apply(context) {
+            Ok(reply) => reply,
+            Err(Stop::Refused(refusal)) => return Ok(Err(refusal)),
+            Err(Stop::Failed(error)) => return Err(error),
+        };
+        // The payloads of a batch were collected after each operation, since the next one could delete the entries.
+        if let Some(payloads) = &mut context.payloads
+            && !matches!(self, Command::Batch(_) | Command::Pipeline(_))
+        {
+            self.collect_payloads(&reply, context.state, context.blocks, payloads)?;
+        }
+        Ok(Ok(reply))
+    }
+
+    /// Adds the current payloads of the ids in a reply, in the same order.
+    pub(crate) fn collect_payloads(
+        &self,
+        reply: &Reply,
+        state: &State,
+        blocks: &dyn Blocks,
+        payloads: &mut Vec<Option<Entry>>,
+    ) -> Result<(), BlockError> {
+        for (stream, ids) in self.delivered(reply) {
+            // The stream may have been deleted if the reply is a recorded one.
+            let mut cursor = state.keyspace.stream(stream).map(|stream| stream.entries.cursor(blocks));
+            for id in ids {
+                payloads.push(match &mut cursor {
+                    Some(cursor) => cursor.get(*id)?.map(|entry| entry.to_entry()),
+                    None => None,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds an outcome to the digest's summary. A refusal is represented by its number only, since its text can change.
+    pub(crate) fn summarize_outcome(&self, outcome: &Outcome, summary: &mut Summary) {
+        match outcome {
+            Ok(reply) => {
+                summary.number(0);
+                self.summarize(reply, summary);
+            }
+            Err(refusal) => summary.number(1 + u64::from(refusal.number())),
+        }
+    }
+
+    pub fn growth(&self) -> Growth {
+        match self {
+            Command::ConfigureStream(configure) if configure.create_stream => Growth::Unbounded,
+            Command::Batch(_) | Command::Pipeline(_) => {
+                self.operations().map(Command::growth).max().unwrap_or_default()
+            }
+            command => command.growth_in_table(),
+        }
+    }
+
+    /// The feature level that a node needs to decode the command, including its operations.
+    pub fn feature_level(&self) -> u32 {
+        let of_operation = |operation: &Command| match operation {
+            Command::Query(query) => query.feature_level(),
+            operation => operation.level_in_table(),
+        };
+        self.operations().map(of_operation).fold(self.level_in_table(), u32::max)
+    }
+
+    /// Returns true if a user needs a permission for the command.
+    pub fn needs_permission(&self) -> bool {
+        self.scope() != Scope::Node
+    }
+
+    /// Returns true if a batch may contain the command.
+    pub fn is_operation(&self) -> bool {
+        matches!(self.scope(), Scope::Keys(_) | Scope::Query)
+    }
+
+    /// The operations of a batch or of all requests of a pipeline. For other commands, the command itself.
+    pub fn operations(&self) -> impl Iterator<Item = &Command> {
+        let requests = match self {
+            Command::Pipeline(pipeline) => &pipeline.requests[..],
+            command => std::slice::from_ref(command),
+        };
+        requests.iter().flat_map(|request| match request {
+            Command::Batch(batch) => &batch.operations[..],
+            request => std::slice::from_ref(request),
+        })
+    }
+
+    /// What the command adds to the [`byte_len`](Self::byte_len) of a batch.
+    pub fn byte_len_in_batch(&self) -> usize {
+        32 + self.byte_len()
+    }
+
+    /// Splits a command with more than [`IDS_MAX`] ids into several, in the order of the ids.
+    pub fn split(mut self) -> Vec<Command> {
+        let ids = match self.ids_mut() {
+            Some(ids) if IDS_MAX < ids.len() => std::mem::take(ids),
+            _ => return vec![self],
+        };
+        let part = |ids: &[EntryId]| {
+            let mut part = self.clone();
+            if let Some(part_ids) = part.ids_mut() {
+                part_ids.extend_from_slice(ids);
+            }
+            part
+        };
+        ids.chunks(IDS_MAX).map(part).collect()
+    }
+}

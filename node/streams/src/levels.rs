@@ -1,0 +1,19 @@
+//! Feature levels, for upgrades of one node at a time.
+//!
+//! A level is a set of formats. The leader uses a format only when all members support its level. The command table names the
+//! level of each command.
+
+/// The first release, which did not send its level.
+pub const FIRST_RELEASE: u32 = 0;
+/// Owners of sessions, and releases that skip released entries.
+pub const WITH_ALL_FIELDS: u32 = 1;
+/// Users.
+pub const WITH_USERS: u32 = 2;
+/// Commands with settings of the node that received them.
+pub const WITH_NODE_SETTINGS: u32 = 3;
+/// Pipelines and queries for a length in the log, and the call Confirm.
+pub const WITH_PIPELINES: u32 = 4;
+/// State stores with packs.
+pub const WITH_PACKS: u32 = 5;
+/// The level of this version.
+pub const FEATURE_LEVEL: u32 = WITH_PACKS;

@@ -1,0 +1,30 @@
+//! The commands of Redis: their descriptions, their parsers, and the encoders of their replies.
+//!
+//! Nothing here needs a connection or executes a command. [`dispatch::find`] finds the [`CommandSpec`] of a request, and
+//! [`dispatch::parse`] converts the request to a [`call::Call`]. That contains typed commands, and converts their outcomes to a
+//! [`Resp`].
+//!
+//! - [`table`]: the Redis commands of the command table, and their lookup.
+//! - [`streams`], [`keys`]: the parsers and encoders. They share [`arguments`], [`encode`] and [`pages`].
+//! - [`local`]: the commands that a node executes itself.
+//! - [`permissions`]: which Redis commands a user must be allowed for a typed command.
+//! - [`describe`]: COMMAND, which describes the table.
+
+pub mod arguments;
+pub mod call;
+pub mod describe;
+pub mod dispatch;
+pub mod encode;
+pub mod glob;
+pub mod keys;
+pub mod local;
+pub mod pages;
+pub mod permissions;
+mod resp;
+mod spec;
+pub mod streams;
+mod syntax;
+pub mod table;
+
+pub use resp::{Resp, Version, Written};
+pub use spec::{CATEGORIES, CommandSpec, Execution, Flag, KeyAccess, KeyPositions};
