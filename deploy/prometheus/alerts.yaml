@@ -1,4 +1,5 @@
-# Alerts for Millstream. The job of Prometheus that reads the nodes must be named millstream; see docs/operations.md.
+# Alerts for Millstream. The job of Prometheus that reads the nodes must be named millstream;
+# see docs/operations/monitoring.md.
 # Clusters are distinguished by the labels that targets have in Kubernetes.
 groups:
   - name: millstream
@@ -87,4 +88,4 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has members that belong to another cluster"
-          description: "Clients may be writing to two clusters. Delete no data directory, and see 'Two clusters' in docs/operations.md."
+          description: "Clients may be writing to two clusters. Delete no data directory, and see 'Two clusters' in docs/operations/troubleshooting.md."

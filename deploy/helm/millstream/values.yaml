@@ -29,7 +29,7 @@ persistence:
   # Default: that of Kubernetes. Each write waits for an fsync on a majority of the volumes.
   storageClass: ""
 
-# A node with 10 million entries of 100 bytes needs up to 700 MiB; see docs/performance.md.
+# A node with 10 million entries of 100 bytes needs up to 700 MiB; see docs/operations/sizing.md.
 resources:
   requests:
     cpu: 500m

@@ -18,7 +18,7 @@ pub enum Unhealthy {
     /// These members belong to another cluster.
     #[error(
         "TWO CLUSTERS: the members {0:?} belong to another cluster than this node; delete no data directory, and see \
-         \"Two clusters\" in docs/operations.md"
+         \"Two clusters\" in docs/operations/troubleshooting.md"
     )]
     OtherClusters(Vec<NodeId>),
     #[error("no leader is known")]

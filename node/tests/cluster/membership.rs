@@ -96,7 +96,7 @@ fn a_cluster_grows_and_shrinks_under_writes() {
     assert_eq!(entries.len() as u64, written, "nothing is lost and nothing twice");
 }
 
-/// The procedure of `docs/operations.md`.
+/// The procedure of `docs/operations/upgrade.md`.
 #[test]
 fn the_engine_of_a_cluster_is_changed_under_writes() {
     let with = |engine| {

@@ -1,14 +1,15 @@
-//! `docs/operations.md` has every flag of the node with its default, and quotes only messages that exist.
+//! The reference has every flag of the node with its default, and the troubleshooting page quotes only messages that exist.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-const PAGE: &str = include_str!("../../../docs/operations.md");
+const REFERENCE: &str = include_str!("../../../docs/reference.md");
+const TROUBLESHOOTING: &str = include_str!("../../../docs/operations/troubleshooting.md");
 
 /// The cells of the rows below the table head that starts with this cell.
-fn rows(head: &str) -> Vec<Vec<&'static str>> {
-    let lines = PAGE.lines().skip_while(|line| !line.starts_with(&format!("| {head} |"))).skip(2);
+fn rows(page: &'static str, head: &str) -> Vec<Vec<&'static str>> {
+    let lines = page.lines().skip_while(|line| !line.starts_with(&format!("| {head} |"))).skip(2);
     let rows = lines.map_while(|line| line.strip_prefix('|')?.strip_suffix('|'));
     rows.map(|row| row.split(" | ").map(|cell| cell.trim().trim_matches('`')).collect()).collect()
 }
@@ -18,7 +19,7 @@ fn every_flag_is_there_with_its_default() {
     let help = Command::new(env!("CARGO_BIN_EXE_millstream-node")).arg("--help").output().expect("it runs").stdout;
     let help = String::from_utf8(help).expect("text");
     let options = help.split_once("\nOptions:").expect("options").1;
-    let rows = rows("flag");
+    let rows = rows(REFERENCE, "flag");
     let mut flags = 0;
     for option in options.split("\n      --").skip(1) {
         let name = option.split([' ', '\n']).next().expect("a name");
@@ -31,7 +32,7 @@ fn every_flag_is_there_with_its_default() {
         }
         let variable = value("[env: ").expect("each flag has a variable");
         let by_name = format!("MILLSTREAM_{}", name.replace('-', "_").to_uppercase());
-        assert!(variable == by_name || PAGE.contains(variable), "the page does not name {variable}");
+        assert!(variable == by_name || REFERENCE.contains(variable), "the page does not name {variable}");
         flags += 1;
     }
     assert_eq!(flags, rows.len(), "the page describes a flag that does not exist");
@@ -50,7 +51,7 @@ fn sources(directory: &Path) -> String {
 #[test]
 fn quoted_messages_exist() {
     let sources = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
-    let rows = rows("message contains");
+    let rows = rows(TROUBLESHOOTING, "message contains");
     assert!(10 < rows.len());
     let missing: Vec<_> =
         rows.iter().flat_map(|row| row[0].split("`, `")).filter(|message| !sources.contains(message)).collect();

@@ -72,7 +72,7 @@ async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bo
             tracing::error!(
                 member,
                 "an initial member already belongs to a cluster, so this node forms none; keep the data directory of \
-                 that member, and see \"Recovery from a lost majority\" in docs/operations.md"
+                 that member, and see \"Recovery from a lost majority\" in docs/operations/backup.md"
             );
             replica.mark("existing_cluster_found");
             return false;

@@ -62,7 +62,7 @@ async fn ask_members(replica: &Replica, known: &BTreeSet<NodeId>) -> BTreeSet<No
                         its_cluster = answer.cluster_id,
                         this_cluster = &*ours,
                         "a member belongs to another cluster; delete no data directory, and see \"Two clusters\" in \
-                         docs/operations.md"
+                         docs/operations/troubleshooting.md"
                     );
                 }
             }
