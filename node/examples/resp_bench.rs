@@ -1,5 +1,7 @@
 //! Measures our parser of Redis requests against that of the crate `redis-protocol`, on the same bytes: CPU per request.
 //!
+//! The node does not use that crate: it is slower, lacks inline commands, accepts any announced length, and has other errors than Redis.
+//!
 //! `cargo run --release -p millstream-node --example resp_bench`
 
 use std::time::Instant;

@@ -166,6 +166,8 @@ pub fn check_times(config: &Config) -> Result<(), StartError> {
 }
 
 /// openraft's configuration. ARCHITECTURE.md has the reasons for settings that differ from the defaults.
+///
+/// `api_batch_linger_ms` stays at its default: a delay of 1 ms cuts the rate of a single client to a fifth.
 fn raft_config(config: &Config) -> Result<openraft::Config, StartError> {
     let times = &config.raft;
     openraft::Config {
