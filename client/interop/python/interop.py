@@ -211,12 +211,12 @@ def any_of(endpoints: str) -> grpc.Channel:
     """One channel for all nodes.
 
     By default, gRPC sends the target as the HTTP authority, but a list of addresses is not a valid one. With TLS, the
-    certificate must be for the authority. The option comes from the README, so that its advice is tested.
+    certificate must be for the authority. The option comes from docs/grpc.md, so that its advice is tested.
     """
-    readme = (Path(__file__).resolve().parents[3] / "README.md").read_text(encoding="utf-8")
-    advice = re.search(r'\("(grpc\.default_authority)", "([^"]+)"\)', readme)
+    guide = (Path(__file__).resolve().parents[3] / "docs" / "grpc.md").read_text(encoding="utf-8")
+    advice = re.search(r'\("(grpc\.default_authority)", "([^"]+)"\)', guide)
     if advice is None:
-        raise AssertionError("the README has no advice on grpc.default_authority")
+        raise AssertionError("docs/grpc.md has no advice on grpc.default_authority")
     return connect("ipv4:" + endpoints, [(advice[1], advice[2])])
 
 
@@ -280,7 +280,7 @@ def main() -> None:
 
     with any_of(arguments.endpoints) as channel:
         status = cluster_rpc.ClusterServiceStub(channel).GetStatus(cluster_pb.GetStatusRequest(), timeout=CALL_SECONDS)
-        check(status.node_id in (1, 2, 3), "a channel for all nodes works with the option from the README")
+        check(status.node_id in (1, 2, 3), "a channel for all nodes works with the option from docs/grpc.md")
 
     print("a session, a group, one producer and two consumers")
     producer = Session(nodes)
