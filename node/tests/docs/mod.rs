@@ -1,4 +1,5 @@
 //! The documents agree with the code.
 
 mod conformance;
+mod links;
 mod operations;
