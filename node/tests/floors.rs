@@ -22,8 +22,8 @@ const LAYERS: [&[&str]; 9] = [
 const CORE_LAYERS: [&[&str]; 10] = [
     &["limits", "levels", "mutants"],
     &["types"],
-    &["encoding"],
-    &["stream", "cluster", "timers"],
+    &["encoding", "timers"],
+    &["stream", "cluster"],
     &["keyspace"],
     &["state"],
     &["queries"],

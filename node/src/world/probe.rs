@@ -102,7 +102,7 @@ pub const MARKS: [(&str, &str); 40] = [
     ("readdressed", "a member's peer address was changed"),
     ("removal_noticed", "a node learned that it was removed from its cluster"),
     ("replication_paused", "the leader collected entries for a follower that commits did not wait for"),
-    ("retention_due", "the leader proposed to enforce retention"),
+    ("retention_due", "the leader proposed to fire timers"),
     ("segment_recycled", "an old segment's file became a new one"),
     ("snapshot_installed", "a snapshot was installed"),
     ("snapshot_resumed", "a snapshot transfer continued where it was interrupted"),

@@ -15,5 +15,7 @@ pub const WITH_NODE_SETTINGS: u32 = 3;
 pub const WITH_PIPELINES: u32 = 4;
 /// State stores with packs.
 pub const WITH_PACKS: u32 = 5;
+/// The command that fires timers.
+pub const WITH_TIMERS: u32 = 6;
 /// The level of this version.
-pub const FEATURE_LEVEL: u32 = WITH_PACKS;
+pub const FEATURE_LEVEL: u32 = WITH_TIMERS;

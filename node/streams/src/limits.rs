@@ -62,6 +62,8 @@ pub const RETENTION_STREAMS_MAX: usize = 1_000;
 /// Entries that one enforcement of retention deletes from all its streams together: limits the time for which it blocks
 /// the log. If it reaches this number, another one follows.
 pub const RETENTION_ENTRIES_MAX: u64 = 100_000;
+/// Timers that one command fires.
+pub const TIMERS_MAX: usize = RETENTION_STREAMS_MAX;
 /// Retention and idempotency keys are enforced at multiples of this time, in milliseconds. So a stream that is always beyond
 /// its retention causes one log entry per interval, and shares it with the other streams.
 pub const RETENTION_INTERVAL_MS: u64 = 1_000;
@@ -80,6 +82,10 @@ pub const SESSION_WINDOW: u64 = 4096;
 pub const SESSIONS_MAX: usize = 100_000;
 /// Milliseconds without a command after which a session expires: one hour, longer than any reasonable retry.
 pub const SESSION_IDLE_MS_MAX: u64 = 3_600_000;
+/// Expired sessions are closed at multiples of this time, in milliseconds, so that they share a log entry.
+pub const SESSION_EXPIRY_INTERVAL_MS: u64 = 60_000;
+/// Expired sessions that one firing of timers closes. If it reaches this number, another one follows.
+pub const SESSION_EXPIRIES_MAX: u64 = 1_000;
 /// Recorded outcomes of a session in one row.
 pub const SESSION_PAGE_REPLIES: u64 = 128;
 

@@ -1,8 +1,8 @@
 //! Timers: an index of the deadlines in the state.
 //!
-//! The leader sleeps until the first deadline, and then proposes a command that names the timers that are due. That command
-//! checks each deadline against the state again. So the index only decides when the leader acts: it is not stored, and may differ
-//! between replicas. A timer may be early, but must not be missing.
+//! The leader sleeps until the first deadline, and then proposes [`FireTimers`](crate::FireTimers) with the timers that are due.
+//! That command checks each deadline against the state again. So the index only decides when the leader acts: it is not stored,
+//! and may differ between replicas. A timer may be early, but must not be missing.
 //!
 //! # The time that a read sees
 //!
@@ -22,6 +22,9 @@ pub enum Timer {
     /// The expiry of a key, or the deadline of its value: the retention and the idempotency keys of a stream.
     #[n(0)]
     Key(#[n(0)] Key),
+    /// The expiry of the session that has been idle longest.
+    #[n(1)]
+    Sessions,
 }
 
 /// Timers by their deadlines, in milliseconds since the Unix epoch. The owner of a timer remembers its deadline.

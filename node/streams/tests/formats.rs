@@ -130,7 +130,7 @@ fn check(fixture: &Fixture, story: &[Proposal]) {
 
 /// In this version, the index row of an open block contains its body.
 #[test]
-fn version_1_is_read_for_ever() {
+fn version_1_stays_readable() {
     let fixture = fixture("version-1", || unreachable!("rows of the first version are no longer written"));
     check(&fixture, &story());
     // The body gets its own row when the block changes.
@@ -146,7 +146,7 @@ fn version_1_is_read_for_ever() {
 
 /// In this version, bodies can have several parts, and deletions leave garbage.
 #[test]
-fn version_2_is_read_for_ever() {
+fn version_2_stays_readable() {
     let now = || Fixture::stored(&story(), 7);
     let fixture = fixture("version-2", now);
     check(&fixture, &story());
@@ -158,7 +158,7 @@ fn version_2_is_read_for_ever() {
 
 /// This version has users, and commands name the last change of the users.
 #[test]
-fn version_3_is_read_for_ever() {
+fn version_3_stays_readable() {
     let now = || Fixture::of(&story_of_users());
     let fixture = fixture("version-3", now);
     check(&fixture, &story_of_users());
@@ -167,7 +167,7 @@ fn version_3_is_read_for_ever() {
 
 /// In this version, commands can have settings of a node. The story also has both kinds of repeated releases.
 #[test]
-fn version_4_is_read_for_ever() {
+fn version_4_stays_readable() {
     let now = || Fixture::of(&story_of_settings());
     let fixture = fixture("version-4", now);
     check(&fixture, &story_of_settings());
@@ -179,7 +179,7 @@ fn version_4_is_read_for_ever() {
 
 /// This version has pipelines, and queries for the length of a stream.
 #[test]
-fn version_5_is_read_for_ever() {
+fn version_5_stays_readable() {
     let now = || Fixture::of(&story_of_pipelines());
     let fixture = fixture("version-5", now);
     check(&fixture, &story_of_pipelines());
@@ -192,6 +192,37 @@ fn version_5_is_read_for_ever() {
     assert_eq!(results.iter().map(Vec::len).collect::<Vec<_>>(), [4, 1, 1]);
     assert_eq!(results[0][0], Err(Refusal::StreamNotFound { stream: stream("orders") }));
     assert_eq!(results[0][3], Ok(Answer::Length(3).into()));
+}
+
+/// This version has the command that fires timers.
+#[test]
+fn version_6_stays_readable() {
+    let now = || Fixture::of(&story_of_timers());
+    let fixture = fixture("version-6", now);
+    check(&fixture, &story_of_timers());
+    assert_eq!(fixture, now());
+    let fired = TimersFired { retention: RetentionEnforced { trimmed: 1, expired: 0 }, keys: 0, sessions: 1 };
+    assert_eq!(decode_outcome(&fixture.outcomes[3]).unwrap(), Ok(fired.into()));
+}
+
+/// A session and an entry, which both expire.
+fn story_of_timers() -> Vec<Proposal> {
+    let configure = ConfigureStream {
+        stream: stream("orders"),
+        create_stream: false,
+        idempotency_duration_s: None,
+        idempotency_keys_max: None,
+        retention: Some(Retention { max_age_ms: Some(5), ..Retention::default() }),
+    };
+    let binary = Key { db: 7, name: KeyName::new(b"\xff") };
+    let timers = vec![Timer::Key((&stream("orders")).into()), Timer::Key(binary), Timer::Sessions];
+    let commands: [(u64, Command); 4] = [
+        (1_000, OpenSession::default().into()),
+        (1_000, append("orders", NewId::Auto).into()),
+        (1_000, configure.into()),
+        (4_000_000, FireTimers { timers }.into()),
+    ];
+    commands.map(|(at_ms, command)| Proposal { at_ms, request: None, command, bytes_max: 0, users_at: 0 }).to_vec()
 }
 
 /// A complete pipeline, one that ends before a large query, and one that ends after it.
@@ -254,14 +285,14 @@ fn story_of_settings() -> Vec<Proposal> {
 /// The fixtures contain every command, reply, refusal and kind of row.
 #[test]
 fn the_stories_are_complete() {
-    let (story, of_users, of_pipelines) = (story(), story_of_users(), story_of_pipelines());
+    let (story, of_users, later) = (story(), story_of_users(), [story_of_pipelines(), story_of_timers()].concat());
     let commands: BTreeSet<_> =
-        story.iter().chain(&of_users).chain(&of_pipelines).map(|proposal| proposal.command.name()).collect();
+        story.iter().chain(&of_users).chain(&later).map(|proposal| proposal.command.name()).collect();
     assert_eq!(commands, Command::NAMES.iter().copied().collect());
 
     let (fixture, of_users) = (Fixture::of(&story), Fixture::of(&of_users));
     let (mut replies, mut refusals) = (BTreeSet::new(), BTreeSet::new());
-    for bytes in fixture.outcomes.iter().chain(&of_users.outcomes).chain(&Fixture::of(&of_pipelines).outcomes) {
+    for bytes in fixture.outcomes.iter().chain(&of_users.outcomes).chain(&Fixture::of(&later).outcomes) {
         // After the version byte: [0, [number, ..]] or [1, [number, ..]].
         let mut d = Decoder::new(&bytes[1..]);
         d.array().unwrap();

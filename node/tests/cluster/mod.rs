@@ -9,3 +9,4 @@ mod no_majority;
 mod overload;
 mod recovery;
 mod snapshots;
+mod timers;

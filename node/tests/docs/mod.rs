@@ -1,5 +1,6 @@
 //! The documents agree with the code.
 
+mod commands;
 mod conformance;
 mod links;
 mod operations;

@@ -101,6 +101,7 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         | Command::RegisterNode(_)
         | Command::CreateConsumer(_)
         | Command::ChangeUsers(_)
+        | Command::FireTimers(_)
         | Command::EnforceRetention(_) => return None,
         Command::Append(append) => of_append(append),
         Command::Batch(Batch { operations, guards, mode }) => {

@@ -23,6 +23,7 @@ pub(super) fn mark_outcome(outcome: &Outcome, mark: &mut impl FnMut(&'static str
         Ok(Reply::Claimed(claimed)) if !claimed.ids.is_empty() => mark("claim_took"),
         Ok(Reply::AutoClaimed(claimed)) if !claimed.ids.is_empty() => mark("claim_took"),
         Ok(Reply::Appended(appended)) if appended.duplicate => mark("idempotency_hit"),
+        Ok(Reply::TimersFired(fired)) if 0 < fired.retention.trimmed => mark("retention_trimmed"),
         Ok(Reply::RetentionEnforced(enforced)) if 0 < enforced.trimmed => mark("retention_trimmed"),
         Ok(Reply::Batched(batched)) => batched.results.iter().for_each(|outcome| mark_outcome(outcome, mark)),
         _ => {}

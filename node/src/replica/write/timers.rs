@@ -4,8 +4,9 @@
 
 use std::time::Duration;
 
-use millstream_streams::limits::RETENTION_STREAMS_MAX;
-use millstream_streams::{EnforceRetention, Timer};
+use millstream_streams::levels::WITH_TIMERS;
+use millstream_streams::limits::TIMERS_MAX;
+use millstream_streams::{Command, EnforceRetention, FireTimers, Timer};
 
 use crate::replica::handle::Replica;
 use crate::replica::outcome::Leadership;
@@ -43,16 +44,31 @@ async fn fire_due(replica: &Replica) -> Option<Duration> {
     if now_ms < first_ms {
         return Some(Duration::from_millis(first_ms - now_ms).min(SLEEP_MAX));
     }
-    let streams = replica.with_state(|state| {
-        let due = state.timers().take_while(|(deadline_ms, _)| *deadline_ms <= now_ms).take(RETENTION_STREAMS_MAX);
-        due.filter_map(|(_, Timer::Key(key))| key.name.as_stream_name().cloned()).collect()
+    let timers: Vec<Timer> = replica.with_state(|state| {
+        let due = state.timers().take_while(|(deadline_ms, _)| *deadline_ms <= now_ms).take(TIMERS_MAX);
+        due.map(|(_, timer)| timer.clone()).collect()
     });
+    let command =
+        if WITH_TIMERS <= replica.feature_level() { FireTimers { timers }.into() } else { retention_only(&timers) };
+    // The list is empty if the timers are gone meanwhile, or if none of them is that of a stream.
+    if command.check().is_err() {
+        return Some(SLEEP_MAX);
+    }
     replica.mark("retention_due");
-    match replica.propose(None, EnforceRetention { streams }.into()).await {
+    match replica.propose(None, command).await {
         Ok(committed) if committed.outcome.is_ok() => Some(Duration::ZERO),
         failed => {
             tracing::debug!(?failed, "timers are delayed");
             Some(SLEEP_MAX)
         }
     }
+}
+
+/// The command that every version can apply. Sessions then expire when the next one is opened.
+fn retention_only(timers: &[Timer]) -> Command {
+    let stream = |timer: &Timer| match timer {
+        Timer::Key(key) => key.name.as_stream_name().cloned(),
+        Timer::Sessions => None,
+    };
+    EnforceRetention { streams: timers.iter().filter_map(stream).collect() }.into()
 }

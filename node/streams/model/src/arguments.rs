@@ -70,6 +70,10 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
             require(!streams.is_empty(), invalid());
             require(streams.len() <= RETENTION_STREAMS_MAX, too_large(RETENTION_STREAMS_MAX as u64));
         }
+        Command::FireTimers(FireTimers { timers }) => {
+            require(!timers.is_empty(), invalid());
+            require(timers.len() <= limits::TIMERS_MAX, too_large(limits::TIMERS_MAX as u64));
+        }
         Command::Batch(Batch { operations, guards, mode }) => {
             require(!operations.is_empty(), invalid());
             require(operations.len() <= BATCH_OPERATIONS_MAX, too_large(BATCH_OPERATIONS_MAX as u64));
@@ -128,6 +132,7 @@ fn may_be_in_batch(command: &Command) -> bool {
         Command::Batch(_)
             | Command::Pipeline(_)
             | Command::EnforceRetention(_)
+            | Command::FireTimers(_)
             | Command::OpenSession(_)
             | Command::CloseSession(_)
             | Command::CreateCluster(_)

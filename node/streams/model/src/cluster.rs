@@ -140,6 +140,16 @@ impl Cluster {
             Command::CreateCluster(CreateCluster { cluster_id }) => self.create(cluster_id).map(Reply::from),
             Command::RegisterNode(command) => self.register(command).map(Reply::from),
             Command::ChangeUsers(command) => self.change_users(index, command).map(Reply::from),
+            Command::FireTimers(FireTimers { timers }) if timers.contains(&Timer::Sessions) => {
+                let mut observed = observed.clone();
+                if let Ok(Reply::TimersFired(fired)) = &mut observed {
+                    let (expected, closed) = (self.close_expired(), std::mem::take(&mut fired.sessions));
+                    if expected != closed {
+                        return Err(format!("expected {expected} expired sessions, observed {closed}"));
+                    }
+                }
+                return self.model.judge(index, &proposal.command, &observed);
+            }
             command => return self.model.judge(index, command, observed),
         };
         let is_same = match (&expected, observed) {
@@ -147,6 +157,16 @@ impl Cluster {
             _ => expected == *observed,
         };
         if is_same { Ok(()) } else { Err(format!("expected: {expected:?}\nobserved: {observed:?}")) }
+    }
+
+    /// Closes the oldest expired sessions, and returns their number.
+    fn close_expired(&mut self) -> u64 {
+        let is_expired = |session: &&Session| self.model.clock_ms - session.active_ms > SESSION_IDLE_MS_MAX;
+        let mut expired: Vec<_> = self.sessions.iter().filter(is_expired).map(|it| (it.active_ms, it.id)).collect();
+        expired.sort_unstable();
+        expired.truncate(limits::SESSION_EXPIRIES_MAX as usize);
+        self.sessions.retain(|session| !expired.contains(&(session.active_ms, session.id)));
+        expired.len() as u64
     }
 
     /// Closes expired sessions, and the one that was idle longest if there are too many.

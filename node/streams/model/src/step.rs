@@ -54,6 +54,7 @@ impl Model {
             Command::RecordIdempotency(command) => self.record_idempotency(index, command)?.into(),
             Command::DeleteAll(command) => self.delete_all(command)?.into(),
             Command::EnforceRetention(command) => self.enforce_retention(index, command)?.into(),
+            Command::FireTimers(command) => self.fire_timers(index, command)?.into(),
             Command::CreateGroup(command) => self.create_group(index, command)?.into(),
             Command::SetGroupPosition(command) => self.set_group_position(index, command)?.into(),
             Command::DeleteGroup(command) => self.delete_group(index, command)?.into(),

@@ -13,7 +13,10 @@ use minicbor::{Decode, Encode, Encoder, encode};
 use crate::encoding::codec::{self, DecodeError};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::{RowKind, row_kind};
-use crate::limits::{SESSION_IDLE_MS_MAX, SESSION_PAGE_REPLIES, SESSION_WINDOW, SESSIONS_MAX};
+use crate::limits::{
+    SESSION_EXPIRY_INTERVAL_MS, SESSION_IDLE_MS_MAX, SESSION_PAGE_REPLIES, SESSION_WINDOW, SESSIONS_MAX,
+};
+use crate::timers::{Timer, Timers, next_tick};
 use crate::types::refusal::Refusal;
 
 /// What a changed session adds to the dirty bytes. More than its rows need: this limits how many sessions a freeze
@@ -49,6 +52,8 @@ pub(crate) struct Sessions {
     /// Sessions by a time that is not later than that of their last request. It is only updated when the session
     /// becomes the first: keeping it exact would cost two map operations per request.
     by_age: BTreeSet<(u64, u64)>,
+    /// The deadline of [`Timer::Sessions`].
+    timer_ms: Option<u64>,
     /// Sessions that changed since the last freeze, including closed ones.
     dirty: BTreeSet<u64>,
     /// Pages of recorded outcomes that were deleted since the last freeze, with their sessions.
@@ -134,6 +139,26 @@ impl Sessions {
         self.by_age.insert((now_ms, session));
         self.dirty.insert(session);
         self.dirty_bytes += SESSION_DIRTY_BYTES;
+    }
+
+    /// Closes at most `limit` expired sessions, the oldest first, and returns their number.
+    pub(crate) fn expire(&mut self, now_ms: u64, limit: u64) -> u64 {
+        let mut closed = 0;
+        while closed < limit
+            && let Some((active_ms, session)) = self.oldest()
+            && now_ms.saturating_sub(active_ms) > SESSION_IDLE_MS_MAX
+        {
+            closed += u64::from(self.close(session));
+        }
+        closed
+    }
+
+    /// Sets the timer for the next expiry. Must be called after sessions were opened or closed. A request only postpones
+    /// the expiry of its session, so the timer may be early afterwards.
+    pub(crate) fn schedule(&mut self, timers: &mut Timers, now_ms: u64) {
+        let expiry_ms = self.by_age.first().map(|(active_ms, _)| active_ms.saturating_add(SESSION_IDLE_MS_MAX + 1));
+        let tick_ms = expiry_ms.map(|expiry_ms| next_tick(expiry_ms, now_ms, SESSION_EXPIRY_INTERVAL_MS));
+        timers.set(|| Timer::Sessions, &mut self.timer_ms, tick_ms);
     }
 
     /// The session with the oldest last request, and the time of that request.

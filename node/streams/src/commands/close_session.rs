@@ -29,6 +29,8 @@ impl Apply for CloseSession {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<SessionClosed, Stop> {
-        Ok(SessionClosed { existed: context.state.sessions.close(self.session) })
+        let existed = context.state.sessions.close(self.session);
+        context.state.sessions.schedule(&mut context.state.timers, context.now_ms);
+        Ok(SessionClosed { existed })
     }
 }

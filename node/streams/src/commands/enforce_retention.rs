@@ -9,8 +9,8 @@ use crate::stream::Stream;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
 
-/// Trims streams by their retention and removes expired idempotency keys. The leader proposes it when their
-/// [timers](crate::State::timers) are due.
+/// Trims streams by their retention and removes expired idempotency keys. The leader proposes it instead of
+/// [`FireTimers`](crate::FireTimers) while a member may not support that command.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct EnforceRetention {
     /// 1 to [`RETENTION_STREAMS_MAX`] streams; those that do not exist or have no retention are ignored.

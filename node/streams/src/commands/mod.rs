@@ -35,6 +35,7 @@ mod delete_group;
 mod delete_stream;
 mod earlier_versions;
 mod enforce_retention;
+mod fire_timers;
 mod log;
 mod nack;
 mod nesting;
@@ -256,6 +257,8 @@ macro_rules! command_table {
             ]
             /// Applies independent requests, each with its own limits.
             27 "pipeline" pipeline::Pipeline => Pipelined, Nested, None, WITH_PIPELINES []
+            /// Acts on deadlines that have passed.
+            28 "fire_timers" fire_timers::FireTimers => TimersFired, Node, None, WITH_TIMERS []
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].

@@ -31,6 +31,7 @@ impl Apply for OpenSession {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<SessionOpened, Stop> {
         context.state.sessions.open(context.index, context.now_ms, self.owner.clone());
+        context.state.sessions.schedule(&mut context.state.timers, context.now_ms);
         Ok(SessionOpened { session: context.index })
     }
 }

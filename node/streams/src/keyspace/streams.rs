@@ -125,3 +125,12 @@ impl Keyspace {
         }
     }
 }
+
+/// No command sets an expiry.
+#[cfg(test)]
+impl StreamMut<'_> {
+    pub(crate) fn expire_at(&mut self, at_ms: u64, index: u64) {
+        self.object.info.expires_at_ms = Some(at_ms);
+        self.touch(index);
+    }
+}

@@ -70,6 +70,7 @@ impl Builder {
     fn finish(self) -> Result<State, String> {
         let Builder { mut state, keyspace } = self;
         state.keyspace = keyspace.finish(&mut state.timers, state.meta.clock_ms)?;
+        state.sessions.schedule(&mut state.timers, state.meta.clock_ms);
         Ok(state)
     }
 }

@@ -73,6 +73,7 @@ pub(crate) fn look(
         "timers" => {
             let name = |timer: &Timer| match timer {
                 Timer::Key(key) => format!("{:?}", key.name),
+                Timer::Sessions => "sessions".to_owned(),
             };
             let timers: Vec<_> = state.timers().map(|(at_ms, timer)| format!("{} at {at_ms}", name(timer))).collect();
             writeln!(out, "timers [{}]", timers.join(", "))?;

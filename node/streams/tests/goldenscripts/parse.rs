@@ -69,6 +69,11 @@ pub(crate) fn command(
             let names = std::iter::from_fn(|| args.next_pos()).map(StreamName::new);
             EnforceRetention { streams: names.collect::<std::result::Result<_, _>>()? }.into()
         }
+        "fire_timers" => {
+            let keys =
+                std::iter::from_fn(|| args.next_pos()).map(|name| Key { db: 0, name: KeyName::new(name.as_bytes()) });
+            FireTimers { timers: keys.map(Timer::Key).collect() }.into()
+        }
         "open_session" => OpenSession::default().into(),
         "close_session" => CloseSession { session: pos(args, "session")?.parse()? }.into(),
         "create_cluster" => CreateCluster { cluster_id: pos(args, "cluster id")?.to_owned() }.into(),

@@ -84,7 +84,8 @@ fn reply(reply: &Reply) -> String {
         Reply::AckedAndDeleted(AckedAndDeleted { results }) => removals(results),
         Reply::Nacked(Nacked { released }) => format!("gave back {released}"),
         Reply::AllDeleted(AllDeleted { streams }) => format!("deleted {streams} streams"),
-        Reply::RetentionEnforced(RetentionEnforced { trimmed, expired }) => {
+        Reply::RetentionEnforced(RetentionEnforced { trimmed, expired })
+        | Reply::TimersFired(TimersFired { retention: RetentionEnforced { trimmed, expired }, .. }) => {
             format!("trimmed {trimmed} entries, forgot {expired} keys")
         }
         Reply::Batched(_) => "batch".to_owned(),

@@ -93,7 +93,10 @@ fn reply_kind(reply: &Reply) -> &'static str {
         Reply::AutoClaimed(AutoClaimed { ids, .. }) if ids.is_empty() => "nothing done",
         Reply::IdempotencyRecorded(IdempotencyRecorded { added: false }) => "nothing done",
         Reply::Nacked(Nacked { released: 0 }) => "nothing done",
-        Reply::RetentionEnforced(RetentionEnforced { trimmed: 0, expired: 0 }) => "nothing done",
+        Reply::RetentionEnforced(RetentionEnforced { trimmed: 0, expired: 0 })
+        | Reply::TimersFired(TimersFired { retention: RetentionEnforced { trimmed: 0, expired: 0 }, .. }) => {
+            "nothing done"
+        }
         Reply::Answer(answer) => match answer {
             Answer::Entries { more: false, .. } => "range",
             Answer::Entries { more: true, .. } => "range, and more",
@@ -184,6 +187,7 @@ const OUTCOMES: &[(&str, &[&str])] = &[
     ("nack", &["done", "nothing done", "GroupNotFound", "InvalidArgument", "LimitExceeded"]),
     ("delete_all", &["done"]),
     ("pipeline", &["done", "InvalidArgument"]),
+    ("fire_timers", &["done", "nothing done", "InvalidArgument"]),
     ("enforce_retention", &["done", "nothing done", "InvalidArgument"]),
     (
         "query",

@@ -252,7 +252,11 @@ impl Generator {
             Kind::DeleteAll => DeleteAll {}.into(),
             Kind::EnforceRetention => {
                 let count = if self.random.once_in(20) { 0 } else { self.random.between(1, 3) };
-                EnforceRetention { streams: (0..count).map(|_| self.stream()).collect() }.into()
+                let streams: Vec<_> = (0..count).map(|_| self.stream()).collect();
+                match self.random.once_in(2) {
+                    true => EnforceRetention { streams }.into(),
+                    false => FireTimers { timers: streams.iter().map(|name| Timer::Key(name.into())).collect() }.into(),
+                }
             }
             Kind::Query => self.query(name, group, consumer, model).into(),
             // Not allowed in a batch; and a batch in a batch cannot be encoded.

@@ -155,6 +155,10 @@ pub(crate) fn streams_of(command: &Command) -> Vec<&StreamName> {
         | Command::ConfigureStream(ConfigureStream { stream, .. })
         | Command::RecordIdempotency(RecordIdempotency { stream, .. }) => vec![stream],
         Command::ReadGroup(ReadGroup { streams, .. }) => streams.iter().map(|read| &read.stream).collect(),
+        Command::FireTimers(FireTimers { timers }) => timers
+            .iter()
+            .filter_map(|timer| if let Timer::Key(key) = timer { key.name.as_stream_name() } else { None })
+            .collect(),
         Command::EnforceRetention(EnforceRetention { streams }) => streams.iter().collect(),
         _ => Vec::new(),
     }

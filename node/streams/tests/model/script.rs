@@ -305,6 +305,12 @@ fn tell(text: &mut String, command: &Command) {
             .word(producer.as_bytes().escape_ascii())
             .word(key.as_bytes().escape_ascii())
             .word(id),
+        Command::FireTimers(FireTimers { timers }) => {
+            timers.iter().fold(Line::new("fire_timers"), |line, timer| match timer {
+                Timer::Key(key) => line.word(key.name.as_bytes().escape_ascii()),
+                Timer::Sessions => line,
+            })
+        }
         Command::EnforceRetention(EnforceRetention { streams }) => {
             streams.iter().fold(Line::new("enforce_retention"), Line::word)
         }

@@ -1,0 +1,90 @@
+use minicbor::{Decode, Encode};
+
+use super::apply::{Apply, Context, Stop};
+use super::enforce_retention::{RetentionEnforced, enforce};
+use crate::encoding::digest::Summary;
+use crate::limits::{SESSION_EXPIRIES_MAX, TIMERS_MAX};
+use crate::timers::Timer;
+use crate::types::change::Change;
+use crate::types::key::{DEFAULT_DB, Key};
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
+
+/// Acts on deadlines that have passed by the state's clock. The leader proposes it for the [timers](crate::State::timers)
+/// that are due. Its work is limited; timers that it cannot finish stay due.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct FireTimers {
+    /// 1 to [`TIMERS_MAX`] timers. Those whose deadlines have not passed have no effect.
+    #[n(0)]
+    pub timers: Vec<Timer>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct TimersFired {
+    /// What was removed from streams.
+    #[n(0)]
+    pub retention: RetentionEnforced,
+    /// Number of deleted keys.
+    #[n(1)]
+    pub keys: u64,
+    /// Number of closed sessions, at most [`SESSION_EXPIRIES_MAX`].
+    #[n(2)]
+    pub sessions: u64,
+}
+
+impl Apply for FireTimers {
+    type Reply = TimersFired;
+
+    fn keys(&self) -> Vec<&StreamName> {
+        Vec::new()
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
+    fn check(&self) -> Result<(), Refusal> {
+        if self.timers.is_empty() {
+            return Err(Refusal::invalid("timers", "at least one timer is needed"));
+        }
+        Refusal::check_limit("timers", self.timers.len() as u64, TIMERS_MAX as u64)
+    }
+
+    fn summarize(&self, reply: &TimersFired, summary: &mut Summary) {
+        for number in [reply.retention.trimmed, reply.retention.expired, reply.keys, reply.sessions] {
+            summary.number(number);
+        }
+    }
+
+    fn apply(&self, context: &mut Context<'_>) -> Result<TimersFired, Stop> {
+        let mut fired = TimersFired { retention: RetentionEnforced { trimmed: 0, expired: 0 }, keys: 0, sessions: 0 };
+        for timer in &self.timers {
+            match timer {
+                Timer::Key(key) => fire_key(key, context, &mut fired)?,
+                Timer::Sessions => {
+                    let state = &mut *context.state;
+                    fired.sessions += state.sessions.expire(context.now_ms, SESSION_EXPIRIES_MAX - fired.sessions);
+                    if fired.sessions < SESSION_EXPIRIES_MAX {
+                        state.sessions.schedule(&mut state.timers, context.now_ms);
+                    }
+                }
+            }
+        }
+        Ok(fired)
+    }
+}
+
+fn fire_key(Key { db, name }: &Key, context: &mut Context<'_>, fired: &mut TimersFired) -> Result<(), Stop> {
+    let stream = name.as_stream_name().filter(|_| *db == DEFAULT_DB);
+    let expires_at_ms = context.state.key_info(*db, name.as_bytes()).and_then(|info| info.expires_at_ms);
+    if expires_at_ms.is_some_and(|expires_at_ms| expires_at_ms <= context.now_ms) {
+        fired.keys += u64::from(context.state.keyspace.delete(*db, name.as_bytes()));
+        context.changes.extend(stream.map(|stream| Change::StreamDeleted { stream: stream.clone() }));
+    } else if let Some(stream) = stream {
+        enforce(stream, context, &mut fired.retention)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

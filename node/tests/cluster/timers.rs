@@ -1,0 +1,79 @@
+//! The leader fires timers, also while a member may run an earlier version.
+
+use std::time::Duration;
+
+use millstream_streams::{
+    Append, Command, ConfigureStream, Fields, FireTimers, NewId, Outcome, Refusal, Retention, StreamName, Timer, levels,
+};
+
+use crate::support::{Cluster, run};
+
+fn orders() -> StreamName {
+    StreamName::new("orders").expect("valid")
+}
+
+fn propose(cluster: &Cluster, command: impl Into<Command>) -> Outcome {
+    run(cluster.server(cluster.leader()).replica().propose(None, command.into())).expect("committed").outcome
+}
+
+/// Appends an entry that expires after `max_age_ms`.
+fn append_with_retention(cluster: &Cluster, max_age_ms: u64) {
+    let retention = Some(Retention { max_age_ms: Some(max_age_ms), ..Retention::default() });
+    let (idempotency_duration_s, idempotency_keys_max) = (None, None);
+    let configure = ConfigureStream {
+        stream: orders(),
+        create_stream: true,
+        idempotency_duration_s,
+        idempotency_keys_max,
+        retention,
+    };
+    propose(cluster, configure).expect("configured");
+    let fields = Fields::from_pairs([("f", "v")]).expect("valid");
+    let (trim, idempotency, defaults) = (None, None, None);
+    propose(
+        cluster,
+        Append { stream: orders(), id: NewId::Auto, fields, no_create: false, trim, idempotency, defaults },
+    )
+    .expect("appended");
+}
+
+fn wait_until_trimmed(cluster: &Cluster) {
+    for id in cluster.running() {
+        let length =
+            || cluster.server(id).replica().with_state(|state| state.stream_info(&orders())).map(|it| it.length);
+        cluster.eventually("the entry is trimmed", || (length() == Ok(0)).then_some(()));
+    }
+}
+
+#[test]
+fn the_next_leader_fires_a_timer_and_then_writes_nothing() {
+    let mut cluster = Cluster::start(3, |_| ());
+    cluster.converged();
+    append_with_retention(&cluster, 1_500);
+    cluster.kill(cluster.leader());
+    wait_until_trimmed(&cluster);
+    let replica = cluster.server(cluster.leader()).replica();
+    let before = replica.with_state(|state| (state.applied_index(), state.timers().count()));
+    std::thread::sleep(Duration::from_millis(1_500));
+    assert_eq!(replica.with_state(|state| (state.applied_index(), 0)), before);
+}
+
+/// A member that has never answered may be of the first release.
+#[test]
+fn a_new_command_is_refused_until_all_members_support_it() {
+    let mut cluster = Cluster::prepare(3, |_| ());
+    cluster.boot(1).expect("started");
+    cluster.boot(2).expect("started");
+    let command = FireTimers { timers: vec![Timer::Sessions] };
+    let refusal = propose(&cluster, command.clone()).expect_err("refused");
+    assert_eq!(refusal, Refusal::unsupported(levels::WITH_TIMERS));
+    let text = "command: a member did not answer yet, or runs a version without this command (feature level 6)";
+    assert_eq!(refusal.to_string(), text);
+
+    // Retention continues with the command of the first release.
+    append_with_retention(&cluster, 1);
+    wait_until_trimmed(&cluster);
+
+    cluster.boot(3).expect("started");
+    cluster.eventually("the command is accepted", || propose(&cluster, command.clone()).ok());
+}
