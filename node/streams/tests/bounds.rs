@@ -105,7 +105,7 @@ fn only_batches_can_be_nested_and_only_in_a_pipeline() {
 }
 
 #[test]
-fn a_batch_looks_at_so_much_and_says_what_it_left_out() {
+fn a_batch_examines_a_limited_number_of_entries_and_reports_the_cut() {
     let mut log = Log::with(10_000);
     let mut operations = vec![range(10_000); 12];
     operations.push(append(None).into());
@@ -127,7 +127,7 @@ fn a_batch_looks_at_so_much_and_says_what_it_left_out() {
 }
 
 #[test]
-fn an_append_passes_over_so_many_referenced_entries() {
+fn an_append_skips_a_limited_number_of_referenced_entries() {
     let policy = TrimPolicy {
         threshold: TrimThreshold::MaxLength(0),
         approximate: false,

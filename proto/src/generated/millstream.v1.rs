@@ -3462,7 +3462,7 @@ pub enum NackMode {
     Silent = 1,
     /// The delivery counts: leave the count unchanged.
     Fail = 2,
-    /// Nobody should try again: set the count to its maximum, 2^63-1.
+    /// No consumer should try again: set the count to its maximum, 2^63-1.
     Fatal = 3,
 }
 impl NackMode {

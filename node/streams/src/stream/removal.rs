@@ -326,7 +326,7 @@ mod tests {
 
     /// The limit ensures that one stuck consumer does not make every append slow.
     #[test]
-    fn a_trim_passes_over_so_many_references() {
+    fn a_trim_skips_a_limited_number_of_referenced_entries() {
         // The last entry is the only one that is not pending, and the group has read it.
         for (pending, trimmed) in [(TRIM_SCAN_MAX - 1, 1), (TRIM_SCAN_MAX, 0)] {
             let mut story = Story::new(pending + 1, &[("a", pending as u32, &[])]);

@@ -41,9 +41,12 @@ impl Machine {
     /// One request, as a person types it.
     fn ask(&mut self, line: &str) -> String {
         let word = |word: &str| if word == "''" { Bytes::new() } else { Bytes::from(word.to_owned()) };
-        let words: Vec<_> = line.split(' ').map(word).collect();
+        self.ask_words(&line.split_whitespace().map(word).collect::<Vec<_>>())
+    }
+
+    fn ask_words(&mut self, words: &[Bytes]) -> String {
         let call =
-            dispatch::find(&words).and_then(|spec| Ok(dispatch::without_waiting(spec, dispatch::parse(spec, &words)?)));
+            dispatch::find(words).and_then(|spec| Ok(dispatch::without_waiting(spec, dispatch::parse(spec, words)?)));
         show(&match call {
             Ok(call) => self.call(call),
             Err(ErrorReply(text)) => Resp::Error(text),
@@ -283,7 +286,8 @@ fn descriptions() {
 #[test]
 fn arguments_are_any_bytes_and_names_are_text() {
     let mut machine = Machine::new();
-    assert_eq!(machine.ask(r#"XADD s 1 "a\xff" "\x00""#), "1-0");
+    let add = |stream: &'static [u8]| [b"XADD", stream, b"1", b"a\xff", b"\0"].map(Bytes::from_static);
+    assert_eq!(machine.ask_words(&add(b"s")), "1-0");
     let Resp::Array(found) = machine.call(Call::command(
         Query::Range(crate::RangeQuery {
             stream: crate::StreamName::new("s").expect("a name"),
@@ -299,7 +303,7 @@ fn arguments_are_any_bytes_and_names_are_text() {
     let Some(Resp::Array(entry)) = found.first() else { panic!("no entry") };
     let fields = Resp::Array(vec![Resp::Bulk(Bytes::from_static(b"a\xff")), Resp::Bulk(Bytes::from_static(b"\0"))]);
     assert_eq!(entry.get(1), Some(&fields));
-    assert_eq!(machine.ask(r#"XADD "s\xff" 1 a b"#), "(ERR the name of a stream must be UTF-8 in Millstream)");
+    assert_eq!(machine.ask_words(&add(b"s\xff")), "(ERR the name of a stream must be UTF-8 in Millstream)");
 }
 
 #[test]
