@@ -17,5 +17,7 @@ pub const WITH_PIPELINES: u32 = 4;
 pub const WITH_PACKS: u32 = 5;
 /// The command that fires timers.
 pub const WITH_TIMERS: u32 = 6;
+/// Policies of consumer groups, and scheduled entries.
+pub const WITH_POLICIES: u32 = 7;
 /// The level of this version.
-pub const FEATURE_LEVEL: u32 = WITH_TIMERS;
+pub const FEATURE_LEVEL: u32 = WITH_POLICIES;

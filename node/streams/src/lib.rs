@@ -7,8 +7,8 @@
 //! The modules form layers, and each imports only from those before it:
 //!
 //! 1. [`limits`], [`levels`] and `types`: constants, ids, names, keys, refusals.
-//! 2. `encoding`: the bytes of rows and [`Block`]s, and what a checkpoint writes ([`Frozen`]).
-//! 3. `stream`, `cluster` and `timers`: the data structures. Each encodes, freezes and restores its own rows.
+//! 2. `encoding`: the bytes of rows and [`Block`]s, and what a checkpoint writes ([`Frozen`]). `timers`: the index of deadlines.
+//! 3. `stream` and `cluster`: the data structures. Each encodes, freezes and restores its own rows.
 //! 4. `keyspace`: maps keys to values.
 //! 5. `state`: the whole [`State`]. It keeps the index of the blocks and the newest entries in memory, and reads older entries
 //!    through [`Blocks`].
@@ -48,6 +48,8 @@ pub use state::describe::describe;
 pub use state::restore::RestoreError;
 pub use state::{State, rows};
 pub use stream::config::{Retention, StreamConfig, StreamDefaults};
+pub use stream::dead_letter::DEAD_LETTER_FIELDS;
+pub use stream::group::policy::{Backoff, Policy, PolicyCounters};
 pub use stream::idempotency::{Idempotency, IdempotencyKey, ProducerId};
 pub use stream::node_size::NodeSize;
 pub use stream::references::{References, Removal};

@@ -76,6 +76,33 @@ pub const APPEND_SCAN_MAX: u64 = 1_000;
 /// Expired idempotency keys that one append removes. More than one, so that removal keeps up with new keys.
 pub const APPEND_EXPIRES_MAX: u64 = 1_000;
 
+/// Leases, backoff, dead letters and scheduled entries fire at multiples of this time, in milliseconds, so that those with
+/// close deadlines share a log entry.
+pub const DELIVERY_INTERVAL_MS: u64 = 10;
+/// Leases, ends of backoff, dead letters and scheduled entries that one firing of timers processes together.
+pub const FIRED_ENTRIES_MAX: u64 = 5_000;
+/// Bytes that one firing of timers appends, or one redrive copies, unless its first entry is larger: 4 MiB.
+pub const COPIED_BYTES_MAX: u64 = 4 << 20;
+/// Pause before the next append to a stream that has used its last id, in milliseconds.
+pub const APPEND_RETRY_MS: u64 = 30_000;
+/// The longest lease and the longest backoff, in milliseconds: 30 days.
+pub const POLICY_MS_MAX: u64 = 30 * 86_400_000;
+/// Entries of one group that are held back because an earlier entry has the same ordering key. At this number the group reads
+/// no new entries.
+pub const HELD_ENTRIES_MAX: u64 = 100_000;
+/// What holding an entry back counts against [`LOOKS_MAX`]. It is more work than examining one.
+pub const HOLD_LOOKS: u64 = 20;
+/// Bytes of the reason for a failed delivery.
+pub const REASON_BYTES_MAX: usize = 1_024;
+/// Bytes of the redriven entries of one group that are not acknowledged yet: 64 MiB. They stay in memory.
+pub const REDRIVEN_BYTES_MAX: u64 = 64 << 20;
+/// Bytes of the scheduled entries of one stream: 128 MiB. They stay in memory.
+pub const SCHEDULED_BYTES_MAX: u64 = 128 << 20;
+/// What a redriven or scheduled entry counts in those limits besides its fields.
+pub const KEPT_ENTRY_BYTES: u64 = 128;
+/// How far in the future a scheduled entry can be due, in milliseconds: ten years.
+pub const SCHEDULE_MS_MAX: u64 = 3_650 * 86_400_000;
+
 /// How far a request's sequence can be ahead of the session's floor: limits the outcomes recorded per session.
 pub const SESSION_WINDOW: u64 = 4096;
 /// Open sessions. Opening another one closes the least recently active.

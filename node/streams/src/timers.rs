@@ -14,7 +14,9 @@ use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 
+use crate::levels;
 use crate::types::key::Key;
+use crate::types::names::{GroupName, StreamName};
 
 /// Something in the state that has a deadline.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -25,6 +27,40 @@ pub enum Timer {
     /// The expiry of the session that has been idle longest.
     #[n(1)]
     Sessions,
+    /// The first lease or backoff of a group that ends.
+    #[n(2)]
+    Retries {
+        #[n(0)]
+        stream: StreamName,
+        #[n(1)]
+        group: GroupName,
+    },
+    /// A group has entries for its dead-letter stream.
+    #[n(3)]
+    DeadLetters {
+        #[n(0)]
+        stream: StreamName,
+        #[n(1)]
+        group: GroupName,
+    },
+    /// The first scheduled entry of a stream.
+    #[n(4)]
+    Schedule(#[n(0)] StreamName),
+}
+
+impl Timer {
+    /// Returns true if the timer appends entries. Such a timer waits while disks are nearly full.
+    pub fn appends(&self) -> bool {
+        matches!(self, Timer::DeadLetters { .. } | Timer::Schedule(_))
+    }
+
+    /// The feature level that a node needs to decode the timer.
+    pub fn feature_level(&self) -> u32 {
+        match self {
+            Timer::Key(_) | Timer::Sessions => levels::WITH_TIMERS,
+            Timer::Retries { .. } | Timer::DeadLetters { .. } | Timer::Schedule(_) => levels::WITH_POLICIES,
+        }
+    }
 }
 
 /// Timers by their deadlines, in milliseconds since the Unix epoch. The owner of a timer remembers its deadline.
@@ -43,9 +79,9 @@ impl Timers {
         self.0.extend(new.map(|deadline_ms| (deadline_ms, timer())));
     }
 
-    /// Removes the timers of all keys.
+    /// Removes the timers of all keys and their values.
     pub(crate) fn remove_keys(&mut self) {
-        self.0.retain(|(_, timer)| !matches!(timer, Timer::Key(_)));
+        self.0.retain(|(_, timer)| *timer == Timer::Sessions);
     }
 
     /// The timers with their deadlines, the earliest first.
@@ -57,4 +93,11 @@ impl Timers {
 /// The first multiple of `interval_ms` that is after `now_ms`, and not before `deadline_ms`.
 pub(crate) fn next_tick(deadline_ms: u64, now_ms: u64, interval_ms: u64) -> u64 {
     deadline_ms.max(now_ms.saturating_add(1)).checked_next_multiple_of(interval_ms).unwrap_or(u64::MAX)
+}
+
+/// The tick for a deadline after a change at `now_ms`. `current` is the tick that the timer has.
+pub(crate) fn updated_tick(current: Option<u64>, deadline_ms: u64, now_ms: u64, interval_ms: u64) -> u64 {
+    let tick_ms = next_tick(deadline_ms, now_ms, interval_ms);
+    // A timer that is due must stay due. Otherwise constant changes could postpone it without end.
+    current.filter(|current| (deadline_ms..tick_ms).contains(current)).unwrap_or(tick_ms)
 }

@@ -131,7 +131,7 @@ impl Apply for Append {
 
 impl NewId {
     /// The id of the entry after `last_id`.
-    fn resolve(self, last_id: EntryId, now_ms: u64) -> Result<EntryId, Refusal> {
+    pub(super) fn resolve(self, last_id: EntryId, now_ms: u64) -> Result<EntryId, Refusal> {
         let after_last = last_id.next().ok_or(Refusal::IdExhausted)?;
         let id = match self {
             // If the clock has not advanced, the sequence part continues with the last millisecond.

@@ -85,14 +85,17 @@ impl Apply for AutoClaim {
                 next = pending.id;
                 break;
             }
-            let Some(entry) = cursor.get(pending.id)? else {
+            if group.is_waiting(pending.id) {
+                continue;
+            }
+            let Some(packed_len) = group.packed_len(pending.id, &mut cursor)? else {
                 deleted.push(pending.id);
                 continue;
             };
             if !pending.is_claimable(self.min_idle_ms, now_ms) {
                 continue;
             }
-            if !self.ids_only && !budget.admit(entry.packed_len() as u64) {
+            if !self.ids_only && !budget.admit(packed_len) {
                 next = pending.id;
                 break;
             }
@@ -100,12 +103,16 @@ impl Apply for AutoClaim {
         }
 
         for id in &deleted {
-            group.remove_pending(*id);
+            group.discard_deleted(*id);
         }
-        for &Pending { id, delivery_count, .. } in &claimed {
+        claimed.retain(|&Pending { id, delivery_count, .. }| {
+            if !group.admit_claim(id, consumer, !self.ids_only) {
+                return false;
+            }
             let delivery_count = delivery_count.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);
             group.give(id, consumer, now_ms, delivery_count);
-        }
+            true
+        });
         if !claimed.is_empty() {
             group.active(consumer, now_ms);
         }

@@ -106,10 +106,10 @@ impl Apply for Claim {
         let mut budget = context.budget.narrowed(0, 0);
         let mut ids = Vec::new();
         for &id in &self.ids {
-            let Some(entry) = cursor.get(id)? else {
+            let Some(packed_len) = group.packed_len(id, &mut cursor)? else {
                 // The entry was deleted, so no consumer can process it. It is no longer pending, whatever its consumer
                 // and idle time.
-                group.remove_pending(id);
+                group.discard_deleted(id);
                 continue;
             };
             let count_before = match group.pending().get(id) {
@@ -118,7 +118,10 @@ impl Apply for Claim {
                 None if self.force => 1,
                 None => continue,
             };
-            if !self.ids_only && !budget.admit(entry.packed_len() as u64) {
+            if !group.admit_claim(id, consumer, !self.ids_only) {
+                continue;
+            }
+            if !self.ids_only && !budget.admit(packed_len) {
                 break;
             }
             let counted = count_before.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);

@@ -9,9 +9,10 @@ use crate::encoding::digest::Summary;
 use crate::levels;
 use crate::limits::IDS_MAX;
 use crate::state::State;
+use crate::timers::Timer;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
-use crate::types::names::StreamName;
+use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
 /// The result of a command: a reply or a refusal. Both are recorded and equal on every replica.
@@ -180,10 +181,26 @@ impl Command {
         blocks: &dyn Blocks,
         payloads: &mut Vec<Option<Entry>>,
     ) -> Result<(), BlockError> {
+        // These are recorded replies. Each operation has its own group.
+        if let (Command::Batch(Batch { operations: commands, .. }), Reply::Batched(Batched { results }))
+        | (Command::Pipeline(Pipeline { requests: commands }), Reply::Pipelined(Pipelined { results })) =
+            (self, reply)
+        {
+            let mut replies =
+                commands.iter().zip(results).filter_map(|(command, result)| Some((command, result.as_ref().ok()?)));
+            return replies.try_for_each(|(command, reply)| command.collect_payloads(reply, state, blocks, payloads));
+        }
         for (stream, ids) in self.delivered(reply) {
             // The stream may have been deleted if the reply is a recorded one.
-            let mut cursor = state.keyspace.stream(stream).map(|stream| stream.entries.cursor(blocks));
+            let stream = state.keyspace.stream(stream);
+            let mut cursor = stream.map(|stream| stream.entries.cursor(blocks));
+            let group =
+                stream.filter(|stream| stream.has_timers()).and_then(|it| it.groups.get(self.delivering_group()?));
             for id in ids {
+                if let Some(fields) = group.and_then(|group| group.copy_of(*id)) {
+                    payloads.push(Some(Entry { id: *id, fields: fields.clone() }));
+                    continue;
+                }
                 payloads.push(match &mut cursor {
                     Some(cursor) => cursor.get(*id)?.map(|entry| entry.to_entry()),
                     None => None,
@@ -191,6 +208,16 @@ impl Command {
             }
         }
         Ok(())
+    }
+
+    /// The group whose entries the command returns.
+    fn delivering_group(&self) -> Option<&GroupName> {
+        match self {
+            Command::ReadGroup(ReadGroup { group, .. })
+            | Command::Claim(Claim { group, .. })
+            | Command::AutoClaim(AutoClaim { group, .. }) => Some(group),
+            _ => None,
+        }
     }
 
     /// Adds an outcome to the digest's summary. A refusal is represented by its number only, since its text can change.
@@ -207,6 +234,7 @@ impl Command {
     pub fn growth(&self) -> Growth {
         match self {
             Command::ConfigureStream(configure) if configure.create_stream => Growth::Unbounded,
+            Command::FireTimers(fire) if fire.timers.iter().any(Timer::appends) => Growth::Unbounded,
             Command::Batch(_) | Command::Pipeline(_) => {
                 self.operations().map(Command::growth).max().unwrap_or_default()
             }
@@ -218,6 +246,7 @@ impl Command {
     pub fn feature_level(&self) -> u32 {
         let of_operation = |operation: &Command| match operation {
             Command::Query(query) => query.feature_level(),
+            Command::FireTimers(fire) => fire.timers.iter().map(Timer::feature_level).max().unwrap_or_default(),
             operation => operation.level_in_table(),
         };
         self.operations().map(of_operation).fold(self.level_in_table(), u32::max)

@@ -2,10 +2,12 @@ use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
+use crate::stream::group::retries::{CONSUMER_DELETED, Retry};
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
-/// Deletes a consumer and discards its pending entries, which are not delivered again (XGROUP DELCONSUMER).
+/// Deletes a consumer and discards its pending entries, which are not delivered again (XGROUP DELCONSUMER). In a
+/// group with a [policy](crate::Policy), their deliveries fail instead.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteConsumer {
     #[n(0)]
@@ -42,7 +44,13 @@ impl Apply for DeleteConsumer {
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
-        let deleted = group.delete_consumer(&self.consumer);
+        let owned = group.number(&self.consumer).filter(|_| group.policy().is_some()).and_then(|it| group.consumer(it));
+        let failed: Vec<_> =
+            owned.iter().flat_map(|it| it.pending()).filter_map(|id| group.pending().get(*id).copied()).collect();
+        for pending in &failed {
+            group.fail(pending.id, pending.delivery_count, CONSUMER_DELETED, Retry::AfterBackoff(context.now_ms));
+        }
+        let deleted = group.delete_consumer(&self.consumer).map(|discarded| discarded + failed.len() as u64);
         if deleted.is_some() {
             stream.touch(context.index);
         }

@@ -2,6 +2,7 @@ use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
 use super::enforce_retention::{RetentionEnforced, enforce};
+use super::fire_deliveries::{DeliveriesFired, Firing};
 use crate::encoding::digest::Summary;
 use crate::limits::{SESSION_EXPIRIES_MAX, TIMERS_MAX};
 use crate::timers::Timer;
@@ -30,6 +31,9 @@ pub struct TimersFired {
     /// Number of closed sessions, at most [`SESSION_EXPIRIES_MAX`].
     #[n(2)]
     pub sessions: u64,
+    /// `None` if nothing of it happened.
+    #[n(3)]
+    pub deliveries: Option<DeliveriesFired>,
 }
 
 impl Apply for FireTimers {
@@ -54,13 +58,25 @@ impl Apply for FireTimers {
         for number in [reply.retention.trimmed, reply.retention.expired, reply.keys, reply.sessions] {
             summary.number(number);
         }
+        if let Some(DeliveriesFired { backoffs, leases, dead_letters, scheduled }) = reply.deliveries {
+            [backoffs, leases, dead_letters, scheduled].into_iter().for_each(|number| summary.number(number));
+        }
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<TimersFired, Stop> {
-        let mut fired = TimersFired { retention: RetentionEnforced { trimmed: 0, expired: 0 }, keys: 0, sessions: 0 };
+        let mut fired = TimersFired {
+            retention: RetentionEnforced { trimmed: 0, expired: 0 },
+            keys: 0,
+            sessions: 0,
+            deliveries: None,
+        };
+        let mut deliveries = Firing::default();
         for timer in &self.timers {
             match timer {
                 Timer::Key(key) => fire_key(key, context, &mut fired)?,
+                Timer::Retries { stream, group } => deliveries.retry(stream, group, context),
+                Timer::DeadLetters { stream, group } => deliveries.move_dead_letters(timer, stream, group, context)?,
+                Timer::Schedule(stream) => deliveries.append_scheduled(timer, stream, context),
                 Timer::Sessions => {
                     let state = &mut *context.state;
                     fired.sessions += state.sessions.expire(context.now_ms, SESSION_EXPIRIES_MAX - fired.sessions);
@@ -70,7 +86,7 @@ impl Apply for FireTimers {
                 }
             }
         }
-        Ok(fired)
+        Ok(TimersFired { deliveries: deliveries.finish(context), ..fired })
     }
 }
 

@@ -119,7 +119,10 @@ impl State {
                 let changes = &mut changes;
                 let mut context = Context { state: self, index, now_ms, blocks, changes, budget, payloads };
                 let outcome = command.run(&mut context)?;
-                self.keyspace.update_timers(&mut self.timers, now_ms);
+                self.keyspace.update_timers(&mut self.timers, now_ms, changes);
+                if outcome.is_err() {
+                    changes.clear();
+                }
                 if let Some(request) = request
                     && !is_empty_delivery(&outcome)
                 {

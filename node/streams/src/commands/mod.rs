@@ -35,6 +35,7 @@ mod delete_group;
 mod delete_stream;
 mod earlier_versions;
 mod enforce_retention;
+mod fire_deliveries;
 mod fire_timers;
 mod log;
 mod nack;
@@ -46,9 +47,13 @@ mod query;
 mod read_ahead;
 mod read_group;
 mod record_idempotency;
+mod redrive;
 mod register_node;
+mod schedule;
 mod set_group_position;
 mod set_last_id;
+mod set_policy;
+mod settle;
 mod trim;
 
 pub use append::NewId;
@@ -56,6 +61,7 @@ pub use batch::{BatchMode, Guard};
 pub use claim::DeliveryTime;
 pub use command::*;
 pub use create_group::GroupPosition;
+pub use fire_deliveries::DeliveriesFired;
 pub use log::{Applied, ApplyError, Decoded};
 pub use nack::NackMode;
 pub use proposal::{
@@ -64,6 +70,8 @@ pub use proposal::{
 pub use query::{Found, QueryPlan, ReadFrom, ReadStreams, StreamRead};
 pub use read_ahead::ReadAhead;
 pub use read_group::{Delivery, GroupRead, GroupReadFrom, Redelivery};
+pub use schedule::Due;
+pub use settle::{SettleAction, Settlement};
 
 macro_rules! command_table {
     ($expand:ident) => { $expand! {
@@ -144,7 +152,8 @@ macro_rules! command_table {
             /// Delivers entries to a consumer.
             9 "read_group" read_group::ReadGroup => Delivered, Keys("xreadgroup"), Bounded, FIRST_RELEASE [
                 spec("xreadgroup", -7, "write blocking @stream", Parse(reads::xreadgroup, reads::xreadgroup_reply))
-                    .keys(Streams { from: 4 }, READ).rpcs(&["ConsumerGroupService/ReadGroup"])
+                    .keys(Streams { from: 4 }, READ)
+                    .rpcs(&["ConsumerGroupService/ReadGroup", "DeliveryService/Consume"])
                     .docs("stream", "5.0.0", "Delivers entries to a consumer, and can wait for them.",
                         "GROUP group-block(group consumer) [COUNT count:integer] [BLOCK milliseconds:integer] \
                          [CLAIM min-idle-time:integer] [NOACK] [MAXCOUNT maxcount:integer] [MAXSIZE \
@@ -153,7 +162,7 @@ macro_rules! command_table {
             /// Acknowledges entries.
             10 "ack" ack::Ack => Acked, Keys("xack"), None, FIRST_RELEASE [
                 spec("xack", -4, "write fast @stream", Parse(removal::xack, encode::number_or_zero))
-                    .keys(FIRST, WRITE).rpcs(&["ConsumerGroupService/Ack"])
+                    .keys(FIRST, WRITE).rpcs(&["ConsumerGroupService/Ack", "DeliveryService/Settle"])
                     .docs("stream", "5.0.0", "Acknowledges entries.", "key group id ..."),
             ]
             /// Transfers pending entries to a consumer.
@@ -259,6 +268,57 @@ macro_rules! command_table {
             27 "pipeline" pipeline::Pipeline => Pipelined, Nested, None, WITH_PIPELINES []
             /// Acts on deadlines that have passed.
             28 "fire_timers" fire_timers::FireTimers => TimersFired, Node, None, WITH_TIMERS []
+            /// Replaces or removes the policy of a group.
+            29 "set_policy" set_policy::SetPolicy => PolicySet, Keys("xgroup|policy"), Bounded, WITH_POLICIES [
+                spec("xgroup|policy", -5, "write @stream", Parse(policy::set_policy, groups::ok_reply))
+                    .keys(Parsed { first: 2 }, READ_WRITE).other_keys(WRITE).rpcs(&["DeliveryService/SetPolicy"])
+                    .docs("stream", "0.3.0", "Millstream only: replaces or removes the policy of a group.",
+                        "key group [LEASE ms:integer] [BACKOFF backoff(min-ms:integer max-ms:integer)] [MAXDELIVERIES \
+                         deliveries:integer] [DEADLETTER stream:key] [ORDERBY field] [MAXINFLIGHT entries:integer] \
+                         [CONSUMERINFLIGHT consumer-entries:integer] [NONE]"),
+            ]
+            /// Pauses or resumes a group.
+            30 "pause_group" set_policy::PauseGroup => GroupPaused, Keys("xgroup|pause"), None, WITH_POLICIES [
+                spec("xgroup|pause", 4, "write @stream", Parse(policy::pause, groups::ok_reply))
+                    .keys(SECOND, WRITE).rpcs(&["DeliveryService/PauseGroup"])
+                    .docs("stream", "0.3.0", "Millstream only: stops the deliveries of a group.", "key group"),
+                spec("xgroup|resume", 4, "write @stream", Parse(policy::resume, groups::ok_reply))
+                    .keys(SECOND, WRITE).rpcs(&["DeliveryService/ResumeGroup"])
+                    .docs("stream", "0.3.0", "Millstream only: continues the deliveries of a group.", "key group"),
+            ]
+            /// Reports the results of deliveries, or extends their leases.
+            31 "settle" settle::Settle => Settled, Keys("xack"), None, WITH_POLICIES [
+                spec("xextend", -5, "write fast @stream", Parse(policy::xextend, policy::settled_reply))
+                    .keys(FIRST, WRITE)
+                    .docs("stream", "0.3.0", "Millstream only: restarts the leases of a consumer's entries.",
+                        "key group consumer id ..."),
+                spec("xfail", -6, "write fast @stream", Parse(policy::xfail, policy::settled_reply))
+                    .keys(FIRST, WRITE)
+                    .docs("stream", "0.3.0", "Millstream only: reports that deliveries have failed, with a reason.",
+                        "key group consumer reason [FATAL] id ..."),
+            ]
+            /// Returns dead letters to their group.
+            32 "redrive" redrive::Redrive => Redriven, Keys("xredrive"), Unbounded, WITH_POLICIES [
+                spec("xredrive", -4, "write denyoom @stream", Parse(policy::xredrive, policy::xredrive_reply))
+                    .keys(FIRST_TWO, READ_WRITE).rpcs(&["DeliveryService/Redrive"])
+                    .docs("stream", "0.3.0", "Millstream only: returns dead letters to the group in which they failed.",
+                        "dead-letter-stream:key key group [START start] [END end] [COUNT count:integer]"),
+            ]
+            /// Stores an entry that is appended later.
+            33 "schedule_entry" schedule::ScheduleEntry => EntryScheduled,
+                Keys("xschedule|add"), Unbounded, WITH_POLICIES [
+                spec("xschedule|add", -7, "write denyoom @stream", Parse(schedule::add, schedule::add_reply))
+                    .keys(SECOND, WRITE).rpcs(&["DeliveryService/Schedule"])
+                    .docs("stream", "0.3.0", "Millstream only: appends an entry after a delay or at a time.",
+                        "key due(DELAY ms:integer|AT unix-time-milliseconds:unix-time) data(field value) ..."),
+            ]
+            /// Deletes scheduled entries.
+            34 "cancel_scheduled" schedule::CancelScheduled => ScheduledCancelled,
+                Keys("xschedule|cancel"), None, WITH_POLICIES [
+                spec("xschedule|cancel", -4, "write @stream", Parse(schedule::cancel, encode::number_or_zero))
+                    .keys(SECOND, WRITE).rpcs(&["DeliveryService/CancelScheduled"])
+                    .docs("stream", "0.3.0", "Millstream only: deletes scheduled entries.", "key ticket ..."),
+            ]
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].
@@ -334,8 +394,27 @@ macro_rules! command_table {
                     .keys(SECOND, ANY)
                     .docs("generic", "2.2.3", "Returns the encoding of a key: stream.", "key"),
             ]
+            /// The policy of a group, and its entries by stage. Answered with [`Answer::Policy`].
+            9 "get_policy" Policy { #[n(0)] stream: StreamName, #[n(1)] group: GroupName },
+                "xinfo|policy", WITH_POLICIES [
+                spec("xinfo|policy", 4, "readonly @stream", Parse(policy::info, policy::info_reply))
+                    .keys(SECOND, READ).rpcs(&["DeliveryService/GetPolicy"])
+                    .docs("stream", "0.3.0", "Millstream only: returns the policy of a group and its counters.",
+                        "key group"),
+            ]
+            /// At most `count` scheduled entries from the ticket `start` on. Answered with [`Answer::Scheduled`].
+            10 "list_scheduled" Scheduled { #[n(0)] stream: StreamName, #[n(1)] start: EntryId, #[n(2)] count: u32 },
+                "xschedule|list", WITH_POLICIES [
+                spec("xschedule|list", -3, "readonly @stream", Parse(schedule::list, schedule::list_reply))
+                    .keys(SECOND, READ).rpcs(&["DeliveryService/ListScheduled"])
+                    .docs("stream", "0.3.0", "Millstream only: returns scheduled entries, the first due first.",
+                        "key [START ticket] [COUNT count:integer]"),
+            ]
         }
         others [
+            spec("xschedule", -2, "", Container)
+                .docs("stream", "0.3.0", "Millstream only: a container for commands on scheduled entries.", ""),
+            spec("xschedule|help", 2, "loading stale @stream", Help).docs("stream", "0.3.0", "Prints this help.", ""),
             spec("acl", -2, "", Container)
                 .docs("server", "6.0.0", "A container for commands on users.", ""),
             spec("acl|cat", -2, "noscript loading stale", Node(Local::Acl(AclCommand::Cat)))

@@ -3,13 +3,14 @@ use minicbor::{Decode, Encode};
 use super::apply::{Apply, Context, Stop, check_ids};
 use crate::encoding::digest::Summary;
 use crate::limits::DELIVERY_COUNT_MAX;
+use crate::stream::group::retries::{RELEASED, Retry};
 use crate::types::change::Change;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
 /// Releases pending entries (XNACK): they have no consumer until a group read with CLAIM, a claim or an auto-claim
-/// takes them, whatever their idle time.
+/// takes them, whatever their idle time. A group with a [policy](crate::Policy) retries them itself.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Nack {
     #[n(0)]
@@ -45,7 +46,7 @@ pub enum NackMode {
     /// The delivery counts: leave the count unchanged.
     #[n(1)]
     Fail,
-    /// Nobody should try again: set the count to its maximum.
+    /// The entry should not be tried again: set the count to its maximum.
     #[n(2)]
     Fatal,
 }
@@ -88,15 +89,17 @@ impl Apply for Nack {
     fn apply(&self, context: &mut Context<'_>) -> Result<Nacked, Stop> {
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         let mut cursor = entries.cursor(context.blocks);
+        let is_unordered = group.policy().is_none_or(|policy| policy.ordering_key.is_none());
         let mut released = 0;
         for &id in &self.ids {
             let count_before = match group.pending().get(id) {
                 Some(pending) if pending.consumer.is_none() && self.skip_released == Some(true) => continue,
                 Some(pending) => pending.delivery_count,
-                None if self.force && cursor.contains(id)? => 0,
+                None if self.force && is_unordered && cursor.contains(id)? => 0,
                 None => continue,
             };
-            group.release(id, self.delivery_count.unwrap_or_else(|| self.mode.count(count_before)));
+            let count = self.delivery_count.unwrap_or_else(|| self.mode.count(count_before));
+            group.fail(id, count, RELEASED, self.mode.retry(context.now_ms));
             if crate::mutant!(NackForgets) {
                 group.remove_pending(id);
             }
@@ -112,8 +115,17 @@ impl Apply for Nack {
 }
 
 impl NackMode {
+    /// When a group with a policy delivers the entry again.
+    pub(super) fn retry(self, now_ms: u64) -> Retry {
+        match self {
+            NackMode::Silent => Retry::Now,
+            NackMode::Fail => Retry::AfterBackoff(now_ms),
+            NackMode::Fatal => Retry::Never,
+        }
+    }
+
     /// The new delivery count.
-    fn count(self, before: u64) -> u64 {
+    pub(super) fn count(self, before: u64) -> u64 {
         match self {
             NackMode::Silent => before.saturating_sub(1),
             NackMode::Fail => before,

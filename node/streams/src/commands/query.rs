@@ -11,8 +11,8 @@ use crate::encoding::block::{BlockError, Blocks, EntryRef};
 use crate::levels;
 use crate::limits::{COUNT_MAX, READ_STREAMS_MAX};
 use crate::queries::{
-    ConsumerInfo, EntryPlan, GroupInfo, PendingPage, PendingQuery, PendingSummary, RangeQuery, ReadQuery,
-    StreamDetails, StreamInfo,
+    ConsumerInfo, EntryPlan, GroupInfo, PendingPage, PendingQuery, PendingSummary, PolicyInfo, RangeQuery, ReadQuery,
+    ScheduledPage, StreamDetails, StreamInfo,
 };
 use crate::state::State;
 use crate::types::budget::Budget;
@@ -147,6 +147,10 @@ pub enum Answer {
     },
     #[n(8)]
     Length(#[n(0)] u64),
+    #[n(9)]
+    Policy(#[n(0)] Box<PolicyInfo>),
+    #[n(10)]
+    Scheduled(#[n(0)] ScheduledPage),
 }
 
 /// What a read returns of one stream.
@@ -176,6 +180,8 @@ impl Apply for Query {
             | Query::Pending(PendingQuery { stream, .. })
             | Query::Groups { stream, .. }
             | Query::Consumers { stream, .. }
+            | Query::Policy { stream, .. }
+            | Query::Scheduled { stream, .. }
             | Query::Length(stream) => vec![stream],
         }
     }
@@ -230,8 +236,9 @@ impl Query {
             | Query::Details { count, .. }
             | Query::Pending(PendingQuery { count, .. })
             | Query::Groups { count, .. }
+            | Query::Scheduled { count, .. }
             | Query::Consumers { count, .. } => *count,
-            Query::Stream(_) | Query::Length(_) | Query::PendingSummary { .. } => 1,
+            Query::Stream(_) | Query::Length(_) | Query::PendingSummary { .. } | Query::Policy { .. } => 1,
         }
     }
 
@@ -310,6 +317,8 @@ impl QueryPlan {
                 }
             }
             Answer::Length(_)
+            | Answer::Policy(_)
+            | Answer::Scheduled(_)
             | Answer::PendingSummary(_)
             | Answer::Pending(_)
             | Answer::Groups { .. }
@@ -370,6 +379,10 @@ impl State {
             }
             Query::Length(stream) => {
                 (Answer::Length(self.keyspace.find_stream(stream)?.entries.counters().length), Vec::new())
+            }
+            Query::Policy { stream, group } => (Answer::Policy(Box::new(self.policy_info(stream, group)?)), Vec::new()),
+            Query::Scheduled { stream, start, count } => {
+                (Answer::Scheduled(self.scheduled_within(stream, *start, *count, budget)), Vec::new())
             }
             Query::Details { stream, count } => {
                 let details = Box::new(self.stream_details_within(stream, *count, budget)?);

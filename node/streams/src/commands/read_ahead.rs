@@ -77,7 +77,9 @@ impl State {
             }
         }
         for ((stream, group), count) in new {
-            let Ok((_, group)) = self.keyspace.find_group(stream, group) else { continue };
+            let Ok((found, group)) = self.keyspace.find_group(stream, group) else { continue };
+            let ready = group.queue().into_iter().flat_map(|queue| queue.index.ready.iter().copied());
+            ahead.add_ids(found, ready.take(count as usize), &mut looks_left);
             let plan = self.read(&ReadQuery { stream: stream.clone(), after: group.last_id(), count });
             ahead.add(plan.parts.iter().filter_map(|part| part.stored));
         }

@@ -5,9 +5,11 @@ use minicbor::{Decode, Encode};
 use super::apply::{Apply, Context, Stop};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
-use crate::limits::{COUNT_MAX, DELIVERY_COUNT_MAX, GROUP_READ_STREAMS_MAX};
-use crate::stream::entries::Entries;
+use crate::limits::{COUNT_MAX, DELIVERY_COUNT_MAX, GROUP_READ_STREAMS_MAX, HOLD_LOOKS};
+use crate::stream::entries::{Cursor, Entries};
 use crate::stream::group::Group;
+use crate::stream::group::pending::Pending;
+use crate::stream::group::policy::Policy;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
@@ -60,12 +62,16 @@ pub struct Delivered {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Delivery {
-    /// Claimed entries first, then new ones.
+    /// Claimed and retried entries first, then new ones.
     #[n(0)]
     pub ids: Vec<EntryId>,
-    /// The previous states of the claimed entries, which are the first of `ids`.
+    /// The previous states of the claimed and retried entries, which are the first of `ids`.
     #[n(1)]
     pub claimed: Vec<Redelivery>,
+    /// For new entries of a group with a policy: the token of the first delivery. Each further one has the next number. See
+    /// [`Settlement::token`](crate::Settlement::token).
+    #[n(2)]
+    pub first_token: Option<u64>,
 }
 
 /// The state of a pending entry before it was delivered again.
@@ -144,10 +150,12 @@ impl Apply for ReadGroup {
             let consumer = group.seen(&self.consumer, context.now_ms);
             let reader = Reader { entries, group, consumer, now_ms: context.now_ms, blocks: context.blocks };
             streams.push(match from {
+                _ if reader.group.is_paused() => Delivery::default(),
+                GroupReadFrom::New if reader.group.policy().is_some() => reader.deliver_by_policy(self, &mut budget)?,
                 GroupReadFrom::New => reader.deliver(self, &mut budget)?,
                 GroupReadFrom::PendingAfter(after) => {
                     let ids = reader.repeat_pending(*after, self.count(), &mut budget)?;
-                    Delivery { ids, claimed: Vec::new() }
+                    Delivery { ids, ..Delivery::default() }
                 }
             });
             context.state.keyspace.touch(stream, context.index);
@@ -192,7 +200,7 @@ impl Reader<'_> {
         if gained {
             self.group.active(self.consumer, self.now_ms);
         }
-        Ok(Delivery { ids, claimed })
+        Ok(Delivery { ids, claimed, first_token: None })
     }
 
     /// Claims released entries and those that have been idle for long enough. Returns their ids and previous states.
@@ -263,8 +271,21 @@ impl Reader<'_> {
         let Some(owner) = group.consumer(consumer) else { return Ok(Vec::new()) };
         let mut cursor = entries.cursor(blocks);
         let (mut ids, mut live) = (Vec::new(), Vec::new());
-        for &id in owner.pending().range((Excluded(after), Unbounded)).take(count) {
-            let packed_len = cursor.get(id)?.map(|entry| entry.packed_len() as u64);
+        let mut exhausted = Vec::new();
+        for &id in owner.pending().range((Excluded(after), Unbounded)) {
+            if ids.len() == count {
+                break;
+            }
+            let is_exhausted =
+                |policy: &Policy| group.pending().get(id).is_some_and(|it| policy.is_exhausted(it.delivery_count));
+            if group.policy().is_some_and(is_exhausted) {
+                if !budget.look() {
+                    break;
+                }
+                exhausted.push(id);
+                continue;
+            }
+            let packed_len = group.packed_len(id, &mut cursor)?;
             if !budget.admit(packed_len.unwrap_or(0)) {
                 break;
             }
@@ -273,9 +294,130 @@ impl Reader<'_> {
                 live.extend(group.pending().get(id).copied());
             }
         }
+        for id in exhausted {
+            group.give_up_if_exhausted(id);
+        }
         for pending in live {
             group.give(pending.id, consumer, now_ms, one_more(pending.delivery_count));
         }
+        Ok(ids)
+    }
+}
+
+/// Reads of new entries in a group with a policy.
+impl Reader<'_> {
+    /// Delivers the entries that wait for a retry, then claims idle ones if requested, then delivers new ones.
+    fn deliver_by_policy(mut self, read: &ReadGroup, budget: &mut Budget) -> Result<Delivery, BlockError> {
+        let count = self.group.capacity_for(self.consumer).min(read.count() as u64) as usize;
+        let mut again = self.take_ready(count, budget)?;
+        if let Some(min_idle_ms) = read.claim_min_idle_ms {
+            again.extend(self.take_idle(min_idle_ms, count - again.len(), budget)?);
+        }
+        let new = self.take_new(count - again.len(), budget)?;
+        let Reader { group, consumer, now_ms, .. } = self;
+        // Nothing else changes a pending entry from here on, so the tokens are consecutive.
+        let first_token = Some(group.next_token());
+        again.iter().for_each(|pending| group.give(pending.id, consumer, now_ms, one_more(pending.delivery_count)));
+        new.iter().for_each(|id| group.give(*id, consumer, now_ms, 1));
+        let claimed =
+            again.iter().map(|it| Redelivery { idle_ms: it.idle_ms(now_ms), delivery_count: it.delivery_count });
+        let ids = if again.is_empty() { new } else { again.iter().map(|pending| pending.id).chain(new).collect() };
+        if ids.is_empty() {
+            return Ok(Delivery::default());
+        }
+        if read.no_ack {
+            for id in &ids {
+                group.remove_pending(*id);
+            }
+        }
+        group.active(consumer, now_ms);
+        Ok(Delivery { ids, claimed: claimed.collect(), first_token })
+    }
+
+    /// Selects at most `count` ready entries, the smallest ids first.
+    fn take_ready(&mut self, count: usize, budget: &mut Budget) -> Result<Vec<Pending>, BlockError> {
+        let (mut taken, mut from) = (Vec::new(), Unbounded);
+        let mut cursor = self.entries.cursor(self.blocks);
+        while taken.len() < count
+            && let Some(&id) = self.group.queue().and_then(|queue| queue.index.ready.range((from, Unbounded)).next())
+            && self.take_again(id, &mut cursor, budget, &mut taken)?
+        {
+            from = Excluded(id);
+        }
+        Ok(taken)
+    }
+
+    /// Selects at most `count` entries whose consumers have been idle for long enough.
+    fn take_idle(&mut self, min_idle_ms: u64, count: usize, budget: &mut Budget) -> Result<Vec<Pending>, BlockError> {
+        let idle =
+            self.group.pending().in_order_from(Some(0)).take_while(|it| it.is_claimable(min_idle_ms, self.now_ms));
+        let ids: Vec<_> = idle.take(count).map(|pending| pending.id).collect();
+        let (mut taken, mut cursor) = (Vec::new(), self.entries.cursor(self.blocks));
+        for id in ids {
+            if !self.take_again(id, &mut cursor, budget, &mut taken)? {
+                break;
+            }
+        }
+        Ok(taken)
+    }
+
+    /// Adds a pending entry to `taken`, unless it was deleted or has no deliveries left. Returns false at the end of the budget.
+    fn take_again(
+        &mut self,
+        id: EntryId,
+        cursor: &mut Cursor<'_>,
+        budget: &mut Budget,
+        taken: &mut Vec<Pending>,
+    ) -> Result<bool, BlockError> {
+        if !budget.look() {
+            return Ok(false);
+        }
+        match self.group.packed_len(id, cursor)? {
+            None => self.group.discard_deleted(id),
+            Some(_) if self.group.give_up_if_exhausted(id) => {}
+            Some(packed_len) if budget.admit(packed_len) => {
+                taken.extend(self.group.pending().get(id));
+                return Ok(true);
+            }
+            Some(_) => return Ok(false),
+        }
+        budget.looked(HOLD_LOOKS);
+        Ok(true)
+    }
+
+    /// Selects at most `count` entries after the group's position, and moves the position. It holds back the entries whose
+    /// ordering key a pending entry has, and skips those that are pending because the group was moved back.
+    fn take_new(&mut self, count: usize, budget: &mut Budget) -> Result<Vec<EntryId>, BlockError> {
+        let &mut Reader { entries, ref mut group, blocks, .. } = self;
+        let mut ids = Vec::new();
+        if count == 0 {
+            return Ok(ids);
+        }
+        let last_pending = group.pending().last().map(|pending| pending.id);
+        entries.scan(group.last_id(), blocks, |entry| {
+            let id = entry.id();
+            let is_pending = Some(id) <= last_pending && group.pending().get(id).is_some();
+            let key = group.policy().and_then(|policy| policy.key_of(entry.packed()));
+            if group.is_stalled() {
+                return false;
+            }
+            if is_pending || key.is_some_and(|key| group.has_key(key)) {
+                if !budget.look() {
+                    return false;
+                }
+                if !is_pending {
+                    budget.looked(HOLD_LOOKS);
+                    group.enqueue(id, key, None);
+                }
+            } else if budget.admit(entry.packed_len() as u64) {
+                key.into_iter().for_each(|key| group.take_key(id, key));
+                ids.push(id);
+            } else {
+                return false;
+            }
+            group.set_position(id, entries.counters().entries_read_after(group.entries_read(), group.last_id(), id));
+            ids.len() < count
+        })?;
         Ok(ids)
     }
 }

@@ -87,7 +87,8 @@ impl<'a> EntryRef<'a> {
         Entry { id: self.id(), fields: Fields::from_well_formed(packed) }
     }
 
-    fn packed(self) -> &'a [u8] {
+    /// The packed fields.
+    pub(crate) fn packed(self) -> &'a [u8] {
         match self.encoded {
             Buffer::Growing(bytes) => &bytes[self.range()],
             Buffer::Sealed(bytes) => &bytes[self.range()],

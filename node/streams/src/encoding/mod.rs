@@ -5,3 +5,4 @@ pub(crate) mod codec;
 pub(crate) mod digest;
 pub(crate) mod freeze;
 pub(crate) mod row;
+pub(crate) mod tracked;

@@ -1,10 +1,12 @@
 //! Keeps the timers of keys up to date.
 
 use super::Keyspace;
-use super::object::Object;
+use super::object::{Object, Value};
 use crate::limits::{RETENTION_DOUBLINGS_MAX, RETENTION_INTERVAL_MS};
-use crate::timers::{Timer, Timers, next_tick};
-use crate::types::key::Key;
+use crate::timers::{Timer, Timers, next_tick, updated_tick};
+use crate::types::change::Change;
+use crate::types::key::{DEFAULT_DB, Key};
+use crate::types::names::StreamName;
 
 impl Object {
     /// Sets the timer to the key's expiry, or to the tick for the deadline of its value if that is earlier.
@@ -13,15 +15,21 @@ impl Object {
         timers.set(|| Timer::Key(self.info.key.clone()), &mut self.timer_ms, deadline_ms);
     }
 
-    /// Updates the timer after a change at `now_ms`.
-    pub(super) fn schedule(&mut self, timers: &mut Timers, now_ms: u64) {
+    /// Updates the timers after a change at `now_ms`. `changes` gets events for waiting readers.
+    pub(super) fn schedule(&mut self, timers: &mut Timers, now_ms: u64, changes: &mut Vec<Change>) {
         self.idle_firings = 0;
-        let tick_ms = self.value_deadline_ms().map(|deadline_ms| {
-            let tick_ms = next_tick(deadline_ms, now_ms, RETENTION_INTERVAL_MS);
-            // A timer that is due must stay due. Otherwise constant changes could postpone it without end.
-            self.timer_ms.filter(|timer_ms| (deadline_ms..tick_ms).contains(timer_ms)).unwrap_or(tick_ms)
-        });
+        let tick_ms = self.value_deadline_ms().map(|ms| updated_tick(self.timer_ms, ms, now_ms, RETENTION_INTERVAL_MS));
         self.set_timer(timers, tick_ms);
+        let Value::Stream(stream) = &mut self.value;
+        if let Some(name) = self.info.key.name.as_stream_name().filter(|_| stream.has_timers()) {
+            stream.update_timers(name, timers, now_ms, changes);
+        }
+    }
+
+    fn remove_timers(&mut self, timers: &mut Timers) {
+        timers.set(|| Timer::Key(self.info.key.clone()), &mut self.timer_ms, None);
+        let Value::Stream(stream) = &mut self.value;
+        self.info.key.name.as_stream_name().into_iter().for_each(|name| stream.remove_timers(name, timers));
     }
 }
 
@@ -29,18 +37,16 @@ impl Keyspace {
     /// Updates the timers of the keys that a log entry has changed or deleted. It runs after the entry, so a rollback need not
     /// restore timers.
     #[inline]
-    pub(crate) fn update_timers(&mut self, timers: &mut Timers, now_ms: u64) {
+    pub(crate) fn update_timers(&mut self, timers: &mut Timers, now_ms: u64, changes: &mut Vec<Change>) {
         if self.gone_unscheduled < self.gone.len() || !self.changes.unscheduled.is_empty() {
-            self.reschedule(timers, now_ms);
+            self.reschedule(timers, now_ms, changes);
         }
     }
 
-    fn reschedule(&mut self, timers: &mut Timers, now_ms: u64) {
+    fn reschedule(&mut self, timers: &mut Timers, now_ms: u64, changes: &mut Vec<Change>) {
         for deleted in self.gone.iter_mut().skip(self.gone_unscheduled) {
             match deleted.len() {
-                1 => deleted.values_mut().for_each(|object| {
-                    timers.set(|| Timer::Key(object.info.key.clone()), &mut object.timer_ms, None);
-                }),
+                1 => deleted.values_mut().for_each(|object| object.remove_timers(timers)),
                 // All keys were deleted. Those that exist now are newer, and get their timers below.
                 _ => timers.remove_keys(),
             }
@@ -48,8 +54,16 @@ impl Keyspace {
         self.gone_unscheduled = self.gone.len();
         for incarnation in self.changes.unscheduled.drain(..) {
             if let Some(object) = self.objects.get_mut(&incarnation) {
-                object.schedule(timers, now_ms);
+                object.schedule(timers, now_ms, changes);
             }
+        }
+    }
+
+    /// See [`Stream::postpone`](crate::stream::Stream::postpone).
+    pub(crate) fn postpone(&mut self, stream: &StreamName, timer: &Timer, timers: &mut Timers, now_ms: u64) {
+        let incarnation = self.incarnation(DEFAULT_DB, stream.as_bytes());
+        if let Some(object) = incarnation.and_then(|incarnation| self.objects.get_mut(&incarnation)) {
+            object.stream_mut().postpone(timer, timers, now_ms);
         }
     }
 

@@ -32,7 +32,7 @@ impl Object {
     pub(super) fn may_have_deadline(&self) -> bool {
         self.info.expires_at_ms.is_some()
             || match &self.value {
-                Value::Stream(stream) => stream.can_expire(),
+                Value::Stream(stream) => stream.can_expire() || stream.has_timers(),
             }
     }
 

@@ -1,6 +1,6 @@
 //! Builds the key space from its rows, which arrive in the order of their keys.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -11,9 +11,11 @@ use crate::encoding::row::{DeletedKey, RowError, RowKind};
 use crate::stream::Stream;
 use crate::stream::entries::BlockIndexKey;
 use crate::stream::group::pending::PendingKey;
+use crate::stream::group::queue::{NoteKey, PolicyKey};
 use crate::stream::group::{ConsumerKey, Group, GroupKey};
 use crate::stream::producers::{Producers, ProducersKey};
 use crate::stream::rows::StreamKey;
+use crate::stream::schedule::ScheduledKey;
 use crate::timers::Timers;
 use crate::types::names::GroupName;
 
@@ -25,8 +27,10 @@ pub(crate) struct KeyspaceBuilder {
     groups: BTreeMap<u64, (u64, GroupName)>,
     /// The pages of idempotency keys of one stream, with its incarnation.
     producers: Option<(u64, BTreeMap<u64, Bytes>)>,
-    /// Incarnations of streams and groups that have rows but no head. These rows are garbage if a later row says so.
+    /// Incarnations of streams and groups that have rows but no head. These rows are garbage if a row says so.
     orphans: BTreeMap<u64, &'static str>,
+    /// Incarnations that are marked as deleted, for the kinds of rows that come after those marks.
+    deleted: BTreeSet<u64>,
 }
 
 impl KeyspaceBuilder {
@@ -95,6 +99,33 @@ impl KeyspaceBuilder {
         Ok(())
     }
 
+    pub(crate) fn add_policy(&mut self, PolicyKey { group }: PolicyKey, row: &[u8]) -> Result<(), RowError> {
+        if let Some((stream, name)) = self.groups.get(&group)
+            && let Some(object) = self.keyspace.objects.get_mut(stream)
+        {
+            object.stream_mut().note_policy(name);
+        }
+        self.add_to_group(group, "the policy of group", |group| group.restore_policy(row))
+    }
+
+    pub(crate) fn add_note(&mut self, NoteKey { group, id }: NoteKey, row: &[u8]) -> Result<(), RowError> {
+        self.add_to_group(group, "notes of group", |group| group.restore_note(id, row))
+    }
+
+    pub(crate) fn add_scheduled(
+        &mut self,
+        ScheduledKey { stream, ticket }: ScheduledKey,
+        row: &[u8],
+    ) -> Result<(), RowError> {
+        let Some(object) = self.owner(stream, "scheduled entries of stream") else { return Ok(()) };
+        let schedule = object.stream_mut().schedule_mut();
+        if schedule.added() < ticket.seq {
+            return Err(format!("the ticket {ticket} was never given").into());
+        }
+        schedule.restore(ticket, ScheduledKey::decode_value(row)?);
+        Ok(())
+    }
+
     /// Notes that the rows of a stream or group are garbage.
     pub(crate) fn add_deleted(&mut self, DeletedKey { incarnation }: DeletedKey) -> Result<(), RowError> {
         if let Some(object) = self.keyspace.objects.get(&incarnation) {
@@ -104,19 +135,21 @@ impl KeyspaceBuilder {
             return Err(format!("group {name:?} exists although it is marked as deleted").into());
         }
         self.finish_producers()?;
-        self.orphans.remove(&incarnation);
+        self.deleted.insert(incarnation);
         Ok(())
     }
 
     /// Checks that the rows are complete, and sets the timers as of `now_ms`. The error describes a contradiction.
     pub(crate) fn finish(mut self, timers: &mut Timers, now_ms: u64) -> Result<Keyspace, String> {
         self.finish_producers()?;
-        if let Some((incarnation, what)) = self.orphans.first_key_value() {
+        if let Some((incarnation, what)) =
+            self.orphans.iter().find(|(incarnation, _)| !self.deleted.contains(incarnation))
+        {
             return Err(format!("{what} {incarnation}, which does not exist"));
         }
         for object in self.keyspace.objects.values_mut() {
             object.stream_mut().entries.finish_restore().map_err(|error| in_stream(object, &error))?;
-            object.schedule(timers, now_ms);
+            object.schedule(timers, now_ms, &mut Vec::new());
         }
         Ok(self.keyspace)
     }

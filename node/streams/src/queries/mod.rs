@@ -6,6 +6,7 @@ mod groups;
 mod inspect;
 mod keys;
 mod pending;
+mod policy;
 mod sample;
 mod streams;
 
@@ -13,5 +14,6 @@ pub use entries::{EntryPage, EntryPlan, RangeQuery, ReadQuery};
 pub use groups::{ConsumerInfo, GroupInfo};
 pub use inspect::{ConsumerDetails, GroupDetails, PendingDetails, StreamDetails};
 pub use pending::{ConsumerPending, PendingEntry, PendingPage, PendingQuery, PendingSummary};
+pub use policy::{Availability, PolicyInfo, ScheduledPage};
 pub use sample::{SAMPLE_VERSION, SamplePlan};
 pub use streams::{StreamInfo, StreamSummary};

@@ -105,6 +105,12 @@ fn sample_group(group: &Group, from: EntryId, hash: &mut Hash) {
     hash.id(group.last_id());
     hash.option(group.entries_read());
     hash.number(group.consumers().len() as u64);
+    // Groups of earlier versions have no policy, so their hash is unchanged.
+    if let Some(queue) = group.queue() {
+        let index = &queue.index;
+        [index.ready.len(), index.backoff.len(), index.dead.len()].into_iter().for_each(|len| hash.number(len as u64));
+        hash.number(index.held);
+    }
     for pending in group.pending().iter_from(from).take(PENDING) {
         hash.id(pending.id);
         let owner = group.owner_name(pending).map_or("", |name| name.as_str());

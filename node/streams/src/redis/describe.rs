@@ -3,10 +3,12 @@
 use bytes::Bytes;
 
 use super::arguments::{ErrorReply, Parsed, is_word};
+use super::call::Call;
 use super::local::Introspection;
 use super::resp::Resp;
 use super::spec::{CommandSpec, Flag, KeyPositions};
-use super::{glob, syntax, table};
+use super::{dispatch, glob, syntax, table};
+use crate::commands::Command;
 
 /// The maximum number of names in one request.
 const NAMES_MAX: usize = 1_000;
@@ -42,6 +44,7 @@ fn find(name: &[u8]) -> Option<&'static CommandSpec> {
 fn info(row: &CommandSpec) -> Resp {
     let (first, last, step) = match row.key_positions {
         KeyPositions::Range { first, last } => (first, last, 1),
+        KeyPositions::Parsed { first } => (first, first, 1),
         KeyPositions::None | KeyPositions::Streams { .. } => (0, 0, 0),
     };
     Resp::Array(vec![
@@ -83,6 +86,9 @@ fn key_specifications(row: &CommandSpec) -> Vec<Resp> {
         KeyPositions::Range { first, last } => {
             let begin = Resp::Map(vec![(text("index"), Resp::Integer(first))]);
             vec![spec("index", begin, "range", range(if last < 0 { last } else { last - first }, 1, 0))]
+        }
+        KeyPositions::Parsed { first } => {
+            vec![spec("index", Resp::Map(vec![(text("index"), Resp::Integer(first))]), "range", range(0, 1, 0))]
         }
         KeyPositions::Streams { from } => {
             let begin = Resp::Map(vec![(text("keyword"), text("STREAMS")), (text("startfrom"), Resp::Integer(from))]);
@@ -162,6 +168,13 @@ fn keys(request: &[Bytes]) -> Parsed<Resp> {
 /// The keys of a request.
 pub fn keys_of<'r>(spec: &CommandSpec, request: &'r [Bytes]) -> Parsed<Vec<&'r Bytes>> {
     Ok(match spec.key_positions {
+        KeyPositions::Parsed { first } => match dispatch::parse(spec, request) {
+            Ok(Call::Execute(operation)) => {
+                let keys = operation.commands.iter().flat_map(Command::keys);
+                keys.filter_map(|key| request.iter().find(|argument| *argument == key.as_bytes())).collect()
+            }
+            _ => usize::try_from(first).ok().and_then(|first| request.get(first)).into_iter().collect(),
+        },
         KeyPositions::Streams { .. } => {
             let rest = first_stream(request).and_then(|at| request.get(at..)).unwrap_or_default();
             if rest.is_empty() || !rest.len().is_multiple_of(2) {

@@ -35,6 +35,7 @@ pub fn number(outcome: &Outcome) -> Resp {
         Ok(Reply::EntriesDeleted(deleted)) => {
             deleted.results.iter().filter(|removal| **removal == Removal::Deleted).count() as u64
         }
+        Ok(Reply::ScheduledCancelled(cancelled)) => cancelled.cancelled,
         Ok(Reply::Acked(acked)) => acked.acknowledged,
         Ok(Reply::GroupDeleted(deleted)) => deleted.existed.into(),
         Ok(Reply::ConsumerCreated(created)) => created.created.into(),

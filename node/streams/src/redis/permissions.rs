@@ -2,7 +2,7 @@
 
 use super::spec::CommandSpec;
 use super::table::{named, permission_of, permission_of_query};
-use crate::commands::Command;
+use crate::commands::{Command, SettleAction};
 use crate::types::names::StreamName;
 
 /// Calls `check_one` with each Redis command that a user must be allowed for `command`, and with its keys. Returns the first error.
@@ -16,6 +16,20 @@ pub fn check<E>(
             batch.operations.iter().try_for_each(|operation| check(operation, check_one))?;
             (!batch.guards.is_empty()).then_some(const { named("watch") })
         }
+        Command::Settle(settle) => {
+            let mut needed = settle.settlements.iter().map(|settlement| match settlement.action {
+                SettleAction::Ack => const { named("xack") },
+                SettleAction::Extend => const { named("xextend") },
+                SettleAction::Release | SettleAction::Fail(_) | SettleAction::Reject(_) => const { named("xfail") },
+            });
+            // A command has many settlements, but only three permissions.
+            let mut checked = Vec::new();
+            return needed.try_for_each(|permission| match checked.contains(&permission.index) {
+                true => Ok(()),
+                false => check_one(permission, &[&settle.stream]).map(|()| checked.push(permission.index)),
+            });
+        }
+        Command::PauseGroup(pause) if !pause.paused => Some(const { named("xgroup|resume") }),
         Command::Query(query) => Some(permission_of_query(query)),
         Command::ChangeUsers(change) if change.set.is_empty() => Some(const { named("acl|deluser") }),
         Command::ChangeUsers(_) => Some(const { named("acl|setuser") }),

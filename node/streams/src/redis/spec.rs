@@ -81,7 +81,10 @@ pub struct CommandSpec {
     /// One bit for each of [`CATEGORIES`].
     categories: u32,
     pub key_positions: KeyPositions,
+    /// What the command does with its first key.
     pub key_access: KeyAccess,
+    /// What it does with the others.
+    pub other_key_access: KeyAccess,
     /// The RPCs that need the permission for this command, as `service/method`.
     pub rpcs: &'static [&'static str],
     pub execution: Execution,
@@ -117,6 +120,10 @@ pub enum KeyPositions {
     Range {
         first: i64,
         last: i64,
+    },
+    /// The argument at position `first`, and further ones that only the parser can find.
+    Parsed {
+        first: i64,
     },
     /// The first half of the arguments after the word STREAMS, which is at position `from` or later.
     Streams {
@@ -177,6 +184,7 @@ pub(super) const fn spec(name: &'static str, arity: i64, mut words: &str, execut
         categories,
         key_positions: KeyPositions::None,
         key_access: KeyAccess::ANY,
+        other_key_access: KeyAccess::ANY,
         rpcs: &[],
         execution,
         group: "",
@@ -188,10 +196,14 @@ pub(super) const fn spec(name: &'static str, arity: i64, mut words: &str, execut
 
 impl CommandSpec {
     pub(super) const fn keys(mut self, key_positions: KeyPositions, key_access: KeyAccess) -> Self {
-        if let KeyPositions::Streams { .. } = key_positions {
+        if let KeyPositions::Streams { .. } | KeyPositions::Parsed { .. } = key_positions {
             self.flags |= 1 << Flag::MovableKeys as u32;
         }
-        Self { key_positions, key_access, ..self }
+        Self { key_positions, key_access, other_key_access: key_access, ..self }
+    }
+
+    pub(super) const fn other_keys(self, other_key_access: KeyAccess) -> Self {
+        Self { other_key_access, ..self }
     }
 
     pub(super) const fn rpcs(self, rpcs: &'static [&'static str]) -> Self {

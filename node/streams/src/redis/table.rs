@@ -4,9 +4,9 @@
 
 use super::local::{AclCommand, ClientCommand, ConfigCommand, Introspection, Local, SlowLogCommand};
 use super::spec::Execution::{Container, GrpcOnly, Help, Node, Parse};
-use super::spec::KeyPositions::Streams;
+use super::spec::KeyPositions::{Parsed, Streams};
 use super::spec::{CommandSpec, KeyAccess, KeyPositions, spec, split_once};
-use super::streams::{append, groups, info, pending, reads, removal};
+use super::streams::{append, groups, info, pending, policy, reads, removal, schedule};
 use super::{encode, keys};
 use crate::commands::{Command, Query, Scope, command_table};
 

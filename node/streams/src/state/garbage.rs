@@ -12,17 +12,22 @@ use crate::encoding::codec::{self, DecodeError};
 use crate::encoding::row::{DeletedKey, RowKey, RowKind, encode_key, row_kind};
 use crate::stream::entries::BlockIndexKey;
 use crate::stream::group::pending::PendingKey;
+use crate::stream::group::queue::{NoteKey, PolicyKey};
 use crate::stream::group::{ConsumerKey, GroupKey};
 use crate::stream::producers::ProducersKey;
+use crate::stream::schedule::ScheduledKey;
 
 /// The kinds whose keys start with the incarnation of a stream or of a group.
-const OWNED_KINDS: [u8; 6] = [
+const OWNED_KINDS: [u8; 9] = [
     BlockIndexKey::NUMBER,
     GroupKey::NUMBER,
     ProducersKey::NUMBER,
     BodyKey::NUMBER,
     ConsumerKey::NUMBER,
     PendingKey::NUMBER,
+    PolicyKey::NUMBER,
+    NoteKey::NUMBER,
+    ScheduledKey::NUMBER,
 ];
 
 row_kind! {

@@ -18,9 +18,11 @@ use crate::encoding::row::{DeletedKey, RowError, RowKey, RowKind};
 use crate::keyspace::restore::KeyspaceBuilder;
 use crate::stream::entries::BlockIndexKey;
 use crate::stream::group::pending::PendingKey;
+use crate::stream::group::queue::{NoteKey, PolicyKey};
 use crate::stream::group::{ConsumerKey, GroupKey};
 use crate::stream::producers::ProducersKey;
 use crate::stream::rows::StreamKey;
+use crate::stream::schedule::ScheduledKey;
 
 /// A state that is being restored, after its meta row.
 #[derive(Default)]
@@ -77,6 +79,9 @@ kinds! {
     DeletedKey => |builder, key, _| builder.keyspace.add_deleted(key);
     ObsoleteBlocksKey => |_, _, _| Ok(());
     UserKey => |builder, key, row| within("user", key.name.clone(), builder.state.users.restore(key, &row));
+    PolicyKey => |builder, key, row| builder.keyspace.add_policy(key, &row);
+    NoteKey => |builder, key, row| builder.keyspace.add_note(key, &row);
+    ScheduledKey => |builder, key, row| builder.keyspace.add_scheduled(key, &row);
     BodyKey => |_, _, _| Ok(());
 }
 

@@ -6,7 +6,7 @@ use crate::encoding::codec;
 use crate::encoding::row::row_kind;
 
 row_kind! {
-    1 "Meta" MetaKey {} => Meta, ["clock_ms", "digest", "applied", "cluster_id", "incarnations", "users_changed_at"]
+    1 "Meta" MetaKey {} => Meta, ["clock_ms", "digest", "applied", "cluster_id", "incarnations", "users_changed_at", "feature_level"]
 }
 
 #[derive(Debug, Clone, Default, Encode, Decode)]
@@ -30,4 +30,7 @@ pub(crate) struct Meta {
     /// See [`crate::State::users_changed_at`]. `None`: there are no users.
     #[n(5)]
     pub(crate) users_changed_at: Option<u64>,
+    /// See [`crate::State::feature_level`]. `None` below the level of policies.
+    #[n(6)]
+    pub(crate) feature_level: Option<u32>,
 }

@@ -20,6 +20,7 @@ use crate::encoding::digest;
 use crate::encoding::freeze::{Frozen, FrozenBody, Piece};
 use crate::encoding::row::RowKey;
 use crate::keyspace::Keyspace;
+use crate::levels;
 use crate::timers::{Timer, Timers};
 
 /// The key space, the sessions, and the records of the cluster, its nodes and its users.
@@ -44,6 +45,21 @@ impl State {
     /// Milliseconds since the Unix epoch, as of the last command. Never decreases.
     pub fn clock_ms(&self) -> u64 {
         self.meta.clock_ms
+    }
+
+    /// A feature level that all members support, because a node below it could not have applied the log. So a cluster keeps using
+    /// its policies when a member does not answer after a restart.
+    pub fn feature_level(&self) -> u32 {
+        self.meta.feature_level.unwrap_or(if self.users.changed_at() == 0 {
+            levels::FIRST_RELEASE
+        } else {
+            levels::WITH_USERS
+        })
+    }
+
+    /// Records that the log contains a command of this level.
+    pub(crate) fn require_level(&mut self, level: u32) {
+        self.meta.feature_level = self.meta.feature_level.max(Some(level));
     }
 
     /// The timers with their deadlines in milliseconds since the Unix epoch, the earliest first.

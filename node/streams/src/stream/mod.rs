@@ -2,6 +2,8 @@
 
 pub(crate) mod config;
 pub(crate) mod counters;
+pub(crate) mod dead_letter;
+mod deadlines;
 pub(crate) mod entries;
 pub(crate) mod group;
 pub(crate) mod idempotency;
@@ -11,6 +13,7 @@ pub(crate) mod references;
 mod removal;
 mod retention;
 pub(crate) mod rows;
+pub(crate) mod schedule;
 pub(crate) mod trim;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +22,7 @@ use self::config::StreamConfig;
 use self::entries::Entries;
 use self::group::Group;
 use self::producers::Producers;
+use self::schedule::Schedule;
 use crate::types::names::GroupName;
 
 /// What a changed group adds to the dirty bytes, besides the size of the commands.
@@ -32,6 +36,9 @@ pub(crate) struct Stream {
     pub(crate) groups: BTreeMap<GroupName, Box<Group>>,
     /// Idempotency keys by producer.
     pub(crate) producers: Producers,
+    /// Exists once an entry has been scheduled.
+    pub(crate) schedule: Option<Box<Schedule>>,
+    timers: Option<Box<StreamTimers>>,
     config: StreamConfig,
     dirty_head: bool,
     /// Groups that may have changed since the last freeze.
@@ -44,6 +51,27 @@ pub(crate) struct Stream {
     pub(crate) dirty_bytes: u64,
     /// Undoes the changes since [`Stream::begin`].
     journal: Option<Box<Journal>>,
+}
+
+/// The deadlines that the stream has in the index of timers.
+#[derive(Debug, Default)]
+struct StreamTimers {
+    schedule_ms: Option<u64>,
+    groups: BTreeMap<GroupName, GroupTimers>,
+    /// Groups with a policy that the current log entry may have changed.
+    changed: BTreeSet<GroupName>,
+}
+
+#[derive(Debug, Default)]
+struct GroupTimers {
+    retries_ms: Option<u64>,
+    dead_letters_ms: Option<u64>,
+}
+
+impl StreamTimers {
+    fn note_change(&mut self, group: &GroupName) {
+        self.changed.insert(group.clone());
+    }
 }
 
 #[derive(Debug)]
@@ -68,6 +96,8 @@ impl Stream {
             entries: Entries::new(incarnation),
             groups: BTreeMap::new(),
             producers: Producers::default(),
+            schedule: None,
+            timers: None,
             config,
             dirty_head: true,
             dirty_groups: BTreeSet::new(),
@@ -105,7 +135,24 @@ impl Stream {
             self.dirty_groups.insert(name.clone());
             self.dirty_bytes += GROUP_DIRTY_BYTES;
         }
+        if group.policy().is_some() {
+            self.timers.get_or_insert_default().note_change(name);
+        }
         Some((&self.entries, group))
+    }
+
+    /// Must be called after a group has got its policy, so that it gets its timers.
+    pub(crate) fn note_policy(&mut self, group: &GroupName) {
+        self.timers.get_or_insert_default().note_change(group);
+    }
+
+    /// The scheduled entries, to change them.
+    pub(crate) fn schedule_mut(&mut self) -> &mut Schedule {
+        self.schedule.get_or_insert_with(|| {
+            let mut schedule = Box::<Schedule>::default();
+            self.journal.iter().for_each(|_| schedule.begin());
+            schedule
+        })
     }
 
     /// Adds a group, which must not exist yet.
@@ -123,6 +170,7 @@ impl Stream {
         if let Some(journal) = &mut self.journal {
             journal.undo.push(Undo::Deleted);
         }
+        self.timers.iter_mut().for_each(|timers| timers.note_change(name));
         self.gone_groups.push((name.clone(), *group));
         true
     }
@@ -138,6 +186,7 @@ impl Stream {
         self.journal = Some(Box::new(Journal { config: self.config, undo: Vec::new() }));
         self.entries.begin();
         self.producers.begin();
+        self.schedule.iter_mut().for_each(|schedule| schedule.begin());
         true
     }
 
@@ -146,6 +195,7 @@ impl Stream {
         let Some(journal) = self.journal.take() else { return };
         self.entries.commit();
         self.producers.commit();
+        self.schedule.iter_mut().for_each(|schedule| schedule.commit());
         for undo in journal.undo {
             if let Undo::Opened(name) = undo
                 && let Some(group) = self.groups.get_mut(&name)
@@ -160,6 +210,7 @@ impl Stream {
         let Some(journal) = self.journal.take() else { return };
         self.entries.rollback();
         self.producers.rollback();
+        self.schedule.iter_mut().for_each(|schedule| schedule.rollback());
         self.config = journal.config;
         for undo in journal.undo.into_iter().rev() {
             match undo {

@@ -8,6 +8,7 @@ use super::counters::Counters;
 use super::entries::Entries;
 use super::group::{Group, GroupKey};
 use super::producers::{ProducerCounters, Producers};
+use super::schedule::Schedule;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::freeze::{Deleted, Piece, Rows};
 use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
@@ -22,7 +23,7 @@ row_kind! {
         "counters", "counters.length", "counters.last_id", "counters.max_deleted_id", "counters.entries_added", "counters.bytes",
         "counters.bodies",
         "config", "config.idempotency_duration_s", "config.idempotency_keys_max", "config.retention",
-        "last_change_index", "producers", "expires_at_ms",
+        "last_change_index", "producers", "expires_at_ms", "scheduled",
     ]
 }
 
@@ -40,6 +41,9 @@ pub(crate) struct StreamHead {
     producers: ProducerCounters,
     #[n(5)]
     expires_at_ms: Option<u64>,
+    /// See [`Schedule::added`]. `None`: 0.
+    #[n(6)]
+    scheduled: Option<u64>,
 }
 
 /// The deleted groups of the stream with this incarnation.
@@ -55,10 +59,11 @@ impl Deleted for GoneGroups {
 impl Stream {
     /// Creates a stream from its head row. Its blocks, groups and idempotency keys are added later.
     pub(crate) fn restore(StreamKey { name }: StreamKey, head: StreamHead) -> (KeyInfo, Stream) {
-        let StreamHead { incarnation, counters, config, last_change_index, producers, expires_at_ms } = head;
+        let StreamHead { incarnation, counters, config, last_change_index, producers, expires_at_ms, scheduled } = head;
         let stream = Stream {
             entries: Entries::restore(incarnation, counters),
             producers: Producers::with_counters(producers),
+            schedule: scheduled.map(|added| Box::new(Schedule::new(added))),
             dirty_head: false,
             stored: true,
             ..Stream::new(incarnation, config)
@@ -74,6 +79,7 @@ impl Stream {
             last_change_index: info.last_change_index,
             producers: self.producers.counters(),
             expires_at_ms: info.expires_at_ms,
+            scheduled: self.schedule.as_ref().map(|schedule| schedule.added()).filter(|added| 0 < *added),
         };
         frozen.put(StreamKey { name: info.key.name.clone() }, head);
     }
@@ -91,6 +97,7 @@ impl Stream {
         }
         self.entries.freeze(frozen);
         self.producers.freeze(info.incarnation, frozen);
+        self.schedule.iter_mut().for_each(|schedule| schedule.freeze(info.incarnation, frozen));
         for name in std::mem::take(&mut self.dirty_groups) {
             if let Some(group) = self.groups.get_mut(&name) {
                 group.freeze(info.incarnation, &name, frozen);
@@ -102,6 +109,7 @@ impl Stream {
         self.put_head(info, frozen);
         self.entries.all_rows(blocks, frozen)?;
         self.producers.all_rows(info.incarnation, frozen);
+        self.schedule.iter().for_each(|schedule| schedule.all_rows(info.incarnation, frozen));
         self.groups.iter().for_each(|(name, group)| group.all_rows(info.incarnation, name, frozen));
         Ok(())
     }

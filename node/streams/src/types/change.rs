@@ -22,6 +22,12 @@ pub enum Change {
         group: GroupName,
         entries: u64,
     },
+    /// A group that has a policy, or was paused, can deliver at least one entry. `entries` is an estimate of their number.
+    Available {
+        stream: StreamName,
+        group: GroupName,
+        entries: u64,
+    },
     GroupDeleted {
         stream: StreamName,
         group: GroupName,

@@ -98,7 +98,11 @@ impl Fields {
 
     /// The pairs in order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        let mut rest = self.0.as_ref();
+        Fields::iter_packed(&self.0)
+    }
+
+    /// The names and values of well-formed packed fields.
+    pub(crate) fn iter_packed(mut rest: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
         // Cannot fail: the bytes are well-formed.
         let count = varint::take(&mut rest).unwrap_or(0);
         (0..count).map_while(move |_| Some((varint::take_bytes(&mut rest)?, varint::take_bytes(&mut rest)?)))

@@ -216,7 +216,7 @@ fn bytes_and_total_bound_claimed_new_and_repeated_entries_alike() {
     shop.read("alice", |read| read.count = 2);
     let size = 9;
     let mut read = |change: &dyn Fn(&mut ReadGroup)| {
-        let Delivery { ids, claimed } = shop.read("alice", |read| {
+        let Delivery { ids, claimed, .. } = shop.read("alice", |read| {
             read.claim_min_idle_ms = Some(0);
             change(read);
         });

@@ -5,7 +5,9 @@ pub(super) mod append;
 pub(super) mod groups;
 pub(super) mod info;
 pub(super) mod pending;
+pub(super) mod policy;
 pub mod reads;
 pub(super) mod removal;
+pub(super) mod schedule;
 #[cfg(test)]
 mod tests;

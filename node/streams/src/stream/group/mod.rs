@@ -5,6 +5,9 @@
 
 mod consumer;
 pub(crate) mod pending;
+pub(crate) mod policy;
+pub(crate) mod queue;
+pub(crate) mod retries;
 #[cfg(test)]
 mod tests;
 
@@ -14,6 +17,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use minicbor::{Decode, Encode};
 
 use self::pending::{Pending, PendingList};
+use self::queue::{Queue, Stage};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::{Piece, Rows};
 use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
@@ -24,7 +28,7 @@ pub(crate) use consumer::{Consumer, ConsumerKey, ConsumerRow};
 
 row_kind! {
     5 "Group" GroupKey { stream: u64, name: GroupName } => GroupHead,
-    ["incarnation", "last_id", "entries_read", "next_consumer", "next_put"]
+    ["incarnation", "last_id", "entries_read", "next_consumer", "next_put", "paused"]
 }
 
 #[derive(Debug)]
@@ -35,6 +39,8 @@ pub(crate) struct Group {
     /// By number.
     consumers: BTreeMap<u64, Consumer>,
     pending: PendingList,
+    /// Exists once the group has had a policy.
+    queue: Option<Box<Queue>>,
     dirty_head: bool,
     /// Rows of the group were passed on for writing.
     stored: bool,
@@ -69,15 +75,19 @@ pub(crate) struct GroupHead {
     /// The number of the next change of a pending entry.
     #[n(4)]
     next_put: u64,
+    /// `Some(true)`: the group delivers nothing.
+    #[n(5)]
+    paused: Option<bool>,
 }
 
 impl Group {
     pub(crate) fn new(incarnation: u64, last_id: EntryId, entries_read: Option<u64>) -> Group {
         Group {
-            head: GroupHead { incarnation, last_id, entries_read, next_consumer: 0, next_put: 0 },
+            head: GroupHead { incarnation, last_id, entries_read, next_consumer: 0, next_put: 0, paused: None },
             numbers: BTreeMap::new(),
             consumers: BTreeMap::new(),
             pending: PendingList::default(),
+            queue: None,
             dirty_head: true,
             stored: false,
             dirty_consumers: BTreeSet::new(),
@@ -198,10 +208,20 @@ impl Group {
             delivery_count,
             put_number: self.head.next_put,
         });
+        if let Some(queue) = self.queue_mut()
+            && queue.note(id).is_some_and(|note| note.stage != Stage::Delivered)
+        {
+            queue.set_stage(id, Stage::Delivered);
+        }
+    }
+
+    /// The token of the next delivery. It is the number of the change that makes the entry pending.
+    pub(crate) fn next_token(&self) -> u64 {
+        self.head.next_put
     }
 
     /// Makes an entry pending without a consumer. Among the released entries it is the last.
-    pub(crate) fn release(&mut self, id: EntryId, delivery_count: u64) {
+    fn release(&mut self, id: EntryId, delivery_count: u64) {
         self.put(Pending { id, consumer: None, delivered_ms: 0, delivery_count, put_number: self.head.next_put });
     }
 
@@ -224,6 +244,9 @@ impl Group {
     pub(crate) fn remove_pending(&mut self, id: EntryId) -> bool {
         let Some(old) = self.pending.remove(id) else { return false };
         self.disown(&old);
+        if let Some(queue) = &mut self.queue {
+            queue.remove(id);
+        }
         true
     }
 
@@ -253,6 +276,7 @@ impl Group {
         }
         self.journal = Some(Box::new(Journal { head: self.head, consumers: BTreeMap::new() }));
         self.pending.begin();
+        self.queue.iter_mut().for_each(|queue| queue.begin());
         true
     }
 
@@ -260,6 +284,7 @@ impl Group {
     pub(crate) fn commit(&mut self) {
         self.journal = None;
         self.pending.commit();
+        self.queue.iter_mut().for_each(|queue| queue.commit());
     }
 
     /// Undoes the changes since [`Group::begin`]. Dirty marks are kept.
@@ -267,6 +292,7 @@ impl Group {
         let Some(journal) = self.journal.take() else { return };
         let Journal { head, consumers } = *journal;
         self.head = head;
+        self.queue.iter_mut().for_each(|queue| queue.rollback());
         let (gone, back) = self.pending.rollback();
         for pending in &gone {
             self.disown(pending);
@@ -306,6 +332,7 @@ impl Group {
             frozen.set(ConsumerKey { group, consumer: number }, row);
         }
         self.pending.freeze(group, frozen);
+        self.queue.iter_mut().for_each(|queue| queue.freeze(group, frozen));
     }
 
     pub(crate) fn all_rows(&self, stream: u64, name: &GroupName, frozen: &mut Piece) {
@@ -315,6 +342,7 @@ impl Group {
             frozen.put(ConsumerKey { group, consumer }, row.clone());
         }
         self.pending.all_rows(group, frozen);
+        self.queue.iter().for_each(|queue| queue.all_rows(group, frozen));
     }
 
     /// Deletes the head of a deleted group, and marks its other rows as garbage.
@@ -334,7 +362,7 @@ impl Group {
 
     /// Bytes that became dirty since the last call or the last freeze.
     pub(crate) fn take_dirty_bytes(&mut self) -> u64 {
-        self.pending.take_dirty_bytes()
+        self.pending.take_dirty_bytes() + self.queue.as_mut().map_or(0, |queue| std::mem::take(&mut queue.dirty_bytes))
     }
 
     /// Starts to restore with the head row; consumers and then pages are added later.

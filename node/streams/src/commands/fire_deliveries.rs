@@ -1,0 +1,124 @@
+//! The part of [`FireTimers`](crate::FireTimers) for groups with a policy, and for scheduled entries.
+
+use minicbor::{Decode, Encode};
+
+use super::append::NewId;
+use super::apply::Context;
+use crate::encoding::block::BlockError;
+use crate::limits::{COPIED_BYTES_MAX, FIRED_ENTRIES_MAX};
+use crate::stream::dead_letter;
+use crate::timers::Timer;
+use crate::types::change::Change;
+use crate::types::entry::Fields;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{GroupName, StreamName};
+
+/// Together at most [`FIRED_ENTRIES_MAX`] entries.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct DeliveriesFired {
+    /// Entries whose backoff has ended.
+    #[n(0)]
+    pub backoffs: u64,
+    /// Deliveries whose lease has expired.
+    #[n(1)]
+    pub leases: u64,
+    /// Entries that were appended to a dead-letter stream and acknowledged.
+    #[n(2)]
+    pub dead_letters: u64,
+    /// Scheduled entries that were appended.
+    #[n(3)]
+    pub scheduled: u64,
+}
+
+/// What a command has done so far. At its limits it leaves the other timers due.
+#[derive(Default)]
+pub(super) struct Firing {
+    fired: DeliveriesFired,
+    appended_bytes: u64,
+}
+
+impl Firing {
+    fn entries_left(&self) -> u64 {
+        let DeliveriesFired { backoffs, leases, dead_letters, scheduled } = self.fired;
+        FIRED_ENTRIES_MAX - backoffs - leases - dead_letters - scheduled
+    }
+
+    fn may_append(&self) -> bool {
+        0 < self.entries_left() && self.appended_bytes < COPIED_BYTES_MAX
+    }
+
+    /// Ends the backoffs and the leases of a group that are over.
+    pub(super) fn retry(&mut self, stream: &StreamName, group: &GroupName, context: &mut Context<'_>) {
+        let Ok((_, found)) = context.state.keyspace.find_group_mut(stream, group) else { return };
+        let (backoffs, leases) = found.fire_retries(context.now_ms, self.entries_left());
+        (self.fired.backoffs, self.fired.leases) = (self.fired.backoffs + backoffs, self.fired.leases + leases);
+        if 0 < backoffs + leases {
+            context.state.keyspace.touch(stream, context.index);
+        }
+    }
+
+    /// Appends the dead letters of a group to its dead-letter stream, the smallest ids first, and acknowledges them.
+    pub(super) fn move_dead_letters(
+        &mut self,
+        timer: &Timer,
+        stream: &StreamName,
+        group: &GroupName,
+        context: &mut Context<'_>,
+    ) -> Result<(), BlockError> {
+        while self.may_append()
+            && let Ok((source, found)) = context.state.keyspace.find_group(stream, group)
+            && let Some((id, note)) = found.first_dead_letter()
+            && let Some(target) = found.policy().and_then(|policy| policy.dead_letter_stream.clone())
+        {
+            let fields = match &note.copy {
+                Some(copy) => Some(copy.clone()),
+                None => source.entries.cursor(context.blocks).get(id)?.map(|entry| entry.to_entry().fields),
+            };
+            let letter = dead_letter::encode((stream, group, id), fields.as_ref(), note.failure.as_deref());
+            if !letter.is_some_and(|letter| self.append(&target, &letter, context)) {
+                context.state.keyspace.postpone(stream, timer, &mut context.state.timers, context.now_ms);
+                break;
+            }
+            if let Ok((_, found)) = context.state.keyspace.find_group_mut(stream, group) {
+                found.acknowledge_dead_letter(id);
+            }
+            context.state.keyspace.touch(stream, context.index);
+            self.fired.dead_letters += 1;
+        }
+        Ok(())
+    }
+
+    /// Appends the scheduled entries of a stream that are due, in the order of their tickets.
+    pub(super) fn append_scheduled(&mut self, timer: &Timer, stream: &StreamName, context: &mut Context<'_>) {
+        while self.may_append()
+            && let Some(schedule) = context.state.keyspace.stream(stream).and_then(|it| it.schedule.as_ref())
+            && let Some((ticket, fields)) = schedule.first().filter(|(ticket, _)| ticket.ms <= context.now_ms)
+        {
+            if !self.append(stream, &fields.clone(), context) {
+                return context.state.keyspace.postpone(stream, timer, &mut context.state.timers, context.now_ms);
+            }
+            if let Some(mut found) = context.state.keyspace.stream_mut(stream) {
+                found.schedule_mut().set(ticket, None);
+            }
+            self.fired.scheduled += 1;
+        }
+    }
+
+    /// Appends an entry, and creates a missing stream. Returns false if the stream has used its last id.
+    fn append(&mut self, name: &StreamName, fields: &Fields, context: &mut Context<'_>) -> bool {
+        let last_id = context.state.keyspace.stream(name).map_or(EntryId::MIN, |it| it.entries.counters().last_id);
+        let Ok(id) = NewId::Auto.resolve(last_id, context.now_ms) else { return false };
+        let mut stream = context.state.keyspace.stream_or_create(name, None);
+        stream.entries.append(id, fields);
+        stream.touch(context.index);
+        context.changes.push(Change::Appended { stream: name.clone(), entries: 1 });
+        self.appended_bytes += fields.packed_len() as u64;
+        true
+    }
+
+    pub(super) fn finish(self, context: &mut Context<'_>) -> Option<DeliveriesFired> {
+        // These bytes are not part of the command, so the state does not count them otherwise.
+        context.state.command_bytes += self.appended_bytes;
+        Some(self.fired).filter(|fired| *fired != DeliveriesFired::default())
+    }
+}

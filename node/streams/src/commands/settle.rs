@@ -1,0 +1,139 @@
+use minicbor::{Decode, Encode};
+
+use super::apply::{Apply, Context, Stop};
+use super::nack::NackMode;
+use crate::encoding::digest::Summary;
+use crate::limits::{IDS_MAX, REASON_BYTES_MAX};
+use crate::stream::group::retries::RELEASED;
+use crate::types::change::Change;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::refusal::Refusal;
+
+/// Reports the results of deliveries to one consumer, or extends their leases (XFAIL, XEXTEND). Unlike [`Ack`](crate::Ack) and
+/// [`Nack`](crate::Nack), it has no effect on an entry that the consumer no longer has.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Settle {
+    #[n(0)]
+    pub stream: StreamName,
+    #[n(1)]
+    pub group: GroupName,
+    #[n(2)]
+    pub consumer: ConsumerName,
+    /// 1 to [`IDS_MAX`] settlements, applied in this order.
+    #[n(3)]
+    pub settlements: Vec<Settlement>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Settlement {
+    #[n(0)]
+    pub id: EntryId,
+    /// Identifies one delivery of the entry, so the settlement also fails if the same consumer has got the entry again. `None`:
+    /// any delivery to the consumer.
+    #[n(1)]
+    pub token: Option<u64>,
+    #[n(2)]
+    pub action: SettleAction,
+}
+
+/// A reason has at most [`REASON_BYTES_MAX`] bytes.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum SettleAction {
+    /// The entry is processed.
+    #[n(0)]
+    Ack,
+    /// The lease starts again.
+    #[n(1)]
+    Extend,
+    /// The consumer has not tried the entry: the delivery does not count, and there is no backoff.
+    #[n(2)]
+    Release,
+    /// The delivery has failed for this reason.
+    #[n(3)]
+    Fail(#[n(0)] String),
+    /// The delivery has failed for this reason, and the entry must not be delivered again.
+    #[n(4)]
+    Reject(#[n(0)] String),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Settled {
+    /// For each settlement: false if the consumer did not have that delivery, so that nothing changed.
+    #[n(0)]
+    pub accepted: Vec<bool>,
+}
+
+impl SettleAction {
+    fn reason(&self) -> &str {
+        match self {
+            SettleAction::Ack | SettleAction::Extend => "",
+            SettleAction::Release => RELEASED,
+            SettleAction::Fail(reason) | SettleAction::Reject(reason) => reason,
+        }
+    }
+}
+
+impl Apply for Settle {
+    type Reply = Settled;
+
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        self.settlements.iter().map(|settlement| size_of::<EntryId>() + 8 + settlement.action.reason().len()).sum()
+    }
+
+    fn check(&self) -> Result<(), Refusal> {
+        let longest = self.settlements.iter().map(|settlement| settlement.action.reason().len()).max();
+        let longest = longest.ok_or_else(|| Refusal::invalid("settlements", "at least one is needed"))?;
+        Refusal::check_limit("settlements.reason", longest as u64, REASON_BYTES_MAX as u64)?;
+        Refusal::check_limit("settlements", self.ids(), IDS_MAX as u64)
+    }
+
+    fn ids(&self) -> u64 {
+        self.settlements.len() as u64
+    }
+
+    fn summarize(&self, reply: &Settled, summary: &mut Summary) {
+        reply.accepted.iter().for_each(|accepted| summary.number((*accepted).into()));
+    }
+
+    fn apply(&self, context: &mut Context<'_>) -> Result<Settled, Stop> {
+        let now_ms = context.now_ms;
+        let (_, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
+        let (consumer, mut released) = (group.number(&self.consumer), 0);
+        let settle = |Settlement { id, token, action }: &Settlement| {
+            let Some(&pending) = group.pending().get(*id) else { return false };
+            if consumer.is_none()
+                || pending.consumer != consumer
+                || token.is_some_and(|token| token != pending.put_number)
+            {
+                return false;
+            }
+            let mode = match action {
+                SettleAction::Ack => return group.remove_pending(*id),
+                SettleAction::Extend => {
+                    group.extend_lease(pending, now_ms);
+                    return true;
+                }
+                SettleAction::Release => NackMode::Silent,
+                SettleAction::Fail(_) => NackMode::Fail,
+                SettleAction::Reject(_) => NackMode::Fatal,
+            };
+            group.fail(*id, mode.count(pending.delivery_count), action.reason(), mode.retry(now_ms));
+            released += 1;
+            true
+        };
+        let accepted: Vec<bool> = self.settlements.iter().map(settle).collect();
+        if accepted.contains(&true) {
+            context.state.keyspace.touch(&self.stream, context.index);
+        }
+        if 0 < released {
+            let (stream, group) = (self.stream.clone(), self.group.clone());
+            context.changes.push(Change::Released { stream, group, entries: released });
+        }
+        Ok(Settled { accepted })
+    }
+}

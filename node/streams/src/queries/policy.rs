@@ -1,0 +1,122 @@
+//! The policy of a group, and the scheduled entries of a stream.
+
+use minicbor::{Decode, Encode};
+
+use crate::state::State;
+use crate::stream::group::policy::{Policy, PolicyCounters};
+use crate::types::budget::Budget;
+use crate::types::entry::Fields;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::refusal::Refusal;
+
+/// With a policy, each pending entry counts in exactly one of `in_flight`, `ready`, `in_backoff`, `held` and `dead`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct PolicyInfo {
+    #[n(0)]
+    pub policy: Option<Policy>,
+    #[n(1)]
+    pub paused: bool,
+    /// Entries that consumers have.
+    #[n(2)]
+    pub in_flight: u64,
+    /// Entries that the next reader gets.
+    #[n(3)]
+    pub ready: u64,
+    #[n(4)]
+    pub in_backoff: u64,
+    /// Entries that wait for an earlier one with the same ordering key.
+    #[n(5)]
+    pub held: u64,
+    /// Entries that wait for their append to the dead-letter stream.
+    #[n(6)]
+    pub dead: u64,
+    #[n(7)]
+    pub counters: PolicyCounters,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ScheduledPage {
+    /// Tickets and fields, in the order in which the entries are due.
+    #[n(0)]
+    pub entries: Vec<(EntryId, Fields)>,
+    /// The ticket with which to continue; `None` at the end.
+    #[n(1)]
+    pub next: Option<EntryId>,
+    /// The number of all scheduled entries of the stream.
+    #[n(2)]
+    pub total: u64,
+}
+
+/// What a read of new entries would find in a group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Availability {
+    /// The read would deliver entries, or at least move the group's position.
+    Entries { has_policy: bool },
+    /// Only other consumers can get entries, because this one has as many as the policy allows.
+    OnlyForOthers,
+    /// There are no entries. `may_claim`: a read with CLAIM may still find pending ones.
+    Nothing { may_claim: bool },
+}
+
+impl State {
+    /// Refuses with `StreamNotFound` and `GroupNotFound`.
+    pub fn policy_info(&self, stream: &StreamName, group: &GroupName) -> Result<PolicyInfo, Refusal> {
+        self.keyspace.find_stream(stream)?;
+        let (_, group) = self.keyspace.find_group(stream, group)?;
+        let info = PolicyInfo { paused: group.is_paused(), in_flight: group.in_flight(), ..PolicyInfo::default() };
+        let Some((index, row)) = group.queue().and_then(|queue| Some((&queue.index, queue.row()?))) else {
+            return Ok(info);
+        };
+        Ok(PolicyInfo {
+            policy: Some(row.policy.clone()),
+            ready: index.ready.len() as u64,
+            in_backoff: index.backoff.len() as u64,
+            held: index.held,
+            dead: index.dead.len() as u64,
+            counters: row.counters,
+            ..info
+        })
+    }
+
+    /// Refuses with `GroupNotFound`.
+    pub fn availability(
+        &self,
+        stream: &StreamName,
+        group: &GroupName,
+        consumer: &ConsumerName,
+    ) -> Result<Availability, Refusal> {
+        let (stream, group) = self.keyspace.find_group(stream, group)?;
+        let has_capacity = group.number(consumer).is_none_or(|consumer| 0 < group.capacity_for(consumer));
+        Ok(match (0 < group.available(&stream.entries), has_capacity) {
+            (true, true) => Availability::Entries { has_policy: group.policy().is_some() },
+            (true, false) => Availability::OnlyForOthers,
+            (false, may_claim) => Availability::Nothing { may_claim },
+        })
+    }
+
+    /// The number of scheduled entries; 0 if the stream does not exist.
+    pub fn scheduled_count(&self, stream: &StreamName) -> u64 {
+        self.keyspace.stream(stream).and_then(|stream| stream.schedule.as_ref()).map_or(0, |schedule| schedule.len())
+    }
+
+    /// At most `count` scheduled entries from the ticket `start` on.
+    pub(crate) fn scheduled_within(
+        &self,
+        stream: &StreamName,
+        start: EntryId,
+        count: u32,
+        budget: &mut Budget,
+    ) -> ScheduledPage {
+        let mut page = ScheduledPage { total: self.scheduled_count(stream), ..ScheduledPage::default() };
+        let schedule = self.keyspace.stream(stream).and_then(|stream| stream.schedule.as_ref());
+        for (ticket, fields) in schedule.iter().flat_map(|schedule| schedule.iter_from(start)) {
+            if page.entries.len() == count as usize || !budget.admit(fields.packed_len() as u64) {
+                page.next = Some(ticket);
+                break;
+            }
+            page.entries.push((ticket, fields.clone()));
+        }
+        page
+    }
+}

@@ -1,0 +1,69 @@
+//! XSCHEDULE, Millstream's own command for scheduled entries.
+
+use super::policy::positive;
+use crate::commands::{Answer, CancelScheduled, Command, Due, Outcome, Query, Reply, ScheduleEntry};
+use crate::limits::COUNT_MAX;
+use crate::redis::arguments::{Arguments, ErrorReply, Parsed, interval_start};
+use crate::redis::call::{Call, Encoder};
+use crate::redis::encode::{self, Payloads};
+use crate::redis::resp::Resp;
+use crate::types::entry::{Entry, Fields};
+use crate::types::entry_id::EntryId;
+
+/// The default of COUNT.
+const LIST_COUNT: u32 = 100;
+
+pub(crate) fn add(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
+    let stream = arguments.stream()?;
+    let due = match () {
+        () if arguments.take_word("DELAY") => Due::AfterMs,
+        () if arguments.take_word("AT") => Due::AtMs,
+        () => return Err(ErrorReply::err("syntax error, expected DELAY or AT")),
+    };
+    let due = due(u64::try_from(arguments.integer()?).map_err(|_| ErrorReply::err("the time must not be negative"))?);
+    let (pairs, []) = arguments.rest().as_chunks::<2>() else { return Err(ErrorReply::arity("xschedule|add")) };
+    let fields = Fields::from_pairs(pairs.iter().map(|[name, value]| (name, value)));
+    let fields = fields.map_err(|error| ErrorReply::err(error.to_string()))?;
+    Ok(Call::command(ScheduleEntry { stream, due, fields }, encode))
+}
+
+/// The ticket.
+pub(crate) fn add_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
+    match outcome {
+        Ok(Reply::EntryScheduled(scheduled)) => encode::id(scheduled.ticket),
+        Ok(_) => encode::mismatched(),
+        Err(refusal) => encode::refused(refusal),
+    }
+}
+
+pub(crate) fn cancel(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
+    Ok(Call::command(CancelScheduled { stream: arguments.stream()?, tickets: arguments.strict_ids()? }, encode))
+}
+
+pub(crate) fn list(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
+    let (stream, mut start, mut count) = (arguments.stream()?, EntryId::MIN, LIST_COUNT);
+    while !arguments.is_empty() {
+        if arguments.take_option("START", 1) {
+            start = interval_start(arguments.next()?)?;
+        } else if arguments.take_option("COUNT", 1) {
+            count = positive(arguments, "COUNT")?.min(COUNT_MAX.into()) as u32;
+        } else {
+            return Err(ErrorReply::syntax());
+        }
+    }
+    Ok(Call::command(Query::Scheduled { stream, start, count }, encode))
+}
+
+/// A cursor, which is 0-0 at the end; the entries with their tickets, as in XRANGE; and the number of all scheduled entries.
+pub(crate) fn list_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
+    match outcome {
+        Ok(Reply::Answer(Answer::Scheduled(page))) => {
+            let entries =
+                page.entries.iter().map(|(id, fields)| encode::entry(&Entry { id: *id, fields: fields.clone() }));
+            let next = encode::id(page.next.unwrap_or(EntryId::MIN));
+            Resp::Array(vec![next, Resp::Array(entries.collect()), encode::integer(page.total)])
+        }
+        Ok(_) => encode::mismatched(),
+        Err(refusal) => encode::refused(refusal),
+    }
+}

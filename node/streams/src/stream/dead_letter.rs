@@ -1,0 +1,43 @@
+//! The format of a dead letter: the fields of the entry, followed by six fields about its origin.
+
+use super::group::queue::Failure;
+use crate::types::entry::Fields;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{GroupName, StreamName};
+
+/// The names of the last fields of a dead letter, in their order.
+pub const DEAD_LETTER_FIELDS: [&str; 6] = [
+    "dead-letter-stream",
+    "dead-letter-id",
+    "dead-letter-group",
+    "dead-letter-consumer",
+    "dead-letter-deliveries",
+    "dead-letter-reason",
+];
+
+/// The fields of the dead letter for an entry. It lacks the entry's own `fields` if they were deleted, or if the dead letter
+/// would exceed the limits of an entry with them. The result is never `None`.
+pub(crate) fn encode(
+    (stream, group, id): (&StreamName, &GroupName, EntryId),
+    fields: Option<&Fields>,
+    failure: Option<&Failure>,
+) -> Option<Fields> {
+    let consumer = failure.and_then(|failure| failure.consumer.as_ref()).map_or("", |name| name.as_str());
+    let (id, deliveries) = (id.to_string(), failure.map_or(0, |failure| failure.deliveries).to_string());
+    let values = [stream.as_str(), &id, group.as_str(), consumer, &deliveries, failure.map_or("", |it| &it.reason)];
+    let origin = DEAD_LETTER_FIELDS.map(str::as_bytes).into_iter().zip(values.map(str::as_bytes));
+    let all: Vec<_> = fields.iter().flat_map(|fields| fields.iter()).chain(origin.clone()).collect();
+    Fields::from_pairs(all.iter().copied()).or_else(|_| Fields::from_pairs(origin)).ok()
+}
+
+/// The id and the fields of the entry in a dead letter of this group. Returns `None` for any other entry.
+pub(crate) fn decode(packed: &[u8], stream: &StreamName, group: &GroupName) -> Option<(EntryId, Option<Fields>)> {
+    let all: Vec<_> = Fields::iter_packed(packed).collect();
+    let (own, origin) = all.split_last_chunk::<6>()?;
+    let [of_stream, id, of_group, ..] = origin.map(|(_, value)| value);
+    let has_names = origin.map(|(name, _)| name) == DEAD_LETTER_FIELDS.map(str::as_bytes);
+    if !has_names || of_stream != stream.as_bytes() || of_group != group.as_bytes() {
+        return None;
+    }
+    Some((std::str::from_utf8(id).ok()?.parse().ok()?, Fields::from_pairs(own.iter().copied()).ok()))
+}

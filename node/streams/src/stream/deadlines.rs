@@ -1,0 +1,80 @@
+//! Keeps the timers of a stream's groups and of its schedule up to date.
+
+use super::{Stream, StreamTimers};
+use crate::limits::{APPEND_RETRY_MS, DELIVERY_INTERVAL_MS};
+use crate::timers::{Timer, Timers, updated_tick};
+use crate::types::change::Change;
+use crate::types::names::{GroupName, StreamName};
+
+impl Stream {
+    /// Returns true if the stream has had a group with a policy, or a scheduled entry.
+    pub(crate) fn has_timers(&self) -> bool {
+        self.timers.is_some() || self.schedule.is_some()
+    }
+
+    /// Updates the timers after a change at `now_ms`, and reports the changed groups that can deliver entries. `stream` is the
+    /// name of this stream.
+    pub(crate) fn update_timers(
+        &mut self,
+        stream: &StreamName,
+        timers: &mut Timers,
+        now_ms: u64,
+        changes: &mut Vec<Change>,
+    ) {
+        let mut set = |timer: &dyn Fn() -> Timer, current: &mut Option<u64>, deadline_ms: Option<u64>| {
+            let tick_ms =
+                deadline_ms.map(|deadline_ms| updated_tick(*current, deadline_ms, now_ms, DELIVERY_INTERVAL_MS));
+            timers.set(timer, current, tick_ms);
+        };
+        let own = self.timers.get_or_insert_default();
+        let due_ms = self.schedule.as_ref().and_then(|schedule| Some(schedule.first()?.0.ms));
+        set(&|| Timer::Schedule(stream.clone()), &mut own.schedule_ms, due_ms);
+        while let Some(name) = own.changed.pop_first() {
+            let group = self.groups.get(&name);
+            let ticks = own.groups.entry(name.clone()).or_default();
+            set(&|| retries(stream, &name), &mut ticks.retries_ms, group.and_then(|group| group.retry_deadline_ms()));
+            set(
+                &|| dead_letters(stream, &name),
+                &mut ticks.dead_letters_ms,
+                group.and_then(|it| it.first_dead_letter()).map(|_| 0),
+            );
+            match group.filter(|group| group.policy().is_some()).map(|group| group.available(&self.entries)) {
+                None => drop(own.groups.remove(&name)),
+                Some(0) => {}
+                Some(entries) => changes.push(Change::Available { stream: stream.clone(), group: name, entries }),
+            }
+        }
+    }
+
+    /// Delays a timer that could not append, because the target has used its last id. The next change ends the delay.
+    pub(crate) fn postpone(&mut self, timer: &Timer, timers: &mut Timers, now_ms: u64) {
+        let Some(own) = &mut self.timers else { return };
+        let current = match timer {
+            Timer::DeadLetters { group, .. } => own.groups.get_mut(group).map(|ticks| &mut ticks.dead_letters_ms),
+            Timer::Schedule(_) => Some(&mut own.schedule_ms),
+            Timer::Key(_) | Timer::Sessions | Timer::Retries { .. } => None,
+        };
+        current
+            .into_iter()
+            .for_each(|current| timers.set(|| timer.clone(), current, Some(now_ms.saturating_add(APPEND_RETRY_MS))));
+    }
+
+    /// Removes the timers of a deleted stream.
+    pub(crate) fn remove_timers(&mut self, stream: &StreamName, timers: &mut Timers) {
+        let Some(own) = self.timers.take() else { return };
+        let StreamTimers { groups, mut schedule_ms, .. } = *own;
+        timers.set(|| Timer::Schedule(stream.clone()), &mut schedule_ms, None);
+        for (name, mut ticks) in groups {
+            timers.set(|| retries(stream, &name), &mut ticks.retries_ms, None);
+            timers.set(|| dead_letters(stream, &name), &mut ticks.dead_letters_ms, None);
+        }
+    }
+}
+
+fn retries(stream: &StreamName, group: &GroupName) -> Timer {
+    Timer::Retries { stream: stream.clone(), group: group.clone() }
+}
+
+fn dead_letters(stream: &StreamName, group: &GroupName) -> Timer {
+    Timer::DeadLetters { stream: stream.clone(), group: group.clone() }
+}

@@ -1,0 +1,244 @@
+//! What a group with a policy knows about its pending entries, besides the list of pending entries itself.
+//!
+//! An entry that waits for a delivery is pending without a consumer, like one that XNACK has released. Its [`Note`] says what it
+//! waits for. A delivered entry has a note only if it has an ordering key or was redriven. The indexes are derived from the notes.
+
+use std::collections::BTreeSet;
+
+use minicbor::{Decode, Encode};
+
+use super::policy::{Policy, PolicyCounters};
+use crate::encoding::freeze::Piece;
+use crate::encoding::row::row_kind;
+use crate::encoding::tracked::TrackedMap;
+use crate::limits::KEPT_ENTRY_BYTES;
+use crate::types::entry::Fields;
+use crate::types::entry_id::EntryId;
+use crate::types::names::ConsumerName;
+
+row_kind! {
+    14 "Policy" PolicyKey { group: u64 } => PolicyRow,
+    [
+        "policy", "policy.lease_ms", "policy.backoff", "policy.max_deliveries", "policy.dead_letter_stream", "policy.ordering_key",
+        "policy.max_in_flight", "policy.max_in_flight_per_consumer",
+        "counters", "counters.failed", "counters.leases_expired", "counters.dead_lettered", "counters.redriven",
+    ]
+}
+
+row_kind! {
+    15 "Note" NoteKey { group: u64, id: EntryId } => Note,
+    ["stage", "key", "failure", "failure.consumer", "failure.reason", "failure.deliveries", "copy"]
+}
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct PolicyRow {
+    #[n(0)]
+    pub(crate) policy: Policy,
+    #[n(1)]
+    pub(crate) counters: PolicyCounters,
+}
+
+#[derive(Debug, Clone, Default, Encode, Decode)]
+pub(crate) struct Note {
+    #[n(0)]
+    pub(crate) stage: Stage,
+    /// See [`Policy::key_of`].
+    #[n(1)]
+    pub(crate) key: Option<u64>,
+    /// Why the last delivery failed; `None` while the entry is delivered, and before its first delivery.
+    #[n(2)]
+    pub(crate) failure: Option<Box<Failure>>,
+    /// The fields of a redriven entry. The stream may have been trimmed, and the dead letter is deleted.
+    #[n(3)]
+    pub(crate) copy: Option<Fields>,
+}
+
+/// Of the pending entries with one ordering key, exactly one is not [`Stage::Held`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum Stage {
+    /// A consumer has the entry.
+    #[default]
+    #[n(0)]
+    Delivered,
+    /// The next reader gets it.
+    #[n(1)]
+    Ready,
+    /// It becomes ready at this time, in milliseconds since the Unix epoch.
+    #[n(2)]
+    Backoff(#[n(0)] u64),
+    /// It waits until the entries before it with the same ordering key are no longer pending.
+    #[n(3)]
+    Held,
+    /// It waits for its append to the dead-letter stream.
+    #[n(4)]
+    Dead,
+}
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct Failure {
+    /// The last consumer, if the entry had one.
+    #[n(0)]
+    pub(crate) consumer: Option<ConsumerName>,
+    #[n(1)]
+    pub(crate) reason: String,
+    /// The delivery count before the failure. XNACK can overwrite that of the pending entry.
+    #[n(2)]
+    pub(crate) deliveries: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Queue {
+    /// `None`: the policy was removed, and there are no notes.
+    row: Option<PolicyRow>,
+    dirty_row: bool,
+    /// The row at [`Queue::begin`].
+    saved_row: Option<Option<PolicyRow>>,
+    notes: TrackedMap<EntryId, Note>,
+    pub(crate) index: Index,
+    /// Bytes of rows that became dirty since they were last taken.
+    pub(super) dirty_bytes: u64,
+}
+
+/// The entries by their stages and keys.
+#[derive(Debug, Default)]
+pub(crate) struct Index {
+    pub(crate) ready: BTreeSet<EntryId>,
+    pub(crate) backoff: BTreeSet<(u64, EntryId)>,
+    pub(crate) dead: BTreeSet<EntryId>,
+    /// The number of held entries.
+    pub(crate) held: u64,
+    by_key: BTreeSet<(u64, EntryId)>,
+    /// The size of the copies, as [`REDRIVEN_BYTES_MAX`](crate::limits::REDRIVEN_BYTES_MAX) counts it.
+    pub(crate) copied_bytes: u64,
+}
+
+impl Index {
+    /// Adds a note to the indexes, or removes it.
+    fn update(&mut self, id: EntryId, note: &Note, is_added: bool) {
+        fn update<T: Ord>(set: &mut BTreeSet<T>, item: T, is_added: bool) {
+            if is_added {
+                set.insert(item)
+            } else {
+                set.remove(&item)
+            };
+        }
+        let add = |total: &mut u64, number: u64| *total = if is_added { *total + number } else { *total - number };
+        match note.stage {
+            Stage::Delivered => {}
+            Stage::Ready => update(&mut self.ready, id, is_added),
+            Stage::Backoff(until_ms) => update(&mut self.backoff, (until_ms, id), is_added),
+            Stage::Held => add(&mut self.held, 1),
+            Stage::Dead => update(&mut self.dead, id, is_added),
+        }
+        note.key.into_iter().for_each(|key| update(&mut self.by_key, (key, id), is_added));
+        add(&mut self.copied_bytes, note.copied_bytes());
+    }
+
+    /// The smallest pending id with this ordering key.
+    pub(crate) fn first_with_key(&self, key: u64) -> Option<EntryId> {
+        self.by_key.range((key, EntryId::MIN)..=(key, EntryId::MAX)).next().map(|(_, id)| *id)
+    }
+}
+
+impl Note {
+    fn copied_bytes(&self) -> u64 {
+        self.copy.as_ref().map_or(0, |fields| KEPT_ENTRY_BYTES + fields.packed_len() as u64)
+    }
+}
+
+impl Queue {
+    pub(crate) fn row(&self) -> Option<&PolicyRow> {
+        self.row.as_ref()
+    }
+
+    pub(super) fn row_mut(&mut self) -> &mut Option<PolicyRow> {
+        self.dirty_row = true;
+        &mut self.row
+    }
+
+    pub(super) fn count(&mut self, counter: impl FnOnce(&mut PolicyCounters) -> &mut u64) {
+        if let Some(row) = self.row_mut() {
+            *counter(&mut row.counters) += 1;
+        }
+    }
+
+    pub(crate) fn note(&self, id: EntryId) -> Option<&Note> {
+        self.notes.items().get(&id)
+    }
+
+    pub(crate) fn notes(&self) -> impl ExactSizeIterator<Item = (&EntryId, &Note)> {
+        self.notes.items().iter()
+    }
+
+    /// Sets or removes the note of an entry, and returns the previous one. A note without information is not kept.
+    pub(super) fn set_note(&mut self, id: EntryId, note: Option<Note>) -> Option<Note> {
+        let note = note.filter(|note| note.stage != Stage::Delivered || note.key.is_some() || note.copy.is_some());
+        let old = self.notes.set(id, note);
+        old.iter().for_each(|old| self.index.update(id, old, false));
+        if let Some(note) = self.notes.items().get(&id) {
+            self.index.update(id, note, true);
+            let reason_bytes = note.failure.as_ref().map_or(0, |failure| failure.reason.len() as u64);
+            self.dirty_bytes += if old.is_none() { 64 + note.copied_bytes() } else { 0 } + reason_bytes;
+        }
+        old
+    }
+
+    /// Moves an entry to another stage.
+    pub(super) fn set_stage(&mut self, id: EntryId, stage: Stage) {
+        let mut note = self.note(id).cloned().unwrap_or_default();
+        note.stage = stage;
+        note.failure.take_if(|_| stage == Stage::Delivered);
+        self.set_note(id, Some(note));
+    }
+
+    /// Removes the note of an entry that is no longer pending. The next entry with its ordering key becomes ready.
+    pub(super) fn remove(&mut self, id: EntryId) {
+        if let Some(Note { stage, key: Some(key), .. }) = self.set_note(id, None)
+            && stage != Stage::Held
+            && let Some(next) = self.index.first_with_key(key)
+        {
+            self.set_stage(next, Stage::Ready);
+        }
+    }
+
+    /// Starts to record how to undo changes.
+    pub(super) fn begin(&mut self) {
+        self.saved_row = Some(self.row.clone());
+        self.notes.begin();
+    }
+
+    pub(super) fn commit(&mut self) {
+        self.saved_row = None;
+        drop(self.notes.end());
+    }
+
+    pub(super) fn rollback(&mut self) {
+        if let Some(row) = self.saved_row.take() {
+            self.row = row;
+        }
+        self.notes.end().for_each(|(id, note)| drop(self.set_note(id, note)));
+    }
+
+    /// Takes the changes since the last freeze. `group` is the group's incarnation.
+    pub(super) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
+        self.dirty_bytes = 0;
+        if std::mem::take(&mut self.dirty_row) {
+            frozen.set(PolicyKey { group }, self.row.clone());
+        }
+        self.notes.freeze().for_each(|(id, note)| frozen.set(NoteKey { group, id }, note));
+    }
+
+    pub(super) fn all_rows(&self, group: u64, frozen: &mut Piece) {
+        self.row.iter().for_each(|row| frozen.put(PolicyKey { group }, row.clone()));
+        self.notes().for_each(|(&id, note)| frozen.put(NoteKey { group, id }, note.clone()));
+    }
+
+    pub(super) fn restore(row: PolicyRow) -> Queue {
+        Queue { row: Some(row), ..Queue::default() }
+    }
+
+    pub(super) fn restore_note(&mut self, id: EntryId, note: Note) {
+        self.index.update(id, &note, true);
+        self.notes.restore(id, note);
+    }
+}
