@@ -202,7 +202,7 @@ impl Server {
             crate::resp::serve(service, world, resp_options, keepalive, incoming, clients_stopping.clone())
         });
         let http_listener = http.map(|incoming| crate::http::serve(service.clone(), incoming, stopping.clone()));
-        let api = crate::api::handler(service).map_err(StartError::Services)?;
+        let api = crate::api::handler(service, clients_stopping.clone()).map_err(StartError::Services)?;
         let mut listeners = vec![
             grpc::serve(server_builder(&options), grpc::handler(raft), peers, stopping),
             grpc::serve(client_builder(), api, clients, clients_stopping),

@@ -81,8 +81,8 @@ impl Account {
     }
 
     fn check_streams<'s>(&self, action: &CommandSpec, streams: impl Iterator<Item = &'s [u8]>) -> Result<(), Denied> {
-        for stream in streams {
-            if !self.may_access(stream, action.key_access) {
+        for (i, stream) in streams.enumerate() {
+            if !self.may_access(stream, if i == 0 { action.key_access } else { action.other_key_access }) {
                 let stream = String::from_utf8_lossy(stream).into_owned();
                 return Err(Denied::Stream { user: self.user.name.clone(), stream });
             }

@@ -356,6 +356,14 @@ fn shortened(text: &str) -> String {
     }
 }
 
+/// The error for a message that tonic cannot read.
+pub(crate) fn explain_unreadable_message(status: &Status, message_bytes_max: usize) -> ApiError {
+    match status.code() {
+        Code::OutOfRange => ApiError::too_large("message", message_bytes_max as u64, "bytes"),
+        _ => ApiError::invalid("message", status.message()),
+    }
+}
+
 /// Adds a reason to the error with which tonic answers a request that it cannot decode. No handler sees such a request.
 pub(crate) fn explain_unreadable(response: &mut http::Response<tonic::body::Body>, message_bytes_max: usize) {
     let headers = response.headers();
@@ -368,15 +376,13 @@ pub(crate) fn explain_unreadable(response: &mut http::Response<tonic::body::Body
     if headers.contains_key("grpc-status-details-bin") {
         return;
     }
-    let error = match code {
-        Code::OutOfRange => ApiError::too_large("message", message_bytes_max as u64, "bytes"),
-        Code::Internal => {
-            let told = Status::from_header_map(headers);
-            ApiError::invalid("message", told.as_ref().map_or("cannot be read", Status::message))
-        }
-        // For an unknown method or compression, gRPC's own code is enough.
-        _ => return,
+    // For an unknown method or compression, gRPC's own code is enough.
+    let Some(status) =
+        matches!(code, Code::OutOfRange | Code::Internal).then(|| Status::from_header_map(headers)).flatten()
+    else {
+        return;
     };
+    let error = explain_unreadable_message(&status, message_bytes_max);
     if let Err(problem) = Status::from(error).add_header(response.headers_mut()) {
         tracing::warn!(%problem, "a status cannot be sent");
     }

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use millstream_proto::admin::v1::cluster_service_server as cluster;
 use millstream_proto::v1::{
-    batch_service_server as batches, consumer_group_service_server as groups, session_service_server as sessions,
-    stream_service_server as streams,
+    batch_service_server as batches, consumer_group_service_server as groups, delivery_service_server as delivery,
+    session_service_server as sessions, stream_service_server as streams,
 };
 use tonic_health::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
@@ -28,7 +28,14 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const INTERVAL_BEHIND: Duration = Duration::from_millis(20);
 
 /// Those that need a leader.
-const LED: [&str; 5] = ["", streams::SERVICE_NAME, groups::SERVICE_NAME, batches::SERVICE_NAME, sessions::SERVICE_NAME];
+const LED: [&str; 6] = [
+    "",
+    streams::SERVICE_NAME,
+    groups::SERVICE_NAME,
+    delivery::SERVICE_NAME,
+    batches::SERVICE_NAME,
+    sessions::SERVICE_NAME,
+];
 
 /// The service, and where its answers come from.
 pub(super) fn service() -> (HealthServer<impl Health>, HealthReporter) {

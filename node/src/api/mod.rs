@@ -1,7 +1,7 @@
 //! The gRPC API.
 //!
-//! - [`streams`], [`groups`], [`batch`], [`sessions`], [`cluster`]: a file for each service, with the conversions of its
-//!   messages.
+//! - [`streams`], [`groups`], [`delivery`], [`batch`], [`sessions`], [`cluster`]: a file for each service, with the
+//!   conversions of its messages. [`consume`]: the streaming call of deliveries.
 //! - [`call`]: the one handler for all calls that are one command or query of the state machine.
 //! - [`values`], [`response`]: parts of requests and responses. [`codec`]: their bytes.
 //! - [`errors`]: errors with their reasons.
@@ -13,7 +13,9 @@ mod batch;
 mod call;
 mod cluster;
 mod codec;
+mod consume;
 mod credentials;
+mod delivery;
 mod errors;
 mod groups;
 mod health;
@@ -31,8 +33,10 @@ use std::sync::Arc;
 use millstream_proto::admin::v1::cluster_service_server;
 use millstream_proto::admin::v1::user_service_server::{self, UserServiceServer};
 use millstream_proto::v1::{
-    batch_service_server, consumer_group_service_server, session_service_server, stream_service_server,
+    batch_service_server, consumer_group_service_server, delivery_service_server, session_service_server,
+    stream_service_server,
 };
+use tokio::sync::watch;
 
 use crate::service::Service;
 use crate::transport::grpc::Handler;
@@ -44,8 +48,8 @@ const REQUEST_OVERHEAD_BYTES: usize = 2 << 20;
 /// gRPC's own default for the size of a message.
 const REQUEST_BYTES_MIN: usize = 4 << 20;
 
-/// The services for clients, with health and reflection.
-pub(crate) fn handler(service: Service) -> Result<Handler, String> {
+/// The services for clients, with health and reflection. Streaming calls of consumers end when `stopping` is set.
+pub(crate) fn handler(service: Service, stopping: watch::Receiver<bool>) -> Result<Handler, String> {
     let request_bytes_max = REQUEST_BYTES_MIN.max(service.limits.entry_bytes_max + REQUEST_OVERHEAD_BYTES);
     let (health, reporter) = health::service();
     health::follow(service.replica.clone(), reporter);
@@ -63,6 +67,7 @@ pub(crate) fn handler(service: Service) -> Result<Handler, String> {
             .register_encoded_file_descriptor_set(tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET)
             .with_service_name(stream_service_server::SERVICE_NAME)
             .with_service_name(consumer_group_service_server::SERVICE_NAME)
+            .with_service_name(delivery_service_server::SERVICE_NAME)
             .with_service_name(batch_service_server::SERVICE_NAME)
             .with_service_name(session_service_server::SERVICE_NAME)
             .with_service_name(cluster_service_server::SERVICE_NAME)
@@ -76,6 +81,8 @@ pub(crate) fn handler(service: Service) -> Result<Handler, String> {
     let router = Router::new(api.clone(), request_bytes_max)
         .rpcs(stream_service_server::SERVICE_NAME, streams::RPCS)
         .rpcs(consumer_group_service_server::SERVICE_NAME, groups::RPCS)
+        .method(consume::PATH, consume::handler(&api.service, request_bytes_max, stopping))
+        .rpcs(delivery_service_server::SERVICE_NAME, delivery::RPCS)
         .rpcs(batch_service_server::SERVICE_NAME, batch::RPCS)
         .rpcs(session_service_server::SERVICE_NAME, sessions::RPCS)
         .method(cluster::BACKUP, cluster::backups(api.service.replica.clone()))

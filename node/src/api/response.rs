@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use millstream_proto::v1 as pb;
-use millstream_streams::{Entry, EntryId, Removal};
+use millstream_streams::{Entry, EntryId, Fields, Removal};
 
 use super::errors::{ApiError, Result};
 use crate::replica::{Committed, Position};
@@ -11,10 +11,13 @@ pub(super) fn id(id: EntryId) -> pb::EntryId {
     pb::EntryId { ms: id.ms, seq: id.seq }
 }
 
-/// The fields share the memory of the entry.
 pub(super) fn entry(entry: &Entry) -> pb::Entry {
-    let field = |(name, value): (Bytes, Bytes)| pb::Field { name, value };
-    pb::Entry { id: Some(id(entry.id)), fields: entry.fields.iter_bytes().map(field).collect() }
+    pb::Entry { id: Some(id(entry.id)), fields: fields(&entry.fields) }
+}
+
+/// The result shares the memory of `fields`.
+pub(super) fn fields(fields: &Fields) -> Vec<pb::Field> {
+    fields.iter_bytes().map(|(name, value): (Bytes, Bytes)| pb::Field { name, value }).collect()
 }
 
 /// An entry without its fields: they were not asked for, or the entry is no longer in the stream.

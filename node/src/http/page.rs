@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use millstream_streams::{Answer, EntryId, PendingQuery, Query, StreamName};
+use millstream_streams::{Answer, EntryId, PendingQuery, PolicyCounters, PolicyInfo, Query, StreamName};
 
 use super::text::{Family, Value};
 use crate::access::Access;
@@ -128,7 +128,7 @@ async fn data(service: &Service) -> Vec<Family> {
     });
     let of_stream = |stream: &StreamName| [("stream", stream.to_string())];
     let (mut lag, mut pending, mut oldest, mut deliveries) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-    let mut most_deliveries = Vec::new();
+    let (mut most_deliveries, mut policies) = (Vec::new(), Vec::new());
     for (info, stream) in &streams {
         let left = GROUPS_MAX.saturating_sub(pending.len());
         if info.groups == 0 || left == 0 {
@@ -144,6 +144,8 @@ async fn data(service: &Service) -> Vec<Family> {
             // After an XDEL ahead of the group, Redis's rules give no lag. An alert needs one.
             let estimate = || service.replica.with_state(|state| state.estimate_lag(stream, &group.group).ok());
             lag.extend(group.lag.or_else(estimate).map(|lag| (labels.clone(), lag as f64)));
+            let policy = service.replica.with_state(|state| state.policy_info(stream, &group.group).ok());
+            policies.extend(policy.filter(|it| it.policy.is_some() || it.paused).map(|it| (labels.clone(), it)));
             let first = Query::Pending(PendingQuery {
                 stream: stream.clone(),
                 group: group.group,
@@ -171,11 +173,16 @@ async fn data(service: &Service) -> Vec<Family> {
     let entries = streams.iter().map(|(info, stream)| (of_stream(stream), info.length as f64));
     let added = streams.iter().map(|(info, stream)| (of_stream(stream), Value::Count(info.entries_added)));
     let bytes = streams.iter().map(|(info, stream)| (of_stream(stream), info.bytes as f64));
-    vec![
+    let scheduled: Vec<_> = service.replica.with_state(|state| {
+        let counts = streams.iter().map(|(_, stream)| (stream, state.scheduled_count(stream)));
+        counts.filter(|(_, count)| 0 < *count).map(|(stream, count)| (of_stream(stream), count as f64)).collect()
+    });
+    let mut families = vec![
         Family::gauge("streams", "Number of streams").value(count as f64),
         Family::gauge("stream_entries", "Entries of a stream").rows(entries),
         Family::gauge("stream_bytes", "Bytes of the entries of a stream").rows(bytes),
         Family::counter("stream_appended", "Entries ever appended to a stream").rows(added),
+        Family::gauge("stream_scheduled_entries", "Entries that are appended to a stream later").rows(scheduled),
         Family::gauge("group_lag_entries", "Entries that a group has not read yet").rows(lag),
         Family::gauge("group_pending_entries", "Entries that a group has not acknowledged").rows(pending),
         Family::gauge(
@@ -187,5 +194,30 @@ async fn data(service: &Service) -> Vec<Family> {
             .rows(deliveries),
         Family::gauge("group_pending_deliveries_max", "Highest delivery count among the first 100 pending entries")
             .rows(most_deliveries),
+    ];
+    families.extend(policy_families(&policies));
+    families
+}
+
+/// The groups that have a policy or are paused, with their labels.
+fn policy_families(groups: &[([(&'static str, String); 2], PolicyInfo)]) -> Vec<Family> {
+    let counter = |name, help, count: fn(&PolicyCounters) -> u64| {
+        let rows = groups.iter().map(|(labels, info)| (labels.clone(), Value::Count(count(&info.counters))));
+        Family::counter(name, help).rows(rows)
+    };
+    let stages = groups.iter().flat_map(|([stream, group], info)| {
+        let PolicyInfo { in_flight, ready, in_backoff, held, dead, .. } = *info;
+        [("in_flight", in_flight), ("ready", ready), ("in_backoff", in_backoff), ("held", held), ("dead", dead)]
+            .map(|(stage, count)| ([stream.clone(), group.clone(), ("stage", stage.to_owned())], count as f64))
+    });
+    vec![
+        Family::gauge("group_paused", "Whether a group is paused")
+            .rows(groups.iter().map(|(labels, info)| (labels.clone(), f64::from(info.paused)))),
+        Family::gauge("group_stage_entries", "Pending entries of a group with a policy, by what they wait for")
+            .rows(stages),
+        counter("group_failed_deliveries", "Deliveries that have failed, including expired leases", |it| it.failed),
+        counter("group_expired_leases", "Deliveries that were not acknowledged in time", |it| it.leases_expired),
+        counter("group_dead_letters", "Entries that were appended to the dead-letter stream", |it| it.dead_lettered),
+        counter("group_redriven", "Dead letters that were returned to a group", |it| it.redriven),
     ]
 }

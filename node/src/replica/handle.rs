@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use millstream_streams::levels::{FIRST_RELEASE, WITH_USERS};
+use millstream_streams::levels::{FEATURE_LEVEL, FIRST_RELEASE};
 use millstream_streams::limits::COMMAND_BYTES_MAX;
 use millstream_streams::{Applied, BlockKey, Blocks, Command, Refusal, RequestId, State, encode_proposal};
 use openraft::async_runtime::WatchReceiver;
@@ -162,12 +162,14 @@ impl Replica {
     /// The feature level of the cluster, as known to the leader.
     pub(super) fn feature_level(&self) -> u32 {
         let shared = &self.inner.shared;
-        let receiver = self.inner.raft.metrics();
-        let metrics = receiver.borrow_watched();
-        let others = metrics.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != shared.node_id());
-        // A node of an older version could not read a log with users, so no member has one.
-        let least = if self.users_changed_at() == 0 { 0 } else { WITH_USERS };
-        shared.feature_levels.lowest(others).max(least)
+        let reported = {
+            let receiver = self.inner.raft.metrics();
+            let metrics = receiver.borrow_watched();
+            let others = metrics.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != shared.node_id());
+            shared.feature_levels.lowest(others)
+        };
+        // A member that has not answered yet supports at least what the log already contains.
+        if reported < FEATURE_LEVEL { reported.max(self.with_state(State::feature_level)) } else { reported }
     }
 
     /// The highest feature level that the cluster is known to have reached. A leader determines it, and the others learn it from

@@ -151,6 +151,12 @@ impl Service {
         Self { timeouts, sessions: Some(Sessions::default()), ..self }
     }
 
+    /// For streaming calls, whose commands have no request ids. They wait for a leader as long as a blocked read does.
+    pub(crate) fn for_streaming_calls(self) -> Self {
+        let timeout = self.timeouts.blocked;
+        self.with_sessions(timeout)
+    }
+
     /// The leader, if it is another node.
     pub(crate) fn remote_leader(&self) -> Option<LeaderHint> {
         match self.replica.leadership() {

@@ -16,7 +16,9 @@
 use std::task::Poll;
 use std::time::Duration;
 
-use millstream_streams::{GroupRead, GroupReadFrom, ReadGroup, Refusal, Reply, RequestId, State};
+use millstream_streams::{
+    Availability, GroupRead, GroupReadFrom, ReadGroup, Refusal, Reply, RequestId, State, StreamName,
+};
 use tokio::time::Instant;
 
 use super::{Error, Result, Service, consumer_times};
@@ -93,6 +95,9 @@ impl Service {
                 continue;
             }
             let found = found?;
+            if let Some(waiter) = &waiter {
+                found.only_for_others.iter().for_each(|stream| waiter.wake_next(stream));
+            }
             if has_effect {
                 let command = call.clone().into();
                 let mut proposing = std::pin::pin!(self.propose(identity, &command, users_at, None));
@@ -104,6 +109,10 @@ impl Service {
                     Poll::Pending => proposing.await?,
                 };
                 let is_empty = match &done.outcome {
+                    // The read has only held entries back for their ordering keys. Others may follow them.
+                    Ok(Reply::Delivered(delivered)) if delivered.is_empty() && delivered.more && found.has_policy => {
+                        continue;
+                    }
                     Ok(Reply::Delivered(delivered)) => delivered.is_empty(),
                     Ok(_) => return Err(Error::Internal("the reply does not fit the command")),
                     Err(_) => false,
@@ -173,12 +182,17 @@ impl Service {
 }
 
 /// What a group read would find.
+#[derive(Default)]
 struct Found {
     /// A proposal would have an effect, whatever the time.
     always: bool,
     /// When the first pending entry becomes claimable, in milliseconds since the Unix epoch; 0 if it was given back.
     /// `None`: there is none, or none is wanted.
     due_ms: Option<u64>,
+    /// Streams with entries that only other consumers can get.
+    only_for_others: Vec<StreamName>,
+    /// A group with a policy has entries for this consumer.
+    has_policy: bool,
 }
 
 impl Found {
@@ -194,7 +208,7 @@ fn look(
     identity: Option<&RequestId>,
     claimed_until_ms: Option<u64>,
 ) -> std::result::Result<Found, Refusal> {
-    let mut found = Found { always: false, due_ms: None };
+    let mut found = Found::default();
     // First: the recorded outcome is the answer, even if the group has been deleted meanwhile.
     if identity.is_some_and(|identity| state.request_recorded(identity))
         && !millstream_streams::mutant!(RecordedDeliveryForgotten)
@@ -203,11 +217,15 @@ fn look(
         return Ok(found);
     }
     for GroupRead { stream, from } in &call.streams {
-        found.always |= state.group_has_new(stream, &call.group)?
+        let availability = state.availability(stream, &call.group, &call.consumer)?;
+        found.has_policy |= availability == Availability::Entries { has_policy: true };
+        found.only_for_others.extend((availability == Availability::OnlyForOthers).then(|| stream.clone()));
+        found.always |= matches!(availability, Availability::Entries { .. })
             || *from != GroupReadFrom::New
             || !state.consumer_exists(stream, &call.group, &call.consumer)?;
         if let Some(min_idle_ms) = call.claim_min_idle_ms
             && *from == GroupReadFrom::New
+            && availability == (Availability::Nothing { may_claim: true })
         {
             let due_ms = state.next_claimable_ms(stream, &call.group, min_idle_ms, claimed_until_ms)?;
             found.due_ms = found.due_ms.into_iter().chain(due_ms).min();

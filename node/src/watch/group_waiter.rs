@@ -96,6 +96,14 @@ impl GroupWaiter {
         self.watch.waiting().queues.decided(self.ticket);
     }
 
+    /// Wakes the next waiter of a stream, because the policy allows this one's consumer no more entries. Wakes only go towards
+    /// the end of the queue, so they stop if no consumer may have more.
+    pub fn wake_next(&self, stream: &StreamName) {
+        let queues = &mut self.watch.waiting().queues;
+        let next = queues.queue(stream, &self.group).and_then(|it| it.asleep.range(self.ticket + 1..).next().copied());
+        next.into_iter().for_each(|ticket| queues.wake(ticket));
+    }
+
     /// The number of claiming waiters before this one, in that of its queues where it is greatest. Only the first
     /// [`PLACES_COUNTED`] places are counted.
     pub fn claims_before(&self) -> usize {

@@ -2,7 +2,8 @@
 //!
 //! - A [`Reader`] waits for new entries in any of its streams. A new entry wakes every reader of its stream.
 //! - A [`GroupWaiter`] waits for entries that its consumer group can deliver. Each group of a stream has a queue (FIFO); as
-//!   many waiters are woken as there are new entries. Released pending entries wake only waiters that claim.
+//!   many waiters are woken as there are new entries. Released pending entries wake only waiters that claim,
+//!   unless the group has a policy.
 //!
 //! Both register *before* they read the state, so a change between the read and the wait is not missed.
 //!

@@ -159,6 +159,13 @@ impl Queues {
         next.into_iter().for_each(|ticket| self.wake(ticket));
     }
 
+    /// Wakes waiters of any kind: with a policy, every reader of new entries also gets retries.
+    pub(super) fn available(&mut self, stream: &StreamName, group: &GroupName, entries: u64) {
+        let next: Vec<u64> =
+            self.queue(stream, group).map(|queue| first(&queue.asleep, entries).collect()).unwrap_or_default();
+        next.into_iter().for_each(|ticket| self.wake(ticket));
+    }
+
     pub(super) fn wake(&mut self, ticket: u64) {
         let Some(waiter) = self.waiter(ticket) else { return };
         (waiter.woken, waiter.undecided) = (true, true);

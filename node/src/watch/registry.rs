@@ -47,6 +47,7 @@ impl Watch {
             match change {
                 Change::Appended { stream, entries } => waiting.appended(stream, *entries),
                 Change::Released { stream, group, entries } => waiting.queues.released(stream, group, *entries),
+                Change::Available { stream, group, entries } => waiting.queues.available(stream, group, *entries),
                 Change::StreamDeleted { stream } => waiting.queues.deleted(stream, None),
                 Change::GroupDeleted { stream, group } => waiting.queues.deleted(stream, Some(group)),
                 Change::GroupMovedBack { stream, group } => waiting.queues.moved_back(stream, group),

@@ -5569,3 +5569,1594 @@ pub mod batch_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// How the server retries, limits and orders the deliveries of a group. Each setting is optional; a number that is set
+/// must be at least 1.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Policy {
+    /// A delivery fails if it is not acknowledged within this many milliseconds: at most 30 days.
+    #[prost(uint64, optional, tag = "1")]
+    pub lease_ms: ::core::option::Option<u64>,
+    /// The pause between a failed delivery and the next one. Absent: none.
+    #[prost(message, optional, tag = "2")]
+    pub backoff: ::core::option::Option<Backoff>,
+    /// An entry becomes a dead letter when this many deliveries have failed. Requires `dead_letter_stream`.
+    #[prost(uint64, optional, tag = "3")]
+    pub max_deliveries: ::core::option::Option<u64>,
+    /// The stream that receives the dead letters. It is created when it is needed, and must not be the group's stream.
+    #[prost(string, optional, tag = "4")]
+    pub dead_letter_stream: ::core::option::Option<::prost::alloc::string::String>,
+    /// The name of a field, 1 to 1,024 bytes. Entries with the same value in it are delivered in order, one at a time. It
+    /// can only be changed while no entries are pending.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub ordering_key: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Maximum number of entries that the consumers of the group have together.
+    #[prost(uint64, optional, tag = "6")]
+    pub max_in_flight: ::core::option::Option<u64>,
+    /// Maximum number of entries that one consumer has.
+    #[prost(uint64, optional, tag = "7")]
+    pub max_in_flight_per_consumer: ::core::option::Option<u64>,
+}
+/// An exponential backoff.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Backoff {
+    /// The pause after the first delivery, in milliseconds. It doubles after each further one.
+    #[prost(uint64, tag = "1")]
+    pub min_ms: u64,
+    /// The longest pause, in milliseconds: from `min_ms` to 30 days.
+    #[prost(uint64, tag = "2")]
+    pub max_ms: u64,
+}
+/// Request of DeliveryService.SetPolicy.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetPolicyRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The group's name, 0 to 1,024 bytes.
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// The whole new policy. Absent: remove the policy, which is refused while pending entries depend on it.
+    #[prost(message, optional, tag = "3")]
+    pub policy: ::core::option::Option<Policy>,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "4")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DeliveryService.SetPolicy.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetPolicyResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+}
+/// Request of DeliveryService.GetPolicy.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetPolicyRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The group's name, 0 to 1,024 bytes.
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// How current the answer must be.
+    #[prost(message, optional, tag = "3")]
+    pub options: ::core::option::Option<ReadOptions>,
+}
+/// Response of DeliveryService.GetPolicy. With a policy, each pending entry counts in exactly one of `in_flight`,
+/// `ready`, `in_backoff`, `held` and `dead`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetPolicyResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// Absent: the group has no policy.
+    #[prost(message, optional, tag = "2")]
+    pub policy: ::core::option::Option<Policy>,
+    /// The group delivers nothing.
+    #[prost(bool, tag = "3")]
+    pub paused: bool,
+    /// Entries that consumers have.
+    #[prost(uint64, tag = "4")]
+    pub in_flight: u64,
+    /// Pending entries that the next reader gets.
+    #[prost(uint64, tag = "5")]
+    pub ready: u64,
+    /// Entries that wait for the end of their backoff.
+    #[prost(uint64, tag = "6")]
+    pub in_backoff: u64,
+    /// Entries that wait for an earlier one with the same ordering key.
+    #[prost(uint64, tag = "7")]
+    pub held: u64,
+    /// Entries that wait for their append to the dead-letter stream.
+    #[prost(uint64, tag = "8")]
+    pub dead: u64,
+    /// Deliveries that have failed since the group got a policy, including expired leases.
+    #[prost(uint64, tag = "9")]
+    pub failed: u64,
+    /// Leases that have expired since then.
+    #[prost(uint64, tag = "10")]
+    pub leases_expired: u64,
+    /// Entries that were appended to the dead-letter stream since then.
+    #[prost(uint64, tag = "11")]
+    pub dead_lettered: u64,
+    /// Dead letters that were returned to the group since then.
+    #[prost(uint64, tag = "12")]
+    pub redriven: u64,
+}
+/// Request of DeliveryService.PauseGroup.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseGroupRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The group's name, 0 to 1,024 bytes.
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DeliveryService.PauseGroup.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseGroupResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// False if the group was paused already.
+    #[prost(bool, tag = "3")]
+    pub changed: bool,
+}
+/// Request of DeliveryService.ResumeGroup.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeGroupRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The group's name, 0 to 1,024 bytes.
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DeliveryService.ResumeGroup.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeGroupResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// False if the group was not paused.
+    #[prost(bool, tag = "3")]
+    pub changed: bool,
+}
+/// The result of one delivery, or an extension of its lease.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Settlement {
+    /// The entry's id. Required.
+    #[prost(message, optional, tag = "1")]
+    pub id: ::core::option::Option<EntryId>,
+    /// The token of the delivery. 0: any delivery that the consumer has.
+    #[prost(uint64, tag = "2")]
+    pub token: u64,
+    /// Required.
+    #[prost(enumeration = "SettleAction", tag = "3")]
+    pub action: i32,
+    /// For FAIL and REJECT: why, in at most 1,024 bytes. A dead letter contains the last reason.
+    #[prost(string, tag = "4")]
+    pub reason: ::prost::alloc::string::String,
+}
+/// The confirmation of a settlement.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SettlementResult {
+    /// The id in the settlement.
+    #[prost(message, optional, tag = "1")]
+    pub id: ::core::option::Option<EntryId>,
+    /// The token in the settlement.
+    #[prost(uint64, tag = "2")]
+    pub token: u64,
+    /// The action in the settlement.
+    #[prost(enumeration = "SettleAction", tag = "3")]
+    pub action: i32,
+    /// False if the consumer did not have this delivery, so that nothing changed: its lease had expired, another consumer
+    /// had claimed the entry, or it was settled before.
+    #[prost(bool, tag = "4")]
+    pub accepted: bool,
+}
+/// Request of DeliveryService.Settle.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SettleRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The group's name, 0 to 1,024 bytes.
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// The consumer's name, 0 to 1,024 bytes.
+    #[prost(string, tag = "3")]
+    pub consumer: ::prost::alloc::string::String,
+    /// 1 to 10,000 settlements, which are applied in this order.
+    #[prost(message, repeated, tag = "4")]
+    pub settlements: ::prost::alloc::vec::Vec<Settlement>,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "5")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DeliveryService.Settle.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SettleResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// One for each settlement, in the same order.
+    #[prost(message, repeated, tag = "3")]
+    pub results: ::prost::alloc::vec::Vec<SettlementResult>,
+}
+/// Request of DeliveryService.Redrive.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RedriveRequest {
+    /// The stream of the group, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The group's name, 0 to 1,024 bytes. It must have a policy.
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// The stream with the dead letters. Its other entries stay. A missing stream is treated as empty.
+    #[prost(string, tag = "3")]
+    pub dead_letter_stream: ::prost::alloc::string::String,
+    /// The first id in the dead-letter stream. Absent: from its first entry.
+    #[prost(message, optional, tag = "4")]
+    pub start: ::core::option::Option<IdBound>,
+    /// The last id in the dead-letter stream. Absent: to its last entry.
+    #[prost(message, optional, tag = "5")]
+    pub end: ::core::option::Option<IdBound>,
+    /// Maximum number of dead letters to return: 1 to 10,000; 0 means 1,000.
+    #[prost(uint32, tag = "6")]
+    pub count: u32,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "7")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DeliveryService.Redrive.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RedriveResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// Number of entries that were returned. Each is pending under its original id, with a delivery count of 0.
+    #[prost(uint64, tag = "3")]
+    pub redriven: u64,
+    /// Number of the group's dead letters that stay: the entry is pending, the group has not read it yet, or its fields are
+    /// neither in the dead letter nor in the stream.
+    #[prost(uint64, tag = "4")]
+    pub skipped: u64,
+    /// The inclusive `start` with which to continue. Absent at the end of the range.
+    #[prost(message, optional, tag = "5")]
+    pub next_start: ::core::option::Option<EntryId>,
+}
+/// Request of DeliveryService.Schedule.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ScheduleRequest {
+    /// The stream's name, 1 to 1,024 bytes. A missing stream is created. Its scheduled entries can have 128 MiB together,
+    /// where each counts 128 bytes besides its fields.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The fields of the entry, as in AppendRequest.
+    #[prost(message, repeated, tag = "2")]
+    pub fields: ::prost::alloc::vec::Vec<Field>,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "5")]
+    pub request: ::core::option::Option<RequestIdentity>,
+    /// When the entry is appended: at most ten years from now. One must be set.
+    #[prost(oneof = "schedule_request::Due", tags = "3, 4")]
+    pub due: ::core::option::Option<schedule_request::Due>,
+}
+/// Nested message and enum types in `ScheduleRequest`.
+pub mod schedule_request {
+    /// When the entry is appended: at most ten years from now. One must be set.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Due {
+        /// After this many milliseconds.
+        #[prost(uint64, tag = "3")]
+        DelayMs(u64),
+        /// At this time, in milliseconds since the Unix epoch. A time in the past is due at once.
+        #[prost(uint64, tag = "4")]
+        UnixMs(u64),
+    }
+}
+/// Response of DeliveryService.Schedule.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// Identifies the entry until it is appended and gets its id. `ms` is the time at which it is due.
+    #[prost(message, optional, tag = "3")]
+    pub ticket: ::core::option::Option<EntryId>,
+}
+/// Request of DeliveryService.ListScheduled.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListScheduledRequest {
+    /// The stream's name, 1 to 1,024 bytes. A missing stream has no scheduled entries.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The first ticket. Absent: from the entry that is due first.
+    #[prost(message, optional, tag = "2")]
+    pub start: ::core::option::Option<IdBound>,
+    /// Maximum number of entries: 1 to 10,000; 0 means 1,000.
+    #[prost(uint32, tag = "3")]
+    pub count: u32,
+    /// How current the answer must be.
+    #[prost(message, optional, tag = "4")]
+    pub options: ::core::option::Option<ReadOptions>,
+}
+/// An entry that is appended later.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ScheduledEntry {
+    /// See ScheduleResponse.
+    #[prost(message, optional, tag = "1")]
+    pub ticket: ::core::option::Option<EntryId>,
+    /// The fields of the entry.
+    #[prost(message, repeated, tag = "2")]
+    pub fields: ::prost::alloc::vec::Vec<Field>,
+}
+/// Response of DeliveryService.ListScheduled.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListScheduledResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// In the order of their tickets.
+    #[prost(message, repeated, tag = "2")]
+    pub entries: ::prost::alloc::vec::Vec<ScheduledEntry>,
+    /// The inclusive `start` with which to continue. Absent at the end.
+    #[prost(message, optional, tag = "3")]
+    pub next_start: ::core::option::Option<EntryId>,
+    /// The number of all scheduled entries of the stream.
+    #[prost(uint64, tag = "4")]
+    pub total: u64,
+}
+/// Request of DeliveryService.CancelScheduled.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CancelScheduledRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// 1 to 10,000 tickets. Unknown ones are ignored.
+    #[prost(message, repeated, tag = "2")]
+    pub tickets: ::prost::alloc::vec::Vec<EntryId>,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DeliveryService.CancelScheduled.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelScheduledResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// Number of deleted entries.
+    #[prost(uint64, tag = "3")]
+    pub cancelled: u64,
+}
+/// A message of the client in DeliveryService.Consume.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ConsumeRequest {
+    /// One must be set.
+    #[prost(oneof = "consume_request::Message", tags = "1, 2, 3")]
+    pub message: ::core::option::Option<consume_request::Message>,
+}
+/// Nested message and enum types in `ConsumeRequest`.
+pub mod consume_request {
+    /// One must be set.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Message {
+        /// The first message, and only the first.
+        #[prost(message, tag = "1")]
+        Start(super::ConsumeStart),
+        /// Settlements, also for deliveries of an earlier call.
+        #[prost(message, tag = "2")]
+        Settle(super::Settlements),
+        /// Asks the server to deliver no more entries. Must be true.
+        #[prost(bool, tag = "3")]
+        Drain(bool),
+    }
+}
+/// The consumer of a call, and its flow control. An entry counts against the limits from its delivery until the client
+/// settles it with its token in any way except EXTEND, or until its lease ends.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConsumeStart {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The group's name, 0 to 1,024 bytes.
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// The consumer's name, 0 to 1,024 bytes. A missing consumer is created.
+    #[prost(string, tag = "3")]
+    pub consumer: ::prost::alloc::string::String,
+    /// Maximum number of unsettled entries: 1 to 10,000; 0 means 100.
+    #[prost(uint32, tag = "4")]
+    pub max_entries: u32,
+    /// Maximum size in bytes of the fields of unsettled entries. The last entry can exceed it. 0 means 16 MiB.
+    #[prost(uint64, tag = "5")]
+    pub max_bytes: u64,
+}
+/// Settlements in a call of Consume.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Settlements {
+    /// 1 to 10,000 settlements, which are applied in this order.
+    #[prost(message, repeated, tag = "1")]
+    pub settlements: ::prost::alloc::vec::Vec<Settlement>,
+}
+/// A message of the server in DeliveryService.Consume.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ConsumeResponse {
+    /// One is set. A client must ignore a message that it does not know.
+    #[prost(oneof = "consume_response::Message", tags = "1, 2, 3, 4")]
+    pub message: ::core::option::Option<consume_response::Message>,
+}
+/// Nested message and enum types in `ConsumeResponse`.
+pub mod consume_response {
+    /// One is set. A client must ignore a message that it does not know.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Message {
+        /// The first message.
+        #[prost(message, tag = "1")]
+        Started(super::ConsumeStarted),
+        /// Entries for the consumer.
+        #[prost(message, tag = "2")]
+        Entries(super::LeasedEntries),
+        /// Confirmations of settlements.
+        #[prost(message, tag = "3")]
+        Settled(super::SettlementResults),
+        /// The answer to `drain`: no more entries follow. Always true.
+        #[prost(bool, tag = "4")]
+        Drained(bool),
+    }
+}
+/// The server has accepted a call of Consume.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConsumeStarted {
+    /// The node that serves the call, and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The lease of the group, in milliseconds.
+    #[prost(uint64, tag = "2")]
+    pub lease_ms: u64,
+}
+/// Entries that were delivered together.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LeasedEntries {
+    /// Retried entries first, then new ones; at least one.
+    #[prost(message, repeated, tag = "1")]
+    pub entries: ::prost::alloc::vec::Vec<LeasedEntry>,
+    /// The current lease of the group, in milliseconds. Extend it well before it ends, for example after a third.
+    #[prost(uint64, tag = "2")]
+    pub lease_ms: u64,
+}
+/// An entry that a consumer has until it settles it, or until the lease ends.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LeasedEntry {
+    /// The entry.
+    #[prost(message, optional, tag = "1")]
+    pub entry: ::core::option::Option<Entry>,
+    /// Identifies this delivery in settlements.
+    #[prost(uint64, tag = "2")]
+    pub token: u64,
+    /// The number of deliveries of the entry, including this one.
+    #[prost(uint64, tag = "3")]
+    pub delivery_count: u64,
+}
+/// Confirmations in a call of Consume. A majority has the settlements on stable storage.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SettlementResults {
+    /// In the order of the settlements. One message can confirm the settlements of several messages, or a part of one.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<SettlementResult>,
+}
+/// What a consumer reports about a delivery.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SettleAction {
+    /// Refused.
+    Unspecified = 0,
+    /// The entry is processed, and no longer pending.
+    Ack = 1,
+    /// The lease starts again. The token stays valid.
+    Extend = 2,
+    /// The consumer has not tried the entry: the delivery does not count, and there is no backoff.
+    Release = 3,
+    /// The delivery has failed. The entry is delivered again after its backoff, or becomes a dead letter.
+    Fail = 4,
+    /// The delivery has failed, and the entry must not be delivered again. It becomes a dead letter; without a dead-letter
+    /// stream it stays pending.
+    Reject = 5,
+}
+impl SettleAction {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SETTLE_ACTION_UNSPECIFIED",
+            Self::Ack => "SETTLE_ACTION_ACK",
+            Self::Extend => "SETTLE_ACTION_EXTEND",
+            Self::Release => "SETTLE_ACTION_RELEASE",
+            Self::Fail => "SETTLE_ACTION_FAIL",
+            Self::Reject => "SETTLE_ACTION_REJECT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SETTLE_ACTION_UNSPECIFIED" => Some(Self::Unspecified),
+            "SETTLE_ACTION_ACK" => Some(Self::Ack),
+            "SETTLE_ACTION_EXTEND" => Some(Self::Extend),
+            "SETTLE_ACTION_RELEASE" => Some(Self::Release),
+            "SETTLE_ACTION_FAIL" => Some(Self::Fail),
+            "SETTLE_ACTION_REJECT" => Some(Self::Reject),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+#[cfg(feature = "services")]
+pub mod delivery_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Policies of consumer groups, scheduled entries, and a stream of deliveries. docs/delivery.md explains the rules.
+    ///
+    /// The errors of all calls are those of ConsumerGroupService. Until all members of the cluster support these calls, the
+    /// commands among them are refused with INVALID_ARGUMENT.
+    #[derive(Debug, Clone)]
+    pub struct DeliveryServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> DeliveryServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> DeliveryServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            DeliveryServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Replaces or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the dead-letter
+        /// stream.
+        /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
+        pub async fn set_policy(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetPolicyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetPolicyResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/SetPolicy",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.DeliveryService", "SetPolicy"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the policy of a group, its pending entries by what they wait for, and its counters (XINFO POLICY).
+        /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
+        pub async fn get_policy(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetPolicyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetPolicyResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/GetPolicy",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.DeliveryService", "GetPolicy"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stops the deliveries of a group, with or without a policy (XGROUP PAUSE). Acknowledgements and leases continue.
+        /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
+        pub async fn pause_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PauseGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PauseGroupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/PauseGroup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.DeliveryService", "PauseGroup"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Continues the deliveries of a paused group (XGROUP RESUME).
+        /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
+        pub async fn resume_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResumeGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResumeGroupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/ResumeGroup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.DeliveryService", "ResumeGroup"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reports the results of deliveries to one consumer, or extends their leases (XFAIL, XEXTEND).
+        /// Errors: GROUP_NOT_FOUND.
+        pub async fn settle(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SettleRequest>,
+        ) -> std::result::Result<tonic::Response<super::SettleResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/Settle",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.DeliveryService", "Settle"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns dead letters to the group in which they failed, and deletes them from the dead-letter stream (XREDRIVE).
+        /// Other groups do not get them again.
+        /// Errors: GROUP_NOT_FOUND.
+        pub async fn redrive(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RedriveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RedriveResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/Redrive",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.DeliveryService", "Redrive"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stores an entry that the server appends after a delay or at a time (XSCHEDULE ADD).
+        pub async fn schedule(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ScheduleResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/Schedule",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.DeliveryService", "Schedule"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the scheduled entries of a stream in the order in which they are due (XSCHEDULE LIST).
+        pub async fn list_scheduled(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListScheduledRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListScheduledResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/ListScheduled",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.DeliveryService", "ListScheduled"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Deletes scheduled entries that were not appended yet (XSCHEDULE CANCEL).
+        pub async fn cancel_scheduled(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CancelScheduledRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelScheduledResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/CancelScheduled",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.DeliveryService", "CancelScheduled"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Delivers the entries of a group to one consumer, and takes its settlements on the same call. The group must have a
+        /// policy with a lease.
+        ///
+        /// The client sends `start`, and the server answers `started`. From then on the server sends `entries` while the
+        /// limits in `start` allow, and confirms each settlement in `settled`. To stop, the client sends `drain`, waits for
+        /// `drained`, settles what it has, and closes its side; the server then confirms the rest and ends the call.
+        ///
+        /// The call works at any node and continues after a change of the leader. If it ends with a retryable error, call
+        /// again, at another node if possible. The tokens of the first call stay valid until their leases end.
+        /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
+        pub async fn consume(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::ConsumeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ConsumeResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/Consume",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.DeliveryService", "Consume"));
+            self.inner.streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "services")]
+pub mod delivery_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with DeliveryServiceServer.
+    #[async_trait]
+    pub trait DeliveryService: std::marker::Send + std::marker::Sync + 'static {
+        /// Replaces or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the dead-letter
+        /// stream.
+        /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
+        async fn set_policy(
+            &self,
+            request: tonic::Request<super::SetPolicyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetPolicyResponse>,
+            tonic::Status,
+        >;
+        /// Returns the policy of a group, its pending entries by what they wait for, and its counters (XINFO POLICY).
+        /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
+        async fn get_policy(
+            &self,
+            request: tonic::Request<super::GetPolicyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetPolicyResponse>,
+            tonic::Status,
+        >;
+        /// Stops the deliveries of a group, with or without a policy (XGROUP PAUSE). Acknowledgements and leases continue.
+        /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
+        async fn pause_group(
+            &self,
+            request: tonic::Request<super::PauseGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PauseGroupResponse>,
+            tonic::Status,
+        >;
+        /// Continues the deliveries of a paused group (XGROUP RESUME).
+        /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
+        async fn resume_group(
+            &self,
+            request: tonic::Request<super::ResumeGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResumeGroupResponse>,
+            tonic::Status,
+        >;
+        /// Reports the results of deliveries to one consumer, or extends their leases (XFAIL, XEXTEND).
+        /// Errors: GROUP_NOT_FOUND.
+        async fn settle(
+            &self,
+            request: tonic::Request<super::SettleRequest>,
+        ) -> std::result::Result<tonic::Response<super::SettleResponse>, tonic::Status>;
+        /// Returns dead letters to the group in which they failed, and deletes them from the dead-letter stream (XREDRIVE).
+        /// Other groups do not get them again.
+        /// Errors: GROUP_NOT_FOUND.
+        async fn redrive(
+            &self,
+            request: tonic::Request<super::RedriveRequest>,
+        ) -> std::result::Result<tonic::Response<super::RedriveResponse>, tonic::Status>;
+        /// Stores an entry that the server appends after a delay or at a time (XSCHEDULE ADD).
+        async fn schedule(
+            &self,
+            request: tonic::Request<super::ScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ScheduleResponse>,
+            tonic::Status,
+        >;
+        /// Lists the scheduled entries of a stream in the order in which they are due (XSCHEDULE LIST).
+        async fn list_scheduled(
+            &self,
+            request: tonic::Request<super::ListScheduledRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListScheduledResponse>,
+            tonic::Status,
+        >;
+        /// Deletes scheduled entries that were not appended yet (XSCHEDULE CANCEL).
+        async fn cancel_scheduled(
+            &self,
+            request: tonic::Request<super::CancelScheduledRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelScheduledResponse>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the Consume method.
+        type ConsumeStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ConsumeResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Delivers the entries of a group to one consumer, and takes its settlements on the same call. The group must have a
+        /// policy with a lease.
+        ///
+        /// The client sends `start`, and the server answers `started`. From then on the server sends `entries` while the
+        /// limits in `start` allow, and confirms each settlement in `settled`. To stop, the client sends `drain`, waits for
+        /// `drained`, settles what it has, and closes its side; the server then confirms the rest and ends the call.
+        ///
+        /// The call works at any node and continues after a change of the leader. If it ends with a retryable error, call
+        /// again, at another node if possible. The tokens of the first call stay valid until their leases end.
+        /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
+        async fn consume(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::ConsumeRequest>>,
+        ) -> std::result::Result<tonic::Response<Self::ConsumeStream>, tonic::Status>;
+    }
+    /// Policies of consumer groups, scheduled entries, and a stream of deliveries. docs/delivery.md explains the rules.
+    ///
+    /// The errors of all calls are those of ConsumerGroupService. Until all members of the cluster support these calls, the
+    /// commands among them are refused with INVALID_ARGUMENT.
+    #[derive(Debug)]
+    pub struct DeliveryServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> DeliveryServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for DeliveryServiceServer<T>
+    where
+        T: DeliveryService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millstream.v1.DeliveryService/SetPolicy" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetPolicySvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::SetPolicyRequest>
+                    for SetPolicySvc<T> {
+                        type Response = super::SetPolicyResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetPolicyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::set_policy(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetPolicySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/GetPolicy" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetPolicySvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::GetPolicyRequest>
+                    for GetPolicySvc<T> {
+                        type Response = super::GetPolicyResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetPolicyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::get_policy(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetPolicySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/PauseGroup" => {
+                    #[allow(non_camel_case_types)]
+                    struct PauseGroupSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::PauseGroupRequest>
+                    for PauseGroupSvc<T> {
+                        type Response = super::PauseGroupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PauseGroupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::pause_group(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PauseGroupSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/ResumeGroup" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResumeGroupSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::ResumeGroupRequest>
+                    for ResumeGroupSvc<T> {
+                        type Response = super::ResumeGroupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResumeGroupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::resume_group(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResumeGroupSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/Settle" => {
+                    #[allow(non_camel_case_types)]
+                    struct SettleSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::SettleRequest>
+                    for SettleSvc<T> {
+                        type Response = super::SettleResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SettleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::settle(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SettleSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/Redrive" => {
+                    #[allow(non_camel_case_types)]
+                    struct RedriveSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::RedriveRequest>
+                    for RedriveSvc<T> {
+                        type Response = super::RedriveResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RedriveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::redrive(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RedriveSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/Schedule" => {
+                    #[allow(non_camel_case_types)]
+                    struct ScheduleSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::ScheduleRequest>
+                    for ScheduleSvc<T> {
+                        type Response = super::ScheduleResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ScheduleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::schedule(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ScheduleSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/ListScheduled" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListScheduledSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::ListScheduledRequest>
+                    for ListScheduledSvc<T> {
+                        type Response = super::ListScheduledResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListScheduledRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::list_scheduled(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListScheduledSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/CancelScheduled" => {
+                    #[allow(non_camel_case_types)]
+                    struct CancelScheduledSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::CancelScheduledRequest>
+                    for CancelScheduledSvc<T> {
+                        type Response = super::CancelScheduledResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CancelScheduledRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::cancel_scheduled(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CancelScheduledSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/Consume" => {
+                    #[allow(non_camel_case_types)]
+                    struct ConsumeSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::StreamingService<super::ConsumeRequest>
+                    for ConsumeSvc<T> {
+                        type Response = super::ConsumeResponse;
+                        type ResponseStream = T::ConsumeStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::ConsumeRequest>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::consume(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ConsumeSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for DeliveryServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millstream.v1.DeliveryService";
+    impl<T> tonic::server::NamedService for DeliveryServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}

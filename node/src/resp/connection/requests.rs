@@ -3,13 +3,13 @@
 use std::io;
 
 use bytes::Bytes;
-use millstream_streams::Command;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::arguments::{ErrorReply, is_word};
 use millstream_streams::redis::call::Call;
 use millstream_streams::redis::dispatch;
 use millstream_streams::redis::local::Local;
+use millstream_streams::{Append, Command, ScheduleEntry};
 use tokio::time::Instant;
 
 use super::pipeline::{Pipeline, Request, Work};
@@ -142,8 +142,9 @@ impl Connection {
         }
         let bytes_max = self.server.service.limits.entry_bytes_max;
         if let Call::Execute(operation) = &call
-            && let Some(Command::Append(append)) = operation.commands.first()
-            && bytes_max < append.fields.byte_len()
+            && let Some(Command::Append(Append { fields, .. }) | Command::ScheduleEntry(ScheduleEntry { fields, .. })) =
+                operation.commands.first()
+            && bytes_max < fields.byte_len()
         {
             return Err(ErrorReply::err(format!("an entry may have {bytes_max} bytes at most")));
         }

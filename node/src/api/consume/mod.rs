@@ -1,0 +1,352 @@
+//! `millstream.v1.DeliveryService/Consume`.
+//!
+//! A call runs two loops on the node that has the client. One repeats a group read while the [`Window`] has space; the other
+//! executes the client's settlements, all that have arrived as one command. Both use this node's sessions, like the commands
+//! of Redis clients, so they continue at the next leader and take effect once. The call has no state that another node needs.
+
+mod window;
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::future::ready;
+use millstream_proto::v1 as pb;
+use millstream_proto::v1::consume_request::Message as Received;
+use millstream_proto::v1::consume_response::Message as Sent;
+use millstream_streams::limits::IDS_MAX;
+use millstream_streams::{
+    Command, ConsumerName, GroupName, GroupRead, GroupReadFrom, ReadGroup, Reply, Settle, SettleAction, Settlement,
+    StreamName,
+};
+use parking_lot::Mutex;
+use prost::Message;
+use tokio::sync::{Notify, mpsc, watch};
+use tokio::time::Instant;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::server::Grpc;
+use tonic::{Request, Response, Status, Streaming};
+
+use self::window::Window;
+use super::call::{Api, Call, Encoded};
+use super::codec::{BytesCodec, decode};
+use super::errors::{ApiError, Result, explain_unreadable_message};
+use super::response::{self, Payloads};
+use super::values::{self, DELIVERY_DEFAULT, must_be_true, unset};
+use super::{credentials, delivery};
+use crate::access::Caller;
+use crate::replica::{Committed, Freshness, Unavailable};
+use crate::service::Service;
+use crate::transport::grpc::Handler;
+use crate::world::spawn;
+
+pub(super) const PATH: &str = "/millstream.v1.DeliveryService/Consume";
+
+const WINDOW_BYTES_DEFAULT: u64 = 16 << 20;
+/// How long one group read waits for entries. The next one follows at once.
+const READ_WAIT: Duration = Duration::from_secs(600);
+/// Messages of the client that are taken at once, if they have arrived.
+const MESSAGES_MAX: usize = 1_024;
+/// Messages that wait for a client that reads slowly.
+const RESPONSES_MAX: usize = 2;
+
+type Responses = mpsc::Sender<std::result::Result<Encoded, Status>>;
+
+/// The handler of [`PATH`]. Its calls end when `stopping` is set.
+pub(super) fn handler(service: &Service, request_bytes_max: usize, stopping: watch::Receiver<bool>) -> Handler {
+    let api = Arc::new(Api { service: service.clone().for_streaming_calls() });
+    Arc::new(move |request, _| {
+        let (api, stopping) = (api.clone(), stopping.clone());
+        let consume = tower::service_fn(move |request: Request<Streaming<Bytes>>| {
+            ready(credentials::of(&request).map(|caller| {
+                let (responses, sent) = mpsc::channel(RESPONSES_MAX);
+                let requests = Requests { messages: request.into_inner(), bytes_max: request_bytes_max };
+                spawn(serve(api.clone(), caller, requests, responses, stopping.clone()));
+                Response::new(ReceiverStream::new(sent))
+            }))
+        });
+        let mut grpc = Grpc::new(BytesCodec).max_decoding_message_size(request_bytes_max);
+        Box::pin(async move { Ok::<_, Infallible>(grpc.streaming(consume, request).await) })
+    })
+}
+
+async fn serve(
+    api: Arc<Api>,
+    caller: Caller,
+    requests: Requests,
+    responses: Responses,
+    stopping: watch::Receiver<bool>,
+) {
+    if let Err(error) = consume(&api, caller, requests, &responses, stopping).await {
+        // The client may be gone.
+        let _ = responses.send(Err(error.into())).await;
+    }
+}
+
+async fn consume(
+    api: &Api,
+    caller: Caller,
+    requests: Requests,
+    responses: &Responses,
+    mut stopping: watch::Receiver<bool>,
+) -> Result<()> {
+    let mut requests = requests.decoded();
+    let mut must_end = std::pin::pin!(async {
+        tokio::select! {
+            biased;
+            _ = stopping.wait_for(|stop| *stop) => Err(Unavailable::NotReady.into()),
+            () = credentials::deleted(&api.service, &caller) => Err(crate::access::Denied::NotAuthenticated.into()),
+            () = responses.closed() => Ok(()),
+        }
+    });
+    let start = tokio::select! {
+        biased;
+        result = &mut must_end => return result,
+        first = tokio::time::timeout(api.service.limits.call_time_max, requests.next()) => match first {
+            Ok(Some(Ok(Received::Start(start)))) => start,
+            Ok(Some(Err(error))) => return Err(error),
+            _ => return Err(ApiError::invalid("start", "must be the first message")),
+        },
+    };
+    let consumer = Consumer::start(api, &caller, start, responses).await?;
+    let settling = async {
+        let result = tokio::select! {
+            biased;
+            result = &mut must_end => result,
+            result = consumer.settle_all(requests) => result,
+        };
+        consumer.phase.send_replace(Phase::Ending);
+        result
+    };
+    let mut delivering = std::pin::pin!(consumer.deliver_all());
+    let mut settling = std::pin::pin!(settling);
+    tokio::select! {
+        biased;
+        // A read in progress is completed, so that its entries do not wait for the end of their leases.
+        settled = &mut settling => settled.and(delivering.await),
+        delivered = &mut delivering => match delivered {
+            Ok(()) => settling.await,
+            Err(error) => Err(error),
+        },
+    }
+}
+
+/// The messages of the client.
+struct Requests {
+    messages: Streaming<Bytes>,
+    bytes_max: usize,
+}
+
+impl Requests {
+    fn decoded(self) -> impl futures::Stream<Item = Result<Received>> + Unpin {
+        self.messages.map(move |message| {
+            let message = message.map_err(|status| explain_unreadable_message(&status, self.bytes_max))?;
+            decode::<pb::ConsumeRequest>(message)?.message.ok_or_else(|| unset("message"))
+        })
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Delivering,
+    /// The client wants no more entries, but still settles.
+    Draining,
+    /// The client settles nothing more on this call.
+    Ending,
+}
+
+/// The state of one call.
+struct Consumer<'a> {
+    api: &'a Api,
+    /// Replaced when the users change.
+    caller: Mutex<Caller>,
+    stream: StreamName,
+    group: GroupName,
+    name: ConsumerName,
+    window: Mutex<Window>,
+    window_freed: Notify,
+    phase: watch::Sender<Phase>,
+    responses: &'a Responses,
+}
+
+impl<'a> Consumer<'a> {
+    /// Checks the first message, and answers it.
+    async fn start(api: &'a Api, caller: &Caller, start: pb::ConsumeStart, responses: &'a Responses) -> Result<Self> {
+        let entries_max = values::count("start.max_entries", start.max_entries, DELIVERY_DEFAULT)?;
+        let bytes_max = if start.max_bytes == 0 { WINDOW_BYTES_DEFAULT } else { start.max_bytes };
+        let consumer = Consumer {
+            api,
+            caller: Mutex::new(caller.clone()),
+            stream: values::stream(&start.stream)?,
+            group: values::group(&start.group)?,
+            name: values::consumer(&start.consumer)?,
+            window: Mutex::new(Window::new(entries_max, bytes_max)),
+            window_freed: Notify::new(),
+            phase: watch::Sender::new(Phase::Delivering),
+            responses,
+        };
+        api.service.barrier(Freshness::Linearizable).await?;
+        consumer.permit(&consumer.read(1, 0).into()).await?;
+        let lease_ms = consumer.lease_ms()?;
+        consumer.send(Sent::Started(pb::ConsumeStarted { header: Some(api.header()), lease_ms })).await;
+        Ok(consumer)
+    }
+
+    /// Returns false if the client is gone.
+    async fn send(&self, message: Sent) -> bool {
+        self.responses.send(Ok(pb::ConsumeResponse { message: Some(message) }.encode_to_vec())).await.is_ok()
+    }
+
+    /// Checks a command against the current users, and returns the caller as of those.
+    async fn permit(&self, command: &Command) -> Result<Caller> {
+        let replica = &self.api.service.replica;
+        let mut caller = self.caller.lock().clone();
+        if caller.users_at != replica.users_changed_at() {
+            caller = caller.current(&replica.users())?;
+            *self.caller.lock() = caller.clone();
+        }
+        Ok(self.api.permit(&caller, command).await?.into_owned())
+    }
+
+    /// The lease of the group, by the state of this node.
+    fn lease_ms(&self) -> Result<u64> {
+        let info = self.api.service.replica.with_state(|state| state.policy_info(&self.stream, &self.group))?;
+        let problem = "needs a policy with a lease, so that the entries of a broken call are delivered again";
+        info.policy.and_then(|policy| policy.lease_ms).ok_or_else(|| ApiError::invalid("group", problem))
+    }
+
+    fn read(&self, count: u32, bytes_max: u64) -> ReadGroup {
+        ReadGroup {
+            group: self.group.clone(),
+            consumer: self.name.clone(),
+            streams: vec![GroupRead { stream: self.stream.clone(), from: GroupReadFrom::New }],
+            count,
+            no_ack: false,
+            bytes_max,
+            total_max: 0,
+            claim_min_idle_ms: None,
+        }
+    }
+
+    async fn left(&self, phase: Phase) {
+        // The sender lives as long as `self`.
+        let _ = self.phase.subscribe().wait_for(|current| *current != phase).await;
+    }
+
+    /// Delivers entries until the client drains or the call ends.
+    async fn deliver_all(&self) -> Result<()> {
+        loop {
+            let (count, bytes_max) = tokio::select! {
+                biased;
+                () = self.left(Phase::Delivering) => break,
+                free = self.free_window() => free,
+            };
+            let read = self.read(count, bytes_max);
+            let caller = self.permit(&read.clone().into()).await?;
+            let lease_ms = self.lease_ms()?;
+            let (deadline, cancel) = (Instant::now() + READ_WAIT, self.left(Phase::Delivering));
+            if let Some(committed) = self.api.service.read_group(None, &caller, read, deadline, cancel, &|| {}).await? {
+                // The policy may have changed during the wait.
+                self.pass_on(committed, self.lease_ms().unwrap_or(lease_ms)).await?;
+            }
+        }
+        if *self.phase.borrow() == Phase::Draining {
+            self.send(Sent::Drained(true)).await;
+        }
+        Ok(())
+    }
+
+    async fn free_window(&self) -> (u32, u64) {
+        loop {
+            let expiry = {
+                let mut window = self.window.lock();
+                match window.free(Instant::now()) {
+                    Some(free) => return free,
+                    None => window.next_expiry(),
+                }
+            };
+            let _ = tokio::time::timeout_at(expiry.unwrap_or(Instant::now() + READ_WAIT), self.window_freed.notified())
+                .await;
+        }
+    }
+
+    /// Sends the entries of a group read to the client. Releases them if it can no longer settle them.
+    async fn pass_on(&self, committed: Committed, lease_ms: u64) -> Result<()> {
+        let Reply::Delivered(delivered) = committed.outcome? else { return Err(ApiError::mismatched()) };
+        let Some(read) = delivered.streams.first().filter(|read| !read.ids.is_empty()) else { return Ok(()) };
+        let token = |i: usize| read.first_token.map(|first| first + i as u64);
+        let mut entries = Vec::with_capacity(read.ids.len());
+        {
+            let (mut window, now) = (self.window.lock(), Instant::now());
+            for (i, entry) in committed.entries.iter().enumerate() {
+                // Only a repeated read can return an entry that was deleted. The end of its lease disposes of it.
+                let Some(entry) = entry else { continue };
+                let token = delivery::public_token(token(i));
+                let delivery_count = read.claimed.get(i).map_or(0, |before| before.delivery_count).saturating_add(1);
+                window.insert(token, entry.fields.packed_len() as u64, Duration::from_millis(lease_ms), now);
+                entries.push(pb::LeasedEntry { entry: Some(response::entry(entry)), token, delivery_count });
+            }
+        }
+        let is_sent = entries.is_empty()
+            || tokio::select! {
+                biased;
+                () = async { drop(self.phase.subscribe().wait_for(|phase| *phase == Phase::Ending).await) } => false,
+                is_sent = self.send(Sent::Entries(pb::LeasedEntries { entries, lease_ms })) => is_sent,
+            };
+        if !is_sent {
+            let release = |(i, id): (usize, &_)| Settlement { id: *id, token: token(i), action: SettleAction::Release };
+            // If this fails, the leases end later.
+            let _ = self.settle(read.ids.iter().enumerate().map(release).collect()).await;
+        }
+        Ok(())
+    }
+
+    /// Executes the client's messages until it closes its side. The messages before an invalid one take effect.
+    async fn settle_all(&self, requests: impl futures::Stream<Item = Result<Received>> + Unpin) -> Result<()> {
+        let mut arrived = requests.ready_chunks(MESSAGES_MAX);
+        while let Some(messages) = arrived.next().await {
+            let mut settlements = Vec::new();
+            let accepted = messages.into_iter().try_for_each(|message| self.accept(message?, &mut settlements));
+            self.note_in_window(&settlements);
+            while !settlements.is_empty() {
+                let rest = settlements.split_off(settlements.len().min(IDS_MAX));
+                let results = self.settle(std::mem::replace(&mut settlements, rest)).await?;
+                self.send(Sent::Settled(pb::SettlementResults { results })).await;
+            }
+            accepted?;
+        }
+        Ok(())
+    }
+
+    fn accept(&self, message: Received, settlements: &mut Vec<Settlement>) -> Result<()> {
+        match message {
+            Received::Start(_) => return Err(ApiError::invalid("start", "must only be the first message")),
+            Received::Settle(settle) => settlements.extend(delivery::settlements(settle.settlements)?),
+            Received::Drain(false) => return Err(must_be_true("drain")),
+            Received::Drain(true) => self.phase.send_modify(|phase| *phase = Phase::Draining),
+        }
+        Ok(())
+    }
+
+    /// Frees the window before the settlements are committed, so that the next read shares their commit.
+    fn note_in_window(&self, settlements: &[Settlement]) {
+        let (mut window, now) = (self.window.lock(), Instant::now());
+        for Settlement { token, action, .. } in settlements {
+            match action {
+                SettleAction::Extend => window.extend_lease(delivery::public_token(*token), now),
+                _ => window.remove(delivery::public_token(*token)),
+            }
+        }
+        self.window_freed.notify_one();
+    }
+
+    async fn settle(&self, settlements: Vec<Settlement>) -> Result<Vec<pb::SettlementResult>> {
+        let (stream, group, consumer) = (self.stream.clone(), self.group.clone(), self.name.clone());
+        let command = Settle { stream, group, consumer, settlements }.into();
+        let caller = self.permit(&command).await?;
+        let reply = self.api.service.execute(None, &caller, &command).await?.outcome?;
+        Ok(pb::SettleRequest::response(&command, reply, &mut Payloads::new(Vec::new()))?.results)
+    }
+}

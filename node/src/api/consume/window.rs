@@ -1,0 +1,95 @@
+//! The flow control of a call of Consume: the deliveries that the client has not settled.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// The shortest time between two searches for expired leases. Each search examines all deliveries.
+const EXPIRY_INTERVAL: Duration = Duration::from_millis(20);
+
+#[derive(Debug)]
+pub(super) struct Window {
+    entries_max: u32,
+    bytes_max: u64,
+    /// By token.
+    unsettled: BTreeMap<u64, Unsettled>,
+    bytes: u64,
+    /// No lease ends before this time, apart from [`EXPIRY_INTERVAL`].
+    next_expiry: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Unsettled {
+    bytes: u64,
+    lease: Duration,
+    lease_end: Instant,
+}
+
+impl Window {
+    pub(super) fn new(entries_max: u32, bytes_max: u64) -> Self {
+        Self { entries_max, bytes_max, unsettled: BTreeMap::new(), bytes: 0, next_expiry: None }
+    }
+
+    /// The entries and the bytes that may be delivered. Returns `None` if the window is full.
+    pub(super) fn free(&mut self, now: Instant) -> Option<(u32, u64)> {
+        // A client may ignore an entry to get it again later. It would otherwise lose a part of its window each time.
+        if self.next_expiry.is_some_and(|expiry| expiry <= now) {
+            self.unsettled.retain(|_, delivery| now < delivery.lease_end);
+            self.bytes = self.unsettled.values().map(|delivery| delivery.bytes).sum();
+            let first_end = self.unsettled.values().map(|delivery| delivery.lease_end).min();
+            self.next_expiry = first_end.map(|end| end.max(now + EXPIRY_INTERVAL));
+        }
+        let entries = self.entries_max.saturating_sub(self.unsettled.len() as u32);
+        let bytes = self.bytes_max.saturating_sub(self.bytes);
+        (0 < entries && 0 < bytes).then_some((entries, bytes))
+    }
+
+    /// When [`Window::free`] may return more although the client settles nothing.
+    pub(super) fn next_expiry(&self) -> Option<Instant> {
+        self.next_expiry
+    }
+
+    pub(super) fn insert(&mut self, token: u64, bytes: u64, lease: Duration, now: Instant) {
+        let lease_end = now + lease;
+        let replaced = self.unsettled.insert(token, Unsettled { bytes, lease, lease_end });
+        self.bytes = self.bytes + bytes - replaced.map_or(0, |delivery| delivery.bytes);
+        self.next_expiry = Some(self.next_expiry.map_or(lease_end, |expiry| expiry.min(lease_end)));
+    }
+
+    pub(super) fn extend_lease(&mut self, token: u64, now: Instant) {
+        if let Some(delivery) = self.unsettled.get_mut(&token) {
+            delivery.lease_end = now + delivery.lease;
+        }
+    }
+
+    pub(super) fn remove(&mut self, token: u64) {
+        self.bytes -= self.unsettled.remove(&token).map_or(0, |delivery| delivery.bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settlements_and_expired_leases_free_the_window() {
+        let (start, lease) = (Instant::now(), Duration::from_secs(10));
+        let mut window = Window::new(3, 100);
+        window.insert(1, 10, lease, start);
+        window.insert(2, 90, lease, start);
+        assert_eq!(window.free(start), None, "the bytes are used up");
+        window.remove(2);
+        window.remove(2);
+        assert_eq!(window.free(start), Some((2, 90)));
+        window.insert(3, 5, lease, start);
+        window.insert(4, 5, lease, start);
+        assert_eq!(window.free(start), None, "the entries are used up");
+
+        window.extend_lease(3, start + lease / 2);
+        assert_eq!(window.next_expiry(), Some(start + lease));
+        assert_eq!(window.free(start + lease), Some((2, 95)));
+        assert_eq!(window.next_expiry(), Some(start + lease / 2 + lease));
+        assert_eq!(window.free(start + 2 * lease), Some((3, 100)));
+    }
+}

@@ -1,0 +1,255 @@
+//! The unary calls of `millstream.v1.DeliveryService`.
+
+use bytes::Bytes;
+use millstream_proto::v1 as pb;
+use millstream_streams::limits::{IDS_MAX, REASON_BYTES_MAX};
+use millstream_streams::{
+    Answer, Backoff, CancelScheduled, Command, Due, EntryId, Fields, PauseGroup, Policy, Query, Redrive, Reply,
+    ScheduleEntry, SetPolicy, Settle, SettleAction, Settlement,
+};
+
+use super::call::{Call, Rpcs, call, query_call, write_call};
+use super::errors::{ApiError, Result};
+use super::response::{self, Payloads};
+use super::values::{
+    PAGE_DEFAULT, consumer, count, fields, group, id, range_end, range_start, stream, stream_in, unknown_value, unset,
+};
+use crate::config::Limits;
+
+pub(super) const RPCS: Rpcs = &[
+    ("SetPolicy", call::<pb::SetPolicyRequest>),
+    ("GetPolicy", call::<pb::GetPolicyRequest>),
+    ("PauseGroup", call::<pb::PauseGroupRequest>),
+    ("ResumeGroup", call::<pb::ResumeGroupRequest>),
+    ("Settle", call::<pb::SettleRequest>),
+    ("Redrive", call::<pb::RedriveRequest>),
+    ("Schedule", call::<pb::ScheduleRequest>),
+    ("ListScheduled", call::<pb::ListScheduledRequest>),
+    ("CancelScheduled", call::<pb::CancelScheduledRequest>),
+];
+
+impl Call for pb::SetPolicyRequest {
+    write_call!("set_policy", pb::SetPolicyResponse);
+
+    fn command(self, _: &Limits) -> Result<Command> {
+        let policy = self.policy.map(policy).transpose()?;
+        Ok(SetPolicy { stream: stream(&self.stream)?, group: group(&self.group)?, policy }.into())
+    }
+
+    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::SetPolicyResponse> {
+        let Reply::PolicySet(_) = reply else { return Err(ApiError::mismatched()) };
+        Ok(pb::SetPolicyResponse::default())
+    }
+}
+
+fn policy(policy: pb::Policy) -> Result<Policy> {
+    let dead_letter_stream = policy.dead_letter_stream.map(|name| stream_in("policy.dead_letter_stream", &name));
+    Ok(Policy {
+        lease_ms: policy.lease_ms,
+        backoff: policy.backoff.map(|pb::Backoff { min_ms, max_ms }| Backoff { min_ms, max_ms }),
+        max_deliveries: policy.max_deliveries,
+        dead_letter_stream: dead_letter_stream.transpose()?,
+        ordering_key: policy.ordering_key.map(Vec::from),
+        max_in_flight: policy.max_in_flight,
+        max_in_flight_per_consumer: policy.max_in_flight_per_consumer,
+    })
+}
+
+impl Call for pb::GetPolicyRequest {
+    query_call!("get_policy", pb::GetPolicyResponse);
+
+    fn command(self, _: &Limits) -> Result<Command> {
+        Ok(Query::Policy { stream: stream(&self.stream)?, group: group(&self.group)? }.into())
+    }
+
+    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::GetPolicyResponse> {
+        let Reply::Answer(Answer::Policy(info)) = reply else { return Err(ApiError::mismatched()) };
+        let policy = info.policy.map(|policy| pb::Policy {
+            lease_ms: policy.lease_ms,
+            backoff: policy.backoff.map(|Backoff { min_ms, max_ms }| pb::Backoff { min_ms, max_ms }),
+            max_deliveries: policy.max_deliveries,
+            dead_letter_stream: policy.dead_letter_stream.map(|name| name.to_string()),
+            ordering_key: policy.ordering_key.map(Bytes::from),
+            max_in_flight: policy.max_in_flight,
+            max_in_flight_per_consumer: policy.max_in_flight_per_consumer,
+        });
+        Ok(pb::GetPolicyResponse {
+            header: None,
+            policy,
+            paused: info.paused,
+            in_flight: info.in_flight,
+            ready: info.ready,
+            in_backoff: info.in_backoff,
+            held: info.held,
+            dead: info.dead,
+            failed: info.counters.failed,
+            leases_expired: info.counters.leases_expired,
+            dead_lettered: info.counters.dead_lettered,
+            redriven: info.counters.redriven,
+        })
+    }
+}
+
+impl Call for pb::PauseGroupRequest {
+    write_call!("pause_group", pb::PauseGroupResponse);
+
+    fn command(self, _: &Limits) -> Result<Command> {
+        Ok(PauseGroup { stream: stream(&self.stream)?, group: group(&self.group)?, paused: true }.into())
+    }
+
+    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::PauseGroupResponse> {
+        let Reply::GroupPaused(paused) = reply else { return Err(ApiError::mismatched()) };
+        Ok(pb::PauseGroupResponse { changed: paused.changed, ..Default::default() })
+    }
+}
+
+impl Call for pb::ResumeGroupRequest {
+    write_call!("resume_group", pb::ResumeGroupResponse);
+
+    fn command(self, _: &Limits) -> Result<Command> {
+        Ok(PauseGroup { stream: stream(&self.stream)?, group: group(&self.group)?, paused: false }.into())
+    }
+
+    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::ResumeGroupResponse> {
+        let Reply::GroupPaused(resumed) = reply else { return Err(ApiError::mismatched()) };
+        Ok(pb::ResumeGroupResponse { changed: resumed.changed, ..Default::default() })
+    }
+}
+
+impl Call for pb::SettleRequest {
+    write_call!("settle", pb::SettleResponse);
+
+    fn command(self, _: &Limits) -> Result<Command> {
+        let (stream, group, consumer) = (stream(&self.stream)?, group(&self.group)?, consumer(&self.consumer)?);
+        Ok(Settle { stream, group, consumer, settlements: settlements(self.settlements)? }.into())
+    }
+
+    fn response(command: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::SettleResponse> {
+        let (Command::Settle(settle), Reply::Settled(settled)) = (command, reply) else {
+            return Err(ApiError::mismatched());
+        };
+        let result = |(settlement, accepted): (&Settlement, bool)| {
+            let action = match settlement.action {
+                SettleAction::Ack => pb::SettleAction::Ack,
+                SettleAction::Extend => pb::SettleAction::Extend,
+                SettleAction::Release => pb::SettleAction::Release,
+                SettleAction::Fail(_) => pb::SettleAction::Fail,
+                SettleAction::Reject(_) => pb::SettleAction::Reject,
+            };
+            let (id, token) = (Some(response::id(settlement.id)), public_token(settlement.token));
+            pb::SettlementResult { id, token, action: action.into(), accepted }
+        };
+        let results = settle.settlements.iter().zip(settled.accepted).map(result).collect();
+        Ok(pb::SettleResponse { results, ..Default::default() })
+    }
+}
+
+/// The tokens of the state machine start at 0, which in protobuf means that there is none.
+pub(super) fn public_token(token: Option<u64>) -> u64 {
+    token.map_or(0, |token| token.saturating_add(1))
+}
+
+pub(super) fn settlements(settlements: Vec<pb::Settlement>) -> Result<Vec<Settlement>> {
+    check_length("settlements", settlements.len())?;
+    let convert = |(i, settlement): (usize, pb::Settlement)| {
+        let field = |name| format!("settlements[{i}].{name}");
+        if REASON_BYTES_MAX < settlement.reason.len() {
+            return Err(ApiError::too_large(field("reason"), REASON_BYTES_MAX as u64, "bytes"));
+        }
+        let action = match pb::SettleAction::try_from(settlement.action) {
+            Ok(pb::SettleAction::Unspecified) => return Err(ApiError::invalid(field("action"), "must be set")),
+            Ok(pb::SettleAction::Ack) => SettleAction::Ack,
+            Ok(pb::SettleAction::Extend) => SettleAction::Extend,
+            Ok(pb::SettleAction::Release) => SettleAction::Release,
+            Ok(pb::SettleAction::Fail) => SettleAction::Fail(settlement.reason),
+            Ok(pb::SettleAction::Reject) => SettleAction::Reject(settlement.reason),
+            Err(_) => return Err(unknown_value(field("action"))),
+        };
+        let id = settlement.id.map(id).ok_or_else(|| ApiError::invalid(field("id"), "must be set"))?;
+        Ok(Settlement { id, token: settlement.token.checked_sub(1), action })
+    };
+    settlements.into_iter().enumerate().map(convert).collect()
+}
+
+fn check_length(field: &str, length: usize) -> Result<()> {
+    match length {
+        0 => Err(ApiError::invalid(field, "at least one is needed")),
+        1..=IDS_MAX => Ok(()),
+        _ => Err(ApiError::too_large(field, IDS_MAX as u64, field)),
+    }
+}
+
+impl Call for pb::RedriveRequest {
+    write_call!("redrive", pb::RedriveResponse);
+
+    fn command(self, _: &Limits) -> Result<Command> {
+        let redrive = Redrive {
+            stream: stream(&self.stream)?,
+            group: group(&self.group)?,
+            dead_letter_stream: stream_in("dead_letter_stream", &self.dead_letter_stream)?,
+            start: range_start(self.start)?,
+            end: range_end(self.end)?,
+            count: count("count", self.count, PAGE_DEFAULT)?,
+        };
+        Ok(redrive.into())
+    }
+
+    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::RedriveResponse> {
+        let Reply::Redriven(done) = reply else { return Err(ApiError::mismatched()) };
+        let next_start = done.next.map(response::id);
+        Ok(pb::RedriveResponse { redriven: done.redriven, skipped: done.skipped, next_start, ..Default::default() })
+    }
+}
+
+impl Call for pb::ScheduleRequest {
+    write_call!("schedule", pb::ScheduleResponse);
+
+    fn command(self, limits: &Limits) -> Result<Command> {
+        let due = match self.due {
+            Some(pb::schedule_request::Due::DelayMs(ms)) => Due::AfterMs(ms),
+            Some(pb::schedule_request::Due::UnixMs(ms)) => Due::AtMs(ms),
+            None => return Err(unset("due")),
+        };
+        let (stream, fields) = (stream(&self.stream)?, fields(&self.fields, limits.entry_bytes_max)?);
+        Ok(ScheduleEntry { stream, due, fields }.into())
+    }
+
+    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::ScheduleResponse> {
+        let Reply::EntryScheduled(scheduled) = reply else { return Err(ApiError::mismatched()) };
+        Ok(pb::ScheduleResponse { ticket: Some(response::id(scheduled.ticket)), ..Default::default() })
+    }
+}
+
+impl Call for pb::ListScheduledRequest {
+    query_call!("list_scheduled", pb::ListScheduledResponse);
+
+    fn command(self, _: &Limits) -> Result<Command> {
+        let (start, count) = (range_start(self.start)?, count("count", self.count, PAGE_DEFAULT)?);
+        Ok(Query::Scheduled { stream: stream(&self.stream)?, start, count }.into())
+    }
+
+    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::ListScheduledResponse> {
+        let Reply::Answer(Answer::Scheduled(page)) = reply else { return Err(ApiError::mismatched()) };
+        let entry = |(ticket, fields): &(EntryId, Fields)| pb::ScheduledEntry {
+            ticket: Some(response::id(*ticket)),
+            fields: response::fields(fields),
+        };
+        let (entries, next_start) = (page.entries.iter().map(entry).collect(), page.next.map(response::id));
+        Ok(pb::ListScheduledResponse { header: None, entries, next_start, total: page.total })
+    }
+}
+
+impl Call for pb::CancelScheduledRequest {
+    write_call!("cancel_scheduled", pb::CancelScheduledResponse);
+
+    fn command(self, _: &Limits) -> Result<Command> {
+        check_length("tickets", self.tickets.len())?;
+        Ok(CancelScheduled { stream: stream(&self.stream)?, tickets: self.tickets.into_iter().map(id).collect() }
+            .into())
+    }
+
+    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::CancelScheduledResponse> {
+        let Reply::ScheduledCancelled(done) = reply else { return Err(ApiError::mismatched()) };
+        Ok(pb::CancelScheduledResponse { cancelled: done.cancelled, ..Default::default() })
+    }
+}
