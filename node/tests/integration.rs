@@ -2,6 +2,7 @@
 
 mod api;
 mod cluster;
+mod delivery;
 mod docs;
 // `cargo test` does not run the tests of examples.
 #[path = "../examples/instructions/compare.rs"]

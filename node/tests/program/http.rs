@@ -46,6 +46,7 @@ fn a_node_reports_its_health_and_metrics() {
         let mut redis = Redis::connect(&cluster, 1);
         assert!(redis.ask("XRANGE orders - +").await.starts_with('['));
         assert!(redis.ask("XADD orders 1-1 a b").await.starts_with("-ERR"));
+        redis.ask_all(&["XGROUP POLICY orders billing MAXINFLIGHT 9", "XSCHEDULE ADD orders DELAY 3600000 a b"]).await;
 
         assert_eq!(ask(&cluster, "GET /livez").await.0, "HTTP/1.1 200 OK");
         assert_eq!(ask(&cluster, "GET /readyz").await.0, "HTTP/1.1 200 OK");
@@ -66,6 +67,9 @@ fn a_node_reports_its_health_and_metrics() {
             "millstream_stream_appended_total{stream=\"orders\"} 3",
             "millstream_group_lag_entries{stream=\"orders\",group=\"billing\"} 1.0",
             "millstream_group_pending_entries{stream=\"orders\",group=\"billing\"} 2.0",
+            "millstream_group_stage_entries{stream=\"orders\",group=\"billing\",stage=\"in_flight\"} 2.0",
+            "millstream_group_dead_letters_total{stream=\"orders\",group=\"billing\"} 0",
+            "millstream_stream_scheduled_entries{stream=\"orders\"} 1.0",
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is missing:\n{text}");
         }

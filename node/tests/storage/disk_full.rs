@@ -259,6 +259,33 @@ fn a_single_node_refuses_growth_and_serves_the_rest() {
 }
 
 #[test]
+fn leases_expire_while_dead_letters_wait_for_space() {
+    let disk = Quota::new(PLENTY);
+    let adjust = |config: &mut Config| {
+        with_resp(config);
+        config.log.reserve_bytes = RESERVE;
+    };
+    let cluster = start_on(1, adjust, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
+    let client = cluster.client([1]);
+    run(async {
+        let mut redis = Redis::connect(&cluster, 1);
+        let policy = "XGROUP POLICY q g LEASE 50 DEADLETTER dead";
+        redis.ask_all(&["XADD q 1 f v", "XADD q 2 f v", "XGROUP CREATE q g 0", policy]).await;
+        disk.set_free(RESERVE - 1);
+        until_refused(&client).await;
+        assert!(redis.ask("XSCHEDULE ADD q DELAY 0 f v").await.starts_with("-OOM"));
+        let read = "XREADGROUP GROUP g ada BLOCK 0 STREAMS q >";
+        assert_eq!(redis.ask_all(&[read, "XNACK q g FATAL IDS 1 1"]).await[1], ":1");
+        for _ in 0..3 {
+            assert_eq!(redis.ask(read).await, r#"[["q" [["2-0" ["f" "v"]]]]]"#);
+        }
+        assert_eq!(redis.ask("XLEN dead").await, ":0");
+        disk.set_free(PLENTY);
+        assert!(redis.ask("XREAD BLOCK 0 STREAMS dead 0").await.contains(r#""dead-letter-id" "1-0""#));
+    });
+}
+
+#[test]
 fn a_refused_append_does_not_stop_the_deletions_of_its_pipeline() {
     let disk = Quota::new(PLENTY);
     let adjust = |config: &mut Config| {

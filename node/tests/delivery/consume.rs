@@ -1,0 +1,258 @@
+//! The call Consume, with the generated client.
+
+use std::time::Duration;
+
+use millstream_proto::v1 as pb;
+use millstream_proto::v1::SettleAction::{Ack, Extend, Fail, Reject};
+use millstream_proto::v1::consume_request::Message as Sent;
+use millstream_proto::v1::consume_response::Message as Received;
+use millstream_proto::v1::delivery_service_client::DeliveryServiceClient;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::{Request, Status, Streaming};
+
+use crate::api::support::check_refused;
+use crate::resp::support::{Redis, with_resp};
+use crate::support::{Cluster, channel, run};
+
+struct Call {
+    requests: mpsc::UnboundedSender<pb::ConsumeRequest>,
+    responses: Streaming<pb::ConsumeResponse>,
+}
+
+fn start(max_entries: u32, max_bytes: u64) -> Sent {
+    let (stream, group, consumer) = ("s".into(), "g".into(), "ada".into());
+    Sent::Start(pb::ConsumeStart { stream, group, consumer, max_entries, max_bytes })
+}
+
+fn settle(entry: &pb::LeasedEntry, action: pb::SettleAction, reason: &str) -> Sent {
+    let id = entry.entry.as_ref().and_then(|entry| entry.id);
+    let settlement = pb::Settlement { id, token: entry.token, action: action.into(), reason: reason.into() };
+    Sent::Settle(pb::Settlements { settlements: vec![settlement] })
+}
+
+/// The first part of the id, and the delivery count.
+fn summary(entry: &pb::LeasedEntry) -> (u64, u64) {
+    (entry.entry.as_ref().and_then(|entry| entry.id).expect("an id").ms, entry.delivery_count)
+}
+
+impl Call {
+    /// `login`: the user and the password in Base64.
+    async fn open(cluster: &Cluster, node: u64, login: Option<&str>, first: Sent) -> Self {
+        let (requests, sent) = mpsc::unbounded_channel();
+        let mut request = Request::new(UnboundedReceiverStream::new(sent));
+        if let Some(login) = login {
+            request.metadata_mut().insert("authorization", format!("Basic {login}").parse().expect("ASCII"));
+        }
+        let mut client = DeliveryServiceClient::new(channel(cluster.network.clone(), node));
+        let call = Self { requests, responses: client.consume(request).await.expect("accepted").into_inner() };
+        call.send(first);
+        call
+    }
+
+    async fn start(cluster: &Cluster, node: u64, max_entries: u32, max_bytes: u64) -> Self {
+        let mut call = Self::open(cluster, node, None, start(max_entries, max_bytes)).await;
+        assert!(matches!(call.next().await, Ok(Some(Received::Started(_)))));
+        call
+    }
+
+    fn send(&self, message: Sent) {
+        self.requests.send(pb::ConsumeRequest { message: Some(message) }).expect("the call is open");
+    }
+
+    async fn next(&mut self) -> Result<Option<Received>, Status> {
+        Ok(self.responses.message().await?.and_then(|response| response.message))
+    }
+
+    /// Reads until this many entries and confirmations have arrived, in any order.
+    async fn receive(&mut self, entry_count: usize, result_count: usize) -> (Vec<pb::LeasedEntry>, Vec<bool>) {
+        let (mut entries, mut accepted) = (Vec::new(), Vec::new());
+        while entries.len() < entry_count || accepted.len() < result_count {
+            match self.next().await {
+                Ok(Some(Received::Entries(delivered))) => entries.extend(delivered.entries),
+                Ok(Some(Received::Settled(done))) => accepted.extend(done.results.iter().map(|it| it.accepted)),
+                other => panic!("{other:?}"),
+            }
+        }
+        assert_eq!((entries.len(), accepted.len()), (entry_count, result_count));
+        (entries, accepted)
+    }
+
+    async fn is_silent(&mut self) -> bool {
+        tokio::time::timeout(Duration::from_millis(100), self.next()).await.is_err()
+    }
+}
+
+/// Creates a group with a policy, and appends entries with the ids 1 to `entries` and ten bytes each.
+async fn prepare(cluster: &Cluster, node: u64, policy: &str, entries: u64) -> Redis {
+    let mut redis = Redis::connect(cluster, node);
+    assert_eq!(redis.ask("XGROUP CREATE s g 0 MKSTREAM").await, "OK");
+    while redis.ask(&format!("XGROUP POLICY s g {policy}")).await.contains("did not answer yet") {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    for id in 1..=entries {
+        redis.ask(&format!("XADD s {id} field value")).await;
+    }
+    redis
+}
+
+#[test]
+fn the_window_limits_entries_and_bytes() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        prepare(&cluster, 1, "LEASE 60000", 6).await;
+        let mut call = Call::start(&cluster, 1, 2, 0).await;
+        let (entries, _) = call.receive(2, 0).await;
+        call.send(settle(&entries[0], Extend, ""));
+        assert_eq!(call.receive(0, 1).await.1, [true]);
+        assert!(call.is_silent().await, "an extension frees nothing");
+        call.send(settle(&entries[0], Ack, ""));
+        let (next, accepted) = call.receive(1, 1).await;
+        assert_eq!((summary(&next[0]), accepted), ((3, 1), vec![true]));
+
+        let mut small = Call::start(&cluster, 1, 0, 5).await;
+        assert_eq!(summary(&small.receive(1, 0).await.0[0]), (4, 1), "the first entry may exceed the limit");
+        assert!(small.is_silent().await);
+    });
+}
+
+#[test]
+fn a_late_acknowledgement_fails_although_the_consumer_has_the_entry_again() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut redis = prepare(&cluster, 1, "LEASE 100", 1).await;
+        let mut call = Call::start(&cluster, 1, 1, 0).await;
+        let first = call.receive(1, 0).await.0.remove(0);
+        // The end of the lease also frees the window.
+        let mut last = call.receive(1, 0).await.0.remove(0);
+        assert_eq!(summary(&last), (1, 2));
+        redis.ask("XGROUP POLICY s g LEASE 60000").await;
+        while let Ok(mut received) = tokio::time::timeout(Duration::from_millis(300), call.receive(1, 0)).await {
+            last = received.0.remove(0);
+        }
+        call.send(settle(&first, Ack, ""));
+        call.send(settle(&last, Ack, ""));
+        assert_eq!(call.receive(0, 2).await.1, [false, true]);
+    });
+}
+
+#[test]
+fn failures_lead_to_a_retry_or_a_dead_letter_with_the_reason() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut redis = prepare(&cluster, 1, "LEASE 60000 DEADLETTER dead", 1).await;
+        let mut call = Call::start(&cluster, 1, 0, 0).await;
+        let entry = call.receive(1, 0).await.0.remove(0);
+        call.send(settle(&entry, Fail, "timeout"));
+        let entry = call.receive(1, 1).await.0.remove(0);
+        assert_eq!(summary(&entry), (1, 2));
+        call.send(settle(&entry, Reject, "no such customer"));
+        let letter = redis.ask("XREAD BLOCK 0 STREAMS dead 0").await;
+        assert!(letter.contains(r#""dead-letter-deliveries" "2" "dead-letter-reason" "no such customer""#), "{letter}");
+    });
+}
+
+#[test]
+fn a_drained_call_confirms_its_settlements_and_ends() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut redis = prepare(&cluster, 1, "LEASE 60000", 1).await;
+        let mut call = Call::start(&cluster, 1, 0, 0).await;
+        let entry = call.receive(1, 0).await.0.remove(0);
+        call.send(Sent::Drain(true));
+        assert_eq!(call.next().await.expect("drained"), Some(Received::Drained(true)));
+        redis.ask("XADD s 2 f v").await;
+        call.send(settle(&entry, Ack, ""));
+        call.requests = mpsc::unbounded_channel().0;
+        assert_eq!(call.receive(0, 1).await.1, [true]);
+        assert_eq!(call.next().await.expect("a clean end"), None);
+        assert_eq!(redis.ask("XPENDING s g - + 10").await, "[]");
+    });
+}
+
+#[test]
+fn a_call_at_a_follower_continues_with_the_next_leader() {
+    let mut cluster = Cluster::start(3, with_resp);
+    let leader = cluster.leader();
+    let follower = leader % 3 + 1;
+    run(async {
+        let mut redis = prepare(&cluster, follower, "LEASE 60000", 1).await;
+        let mut call = Call::start(&cluster, follower, 0, 0).await;
+        let entry = call.receive(1, 0).await.0.remove(0);
+        std::thread::scope(|scope| drop(scope.spawn(|| cluster.kill(leader))));
+        call.send(settle(&entry, Ack, ""));
+        redis.ask("XADD s 2 f v").await;
+        let (entries, accepted) = call.receive(1, 1).await;
+        assert_eq!((summary(&entries[0]), accepted), ((2, 1), vec![true]));
+
+        // The token is valid at another node after this one has stopped.
+        std::thread::scope(|scope| {
+            scope.spawn(|| cluster.boot(leader).expect("it starts"));
+        });
+        let stopping = std::thread::spawn(move || {
+            cluster.stop(follower);
+            cluster
+        });
+        check_refused(call.next().await, "NOT_READY", &[]);
+        drop(call);
+        let cluster = tokio::task::spawn_blocking(|| stopping.join()).await.expect("joined").expect("stopped");
+        let mut call = Call::start(&cluster, 6 - leader - follower, 0, 0).await;
+        call.send(settle(&entries[0], Ack, ""));
+        assert_eq!(call.receive(0, 1).await.1, [true]);
+        cluster
+    });
+}
+
+#[test]
+fn invalid_messages_end_the_call_with_a_reason() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let refusal = async |first| Call::open(&cluster, 1, None, first).await.next().await;
+        check_refused(refusal(Sent::Drain(true)).await, "INVALID_ARGUMENT", &[("field", "start")]);
+        check_refused(refusal(start(10_001, 0)).await, "LIMIT_EXCEEDED", &[("field", "start.max_entries")]);
+        check_refused(refusal(start(0, 0)).await, "STREAM_NOT_FOUND", &[("stream", "s")]);
+        let mut redis = prepare(&cluster, 1, "MAXINFLIGHT 5", 1).await;
+        check_refused(refusal(start(0, 0)).await, "INVALID_ARGUMENT", &[("field", "group")]);
+
+        redis.ask("XGROUP POLICY s g LEASE 60000").await;
+        let mut call = Call::start(&cluster, 1, 0, 0).await;
+        let entry = call.receive(1, 0).await.0.remove(0);
+        call.send(settle(&entry, Fail, &"x".repeat(1_025)));
+        check_refused(call.next().await, "LIMIT_EXCEEDED", &[("field", "settlements[0].reason")]);
+        assert!(redis.ask("XINFO POLICY s g").await.contains(r#""in-flight" :1"#));
+
+        let mut call = Call::start(&cluster, 1, 0, 0).await;
+        redis.ask("XGROUP DESTROY s g").await;
+        check_refused(call.next().await, "GROUP_NOT_FOUND", &[("group", "g")]);
+    });
+}
+
+#[test]
+fn a_call_follows_the_permissions_of_its_user() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut admin = prepare(&cluster, 1, "LEASE 60000", 1).await;
+        admin.ask("ACL SETUSER ada on >secret ~other +xreadgroup +xack").await;
+        let open = async || Call::open(&cluster, 1, Some("YWRhOnNlY3JldA=="), start(0, 0)).await;
+        check_refused(open().await.next().await, "PERMISSION_DENIED", &[("stream", "s")]);
+
+        admin.ask("ACL SETUSER ada ~s").await;
+        let mut call = open().await;
+        call.next().await.expect("started");
+        let entry = call.receive(1, 0).await.0.remove(0);
+        call.send(settle(&entry, Fail, ""));
+        check_refused(call.next().await, "PERMISSION_DENIED", &[("action", "xfail")]);
+
+        let mut call = open().await;
+        call.next().await.expect("started");
+        admin.ask_all(&["ACL SETUSER ada resetkeys", "XADD s 2 f v"]).await;
+        check_refused(call.next().await, "PERMISSION_DENIED", &[("stream", "s")]);
+
+        admin.ask("ACL SETUSER ada ~s").await;
+        let mut call = open().await;
+        call.next().await.expect("started");
+        call.receive(1, 0).await;
+        admin.ask("ACL DELUSER ada").await;
+        check_refused(call.next().await, "UNAUTHENTICATED", &[]);
+    });
+}

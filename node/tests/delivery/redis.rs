@@ -1,0 +1,144 @@
+//! Unchanged Redis clients get retries, dead letters and scheduled entries.
+
+use std::time::Duration;
+
+use crate::resp::support::{Redis, blocked, with_resp};
+use crate::support::{Cluster, run};
+
+const READ: &str = "XREADGROUP GROUP g ada BLOCK 0 STREAMS s >";
+
+/// The reply of a read that delivers these entries, which have the field `f` with the value `v`.
+fn delivery(ids: &[&str]) -> String {
+    let entries: Vec<_> = ids.iter().map(|id| format!(r#"["{id}" ["f" "v"]]"#)).collect();
+    format!(r#"[["s" [{}]]]"#, entries.join(" "))
+}
+
+async fn create_group(client: &mut Redis, policy: &str) {
+    assert_eq!(client.ask("XGROUP CREATE s g 0 MKSTREAM").await, "OK");
+    // The leader refuses the command until it has heard from all members.
+    while client.ask(&format!("XGROUP POLICY s g {policy}")).await.contains("did not answer yet") {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    assert!(client.ask("XINFO POLICY s g").await.starts_with(r#"["has-policy" :1"#));
+}
+
+#[test]
+fn a_read_loop_gets_retries_and_a_dead_letter_across_a_failover() {
+    let mut cluster = Cluster::start(3, with_resp);
+    let leader = cluster.leader();
+    let mut client = Redis::connect(&cluster, leader % 3 + 1);
+    run(async {
+        create_group(&mut client, "LEASE 200 BACKOFF 10 50 MAXDELIVERIES 3 DEADLETTER dead").await;
+        client.ask("XADD s 1 f v").await;
+        assert_eq!(client.ask(READ).await, delivery(&["1-0"]));
+    });
+    cluster.kill(leader);
+    run(async {
+        for _ in 2..=3 {
+            assert_eq!(client.ask(READ).await, delivery(&["1-0"]));
+        }
+        let letter = client.ask("XREAD BLOCK 0 STREAMS dead 0").await;
+        let fields = concat!(
+            r#"["f" "v" "dead-letter-stream" "s" "dead-letter-id" "1-0" "dead-letter-group" "g" "#,
+            r#""dead-letter-consumer" "ada" "dead-letter-deliveries" "3" "dead-letter-reason" "lease expired"]"#
+        );
+        assert!(letter.contains(fields), "{letter}");
+        assert_eq!(client.ask("XPENDING s g - + 10").await, "[]");
+
+        assert_eq!(client.ask("XREDRIVE dead s g").await, r#"["0-0" :1 :0]"#);
+        assert_eq!(client.ask(READ).await, delivery(&["1-0"]));
+        assert_eq!(client.ask_all(&["XACK s g 1", "XLEN dead", "XLEN s"]).await, [":1", ":0", ":1"]);
+    });
+}
+
+#[test]
+fn a_consumer_at_its_limit_passes_the_entry_to_the_next_reader() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let [mut client, mut ada, mut bob] = [(); 3].map(|()| Redis::connect(&cluster, 1));
+        create_group(&mut client, "CONSUMERINFLIGHT 1").await;
+        client.ask("XADD s 1 f v").await;
+        assert_eq!(ada.ask(READ).await, delivery(&["1-0"]));
+        ada.send_lines(&[READ]).await;
+        blocked(&mut client, 1).await;
+        bob.send_lines(&[&READ.replace("ada", "bob")]).await;
+        blocked(&mut client, 2).await;
+        client.ask("XADD s 2 f v").await;
+        assert_eq!(bob.reply().await, delivery(&["2-0"]));
+        client.ask("XADD s 3 f v").await;
+        assert!(ada.is_silent().await);
+        client.ask("XACK s g 1").await;
+        assert_eq!(ada.reply().await, delivery(&["3-0"]));
+    });
+}
+
+#[test]
+fn a_blocked_reader_of_a_paused_group_writes_nothing_until_it_is_resumed() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let [mut client, mut ada] = [(); 2].map(|()| Redis::connect(&cluster, 1));
+        create_group(&mut client, "LEASE 60000").await;
+        client.ask_all(&["XGROUP CREATECONSUMER s g ada", "XGROUP PAUSE s g", "XADD s 1 f v"]).await;
+        ada.send_lines(&[READ]).await;
+        blocked(&mut client, 1).await;
+        let before = cluster.status(1).last_log_index;
+        assert!(ada.is_silent().await);
+        assert_eq!(cluster.status(1).last_log_index, before);
+        assert_eq!(client.ask("XGROUP RESUME s g").await, "OK");
+        assert_eq!(ada.reply().await, delivery(&["1-0"]));
+    });
+}
+
+#[test]
+fn a_read_continues_behind_more_held_entries_than_one_command_examines() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        create_group(&mut client, "ORDERBY key").await;
+        client.ask("XADD s 1-* key a").await;
+        for _ in 0..12 {
+            client.ask_all(&["XADD s 1-* key a"; 1_000]).await;
+        }
+        client.ask("XADD s 2 f v").await;
+        let read = "XREADGROUP GROUP g ada COUNT 1 STREAMS s >";
+        assert_eq!(client.ask(read).await, r#"[["s" [["1-0" ["key" "a"]]]]]"#);
+        assert_eq!(client.ask(read).await, delivery(&["2-0"]));
+        assert!(client.ask("XINFO POLICY s g").await.contains(r#""held" :12000"#));
+    });
+}
+
+#[test]
+fn a_scheduled_entry_survives_a_restart_and_wakes_a_reader() {
+    let mut cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.limits.entry_bytes_max = 8;
+    });
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        assert_eq!(client.ask("XSCHEDULE ADD s DELAY 1 f 12345678").await, "-ERR an entry may have 8 bytes at most");
+        client.ask_all(&["XSCHEDULE ADD s DELAY 600 f v", "XSCHEDULE ADD s DELAY 3600000 f later"]).await;
+    });
+    cluster.stop(1);
+    cluster.boot(1).expect("it starts");
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        assert!(client.ask("XREAD BLOCK 0 STREAMS s 0").await.ends_with(r#"["f" "v"]]]]]"#));
+        assert!(client.ask("XSCHEDULE LIST s").await.ends_with(r#"["f" "later"]]] :1]"#));
+    });
+}
+
+#[test]
+fn a_dead_letter_stream_needs_permission_to_write() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let [mut admin, mut ada] = [(); 2].map(|()| Redis::connect(&cluster, 1));
+        create_group(&mut admin, "LEASE 1000").await;
+        assert_eq!(admin.ask("ACL SETUSER ada on >secret ~s %W~dead %R~audit +@stream").await, "OK");
+        assert_eq!(ada.ask("AUTH ada secret").await, "OK");
+        let no_key = "-NOPERM No permissions to access a key";
+        assert_eq!(ada.ask("XGROUP POLICY s g DEADLETTER audit").await, no_key);
+        assert_eq!(ada.ask("XGROUP POLICY s g ORDERBY DEADLETTER DEADLETTER other").await, no_key);
+        assert_eq!(ada.ask("XGROUP POLICY s g DEADLETTER dead").await, "OK");
+        assert_eq!(ada.ask("XREDRIVE dead s g").await, no_key, "a redrive reads the dead letters");
+    });
+}
