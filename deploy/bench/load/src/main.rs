@@ -1,4 +1,4 @@
-//! Closed-loop load on Redis, Millstream, etcd or NATS, for `../compare.sh`.
+//! Closed-loop load on Redis, Millstream, etcd or NATS, for `../compare.sh` and `../delivery.sh`.
 //!
 //! `millstream-bench-load PEER HOST:PORT CLIENTS SECONDS`: each client has one connection and sends its next call when
 //! the last one has been answered. Prints the commands per second and the median latency in microseconds. All clients run
@@ -7,6 +7,7 @@
 //! The loads of [`storage`] also print the number of commands, and those with many streams then the longest latency of
 //! another client in microseconds.
 
+mod delivery;
 mod etcd;
 mod mixed;
 mod nats;
@@ -22,6 +23,8 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use tokio::task::LocalSet;
+
+use crate::delivery::Deadline;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -74,8 +77,11 @@ fn run(args: &[String]) -> Result<String> {
     let [peer, address, rest @ ..] = args else { return Err("expected PEER HOST:PORT CLIENTS SECONDS".into()) };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let local = LocalSet::new();
-    if peer == "nats-create" {
-        return local.block_on(&runtime, nats::create_stream(address));
+    match peer.as_str() {
+        "nats-create" => return local.block_on(&runtime, nats::create_stream(address)),
+        "group-fill" => return local.block_on(&runtime, resp::Group::fill(address)).map(|()| String::new()),
+        "lease-many" => return local.block_on(&runtime, delivery::lease_many(address)),
+        _ => {}
     }
     let [clients, seconds] = rest else { return Err("expected CLIENTS SECONDS".into()) };
     let (clients, duration) = (clients.parse()?, Duration::from_secs(seconds.parse()?));
@@ -85,7 +91,16 @@ fn run(args: &[String]) -> Result<String> {
             "xadd-wait" => measure(clients, duration, |n| resp::AppendAndWait::connect(address, n)).await,
             "batch" => measure(clients, duration, |n| resp::Pipeline::<100>::connect(address, n)).await,
             "pipeline" => measure(clients, duration, |n| resp::Pipeline::<16>::connect(address, n)).await,
-            "group" => measure(clients, duration, |n| resp::Group::connect(address, n)).await,
+            "group" | "group-filled" | "group-policy" => {
+                match peer.as_str() {
+                    "group" => resp::Group::fill(address).await?,
+                    "group-policy" => resp::Group::set_policy(address).await?,
+                    _ => {}
+                }
+                measure(clients, duration, |n| resp::Group::connect(address, n)).await
+            }
+            "lease" => return delivery::lateness(Deadline::Lease, address, clients, duration).await,
+            "schedule" => return delivery::lateness(Deadline::Schedule, address, clients, duration).await,
             "etcd" => measure(clients, duration, |n| etcd::Put::connect(address, n)).await,
             "nats" => measure(clients, duration, |n| nats::Publish::connect(address, n)).await,
             "streams" => return many_streams::<1>(address, clients, duration).await,
@@ -97,8 +112,8 @@ fn run(args: &[String]) -> Result<String> {
             _ => {
                 let mixed = mixed::NAMES.join(", ");
                 Err(format!(
-                    "the peers are xadd, xadd-wait, batch, pipeline, group, {mixed}, streams, streams-pipeline, large, \
-                     etcd, nats and nats-create"
+                    "the peers are xadd, xadd-wait, batch, pipeline, group, group-fill, group-filled, group-policy, lease, \
+                     lease-many, schedule, {mixed}, streams, streams-pipeline, large, etcd, nats and nats-create"
                 )
                 .into())
             }

@@ -50,6 +50,11 @@ impl Connection {
         self.reply().await
     }
 
+    /// Sends a request whose arguments are separated by spaces.
+    pub(crate) async fn ask(&mut self, line: &str) -> Result<Vec<String>> {
+        self.call(&request(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>())).await
+    }
+
     /// The strings and numbers of a reply, without the structure of its arrays.
     async fn reply(&mut self) -> Result<Vec<String>> {
         let (mut values, mut missing, mut line) = (Vec::new(), 1, String::new());
@@ -87,6 +92,15 @@ pub(crate) fn request(words: &[&[u8]]) -> Vec<u8> {
 
 pub(crate) fn xadd(stream: &str) -> Vec<u8> {
     request(&[b"XADD", stream.as_bytes(), b"*", b"field", &VALUE])
+}
+
+/// Appends `entries` entries, rounded down to a multiple of [`FILL_ENTRIES`].
+pub(crate) async fn fill(connection: &mut Connection, stream: &str, entries: usize) -> Result<()> {
+    let appends = xadd(stream).repeat(FILL_ENTRIES);
+    for _ in 0..entries / FILL_ENTRIES {
+        connection.exchange(&appends, FILL_ENTRIES as u64).await?;
+    }
+    Ok(())
 }
 
 /// XADD of one entry.
@@ -157,20 +171,22 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    /// The first client creates the stream and the group.
-    pub(crate) async fn connect(address: &str, client: usize) -> Result<Self> {
+    /// Creates the stream and the group.
+    pub(crate) async fn fill(address: &str) -> Result<()> {
         let mut connection = Connection::open(address).await?;
-        if client == 0 {
-            connection.call(&request(&[b"DEL", b"bench-group"])).await?;
-            let appends = xadd("bench-group").repeat(FILL_ENTRIES);
-            for _ in 0..GROUP_ENTRIES / FILL_ENTRIES {
-                connection.stream.get_mut().write_all(&appends).await?;
-                for _ in 0..FILL_ENTRIES {
-                    connection.reply().await?;
-                }
-            }
-            connection.call(&request(&[b"XGROUP", b"CREATE", b"bench-group", b"group", b"0"])).await?;
-        }
+        connection.ask("DEL bench-group").await?;
+        fill(&mut connection, "bench-group", GROUP_ENTRIES).await?;
+        connection.ask("XGROUP CREATE bench-group group 0").await.map(drop)
+    }
+
+    pub(crate) async fn set_policy(address: &str) -> Result<()> {
+        let policy =
+            "XGROUP POLICY bench-group group LEASE 30000 BACKOFF 100 1000 MAXDELIVERIES 5 DEADLETTER bench-dead";
+        Connection::open(address).await?.ask(policy).await.map(drop)
+    }
+
+    pub(crate) async fn connect(address: &str, client: usize) -> Result<Self> {
+        let connection = Connection::open(address).await?;
         let consumer = format!("consumer-{client}");
         let read: [&[u8]; 9] =
             [b"XREADGROUP", b"GROUP", b"group", consumer.as_bytes(), b"COUNT", b"10", b"STREAMS", b"bench-group", b">"];
