@@ -65,6 +65,33 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} received an entry of {{ $labels.stream }} {{ $value }} times and has not acknowledged it"
           description: "Probably no consumer can process it. XPENDING shows the entry; correct the consumers, or copy it elsewhere and XACK it."
+      - alert: MillstreamDeadLetters
+        expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (increase(millstream_group_dead_letters_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Group {{ $labels.group }} has given up entries of {{ $labels.stream }}"
+          description: "The dead-letter stream has them with the reasons. Correct the consumers, then return the entries with XREDRIVE."
+      - alert: MillstreamDeadLettersWait
+        expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_stage_entries{stage="dead"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Group {{ $labels.group }} of {{ $labels.stream }} cannot store its dead letters"
+          description: "Its policy has no dead-letter stream, that stream has used its last id, or the disks are nearly full."
+      - alert: MillstreamKeyBlocksGroup
+        expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_stage_entries{stage="held"}) > 90000
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Group {{ $labels.group }} holds back {{ $value }} entries of {{ $labels.stream }} for their ordering keys"
+          description: "At 100,000 it reads no new entries. XPENDING shows the oldest entry, which probably blocks the others."
+      - alert: MillstreamGroupPaused
+        expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_paused) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Group {{ $labels.group }} of {{ $labels.stream }} has been paused for an hour"
+          description: "XGROUP RESUME continues its deliveries."
       - alert: MillstreamCertificateExpiresSoon
         expr: min without (port) (millstream_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
         labels: { severity: warning }
