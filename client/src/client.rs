@@ -152,24 +152,34 @@ impl Client {
                 return self.exchange(&mut *request, deadline).await;
             }
             let lane = if wait.is_some() { &self.shared.waiting } else { &self.shared.quick };
-            let mut sessions_lost = 0;
-            loop {
-                let ticket = self.begin(lane, deadline).await?;
-                if let Some(identity) = request.identity() {
-                    *identity = Some(ticket.identity());
-                }
-                match self.exchange(&mut *request, deadline).await {
-                    // No attempt has been applied, or the outcome would be unknown.
-                    Err(Error::Refused { reason: pb::ErrorReason::SessionNotFound, .. })
-                        if sessions_lost < SESSIONS_LOST_MAX =>
-                    {
-                        sessions_lost += 1;
-                        lane.forget(ticket.session());
-                    }
-                    outcome => return outcome,
-                }
-            }
+            self.call_in_session(lane, &mut *request, deadline).await
         })
+    }
+
+    /// Sends a call that changes data with a number in the session of `lane`.
+    pub(crate) async fn call_in_session(
+        &self,
+        lane: &Lane,
+        request: &mut dyn Request,
+        deadline: Instant,
+    ) -> Result<Bytes, Error> {
+        let mut sessions_lost = 0;
+        loop {
+            let ticket = self.begin(lane, deadline).await?;
+            if let Some(identity) = request.identity() {
+                *identity = Some(ticket.identity());
+            }
+            match self.exchange(request, deadline).await {
+                // No attempt has been applied, or the outcome would be unknown.
+                Err(Error::Refused { reason: pb::ErrorReason::SessionNotFound, .. })
+                    if sessions_lost < SESSIONS_LOST_MAX =>
+                {
+                    sessions_lost += 1;
+                    lane.forget(ticket.session());
+                }
+                outcome => return outcome,
+            }
+        }
     }
 
     /// [`Client::call`] with a converted response.

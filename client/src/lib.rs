@@ -12,13 +12,17 @@
 //! A session costs one command to open, one to close ([`Client::close`]), and a few bytes of replicated state for each
 //! call in flight.
 //!
+//! A [`Consumer`] runs a handler for each entry of a group that has a [`Policy`], and a [`Producer`] appends entries in
+//! batches. Both continue when a node fails.
+//!
 //! [`ClientOptions::with_user`] and `TlsConnector` (feature `tls`) are for clusters with users and encryption.
 //!
 //! The library has no global state, starts no threads and uses the clock of tokio. Connections and random numbers come
 //! from [`ClientOptions`], so that a simulation can replace them.
 //!
-//! The source has three folders: `transport` (connections, the choice of a node, and one attempt), `call` (sessions and the
-//! retry loop) and `requests` (the typed requests and results). [`Client::call`] takes the messages of [`proto`] directly.
+//! The source has four folders: `transport` (connections, the choice of a node, and one attempt), `call` (sessions and the
+//! retry loop), `requests` (the typed requests and results) and `consumer`. [`Client::call`] takes the messages of
+//! [`proto`] directly.
 
 #![warn(missing_docs)]
 
@@ -35,20 +39,26 @@ extern crate millstream_streams;
 
 mod call;
 mod client;
+mod consumer;
 mod entry_id;
 mod error;
 mod lock;
 mod login;
+mod producer;
 mod requests;
 mod transport;
 mod types;
 
 pub use call::rpc::Rpc;
 pub use client::*;
+pub use consumer::events::*;
+pub use consumer::handler::*;
+pub use consumer::options::*;
 pub use entry_id::*;
 pub use error::*;
 pub use millstream_proto::admin::v1::{GetStatusResponse as NodeStatus, Member, NodeRole, User};
 pub use millstream_proto::v1::{ConsumerInfo, ConsumerPending, ErrorReason};
+pub use producer::*;
 pub use requests::backup::*;
 pub use requests::batch::*;
 pub use requests::cluster::*;
@@ -56,8 +66,11 @@ pub use requests::deliveries::*;
 pub use requests::describe::*;
 pub use requests::groups::*;
 pub use requests::pending::*;
+pub use requests::policies::*;
 pub use requests::reads::*;
+pub use requests::scheduled::*;
 pub use requests::settings::*;
+pub use requests::settlements::*;
 pub use requests::streams::*;
 pub use transport::connect::*;
 #[cfg(feature = "tls")]

@@ -150,6 +150,17 @@ rpcs! {
         "ListGroups" ListGroupsRequest => ListGroupsResponse: query;
         "ListConsumers" ListConsumersRequest => ListConsumersResponse: query;
     }
+    "millstream.v1.DeliveryService" pb {
+        "SetPolicy" SetPolicyRequest => SetPolicyResponse: mutation;
+        "GetPolicy" GetPolicyRequest => GetPolicyResponse: query;
+        "PauseGroup" PauseGroupRequest => PauseGroupResponse: mutation;
+        "ResumeGroup" ResumeGroupRequest => ResumeGroupResponse: mutation;
+        "Settle" SettleRequest => SettleResponse: mutation;
+        "Redrive" RedriveRequest => RedriveResponse: mutation;
+        "Schedule" ScheduleRequest => ScheduleResponse: mutation;
+        "ListScheduled" ListScheduledRequest => ListScheduledResponse: query;
+        "CancelScheduled" CancelScheduledRequest => CancelScheduledResponse: mutation;
+    }
     "millstream.v1.BatchService" pb {
         "Batch" BatchRequest => BatchResponse: mutation;
     }
@@ -187,7 +198,7 @@ mod tests {
                 let row = |rpc: &prost_types::MethodDescriptorProto| {
                     [path(rpc.name()), message(rpc.input_type()), message(rpc.output_type())]
                 };
-                // `backup` handles the one streaming RPC.
+                // `backup` and `consumer` handle the streaming RPCs.
                 expected.extend(service.method.iter().filter(|rpc| !rpc.server_streaming()).map(row));
             }
         }

@@ -22,7 +22,7 @@ use crate::{
 /// consumers and pending entries in total. After that, operations return, deliver and trim nothing more, and report
 /// this if their result has a field for it.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Batch(pb::BatchRequest);
+pub struct Batch(pub(crate) pb::BatchRequest);
 
 impl Batch {
     /// A batch without operations, in the default mode.

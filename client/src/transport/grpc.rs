@@ -1,12 +1,12 @@
-//! One gRPC call on an HTTP/2 connection: a request, and one or several responses. Messages are not compressed.
+//! One gRPC call on an HTTP/2 connection: one or several requests and responses. Messages are not compressed.
 
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use h2::RecvStream;
 use h2::client::ResponseFuture;
+use h2::{RecvStream, SendStream};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, TE, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use tonic::{Code, Status};
@@ -67,6 +67,18 @@ pub(crate) fn send(
     timeout: Option<Duration>,
     body: Vec<u8>,
 ) -> Result<Sent, CallError> {
+    let (sent, mut requests) = open(connection, path, authorization, timeout)?;
+    requests.write(body, true);
+    Ok(sent)
+}
+
+/// Starts a call without sending a request yet.
+pub(crate) fn open(
+    connection: &Connection,
+    path: &'static str,
+    authorization: Option<&HeaderValue>,
+    timeout: Option<Duration>,
+) -> Result<(Sent, Requests), CallError> {
     let mut request = http::Request::new(());
     *request.method_mut() = Method::POST;
     *request.uri_mut() = connection.uri(path).map_err(|error| CallError::NotSent(error.to_string()))?;
@@ -85,10 +97,28 @@ pub(crate) fn send(
     let call = connection.keep_alive.begin();
     // Each clone may have one request that waits for the server's limit of streams.
     let opened = connection.send.clone().send_request(request, false);
-    let (response, mut stream) = opened.map_err(|error| CallError::NotSent(call.explain(&error)))?;
-    // If this fails, the response says why. It may be a refusal that needed only the headers.
-    let _ = stream.send_data(body.into(), true);
-    Ok(Sent { response, call })
+    let (response, stream) = opened.map_err(|error| CallError::NotSent(call.explain(&error)))?;
+    Ok((Sent { response, call }, Requests(stream)))
+}
+
+/// The client's side of a call.
+pub(crate) struct Requests(SendStream<Bytes>);
+
+impl Requests {
+    /// Passes a message to the connection, which buffers it. The caller must limit the messages that have no answer.
+    pub(crate) fn send(&mut self, message: &impl prost::Message) {
+        self.write(body(message), false);
+    }
+
+    /// Tells the node that no more messages follow.
+    pub(crate) fn close(&mut self) {
+        self.write(Vec::new(), true);
+    }
+
+    fn write(&mut self, data: Vec<u8>, is_last: bool) {
+        // If this fails, the response says why. It may be a refusal that needed only the headers.
+        let _ = self.0.send_data(data.into(), is_last);
+    }
 }
 
 impl Sent {

@@ -1,0 +1,222 @@
+//! The loop of a consumer. It owns all state; each handler is a task that only returns its result.
+
+use std::future::{Future, poll_fn};
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use millstream_proto::v1 as pb;
+use millstream_proto::v1::consume_response::Message as Received;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, Sleep};
+
+use super::events::{ConsumerError, ConsumerEvent, ConsumerTotals, Observer, Reporter};
+use super::handler::{Handler, handle};
+use super::leases::{Key, Leases};
+use super::link::{Link, protocol_error};
+use crate::{Client, Error, ErrorReason, SettleAction};
+
+/// The settings of a consumer.
+#[derive(Clone)]
+pub(super) struct Settings {
+    pub(super) client: Client,
+    pub(super) start: pb::ConsumeStart,
+    pub(super) concurrency: u32,
+    pub(super) handler_timeout: Option<Duration>,
+    pub(super) observer: Option<Observer>,
+}
+
+/// Why the loop continues.
+enum Wake {
+    Shutdown,
+    Message(Result<Received, Error>),
+    HandlerEnded,
+    Timer,
+}
+
+struct Driver<'a> {
+    settings: Settings,
+    handler: Handler,
+    /// `None` once the shutdown has begun.
+    shutdown: Option<BoxFuture<'a, ()>>,
+    link: Link,
+    leases: Leases,
+    running: JoinSet<(Key, SettleAction)>,
+    reporter: Reporter,
+    timer: Pin<Box<Sleep>>,
+    /// When the call counts as failed, unless a confirmation arrives. A node may answer pings and still commit nothing.
+    confirmation_deadline: Option<Instant>,
+    /// When the shutdown is given up. Set when the last handler has ended.
+    shutdown_deadline: Option<Instant>,
+}
+
+/// Boxed like [`Client::call_any`].
+pub(super) fn run(
+    settings: Settings,
+    handler: Handler,
+    shutdown: BoxFuture<'_, ()>,
+) -> BoxFuture<'_, Result<ConsumerTotals, ConsumerError>> {
+    let driver = Driver {
+        link: Link::new(settings.client.clone(), settings.start.clone()),
+        reporter: Reporter { observer: settings.observer.clone(), totals: ConsumerTotals::default() },
+        settings,
+        handler,
+        shutdown: Some(shutdown),
+        leases: Leases::default(),
+        running: JoinSet::new(),
+        timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
+        confirmation_deadline: None,
+        shutdown_deadline: None,
+    };
+    Box::pin(driver.run())
+}
+
+impl Driver<'_> {
+    async fn run(mut self) -> Result<ConsumerTotals, ConsumerError> {
+        loop {
+            let wake = self.wait().await;
+            if matches!(wake, Wake::HandlerEnded) && !self.running.is_empty() {
+                // Handlers that are about to end then share a message.
+                tokio::task::yield_now().await;
+            }
+            let now = Instant::now();
+            let outcome = match wake {
+                Wake::Message(message) => message.and_then(|message| self.receive(message, now)),
+                Wake::Timer if self.confirmation_deadline.is_some_and(|deadline| deadline <= now) => {
+                    Err(protocol_error("the node did not confirm the settlements in time"))
+                }
+                Wake::Shutdown | Wake::HandlerEnded | Wake::Timer => Ok(()),
+            };
+            match outcome {
+                Ok(()) => {}
+                Err(error) if error.is_retryable() => self.reconnect(error),
+                Err(error) => return Err(self.abandon(error).await),
+            }
+            self.update_handlers(now).await;
+            self.send(now);
+            if self.shutdown.is_none() && self.running.is_empty() {
+                let is_late = *self.shutdown_deadline.get_or_insert(now + self.settings.client.deadline) <= now;
+                if (self.leases.is_empty() && self.link.is_drained()) || is_late {
+                    return self.finish().await;
+                }
+            }
+        }
+    }
+
+    async fn wait(&mut self) -> Wake {
+        let deadlines = [self.leases.next_check(), self.confirmation_deadline, self.shutdown_deadline];
+        let deadline = deadlines.into_iter().flatten().min();
+        if let Some(deadline) = deadline.filter(|deadline| *deadline != self.timer.deadline()) {
+            self.timer.as_mut().reset(deadline);
+        }
+        let mut message = pin!(self.link.next());
+        poll_fn(|cx| {
+            if begins(&mut self.shutdown, cx) {
+                return Poll::Ready(Wake::Shutdown);
+            }
+            // Messages cannot starve the rest, since each turn of the loop also collects results and extends leases.
+            if let Poll::Ready(message) = message.as_mut().poll(cx) {
+                return Poll::Ready(Wake::Message(message));
+            }
+            if deadline.is_some() && self.timer.as_mut().poll(cx).is_ready() {
+                return Poll::Ready(Wake::Timer);
+            }
+            match self.running.poll_join_next(cx) {
+                Poll::Ready(Some(ended)) => {
+                    // A task fails only if the runtime shuts down.
+                    ended.into_iter().for_each(|(key, action)| self.leases.finish(key, action));
+                    Poll::Ready(Wake::HandlerEnded)
+                }
+                Poll::Ready(None) | Poll::Pending => Poll::Pending,
+            }
+        })
+        .await
+    }
+
+    fn receive(&mut self, message: Received, now: Instant) -> Result<(), Error> {
+        match message {
+            Received::Started(started) => {
+                self.leases.set_duration(started.lease_ms);
+                self.reporter.report(&ConsumerEvent::Connected { address: self.link.address() });
+            }
+            Received::Entries(entries) => self.leases.receive(entries, now),
+            Received::Settled(settled) => {
+                self.confirmation_deadline = None;
+                for result in &settled.results {
+                    let event = self.leases.confirm(result, now);
+                    if let Some(event) = event.map_err(|_| protocol_error("the node confirmed another settlement"))? {
+                        self.reporter.report(&event);
+                    }
+                }
+            }
+            Received::Drained(_) => {}
+        }
+        Ok(())
+    }
+
+    fn reconnect(&mut self, error: Error) {
+        self.reporter.report(&ConsumerEvent::Disconnected { address: self.link.address(), error });
+        self.confirmation_deadline = None;
+        self.leases.call_failed();
+        self.link.reopen();
+    }
+
+    /// Collects the results of handlers, and starts handlers for the deliveries that wait.
+    async fn update_handlers(&mut self, now: Instant) {
+        while let Some(ended) = self.running.try_join_next() {
+            ended.into_iter().for_each(|(key, action)| self.leases.finish(key, action));
+        }
+        // One of these handlers may have requested the shutdown, and no other may start after that.
+        poll_fn(|cx| Poll::Ready(begins(&mut self.shutdown, cx))).await;
+        if self.shutdown.is_none() {
+            return self.leases.release_waiting();
+        }
+        while self.running.len() < self.settings.concurrency as usize
+            && let Some((key, delivery)) = self.leases.next_waiting(now)
+        {
+            let (handler, timeout) = (self.handler.clone(), self.settings.handler_timeout);
+            self.running.spawn(async move { (key, handle(handler, delivery, timeout).await) });
+        }
+    }
+
+    fn send(&mut self, now: Instant) {
+        self.leases.extend_due(now);
+        if self.shutdown.is_none() {
+            // Before the releases, or the node would deliver those entries to this consumer again.
+            self.link.drain();
+        }
+        while self.link.is_open()
+            && let Some(settlements) = self.leases.next_message()
+        {
+            self.link.settle(settlements);
+        }
+        if self.leases.awaits_confirmation() {
+            self.confirmation_deadline.get_or_insert(now + self.settings.client.deadline);
+        }
+    }
+
+    async fn finish(self) -> Result<ConsumerTotals, ConsumerError> {
+        let results = self.leases.unconfirmed_results();
+        if 0 < results {
+            return Err(ConsumerError::Unconfirmed { results });
+        }
+        self.link.close().await;
+        Ok(self.reporter.totals)
+    }
+
+    /// Ends after a refusal. Handlers are not cancelled in the middle of their work, but their results are not sent.
+    async fn abandon(mut self, error: Error) -> ConsumerError {
+        self.leases.abandon();
+        while self.running.join_next().await.is_some() {}
+        match (error.reason(), error.metadata("field")) {
+            (Some(ErrorReason::InvalidArgument), Some("group")) => ConsumerError::NoLease,
+            _ => ConsumerError::Refused(error),
+        }
+    }
+}
+
+/// Polls the signal for the shutdown, and removes it if it is complete.
+fn begins(shutdown: &mut Option<BoxFuture<'_, ()>>, cx: &mut Context<'_>) -> bool {
+    shutdown.take_if(|signal| signal.as_mut().poll(cx).is_ready()).is_some()
+}

@@ -1,0 +1,138 @@
+//! What a consumer reports: events, totals and errors.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::{EntryId, Error, SettleAction};
+
+/// An event of a [`Consumer`](crate::Consumer). Each delivery ends with one of `Settled`, `LeaseLost` and
+/// `OutcomeUnknown`, unless the consumer ends with an error or is dropped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ConsumerEvent {
+    /// A node has accepted the call.
+    #[non_exhaustive]
+    Connected {
+        /// The node, as `host:port`.
+        address: String,
+    },
+    /// The call has failed, or could not be made. The consumer tries another node.
+    #[non_exhaustive]
+    Disconnected {
+        /// The node, as `host:port`.
+        address: String,
+        /// The cause.
+        error: Error,
+    },
+    /// A majority of the nodes has stored the result of a delivery.
+    #[non_exhaustive]
+    Settled {
+        /// The entry.
+        id: EntryId,
+        /// The result; never [`SettleAction::Extend`].
+        action: SettleAction,
+        /// The time since the entry arrived at the consumer.
+        elapsed: Duration,
+    },
+    /// The lease has expired, or another consumer has claimed the entry. The result of the handler has no effect.
+    #[non_exhaustive]
+    LeaseLost {
+        /// The entry.
+        id: EntryId,
+    },
+    /// A result was sent again after a call had failed, and the consumer no longer had the delivery. Usually the first
+    /// attempt was applied; otherwise the lease was lost.
+    #[non_exhaustive]
+    OutcomeUnknown {
+        /// The entry.
+        id: EntryId,
+        /// The result that was sent.
+        action: SettleAction,
+    },
+}
+
+/// The deliveries of one run of a consumer, by how they ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct ConsumerTotals {
+    /// The handler succeeded.
+    pub acknowledged: u64,
+    /// The handler failed, panicked or exceeded its time limit.
+    pub failed: u64,
+    /// The handler rejected the entry.
+    pub rejected: u64,
+    /// The entry was returned without a try.
+    pub released: u64,
+    /// See [`ConsumerEvent::LeaseLost`].
+    pub leases_lost: u64,
+    /// See [`ConsumerEvent::OutcomeUnknown`].
+    pub outcomes_unknown: u64,
+}
+
+/// Why a consumer ended other than by a complete shutdown.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ConsumerError {
+    /// The concurrency is 0, or it exceeds 10,000 together with the prefetch.
+    InvalidConcurrency,
+    /// The group has no [`Policy`](crate::Policy) with a lease.
+    NoLease,
+    /// The store refused the call, for instance with GROUP_NOT_FOUND or PERMISSION_DENIED.
+    Refused(Error),
+    /// No node completed the shutdown within the client's deadline. Entries whose results were not stored are delivered
+    /// again when their leases end.
+    #[non_exhaustive]
+    Unconfirmed {
+        /// Number of results without a confirmation.
+        results: usize,
+    },
+}
+
+impl std::error::Error for ConsumerError {}
+
+impl fmt::Display for ConsumerError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::InvalidConcurrency => {
+                f.write_str("the concurrency must be at least 1, and at most 10,000 together with the prefetch")
+            }
+            Self::NoLease => f.write_str("the group needs a policy with a lease"),
+            Self::Refused(error) => error.fmt(f),
+            Self::Unconfirmed { results } => write!(f, "no node confirmed the last {results} results in time"),
+        }
+    }
+}
+
+pub(super) type Observer = Arc<dyn Fn(&ConsumerEvent) + Send + Sync>;
+
+/// Counts and logs events, and passes them to the observer.
+pub(super) struct Reporter {
+    pub(super) observer: Option<Observer>,
+    pub(super) totals: ConsumerTotals,
+}
+
+impl Reporter {
+    pub(super) fn report(&mut self, event: &ConsumerEvent) {
+        let totals = &mut self.totals;
+        match event {
+            ConsumerEvent::Connected { address } => tracing::debug!(address, "the consumer is connected"),
+            ConsumerEvent::Disconnected { address, error } => tracing::warn!(address, %error, "cannot consume"),
+            ConsumerEvent::Settled { action, .. } => match action {
+                SettleAction::Ack => totals.acknowledged += 1,
+                SettleAction::Fail(_) => totals.failed += 1,
+                SettleAction::Reject(_) => totals.rejected += 1,
+                SettleAction::Release => totals.released += 1,
+                SettleAction::Extend => {}
+            },
+            ConsumerEvent::LeaseLost { id } => {
+                tracing::warn!(%id, "the lease of an entry is lost");
+                totals.leases_lost += 1;
+            }
+            ConsumerEvent::OutcomeUnknown { .. } => totals.outcomes_unknown += 1,
+        }
+        if let Some(observer) = &self.observer {
+            observer(event);
+        }
+    }
+}

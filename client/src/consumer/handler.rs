@@ -1,0 +1,131 @@
+//! What a handler gets and returns, and how its end becomes a settlement.
+
+use std::any::Any;
+use std::fmt;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::sync::Notify;
+
+use crate::{Entry, SettleAction};
+
+/// An entry for the handler of a [`Consumer`](crate::Consumer).
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Delivery {
+    /// The entry.
+    pub entry: Entry,
+    /// Number of deliveries of the entry, including this one.
+    pub delivery_count: u64,
+    /// Identifies this delivery among those of the entry.
+    pub token: u64,
+    pub(super) loss: Arc<LeaseLoss>,
+}
+
+impl Delivery {
+    /// Whether the consumer has learned that it no longer has the entry. Another consumer may then process it, and the
+    /// result of the handler has no effect. A consumer that reaches no node does not learn this.
+    pub fn is_lease_lost(&self) -> bool {
+        self.loss.is_set()
+    }
+
+    /// Returns when [`is_lease_lost`](Self::is_lease_lost) is true. A long handler can use this to stop early.
+    pub async fn lease_lost(&self) {
+        // It receives notifications from its creation on.
+        let notified = self.loss.notify.notified();
+        if !self.is_lease_lost() {
+            notified.await;
+        }
+    }
+}
+
+/// Tells a handler that its lease is lost.
+#[derive(Debug, Default)]
+pub(super) struct LeaseLoss {
+    is_set: AtomicBool,
+    notify: Notify,
+}
+
+impl LeaseLoss {
+    pub(super) fn is_set(&self) -> bool {
+        self.is_set.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn set(&self) {
+        self.is_set.store(true, Ordering::SeqCst);
+        self.notify.notify_waiters();
+    }
+}
+
+/// The error of a handler. `?` converts any error to [`Failure::retry`]. A reason is cut to 1,024 bytes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Failure(SettleAction);
+
+impl Failure {
+    /// The entry is delivered again after its backoff, or becomes a dead letter after its last delivery.
+    pub fn retry(reason: impl fmt::Display) -> Self {
+        Self(SettleAction::Fail(cut(&reason)))
+    }
+
+    /// The entry is not delivered again. It becomes a dead letter; without a dead-letter stream it stays pending.
+    pub fn reject(reason: impl fmt::Display) -> Self {
+        Self(SettleAction::Reject(cut(&reason)))
+    }
+
+    /// The handler has not tried the entry, so the delivery does not count. The entry is delivered again at once, also
+    /// to this consumer unless it is shutting down.
+    pub fn release() -> Self {
+        Self(SettleAction::Release)
+    }
+}
+
+// `Failure` must not implement `Display`, or this would conflict with `From<T> for T`.
+impl<E: fmt::Display> From<E> for Failure {
+    fn from(error: E) -> Self {
+        Self::retry(error)
+    }
+}
+
+fn cut(reason: &dyn fmt::Display) -> String {
+    let mut reason = reason.to_string();
+    reason.truncate(reason.floor_char_boundary(SettleAction::REASON_BYTES_MAX));
+    reason
+}
+
+/// A handler without its type, so that the consumer's loop is compiled once.
+pub(super) type Handler = Arc<dyn Fn(Delivery) -> BoxFuture<'static, Result<(), Failure>> + Send + Sync>;
+
+/// Runs the handler, and returns the settlement for its result.
+pub(super) async fn handle(handler: Handler, delivery: Delivery, timeout: Option<Duration>) -> SettleAction {
+    let limited = async {
+        let Some(timeout) = timeout else { return handler(delivery).await };
+        let result = tokio::time::timeout(timeout, handler(delivery)).await;
+        result.unwrap_or_else(|_| Err(Failure::retry(format_args!("timed out after {timeout:?}"))))
+    };
+    match AssertUnwindSafe(limited).catch_unwind().await {
+        Ok(Ok(())) => SettleAction::Ack,
+        Ok(Err(failure)) => failure.0,
+        Err(panic) => Failure::retry(format_args!("panicked: {}", panic_message(&*panic))).0,
+    }
+}
+
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    formatted.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_is_cut_at_a_character_boundary() {
+        assert_eq!(SettleAction::REASON_BYTES_MAX, millstream_streams::limits::REASON_BYTES_MAX);
+        assert_eq!(Failure::from("€".repeat(400)).0, SettleAction::Fail("€".repeat(341)));
+        assert_eq!(Failure::reject("x".repeat(1_024)).0, SettleAction::Reject("x".repeat(1_024)));
+    }
+}

@@ -1,0 +1,179 @@
+//! The call of a consumer at one node, and the next call after a failure.
+
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use millstream_proto::v1 as pb;
+use millstream_proto::v1::consume_request::Message as Sent;
+use millstream_proto::v1::consume_response::Message as Received;
+use prost::Message;
+
+use crate::call::backoff::Backoff;
+use crate::call::retry::query_error;
+use crate::call::rpc::undecodable;
+use crate::transport::endpoints::Address;
+use crate::transport::grpc::{self, CallError, Messages, Requests};
+use crate::{Client, Error};
+
+const PATH: &str = "/millstream.v1.DeliveryService/Consume";
+/// After this many failures, the delay between calls has reached its maximum.
+const FAILURES_COUNTED: usize = 8;
+/// How long a node has to end a call on which everything is confirmed.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) struct Link {
+    client: Client,
+    start: pb::ConsumeStart,
+    address: Address,
+    /// Calls that have failed since a node last delivered or confirmed something.
+    failures: usize,
+    state: State,
+}
+
+enum State {
+    Opening(BoxFuture<'static, Result<(Call, pb::ConsumeStarted), Error>>),
+    Open(Call),
+}
+
+struct Call {
+    requests: Requests,
+    responses: Messages,
+    /// The number of the connection in the pool.
+    connection: u64,
+    has_sent_drain: bool,
+    is_drained: bool,
+}
+
+impl Link {
+    pub(super) fn new(client: Client, start: pb::ConsumeStart) -> Self {
+        let address = client.shared.endpoints.pick(false);
+        let state = State::Opening(Box::pin(open(client.clone(), address.clone(), start.clone(), Duration::ZERO)));
+        Self { client, start, address, failures: 0, state }
+    }
+
+    pub(super) fn address(&self) -> String {
+        self.address.to_string()
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        matches!(self.state, State::Open(_))
+    }
+
+    /// Whether no more entries can arrive, unless another call is opened.
+    pub(super) fn is_drained(&self) -> bool {
+        match &self.state {
+            State::Opening(_) => true,
+            State::Open(call) => call.is_drained,
+        }
+    }
+
+    /// The next message of the node. Cancelling this loses nothing. After an error, [`Link::reopen`] must come first.
+    pub(super) async fn next(&mut self) -> Result<Received, Error> {
+        match &mut self.state {
+            State::Opening(opening) => {
+                let (call, started) = opening.await?;
+                self.state = State::Open(call);
+                Ok(Received::Started(started))
+            }
+            State::Open(call) => {
+                let failed = |error| failed(&self.client, &self.address, call.connection, error);
+                let message = receive(&mut call.responses, failed).await?;
+                call.is_drained |= matches!(message, Received::Drained(_));
+                self.failures = 0;
+                Ok(message)
+            }
+        }
+    }
+
+    /// Cancels the call, and opens one at another node after a delay.
+    pub(super) fn reopen(&mut self) {
+        let shared = &self.client.shared;
+        shared.endpoints.move_on(&self.address);
+        self.address = shared.endpoints.pick(false);
+        let delay = Backoff::new(&*shared.random).nth(self.failures).unwrap_or_default();
+        self.failures = (self.failures + 1).min(FAILURES_COUNTED);
+        let opening = open(self.client.clone(), self.address.clone(), self.start.clone(), delay);
+        self.state = State::Opening(Box::pin(opening));
+    }
+
+    /// Asks the node of an open call to deliver no more entries.
+    pub(super) fn drain(&mut self) {
+        if let State::Open(call) = &mut self.state
+            && !std::mem::replace(&mut call.has_sent_drain, true)
+        {
+            call.requests.send(&request(Sent::Drain(true)));
+        }
+    }
+
+    /// Sends settlements if the call is open.
+    pub(super) fn settle(&mut self, settlements: pb::Settlements) {
+        if let State::Open(call) = &mut self.state {
+            call.requests.send(&request(Sent::Settle(settlements)));
+        }
+    }
+
+    /// Ends the call regularly, so that the node does not see a cancellation.
+    pub(super) async fn close(self) {
+        if let State::Open(mut call) = self.state {
+            call.requests.close();
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, call.responses.next()).await;
+        }
+    }
+}
+
+fn request(message: Sent) -> pb::ConsumeRequest {
+    pb::ConsumeRequest { message: Some(message) }
+}
+
+/// Starts a call after `delay`, and waits until the node has accepted it.
+async fn open(
+    client: Client,
+    address: Address,
+    start: pb::ConsumeStart,
+    delay: Duration,
+) -> Result<(Call, pb::ConsumeStarted), Error> {
+    tokio::time::sleep(delay).await;
+    let opening = async {
+        let endpoints = &client.shared.endpoints;
+        let connection = client.shared.pool.get(&address).await.map_err(|message| {
+            endpoints.avoid(&address);
+            Error::Unavailable { reason: None, message }
+        })?;
+        let failed = |error| failed(&client, &address, connection.number, error);
+        let (sent, mut requests) = grpc::open(&connection, PATH, endpoints.authorization(), None).map_err(failed)?;
+        requests.send(&request(Sent::Start(start)));
+        let (_, mut responses) = sent.response().await.map_err(failed)?;
+        let Received::Started(started) = receive(&mut responses, failed).await? else {
+            return Err(protocol_error("the node did not start the call"));
+        };
+        let call =
+            Call { requests, responses, connection: connection.number, has_sent_drain: false, is_drained: false };
+        Ok((call, started))
+    };
+    tokio::time::timeout(client.deadline, opening).await.unwrap_or(Err(Error::Deadline))
+}
+
+/// The next message that this version knows.
+async fn receive(responses: &mut Messages, failed: impl Fn(CallError) -> Error) -> Result<Received, Error> {
+    loop {
+        let encoded =
+            responses.next().await.map_err(&failed)?.ok_or_else(|| protocol_error("the node ended the call"))?;
+        if let Some(message) = pb::ConsumeResponse::decode(encoded).map_err(|error| undecodable(false, &error))?.message
+        {
+            return Ok(message);
+        }
+    }
+}
+
+/// Classifies the failure of a call, and discards its connection if that has failed.
+fn failed(client: &Client, address: &Address, connection: u64, error: CallError) -> Error {
+    if !matches!(error, CallError::Status(_)) {
+        client.shared.pool.discard(address, connection);
+    }
+    query_error(error)
+}
+
+/// An error after which the consumer tries another node.
+pub(super) fn protocol_error(problem: &str) -> Error {
+    Error::Unavailable { reason: None, message: problem.to_owned() }
+}

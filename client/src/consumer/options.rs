@@ -1,0 +1,145 @@
+//! The public type of a consumer, and its options.
+
+use std::fmt;
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use millstream_proto::v1 as pb;
+
+use super::driver::{self, Settings};
+use super::events::{ConsumerError, ConsumerEvent, ConsumerTotals};
+use super::handler::{Delivery, Failure, Handler};
+use crate::Client;
+
+/// The server's limit for the unsettled entries of a call.
+const WINDOW_MAX: u32 = 10_000;
+
+/// Runs a handler for each entry of a group. The group needs a [`Policy`](crate::Policy) with a lease.
+///
+/// The consumer extends the leases of its entries while it has them. It acknowledges an entry when the handler returns
+/// `Ok`; an error or a panic fails the delivery, and the policy decides about a retry. If its node fails, it continues
+/// at another one without interrupting the handlers, and keeps trying while no node is available.
+///
+/// Entries are processed *at least once*: if the consumer dies or loses a lease, the entry is delivered again.
+///
+/// ```no_run
+/// # use millstream_client::{Client, Consumer, ConsumerError, Delivery, Failure};
+/// # async fn charge(_: &[u8]) -> std::io::Result<()> { Ok(()) }
+/// # async fn example(client: Client) -> Result<(), ConsumerError> {
+/// let handler = async |delivery: Delivery| {
+///     let order = delivery.entry.get("order").ok_or_else(|| Failure::reject("no order"))?;
+///     Ok(charge(order).await?)
+/// };
+/// let consumer = Consumer::new(&client, "orders", "billing", "worker-1").concurrency(8);
+/// consumer.run_until(tokio::signal::ctrl_c(), handler).await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct Consumer {
+    settings: Settings,
+    prefetch: u32,
+}
+
+impl Consumer {
+    /// Consumes as `consumer`, which is created if it does not exist.
+    pub fn new(
+        client: &Client,
+        stream: impl Into<String>,
+        group: impl Into<String>,
+        consumer: impl Into<String>,
+    ) -> Self {
+        let (stream, group, consumer) = (stream.into(), group.into(), consumer.into());
+        let start = pb::ConsumeStart { stream, group, consumer, ..Default::default() };
+        let settings =
+            Settings { client: client.clone(), start, concurrency: 1, handler_timeout: None, observer: None };
+        Self { settings, prefetch: 0 }
+    }
+
+    /// Runs up to this many handlers at the same time, each as a task: 1 to 10,000. Default: 1.
+    pub fn concurrency(mut self, handlers: u32) -> Self {
+        self.settings.concurrency = handlers;
+        self
+    }
+
+    /// Takes up to this many further entries, which wait for a handler; at most 10,000 together with the concurrency.
+    /// Short handlers are then faster. But other consumers cannot take these entries, and a crash counts as a failed
+    /// delivery of each. Default: 0.
+    pub fn prefetch(mut self, entries: u32) -> Self {
+        self.prefetch = entries;
+        self
+    }
+
+    /// Takes no further entry while those without a result have this many bytes of fields. Default, and for 0: 16 MiB.
+    pub fn max_bytes(mut self, bytes: u64) -> Self {
+        self.settings.start.max_bytes = bytes;
+        self
+    }
+
+    /// Cancels a handler at its first `await` after this time, and fails the delivery. Default: no limit, so a handler
+    /// that hangs keeps its entry.
+    pub fn handler_timeout(mut self, timeout: Duration) -> Self {
+        self.settings.handler_timeout = Some(timeout);
+        self
+    }
+
+    /// Calls `observer` for each confirmed result, lost lease and change of the node. It must not block, because no
+    /// lease is extended while it runs.
+    pub fn on_event(mut self, observer: impl Fn(&ConsumerEvent) + Send + Sync + 'static) -> Self {
+        self.settings.observer = Some(Arc::new(observer));
+        self
+    }
+
+    /// [`run_until`](Self::run_until) without a shutdown: it returns only with an error.
+    pub async fn run<F>(
+        &self,
+        handler: impl Fn(Delivery) -> F + Send + Sync + 'static,
+    ) -> Result<ConsumerTotals, ConsumerError>
+    where
+        F: Future<Output = Result<(), Failure>> + Send + 'static,
+    {
+        self.run_until(std::future::pending::<()>(), handler).await
+    }
+
+    /// Consumes until `shutdown` is complete. The consumer then takes no more entries, releases those that wait, lets
+    /// the running handlers finish, and waits for the confirmation of all results, at most for the client's
+    /// [deadline](crate::ClientOptions::deadline). Dropping the future cancels the handlers instead; their entries are
+    /// delivered again when the leases end.
+    ///
+    /// # Errors
+    ///
+    /// A refusal that a retry cannot cure, such as a missing group, lease or permission, is returned when the running
+    /// handlers have ended. They see their leases as lost.
+    pub async fn run_until<F>(
+        &self,
+        shutdown: impl Future + Send,
+        handler: impl Fn(Delivery) -> F + Send + Sync + 'static,
+    ) -> Result<ConsumerTotals, ConsumerError>
+    where
+        F: Future<Output = Result<(), Failure>> + Send + 'static,
+    {
+        let mut settings = self.settings.clone();
+        settings.start.max_entries = settings.concurrency.saturating_add(self.prefetch);
+        if settings.concurrency == 0 || WINDOW_MAX < settings.start.max_entries {
+            return Err(ConsumerError::InvalidConcurrency);
+        }
+        let handler: Handler = Arc::new(move |delivery| Box::pin(handler(delivery)));
+        driver::run(settings, handler, Box::pin(shutdown.map(drop))).await
+    }
+}
+
+impl fmt::Debug for Consumer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Settings { start, concurrency, handler_timeout, .. } = &self.settings;
+        f.debug_struct("Consumer")
+            .field("stream", &start.stream)
+            .field("group", &start.group)
+            .field("consumer", &start.consumer)
+            .field("concurrency", concurrency)
+            .field("prefetch", &self.prefetch)
+            .field("handler_timeout", handler_timeout)
+            .finish_non_exhaustive()
+    }
+}

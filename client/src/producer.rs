@@ -1,0 +1,226 @@
+//! Appends in batches, with a bounded buffer.
+//!
+//! One task sends one batch at a time, and the entries that arrive meanwhile form the next batch. The task has a session of
+//! its own, so each batch declares the previous one complete. A batch whose outcome is unknown can therefore not be applied
+//! after a later one.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use prost::Message;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::time::Instant;
+
+use crate::call::session::Lane;
+use crate::types::Response;
+use crate::{Append, Appended, Batch, BatchMode, Client, Error, ErrorReason, OperationResult, Rpc};
+
+const BUFFER_BYTES_DEFAULT: u32 = 16 << 20;
+/// What an entry counts in the buffer besides its encoded request: about the memory of its place in the queue.
+const ENTRY_OVERHEAD_BYTES: usize = 256;
+const BATCH_ENTRIES_MAX: usize = 1_000;
+/// Well below the 4 MiB that a node accepts. A larger entry is sent alone.
+const BATCH_BYTES_MAX: usize = 1 << 20;
+
+/// Appends entries in batches, in the order of the calls of [`send`](Self::send).
+///
+/// A batch is retried until the client's [deadline](crate::ClientOptions::deadline), and the store applies it once, also
+/// across a change of the leader. A producer always uses a session for this. If an entry fails, later ones are still
+/// appended.
+///
+/// ```no_run
+/// # use millstream_client::{Append, Client, Error, Producer};
+/// # async fn example(client: Client) -> Result<(), Error> {
+/// let producer = Producer::new(&client);
+/// for number in 0..100_000 {
+///     producer.send(Append::to("numbers").field("number", number.to_string())).await;
+/// }
+/// producer.close().await
+/// # }
+/// ```
+///
+/// A producer that is dropped sends its buffer in the background, as long as the runtime lives.
+#[derive(Debug)]
+pub struct Producer {
+    /// `space` bounds the entries in it.
+    queue: mpsc::UnboundedSender<Item>,
+    /// One permit for each free byte of the buffer.
+    space: Arc<Semaphore>,
+    buffer_bytes: u32,
+    task: tokio::task::JoinHandle<()>,
+}
+
+/// The future result of [`Producer::send`]. The entry is appended even if this is dropped.
+#[derive(Debug)]
+pub struct PendingAppend(oneshot::Receiver<Result<Appended, Error>>);
+
+impl Future for PendingAppend {
+    type Output = Result<Appended, Error>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.0).poll(cx).map(|result| result.unwrap_or_else(|_| Err(task_ended())))
+    }
+}
+
+enum Item {
+    Entry(Buffered),
+    Flush(oneshot::Sender<Result<(), Error>>),
+}
+
+struct Buffered {
+    append: Append,
+    bytes: usize,
+    result: oneshot::Sender<Result<Appended, Error>>,
+    _space: Option<OwnedSemaphorePermit>,
+}
+
+impl Producer {
+    /// A producer with a buffer of 16 MiB.
+    ///
+    /// # Panics
+    ///
+    /// Outside a tokio runtime, because it starts a task.
+    pub fn new(client: &Client) -> Self {
+        Self::with_buffer(client, BUFFER_BYTES_DEFAULT)
+    }
+
+    /// Like [`new`](Self::new), with a buffer of this many bytes. An entry counts with its encoded size and 256 bytes,
+    /// until its result is known. An entry that is larger than the buffer waits until the buffer is empty.
+    pub fn with_buffer(client: &Client, bytes: u32) -> Self {
+        let buffer_bytes = bytes.clamp(1, u32::try_from(Semaphore::MAX_PERMITS).unwrap_or(u32::MAX));
+        let (queue, items) = mpsc::unbounded_channel();
+        let batcher = Batcher { client: client.clone(), lane: Lane::default(), first_error: None };
+        let space = Arc::new(Semaphore::new(buffer_bytes as usize));
+        Self { queue, space, buffer_bytes, task: tokio::spawn(batcher.run(items)) }
+    }
+
+    /// Waits for space in the buffer, and adds an entry to it. The returned future has the entry's id or its error,
+    /// like [`Client::append`]. If this call is cancelled, the entry is not appended.
+    pub async fn send(&self, append: Append) -> PendingAppend {
+        let bytes = append.0.encoded_len() + ENTRY_OVERHEAD_BYTES;
+        let permits = u32::try_from(bytes).unwrap_or(u32::MAX).min(self.buffer_bytes);
+        // The semaphore is never closed.
+        let space = self.space.clone().acquire_many_owned(permits).await.ok();
+        let (result, pending) = oneshot::channel();
+        // If the task has ended, `pending` reports it.
+        let _ = self.queue.send(Item::Entry(Buffered { append, bytes, result, _space: space }));
+        PendingAppend(pending)
+    }
+
+    /// Waits for the results of all entries sent so far. Returns the first error of an entry since the last flush.
+    pub async fn flush(&self) -> Result<(), Error> {
+        let (result, flushed) = oneshot::channel();
+        let _ = self.queue.send(Item::Flush(result));
+        flushed.await.unwrap_or_else(|_| Err(task_ended()))
+    }
+
+    /// [Flushes](Self::flush) the buffer, and closes the producer's session.
+    pub async fn close(self) -> Result<(), Error> {
+        let flushed = self.flush().await;
+        drop(self.queue);
+        // The results of all entries are known.
+        let _ = self.task.await;
+        flushed
+    }
+}
+
+fn task_ended() -> Error {
+    Error::OutcomeUnknown { message: "the runtime of the producer has shut down".to_owned() }
+}
+
+/// The task of a producer.
+struct Batcher {
+    client: Client,
+    lane: Lane,
+    /// Since the last flush.
+    first_error: Option<Error>,
+}
+
+impl Batcher {
+    async fn run(mut self, mut items: mpsc::UnboundedReceiver<Item>) {
+        let mut arrived = Vec::new();
+        while 0 < items.recv_many(&mut arrived, BATCH_ENTRIES_MAX).await {
+            let (mut batch, mut bytes) = (Vec::new(), 0);
+            for item in arrived.drain(..) {
+                let fits = matches!(&item, Item::Entry(entry) if bytes + entry.bytes <= BATCH_BYTES_MAX);
+                if !fits {
+                    self.append(std::mem::take(&mut batch)).await;
+                    bytes = 0;
+                }
+                match item {
+                    Item::Entry(entry) => {
+                        bytes += entry.bytes;
+                        batch.push(entry);
+                    }
+                    Item::Flush(flushed) => {
+                        // After a cancelled flush, the next one reports the error.
+                        let unreported = flushed.send(self.first_error.take().map_or(Ok(()), Err));
+                        self.first_error = unreported.err().and_then(Result::err);
+                    }
+                }
+            }
+            self.append(batch).await;
+        }
+        for session_id in self.lane.take() {
+            if let Err(error) = self.client.close_session(session_id, Instant::now() + self.client.deadline).await {
+                tracing::debug!(session_id, %error, "cannot close a session");
+            }
+        }
+    }
+
+    /// Appends the entries in their order, and reports the result of each.
+    async fn append(&mut self, entries: Vec<Buffered>) {
+        let mut parts = vec![entries];
+        while let Some(mut part) = parts.pop() {
+            let results = match self.try_append(&part).await {
+                Ok(results) => results,
+                Err(error) if 1 < part.len() && may_concern_one_entry(&error) => {
+                    let second_half = part.split_off(part.len() / 2);
+                    parts.extend([second_half, part]);
+                    continue;
+                }
+                Err(error) => vec![Err(error); part.len()],
+            };
+            for (entry, result) in part.into_iter().zip(results) {
+                if let Err(error) = &result {
+                    self.first_error.get_or_insert_with(|| error.clone());
+                }
+                // The caller need not wait for the result.
+                let _ = entry.result.send(result);
+            }
+        }
+    }
+
+    /// Makes one call. Returns a result for each entry.
+    async fn try_append(&self, entries: &[Buffered]) -> Result<Vec<Result<Appended, Error>>, Error> {
+        let batch = match entries {
+            [] => return Ok(Vec::new()),
+            [entry] => return Ok(vec![Ok(self.call(entry.append.0.clone()).await?.value())]),
+            _ => entries.iter().fold(Batch::new(), |batch, entry| batch.add(entry.append.clone())),
+        };
+        let results = self.call(batch.mode(BatchMode::ContinueOnError).0).await?.value().results;
+        let mismatch = || Error::OutcomeUnknown { message: "the results do not match the batch".to_owned() };
+        if results.len() != entries.len() {
+            return Err(mismatch());
+        }
+        let appended = |result| match result {
+            Ok(OperationResult::Append(appended)) => Ok(appended),
+            Ok(_) => Err(mismatch()),
+            Err(error) => Err(error),
+        };
+        Ok(results.into_iter().map(appended).collect())
+    }
+
+    async fn call<R: Rpc>(&self, request: R) -> Result<R::Response, Error> {
+        let deadline = Instant::now() + self.client.deadline;
+        R::response(self.client.call_in_session(&self.lane, &mut *request.boxed(), deadline).await?)
+    }
+}
+
+/// A node refuses a whole batch, and applies nothing, if one entry is malformed, too large or not permitted.
+fn may_concern_one_entry(error: &Error) -> bool {
+    use ErrorReason::{InvalidArgument, LimitExceeded, PermissionDenied};
+    matches!(error, Error::Refused { reason: InvalidArgument | LimitExceeded | PermissionDenied, .. })
+}

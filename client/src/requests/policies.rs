@@ -1,0 +1,294 @@
+//! The policy of a consumer group, pauses, and the return of dead letters.
+
+use std::ops::Bound;
+use std::time::Duration;
+
+use bytes::Bytes;
+use millstream_proto::v1 as pb;
+
+use crate::types::{Response, bound, id, ms, receipt};
+use crate::{Client, EntryId, Error, Receipt};
+
+/// How the server retries, limits and orders the deliveries of a group (XGROUP POLICY). Each setting is optional. A
+/// number must be at least 1, and times count in whole milliseconds.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct Policy {
+    /// A delivery fails if it is not acknowledged or extended within this time: at most 30 days.
+    pub lease: Option<Duration>,
+    /// The pause between a failed delivery and the next one.
+    pub backoff: Option<PolicyBackoff>,
+    /// An entry becomes a dead letter when this many deliveries have failed. Requires a dead-letter stream.
+    pub max_deliveries: Option<u64>,
+    /// The stream that receives the dead letters. It is created when it is needed, and must not be the group's stream.
+    pub dead_letter_stream: Option<String>,
+    /// The name of a field, 1 to 1,024 bytes. Entries with the same value in it are delivered in order, one at a time.
+    /// It can only be changed while no entries are pending.
+    pub ordering_key: Option<Bytes>,
+    /// Maximum number of entries that the consumers of the group have together.
+    pub max_in_flight: Option<u64>,
+    /// Maximum number of entries that one consumer has.
+    pub max_in_flight_per_consumer: Option<u64>,
+}
+
+/// The exponential backoff of a [`Policy`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PolicyBackoff {
+    /// The pause after the first delivery. It doubles after each further one.
+    pub min: Duration,
+    /// The longest pause: from `min` to 30 days.
+    pub max: Duration,
+}
+
+impl Policy {
+    /// A policy without settings.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Sets the [lease](field@Self::lease).
+    pub fn lease(self, lease: Duration) -> Self {
+        Self { lease: Some(lease), ..self }
+    }
+
+    /// Sets the pause after the first failed delivery, which doubles after each further one, and the longest pause.
+    pub fn backoff(self, min: Duration, max: Duration) -> Self {
+        Self { backoff: Some(PolicyBackoff { min, max }), ..self }
+    }
+
+    /// Sets the [maximum number of deliveries](field@Self::max_deliveries).
+    pub fn max_deliveries(self, deliveries: u64) -> Self {
+        Self { max_deliveries: Some(deliveries), ..self }
+    }
+
+    /// Sets the [dead-letter stream](field@Self::dead_letter_stream).
+    pub fn dead_letter_stream(self, stream: impl Into<String>) -> Self {
+        Self { dead_letter_stream: Some(stream.into()), ..self }
+    }
+
+    /// Sets the [ordering key](field@Self::ordering_key).
+    pub fn ordering_key(self, field: impl Into<Bytes>) -> Self {
+        Self { ordering_key: Some(field.into()), ..self }
+    }
+
+    /// Sets the [limit for the group](field@Self::max_in_flight).
+    pub fn max_in_flight(self, entries: u64) -> Self {
+        Self { max_in_flight: Some(entries), ..self }
+    }
+
+    /// Sets the [limit for each consumer](field@Self::max_in_flight_per_consumer).
+    pub fn max_in_flight_per_consumer(self, entries: u64) -> Self {
+        Self { max_in_flight_per_consumer: Some(entries), ..self }
+    }
+}
+
+fn to_policy(policy: Policy) -> pb::Policy {
+    pb::Policy {
+        lease_ms: policy.lease.map(ms),
+        backoff: policy.backoff.map(|backoff| pb::Backoff { min_ms: ms(backoff.min), max_ms: ms(backoff.max) }),
+        max_deliveries: policy.max_deliveries,
+        dead_letter_stream: policy.dead_letter_stream,
+        ordering_key: policy.ordering_key,
+        max_in_flight: policy.max_in_flight,
+        max_in_flight_per_consumer: policy.max_in_flight_per_consumer,
+    }
+}
+
+fn policy(policy: pb::Policy) -> Policy {
+    let time = Duration::from_millis;
+    Policy {
+        lease: policy.lease_ms.map(time),
+        backoff: policy.backoff.map(|backoff| PolicyBackoff { min: time(backoff.min_ms), max: time(backoff.max_ms) }),
+        max_deliveries: policy.max_deliveries,
+        dead_letter_stream: policy.dead_letter_stream,
+        ordering_key: policy.ordering_key,
+        max_in_flight: policy.max_in_flight,
+        max_in_flight_per_consumer: policy.max_in_flight_per_consumer,
+    }
+}
+
+impl Response for pb::SetPolicyResponse {
+    type Value = Receipt;
+
+    fn value(self) -> Receipt {
+        receipt(self.receipt)
+    }
+}
+
+/// The policy of a group, its pending entries and its counters (XINFO POLICY). With a policy, each pending entry counts
+/// in exactly one of `in_flight`, `ready`, `in_backoff`, `held` and `dead`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PolicyInfo {
+    /// `None` if the group has no policy.
+    pub policy: Option<Policy>,
+    /// The group delivers nothing.
+    pub paused: bool,
+    /// Entries that consumers have.
+    pub in_flight: u64,
+    /// Pending entries that the next reader gets.
+    pub ready: u64,
+    /// Entries that wait for the end of their backoff.
+    pub in_backoff: u64,
+    /// Entries that wait for an earlier one with the same ordering key.
+    pub held: u64,
+    /// Entries that wait for their append to the dead-letter stream.
+    pub dead: u64,
+    /// Deliveries that have failed since the group got a policy, including expired leases.
+    pub failed: u64,
+    /// Leases that have expired since then.
+    pub leases_expired: u64,
+    /// Entries that were appended to the dead-letter stream since then.
+    pub dead_lettered: u64,
+    /// Dead letters that were returned to the group since then.
+    pub redriven: u64,
+}
+
+impl Response for pb::GetPolicyResponse {
+    type Value = PolicyInfo;
+
+    fn value(self) -> PolicyInfo {
+        PolicyInfo {
+            policy: self.policy.map(policy),
+            paused: self.paused,
+            in_flight: self.in_flight,
+            ready: self.ready,
+            in_backoff: self.in_backoff,
+            held: self.held,
+            dead: self.dead,
+            failed: self.failed,
+            leases_expired: self.leases_expired,
+            dead_lettered: self.dead_lettered,
+            redriven: self.redriven,
+        }
+    }
+}
+
+/// The result of pausing or resuming a group (XGROUP PAUSE, XGROUP RESUME).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PauseChanged {
+    /// False if the group was in this state already.
+    pub changed: bool,
+    /// The position of the command in the log.
+    pub receipt: Receipt,
+}
+
+impl Response for pb::PauseGroupResponse {
+    type Value = PauseChanged;
+
+    fn value(self) -> PauseChanged {
+        PauseChanged { changed: self.changed, receipt: receipt(self.receipt) }
+    }
+}
+
+impl Response for pb::ResumeGroupResponse {
+    type Value = PauseChanged;
+
+    fn value(self) -> PauseChanged {
+        PauseChanged { changed: self.changed, receipt: receipt(self.receipt) }
+    }
+}
+
+/// Dead letters to return to the group in which they failed (XREDRIVE).
+#[derive(Debug, Clone, PartialEq)]
+pub struct Redrive(pb::RedriveRequest);
+
+impl Redrive {
+    /// The dead letters of `group`, which must have a policy. The other entries of `dead_letter_stream` stay.
+    pub fn new(stream: impl Into<String>, group: impl Into<String>, dead_letter_stream: impl Into<String>) -> Self {
+        let (stream, group, dead_letter_stream) = (stream.into(), group.into(), dead_letter_stream.into());
+        Self(pb::RedriveRequest { stream, group, dead_letter_stream, ..Default::default() })
+    }
+
+    /// The start of the range in the dead-letter stream. Default: its first entry.
+    pub fn start(mut self, start: Bound<EntryId>) -> Self {
+        self.0.start = bound(start);
+        self
+    }
+
+    /// The end of the range in the dead-letter stream. Default: its last entry.
+    pub fn end(mut self, end: Bound<EntryId>) -> Self {
+        self.0.end = bound(end);
+        self
+    }
+
+    /// At most this many dead letters, 1 to 10,000. Default: 1,000.
+    pub fn count(mut self, entries: u32) -> Self {
+        self.0.count = entries;
+        self
+    }
+}
+
+/// The result of returning dead letters (XREDRIVE).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Redriven {
+    /// Number of returned entries. Each is pending under its original id, with a delivery count of 0.
+    pub redriven: u64,
+    /// Number of the group's dead letters that stay: the entry is pending, the group has not read it yet, or its fields
+    /// are neither in the dead letter nor in the stream.
+    pub skipped: u64,
+    /// The inclusive [`Redrive::start`] with which to continue; `None` at the end of the range.
+    pub next_start: Option<EntryId>,
+    /// The position of the command in the log.
+    pub receipt: Receipt,
+}
+
+impl Response for pb::RedriveResponse {
+    type Value = Redriven;
+
+    fn value(self) -> Redriven {
+        let Self { header: _, receipt: place, redriven, skipped, next_start } = self;
+        Redriven { redriven, skipped, next_start: next_start.map(|next| id(Some(next))), receipt: receipt(place) }
+    }
+}
+
+impl Client {
+    /// Replaces the policy of a group. The user needs permission to write to the dead-letter stream. An invalid policy
+    /// is refused with INVALID_ARGUMENT or LIMIT_EXCEEDED, and changes nothing.
+    pub async fn set_policy(
+        &self,
+        stream: impl Into<String>,
+        group: impl Into<String>,
+        policy: Policy,
+    ) -> Result<Receipt, Error> {
+        let policy = Some(to_policy(policy));
+        self.send(pb::SetPolicyRequest { stream: stream.into(), group: group.into(), policy, request: None }).await
+    }
+
+    /// Removes the policy of a group. This is refused while pending entries depend on it.
+    pub async fn remove_policy(&self, stream: impl Into<String>, group: impl Into<String>) -> Result<Receipt, Error> {
+        self.send(pb::SetPolicyRequest { stream: stream.into(), group: group.into(), ..Default::default() }).await
+    }
+
+    /// Returns the policy of a group, its pending entries by what they wait for, and its counters.
+    pub async fn get_policy(&self, stream: impl Into<String>, group: impl Into<String>) -> Result<PolicyInfo, Error> {
+        self.send(pb::GetPolicyRequest { stream: stream.into(), group: group.into(), options: None }).await
+    }
+
+    /// Stops the deliveries of a group, with or without a policy. Acknowledgements and leases continue.
+    pub async fn pause_group(
+        &self,
+        stream: impl Into<String>,
+        group: impl Into<String>,
+    ) -> Result<PauseChanged, Error> {
+        self.send(pb::PauseGroupRequest { stream: stream.into(), group: group.into(), request: None }).await
+    }
+
+    /// Continues the deliveries of a paused group.
+    pub async fn resume_group(
+        &self,
+        stream: impl Into<String>,
+        group: impl Into<String>,
+    ) -> Result<PauseChanged, Error> {
+        self.send(pb::ResumeGroupRequest { stream: stream.into(), group: group.into(), request: None }).await
+    }
+
+    /// Returns one page of dead letters to their group, and deletes them from the dead-letter stream. Other groups do
+    /// not get them again.
+    pub async fn redrive(&self, redrive: Redrive) -> Result<Redriven, Error> {
+        self.send(redrive.0).await
+    }
+}

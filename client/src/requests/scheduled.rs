@@ -1,0 +1,171 @@
+//! Entries that the server appends later.
+
+use std::ops::Bound;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::Stream;
+use millstream_proto::v1 as pb;
+use millstream_proto::v1::schedule_request::Due;
+
+use super::pages;
+use crate::types::{Response, bound, id, ms, receipt, to_ids};
+use crate::{Client, EntryId, Error, Receipt};
+
+/// An entry to append later, at most ten years from now (XSCHEDULE ADD). It gets its id when it is due.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Schedule(pb::ScheduleRequest);
+
+impl Schedule {
+    /// An entry for `stream` that is due after `delay`, in whole milliseconds. At least one field must be added.
+    pub fn after(stream: impl Into<String>, delay: Duration) -> Self {
+        Self::new(stream.into(), Due::DelayMs(ms(delay)))
+    }
+
+    /// An entry for `stream` that is due at a time, in milliseconds since the Unix epoch. A time in the past is due at
+    /// once. At least one field must be added.
+    pub fn at(stream: impl Into<String>, unix_ms: u64) -> Self {
+        Self::new(stream.into(), Due::UnixMs(unix_ms))
+    }
+
+    /// Adds a field. Name and value are arbitrary bytes; order and duplicates are preserved.
+    pub fn field(mut self, name: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
+        self.0.fields.push(pb::Field { name: name.into(), value: value.into() });
+        self
+    }
+
+    fn new(stream: String, due: Due) -> Self {
+        Self(pb::ScheduleRequest { stream, due: Some(due), ..Default::default() })
+    }
+}
+
+/// The result of scheduling an entry (XSCHEDULE ADD).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Scheduled {
+    /// Identifies the entry until it is appended. `ms` is the time at which it is due.
+    pub ticket: EntryId,
+    /// The position of the command in the log.
+    pub receipt: Receipt,
+}
+
+impl Response for pb::ScheduleResponse {
+    type Value = Scheduled;
+
+    fn value(self) -> Scheduled {
+        Scheduled { ticket: id(self.ticket), receipt: receipt(self.receipt) }
+    }
+}
+
+/// Scheduled entries to list (XSCHEDULE LIST).
+#[derive(Debug, Clone, PartialEq)]
+pub struct ListScheduled(pb::ListScheduledRequest);
+
+impl ListScheduled {
+    /// The scheduled entries of `stream`, in the order in which they are due.
+    pub fn of(stream: impl Into<String>) -> Self {
+        Self(pb::ListScheduledRequest { stream: stream.into(), ..Default::default() })
+    }
+
+    /// The first ticket. Default: the entry that is due first.
+    pub fn start(mut self, start: Bound<EntryId>) -> Self {
+        self.0.start = bound(start);
+        self
+    }
+
+    /// At most this many entries in a page, 1 to 10,000. Default: 1,000.
+    pub fn page_size(mut self, entries: u32) -> Self {
+        self.0.count = entries;
+        self
+    }
+}
+
+/// An entry that is not appended yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ScheduledEntry {
+    /// See [`Scheduled::ticket`].
+    pub ticket: EntryId,
+    /// Names and values in their order, with duplicates.
+    pub fields: Vec<(Bytes, Bytes)>,
+}
+
+/// A page of scheduled entries.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ScheduledPage {
+    /// In the order of their tickets.
+    pub entries: Vec<ScheduledEntry>,
+    /// The inclusive [`ListScheduled::start`] with which to continue; `None` after the last page.
+    pub next_start: Option<EntryId>,
+    /// Number of all scheduled entries of the stream.
+    pub total: u64,
+}
+
+impl Response for pb::ListScheduledResponse {
+    type Value = ScheduledPage;
+
+    fn value(self) -> ScheduledPage {
+        let entries = self.entries.into_iter().map(|entry| ScheduledEntry {
+            ticket: id(entry.ticket),
+            fields: entry.fields.into_iter().map(|field| (field.name, field.value)).collect(),
+        });
+        let next_start = self.next_start.map(|next| id(Some(next)));
+        ScheduledPage { entries: entries.collect(), next_start, total: self.total }
+    }
+}
+
+/// The result of cancelling scheduled entries (XSCHEDULE CANCEL).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ScheduledCancelled {
+    /// Number of deleted entries.
+    pub cancelled: u64,
+    /// The position of the command in the log.
+    pub receipt: Receipt,
+}
+
+impl Response for pb::CancelScheduledResponse {
+    type Value = ScheduledCancelled;
+
+    fn value(self) -> ScheduledCancelled {
+        ScheduledCancelled { cancelled: self.cancelled, receipt: receipt(self.receipt) }
+    }
+}
+
+impl Client {
+    /// Stores an entry that the server appends when it is due. A missing stream is created. The call is refused with
+    /// LIMIT_EXCEEDED if the scheduled entries of the stream would exceed 128 MiB.
+    pub async fn schedule(&self, schedule: Schedule) -> Result<Scheduled, Error> {
+        self.send(schedule.0).await
+    }
+
+    /// Returns the first page of scheduled entries. A stream that does not exist has none.
+    pub async fn list_scheduled(&self, list: ListScheduled) -> Result<ScheduledPage, Error> {
+        self.send(list.0).await
+    }
+
+    /// Returns all scheduled entries. Pages are fetched as they are consumed, and the stream ends after the first error.
+    pub fn list_scheduled_all(
+        &self,
+        list: ListScheduled,
+    ) -> impl Stream<Item = Result<ScheduledEntry, Error>> + Send + use<> {
+        let client = self.clone();
+        pages::items(list, move |list| {
+            let client = client.clone();
+            async move {
+                let page = client.list_scheduled(list.clone()).await?;
+                Ok((page.entries, page.next_start.map(|next| list.start(Bound::Included(next)))))
+            }
+        })
+    }
+
+    /// Deletes 1 to 10,000 scheduled entries. Unknown tickets, such as those of appended entries, are ignored.
+    pub async fn cancel_scheduled(
+        &self,
+        stream: impl Into<String>,
+        tickets: impl IntoIterator<Item = EntryId>,
+    ) -> Result<ScheduledCancelled, Error> {
+        self.send(pb::CancelScheduledRequest { stream: stream.into(), tickets: to_ids(tickets), request: None }).await
+    }
+}
