@@ -2,7 +2,7 @@
 
 use std::io;
 
-use millstream_client::Error;
+use millstream_client::{ConsumerError, Error};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
@@ -39,10 +39,29 @@ pub(crate) enum CliError {
     /// The reader of stdout closed it before the end, so its copy is incomplete.
     #[error("the backup was not read to its end")]
     BackupNotRead,
+    #[error(
+        "the group needs a policy with a lease. Set one with `millstream policy set STREAM GROUP --lease 30s`, \
+         and repeat the settings that `millstream policy show STREAM GROUP` prints"
+    )]
+    NoLease,
+    /// `consume` got a second signal.
+    #[error("killed the running commands; their entries are delivered again when their leases end")]
+    Interrupted,
+}
+
+impl From<ConsumerError> for CliError {
+    fn from(error: ConsumerError) -> Self {
+        match error {
+            ConsumerError::NoLease => CliError::NoLease,
+            ConsumerError::Refused(error) => CliError::Client(error),
+            ConsumerError::InvalidConcurrency => CliError::Usage(error.to_string()),
+            _ => CliError::Client(Error::OutcomeUnknown { message: error.to_string() }),
+        }
+    }
 }
 
 impl CliError {
-    /// 1: refused by the store; 2: usage or local I/O; 3: unavailable or outcome unknown.
+    /// 1: refused by the store; 2: usage or local I/O; 3: unavailable or outcome unknown; 130: interrupted, as in a shell.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             CliError::Client(error) | CliError::Stopped(error) | CliError::Line { error, .. } => match error {
@@ -50,7 +69,8 @@ impl CliError {
                 Error::InvalidEndpoint { .. } => 2,
                 _ => 3,
             },
-            CliError::SomeRefused(_) | CliError::LinesRefused(_) => 1,
+            CliError::SomeRefused(_) | CliError::LinesRefused(_) | CliError::NoLease => 1,
+            CliError::Interrupted => 130,
             CliError::Usage(_) => 2,
             // The reader of stdout, such as `head`, needs no more.
             CliError::Io(error) if error.kind() == io::ErrorKind::BrokenPipe => 0,

@@ -9,8 +9,10 @@ mod batch;
 mod bench;
 mod certs;
 mod cluster;
+mod consume;
 mod cpu;
 mod error;
+mod exec;
 mod first_byte;
 mod groups;
 mod health;
@@ -22,10 +24,12 @@ mod operation;
 mod output;
 mod parse;
 mod pending;
+mod policy;
 mod port;
 mod reach;
 mod read;
 mod record;
+mod schedule;
 mod settings;
 mod streams;
 mod users;
@@ -93,6 +97,12 @@ enum Verb {
     Batch(batch::Batch),
     Tail(read::Tail),
     Streams(streams::Streams),
+    #[command(flatten)]
+    Policy(policy::PolicyVerb),
+    /// Manages entries that are appended later
+    #[command(subcommand)]
+    Schedule(schedule::Schedule),
+    Consume(consume::Consume),
     /// Shows and changes the members of the cluster
     #[command(subcommand)]
     Cluster(cluster::Cluster),
@@ -160,6 +170,9 @@ async fn run(cli: Cli) -> Result<(), CliError> {
             Verb::Batch(verb) => verb.run(&client, &mut out).await,
             Verb::Tail(verb) => verb.run(&client, &mut out).await,
             Verb::Streams(verb) => verb.run(&client, &mut out).await,
+            Verb::Policy(verb) => verb.run(&client, &mut out).await,
+            Verb::Schedule(verb) => verb.run(&client, &mut out).await,
+            Verb::Consume(verb) => verb.run(&client).await,
             Verb::Cluster(verb) => verb.run(&client, &reach, &mut out).await,
             Verb::Backup(verb) => verb.run(&client, &mut out).await,
             Verb::Users(verb) => verb.run(&client, &mut out).await,

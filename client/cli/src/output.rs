@@ -229,7 +229,7 @@ pub(crate) fn fields_as_text(entry: &Entry) -> String {
 }
 
 /// A string if the bytes are UTF-8, else `{"$base64": "…"}`.
-fn bytes_as_json(bytes: &[u8]) -> Value {
+pub(crate) fn bytes_as_json(bytes: &[u8]) -> Value {
     match str::from_utf8(bytes) {
         Ok(text) => text.into(),
         Err(_) => json!({ "$base64": base64::engine::general_purpose::STANDARD.encode(bytes) }),
@@ -237,7 +237,7 @@ fn bytes_as_json(bytes: &[u8]) -> Value {
 }
 
 /// Plain text is unchanged. Other text is quoted and escaped, so that a terminal does not interpret control characters.
-fn bytes_as_text(bytes: &[u8]) -> String {
+pub(crate) fn bytes_as_text(bytes: &[u8]) -> String {
     let Ok(text) = str::from_utf8(bytes) else { return format!("\"{}\"", bytes.escape_ascii()) };
     let is_plain = |c: char| !c.is_whitespace() && !c.is_control() && c != '"' && c != '\\';
     if !text.is_empty() && text.chars().all(is_plain) { text.to_owned() } else { format!("{text:?}") }

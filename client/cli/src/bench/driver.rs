@@ -28,7 +28,7 @@ pub(crate) struct Load {
     /// Open loop: start this many calls per second, whether or not earlier ones have returned, and measure latency from
     /// the intended start. By default, each client starts its next call when the last one has returned
     #[arg(long, value_name = "CALLS", value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
-    rate: Option<u32>,
+    pub(super) rate: Option<u32>,
     /// Size of each entry's value
     #[arg(long, value_name = "BYTES", default_value_t = 100)]
     pub(super) payload: usize,

@@ -5,6 +5,7 @@
 
 mod append;
 mod batch;
+mod consume;
 mod driver;
 mod fill;
 mod group;
@@ -29,6 +30,7 @@ pub(crate) enum Bench {
     Range(range::RangeBench),
     Tail(tail::TailBench),
     Group(group::GroupBench),
+    Consume(consume::ConsumeBench),
     Mixed(mixed::MixedBench),
 }
 
@@ -40,6 +42,7 @@ impl Bench {
             Self::Range(bench) => report::calls(&driver::run(&bench.load, bench.workload(), options).await?, out),
             Self::Tail(bench) => report::calls(&driver::run(&bench.load, bench.workload(), options).await?, out),
             Self::Group(bench) => report::calls(&driver::run(&bench.load, bench.workload(), options).await?, out),
+            Self::Consume(bench) => report::calls(&driver::run(&bench.load, bench.workload()?, options).await?, out),
             Self::Mixed(bench) => report::calls(&driver::run(&bench.load, bench.workload(), options).await?, out),
         }
     }

@@ -27,7 +27,7 @@ impl Turn {
 
 pub(super) struct Schedule {
     pub(super) started: Instant,
-    end: Instant,
+    pub(super) end: Instant,
     calls: AtomicU64,
     open: Option<Open>,
 }

@@ -1,0 +1,197 @@
+//! `consume`: runs a command for each entry of a group.
+
+use std::io;
+use std::os::unix::process::ExitStatusExt;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use clap::Args;
+use millstream_client::{Client, Consumer, ConsumerEvent, Delivery, Failure, SettleAction};
+use serde_json::json;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::Notify;
+
+use crate::error::CliError;
+use crate::exec::{Ended, ShellCommand};
+use crate::output::{entry_as_json, say};
+use crate::parse;
+
+/// EX_DATAERR of sysexits.h.
+const EXIT_REJECT: i32 = 65;
+/// The shell's exit codes for a program that is not executable, and for one that is not found.
+const EXIT_CANNOT_RUN: [i32; 2] = [126, 127];
+
+const AFTER_HELP: &str = "\
+The command reads one line of JSON from stdin:
+  {\"stream\":\"orders\",\"group\":\"billing\",\"id\":\"1-0\",\"fields\":[[\"item\",\"tea\"]],\"delivery_count\":1}
+Its exit code decides:
+  0         acknowledges the entry
+  65        rejects it: it is not delivered again, and goes to the dead-letter stream if the policy has one
+  126, 127  the shell cannot run a program: the entry is released, and the consumer stops
+  others    fail the delivery, with the exit code and the end of stderr as the reason; the policy decides about a retry
+Ctrl-C or SIGTERM lets the running commands finish; a second signal kills them.";
+
+/// Runs a command for each entry of a group, until interrupted
+///
+/// The group needs a policy with a lease, which is extended while the command runs. The consumer continues at another
+/// node if its node fails. Only the command writes to stdout.
+#[derive(Args)]
+#[command(after_help = AFTER_HELP)]
+pub(crate) struct Consume {
+    stream: String,
+    group: String,
+    /// The command, as one argument for /bin/sh -c. The entry is never a part of it
+    #[arg(long, value_name = "COMMAND")]
+    exec: String,
+    /// Run up to N commands at the same time
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    concurrency: u32,
+    /// Kill a command and fail its delivery after this time, such as 5m; a plain number is seconds [default: no limit]
+    #[arg(long, value_name = "TIME", value_parser = exec_timeout)]
+    exec_timeout: Option<Duration>,
+    /// The name of the consumer; created if it does not exist [default: the host name]
+    #[arg(long, value_name = "NAME")]
+    consumer: Option<String>,
+}
+
+fn exec_timeout(text: &str) -> Result<Duration, String> {
+    Some(parse::duration(text)?).filter(|time| !time.is_zero()).ok_or_else(|| "expected more than 0".to_owned())
+}
+
+impl Consume {
+    pub(crate) async fn run(self, client: &Client) -> Result<(), CliError> {
+        let Self { stream, group, exec, concurrency, exec_timeout, consumer } = self;
+        let command = ShellCommand::new(exec).await.map_err(|problem| CliError::Usage(format!("--exec: {problem}")))?;
+        let mut signals = Signals::new().map_err(|error| CliError::Usage(format!("cannot handle signals: {error}")))?;
+        let name = consumer.unwrap_or_else(host_name);
+        let mut consumer = Consumer::new(client, &stream, &group, name).concurrency(concurrency).on_event(reporter());
+        if let Some(timeout) = exec_timeout {
+            consumer = consumer.handler_timeout(timeout);
+        }
+        let worker = Arc::new(Worker { stream, group, command, stop: Notify::new(), problem: OnceLock::new() });
+        let handler = {
+            let worker = worker.clone();
+            move |delivery| worker.clone().handle(delivery)
+        };
+        let second_signal = async {
+            signals.next().await;
+            say("millstream: stopping after the running commands; a second signal kills them");
+            worker.stop.notify_one();
+            signals.next().await;
+            worker.command.kill_all();
+        };
+        let totals = tokio::select! {
+            biased;
+            () = second_signal => return Err(CliError::Interrupted),
+            totals = consumer.run_until(worker.stop.notified(), handler) => totals?,
+        };
+        say(format_args!(
+            "millstream: {} acknowledged, {} failed, {} rejected",
+            totals.acknowledged, totals.failed, totals.rejected
+        ));
+        worker.problem.get().map_or(Ok(()), |problem| Err(CliError::Usage(format!("--exec: {problem}"))))
+    }
+}
+
+/// What the handlers share.
+struct Worker {
+    stream: String,
+    group: String,
+    command: ShellCommand,
+    stop: Notify,
+    /// Why the command cannot run.
+    problem: OnceLock<String>,
+}
+
+impl Worker {
+    async fn handle(self: Arc<Self>, delivery: Delivery) -> Result<(), Failure> {
+        let mut entry = entry_as_json(&delivery.entry);
+        let input = json!({
+            "stream": self.stream,
+            "group": self.group,
+            "id": entry["id"].take(),
+            "fields": entry["fields"].take(),
+            "delivery_count": delivery.delivery_count,
+        });
+        let ended = self.command.run(format!("{input}\n").as_bytes()).await;
+        let Ended { status, stderr } =
+            ended.map_err(|error| self.give_up(format!("cannot start the command: {error}")))?;
+        let reason = |cause: String| if stderr.is_empty() { cause } else { format!("{cause}: {stderr}") };
+        match status.code() {
+            Some(0) => Ok(()),
+            Some(EXIT_REJECT) => Err(Failure::reject(reason(format!("exit code {EXIT_REJECT}")))),
+            Some(code) if EXIT_CANNOT_RUN.contains(&code) => Err(self.give_up(format!(
+                "exit code {code} means that a program is missing or not executable; check its path and permissions"
+            ))),
+            Some(code) => Err(Failure::retry(reason(format!("exit code {code}")))),
+            None => Err(Failure::retry(reason(format!("killed by signal {}", status.signal().unwrap_or_default())))),
+        }
+    }
+
+    /// Stops the consumer. It would otherwise use up the deliveries of all entries.
+    fn give_up(&self, problem: String) -> Failure {
+        let _ = self.problem.set(problem);
+        self.stop.notify_one();
+        Failure::release()
+    }
+}
+
+/// Writes failures and changes of the node to stderr.
+fn reporter() -> impl Fn(&ConsumerEvent) + Send + Sync {
+    // One line for each outage, not for each attempt to connect.
+    let is_connected = parking_lot::Mutex::new(None);
+    move |event| match event {
+        ConsumerEvent::Connected { address, .. } => {
+            if is_connected.lock().replace(true) == Some(false) {
+                say(format_args!("millstream: consuming at {address}"));
+            }
+        }
+        ConsumerEvent::Disconnected { address, error, .. } => {
+            if is_connected.lock().replace(false) != Some(false) {
+                say(format_args!("millstream: {address}: {error}; retrying"));
+            }
+        }
+        ConsumerEvent::Settled { id, action: SettleAction::Fail(reason), .. } => {
+            say(format_args!("millstream: {id} failed: {}", cause(reason)));
+        }
+        ConsumerEvent::Settled { id, action: SettleAction::Reject(_), .. } => {
+            say(format_args!("millstream: {id} rejected"));
+        }
+        ConsumerEvent::LeaseLost { id, .. } => say(format_args!("millstream: {id}: the lease is lost")),
+        _ => {}
+    }
+}
+
+/// A reason without the command's stderr, which has been printed.
+fn cause(reason: &str) -> &str {
+    reason.split_once(": ").map_or(reason, |(cause, _)| cause)
+}
+
+/// Ctrl-C and SIGTERM.
+struct Signals {
+    interrupt: Signal,
+    terminate: Signal,
+}
+
+impl Signals {
+    fn new() -> io::Result<Self> {
+        Ok(Self { interrupt: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())? })
+    }
+
+    async fn next(&mut self) {
+        tokio::select! {
+            _ = self.interrupt.recv() => {}
+            _ = self.terminate.recv() => {}
+        }
+    }
+}
+
+/// The name stays the same after a restart, so the group does not collect unused consumers. Processes can share a name,
+/// because settlements carry the token of their delivery.
+fn host_name() -> String {
+    let mut name = [0_u8; 256];
+    // SAFETY: the pointer and the length are those of `name`, which outlives the call. After a failure it stays empty.
+    unsafe { libc::gethostname(name.as_mut_ptr().cast(), name.len()) };
+    let name = name.split(|byte| *byte == 0).next().filter(|name| !name.is_empty());
+    name.map_or("millstream".into(), String::from_utf8_lossy).into_owned()
+}
