@@ -1,12 +1,14 @@
 //! An order pipeline that tolerates failures.
 //!
 //! A producer appends orders to the stream `orders`. Two groups, payment and shipping, with three consumers each
-//! process every order. One in ten attempts fails; the entry stays pending, and a consumer claims it later. Half way
-//! through, the leader is killed, and later restarted. The result of each attempt is appended to another stream, the
-//! history of the order. At the end, no order may be missing, duplicated, out of order or pending.
+//! process every order. One order in ten fails once, and the group's policy delivers it again. A few orders fail for
+//! good, and the policy moves them to the stream `orders-dead`. Half way through, the leader is killed, and later
+//! restarted. The result of each attempt is appended to another stream, the history of the order. At the end, each group
+//! must have processed each order or have one dead letter for it, and no order may be missing, duplicated, out of order
+//! or pending.
 //!
-//! Orders are processed *at least once*: if a consumer is interrupted before its acknowledgement arrives, the order is
-//! processed again. Processing must therefore be idempotent; this program counts the repetitions.
+//! Orders are processed *at least once*: if a lease ends before the acknowledgement arrives, the order is processed
+//! again. Processing must therefore be idempotent; this program counts the repetitions.
 //!
 //! `deploy/local/run.sh --demo` starts this program with a cluster, and kills and starts nodes on its request.
 
@@ -17,11 +19,12 @@ mod verify;
 
 use std::error::Error;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use millstream_client::{Append, Client, ClientOptions, CreateGroup, EntryId, GroupPosition};
-use tokio::sync::watch;
+use millstream_client::{Append, Client, ClientOptions, CreateGroup, EntryId, GroupPosition, Producer};
+use tokio::sync::{mpsc, watch};
 
 use crate::nodes::Nodes;
 use crate::orders::Order;
@@ -30,6 +33,12 @@ use crate::processors::Group;
 type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
 const ORDERS: &str = "orders";
+const DEAD_LETTERS: &str = "orders-dead";
+
+/// Orders arrive at a steady rate, so that the leader fails while they are appended and processed.
+const ORDER_INTERVAL: Duration = Duration::from_millis(2);
+/// Further orders wait while this many have no acknowledgement.
+const UNACKNOWLEDGED_MAX: usize = 100;
 
 /// Time limit of the demo. If a cluster lost data, it would not end by itself.
 const TIME_MAX: Duration = Duration::from_secs(180);
@@ -66,16 +75,20 @@ async fn run(arguments: Arguments) -> Outcome<()> {
     };
     let client = connect()?;
 
-    let groups = [Group::payment(orders.len()), Group::shipping(orders.len())];
+    let groups = [Group::payment(&orders), Group::shipping(&orders)].map(Arc::new);
+    let (stop, stopped) = watch::channel(false);
     let mut consumers = tokio::task::JoinSet::new();
     for group in &groups {
         let from_first = GroupPosition::After(EntryId::MIN);
         client.create_group(CreateGroup::new(ORDERS, group.name, from_first).create_stream()).await?;
+        client.set_policy(ORDERS, group.name, processors::policy()).await?;
         for number in 1..=3 {
-            consumers.spawn(processors::consume(connect()?, group.clone(), format!("{}-{number}", group.consumer)));
+            let name = format!("{}-{number}", group.consumer);
+            consumers.spawn(processors::consume(connect()?, group.clone(), name, stopped.clone()));
         }
     }
     println!("one producer, {} groups of 3 consumers, {} orders", groups.len(), orders.len());
+    println!("the policy of each group: at most {} deliveries, then to {DEAD_LETTERS}", processors::DELIVERIES_MAX);
 
     let (progress, mut acknowledged) = watch::channel(0);
     let mut producer = tokio::spawn(produce(connect()?, orders.clone(), progress));
@@ -92,9 +105,7 @@ async fn run(arguments: Arguments) -> Outcome<()> {
     let work = async {
         let (killed, produced) = tokio::join!(nodes_fail, &mut producer);
         let produced = produced??;
-        for group in &groups {
-            group.all_handled().await;
-        }
+        verify::wait_until_all_are_settled(&client).await?;
         Outcome::Ok((killed?, produced))
     };
     let (killed, produced) = tokio::select! {
@@ -104,14 +115,15 @@ async fn run(arguments: Arguments) -> Outcome<()> {
     };
     println!("appended {} orders; the longest append took {:.2} s", produced.ids.len(), produced.longest.as_secs_f64());
 
-    verify::nothing_is_pending(&client, &groups).await?;
-    groups.iter().for_each(Group::stop);
+    stop.send_replace(true);
     while let Some(consumer) = consumers.join_next().await {
         consumer??;
     }
-    groups.iter().for_each(Group::print);
+    groups.iter().for_each(|group| group.print());
+    verify::nothing_is_pending(&client).await?;
     verify::stream_is_what_was_acknowledged(&client, &orders, &produced.ids).await?;
-    verify::every_order_was_handled(&client, &orders, &groups).await?;
+    verify::every_order_is_handled_or_dead(&client, &orders, &produced.ids, &groups).await?;
+    verify::histories_show_every_attempt(&client, &orders, &groups).await?;
     verify::history_can_be_replayed(&client, &orders, &produced.ids, &groups).await?;
     client.close().await?;
     let status = nodes.agreed().await?;
@@ -131,16 +143,29 @@ struct Produced {
     longest: Duration,
 }
 
-/// Appends one order after the other. The client retries an append until it is acknowledged; the store applies it once.
+/// Appends the orders in batches. The producer retries a batch until it is acknowledged; the store applies it once.
 async fn produce(client: Client, orders: Vec<Order>, progress: watch::Sender<usize>) -> Outcome<Produced> {
+    let producer = Producer::new(&client);
     let mut produced = Produced { ids: Vec::with_capacity(orders.len()), longest: Duration::ZERO };
-    for Order { id, json } in orders {
-        let began = Instant::now();
-        let appended = client.append(Append::to(ORDERS).field("order_id", id).field("order", json)).await?;
-        produced.longest = produced.longest.max(began.elapsed());
-        produced.ids.push(appended.id);
-        progress.send_replace(produced.ids.len());
-    }
-    client.close().await?;
+    let (sent, mut unacknowledged) = mpsc::channel(UNACKNOWLEDGED_MAX);
+    let sending = async {
+        let (sent, mut arrivals) = (sent, tokio::time::interval(ORDER_INTERVAL));
+        for Order { id, json } in orders {
+            arrivals.tick().await;
+            let pending = producer.send(Append::to(ORDERS).field("order_id", id).field("order", json)).await;
+            sent.send((Instant::now(), pending)).await?;
+        }
+        Outcome::Ok(())
+    };
+    let collecting = async {
+        while let Some((began, pending)) = unacknowledged.recv().await {
+            produced.ids.push(pending.await?.id);
+            produced.longest = produced.longest.max(began.elapsed());
+            progress.send_replace(produced.ids.len());
+        }
+        Outcome::Ok(())
+    };
+    tokio::try_join!(sending, collecting)?;
+    producer.close().await?;
     Ok(produced)
 }

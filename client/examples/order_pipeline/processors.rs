@@ -1,25 +1,51 @@
-//! The consumers: they read, process and acknowledge orders, and claim those that others left pending.
+//! The consumers. They only process an order and report the result; retries and dead letters are the server's job.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use millstream_client::{Append, AutoClaim, Client, Entry, ReadGroup};
+use millstream_client::{Append, Client, Consumer, Delivery, Failure, Policy, Producer};
 use tokio::sync::watch;
 
-use crate::{ORDERS, Outcome, orders};
+use crate::orders::{self, Order};
+use crate::{DEAD_LETTERS, ORDERS, Outcome};
 
-/// The proportion of attempts that fail.
-const FAILURES: f64 = 0.1;
+pub(crate) const DELIVERIES_MAX: u64 = 5;
+/// Orders that each consumer processes at the same time.
+const CONCURRENCY: u32 = 16;
 
-/// An entry that has been pending for this long is claimed: its consumer failed or was interrupted.
-const GIVEN_UP: Duration = Duration::from_secs(1);
+/// The policy of both groups. The lease is longer than an election.
+pub(crate) fn policy() -> Policy {
+    Policy::new()
+        .lease(Duration::from_secs(4))
+        .backoff(Duration::from_millis(50), Duration::from_millis(200))
+        .max_deliveries(DELIVERIES_MAX)
+        .dead_letter_stream(DEAD_LETTERS)
+}
 
-/// Interval between two claims of a consumer.
-const CLAIM_EVERY: Duration = Duration::from_millis(300);
+/// The simulated problem of an order in one group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Problem {
+    /// The first attempt fails.
+    Temporary,
+    /// Every attempt fails, until the policy allows no further delivery.
+    Permanent,
+    /// The consumer sees that a retry is useless, and rejects the order.
+    Invalid,
+}
 
-/// A group of consumers and their results. Clones share the results.
-#[derive(Debug, Clone)]
+impl Problem {
+    pub(crate) fn reason(self) -> &'static str {
+        match self {
+            Problem::Temporary => "service busy",
+            Problem::Permanent => "card declined",
+            Problem::Invalid => "unknown address",
+        }
+    }
+}
+
+/// A group of consumers and their results.
+#[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) name: &'static str,
     /// Prefix of the consumers' names.
@@ -27,83 +53,79 @@ pub(crate) struct Group {
     /// The event in an order's history after success.
     pub(crate) handled: &'static str,
     /// The event in an order's history after a failure.
-    failed: &'static str,
-    tally: Arc<Mutex<Tally>>,
-    /// Number of orders not processed yet.
-    missing: watch::Sender<usize>,
-    /// Set when the consumers should finish their current order and end.
-    stop: watch::Sender<bool>,
+    pub(crate) failed: &'static str,
+    /// By order id.
+    pub(crate) problems: BTreeMap<String, Problem>,
+    /// By order id.
+    attempts: Mutex<BTreeMap<String, Attempts>>,
 }
 
-/// The results of a group's consumers.
-#[derive(Debug, Default)]
-pub(crate) struct Tally {
-    /// Number of successful attempts for each order.
-    pub(crate) handled: BTreeMap<String, u32>,
-    /// Number of failed attempts for each order.
-    pub(crate) failed: BTreeMap<String, u32>,
-    /// Number of entries received by auto-claim.
-    pub(crate) claimed: u64,
-    /// Number of successful attempts by consumer.
-    by_consumer: BTreeMap<String, u64>,
+/// The attempts of a group to process one order.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Attempts {
+    pub(crate) succeeded: usize,
+    pub(crate) failed: usize,
 }
 
 impl Group {
-    pub(crate) fn payment(orders: usize) -> Self {
-        Self::new("payment-processors", "payment", "paid", "payment failed", orders)
-    }
-
-    pub(crate) fn shipping(orders: usize) -> Self {
-        Self::new("shipping-processors", "shipping", "shipped", "shipping failed", orders)
-    }
-
-    fn new(
-        name: &'static str,
-        consumer: &'static str,
-        handled: &'static str,
-        failed: &'static str,
-        orders: usize,
-    ) -> Self {
+    /// One card in 200 is declined.
+    pub(crate) fn payment(orders: &[Order]) -> Self {
+        let (name, problems) = ("payment-processors", problems(orders, 200, Problem::Permanent));
         Self {
             name,
-            consumer,
-            handled,
-            failed,
-            tally: Arc::default(),
-            missing: watch::Sender::new(orders),
-            stop: watch::Sender::new(false),
+            consumer: "payment",
+            handled: "paid",
+            failed: "payment failed",
+            problems,
+            attempts: Mutex::default(),
         }
     }
 
-    pub(crate) fn tally(&self) -> MutexGuard<'_, Tally> {
+    /// One address in 300 is unknown.
+    pub(crate) fn shipping(orders: &[Order]) -> Self {
+        let (name, problems) = ("shipping-processors", problems(orders, 300, Problem::Invalid));
+        let attempts = Mutex::default();
+        Self { name, consumer: "shipping", handled: "shipped", failed: "shipping failed", problems, attempts }
+    }
+
+    pub(crate) fn attempts(&self) -> MutexGuard<'_, BTreeMap<String, Attempts>> {
         // A std mutex: it is never held across an await.
-        self.tally.lock().unwrap_or_else(PoisonError::into_inner)
+        self.attempts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns when each order has been processed at least once.
-    pub(crate) async fn all_handled(&self) {
-        // Fails only if the sender is dropped, which `self` holds.
-        let _ = self.missing.subscribe().wait_for(|missing| *missing == 0).await;
-    }
-
-    /// The consumers finish their current order and end.
-    pub(crate) fn stop(&self) {
-        self.stop.send_replace(true);
+    /// Counts an attempt, and returns the problem that makes it fail.
+    fn attempt(&self, order_id: &str) -> Option<Problem> {
+        let mut attempts = self.attempts();
+        let attempts = attempts.entry(order_id.to_owned()).or_default();
+        let problem = self.problems.get(order_id).copied();
+        let problem = problem.filter(|problem| *problem != Problem::Temporary || attempts.failed == 0);
+        *(if problem.is_some() { &mut attempts.failed } else { &mut attempts.succeeded }) += 1;
+        problem
     }
 
     pub(crate) fn print(&self) {
-        let Tally { handled, failed, claimed, by_consumer } = &*self.tally();
-        let failures: u32 = failed.values().sum();
-        let handlings: u32 = handled.values().sum();
+        let attempts = self.attempts();
+        let count = |wanted: fn(&&Attempts) -> bool| attempts.values().filter(wanted).count();
         println!(
-            "{}: {} orders handled, {} of them more than once; {failures} of {} handlings failed; {claimed} entries \
-             came by auto-claim; {by_consumer:?}",
+            "{}: {} orders {} ({} after a retry, {} more than once), {} failed for good",
             self.name,
-            handled.len(),
-            handled.values().filter(|times| 1 < **times).count(),
-            handlings + failures,
+            count(|order| 0 < order.succeeded),
+            self.handled,
+            count(|order| 0 < order.succeeded && 0 < order.failed),
+            count(|order| 1 < order.succeeded),
+            count(|order| order.succeeded == 0),
         );
     }
+}
+
+/// One order in `period` has the problem `lasting`, and one in ten a temporary one.
+fn problems(orders: &[Order], period: usize, lasting: Problem) -> BTreeMap<String, Problem> {
+    let problem = |(order, number): (&Order, usize)| match number {
+        _ if number.is_multiple_of(period) => Some((order.id.clone(), lasting)),
+        _ if number % 10 == 5 => Some((order.id.clone(), Problem::Temporary)),
+        _ => None,
+    };
+    orders.iter().zip(1..).filter_map(problem).collect()
 }
 
 /// The name of the stream with the history of an order.
@@ -111,44 +133,43 @@ pub(crate) fn history(order_id: &str) -> String {
     format!("order-history/{order_id}")
 }
 
-/// Runs one consumer until the group is stopped.
-pub(crate) async fn consume(client: Client, group: Group, consumer: String) -> Outcome<()> {
-    let mut claimed_at = Instant::now();
-    while !*group.stop.borrow() {
-        let read = ReadGroup::new(group.name, &consumer).new_entries(ORDERS).count(10).wait(CLAIM_EVERY);
-        for delivered in client.read_group(read).await?.streams.into_iter().flat_map(|delivery| delivery.entries) {
-            handle(&client, &group, &consumer, &delivered.entry).await?;
-        }
-        if claimed_at.elapsed() < CLAIM_EVERY {
-            continue;
-        }
-        claimed_at = Instant::now();
-        let claimed = client.auto_claim(AutoClaim::new(ORDERS, group.name, &consumer, GIVEN_UP).count(10)).await?;
-        group.tally().claimed += claimed.entries.len() as u64;
-        for entry in &claimed.entries {
-            handle(&client, &group, &consumer, entry).await?;
-        }
-    }
-    Ok(client.close().await?)
+/// Runs one consumer until `stop` is set.
+pub(crate) async fn consume(
+    client: Client,
+    group: Arc<Group>,
+    name: String,
+    mut stop: watch::Receiver<bool>,
+) -> Outcome<()> {
+    let consumer = Consumer::new(&client, ORDERS, group.name, &name).concurrency(CONCURRENCY);
+    let processor = Arc::new(Processor { group, name, histories: Producer::new(&client) });
+    let handler = {
+        let processor = processor.clone();
+        move |delivery| processor.clone().handle(delivery)
+    };
+    consumer.run_until(stop.changed(), handler).await?;
+    let processor = Arc::into_inner(processor).ok_or("a handler still runs")?;
+    Ok(processor.histories.close().await?)
 }
 
-/// Processes and acknowledges one order. One in ten attempts fails, and the order stays pending.
-async fn handle(client: &Client, group: &Group, consumer: &str, entry: &Entry) -> Outcome<()> {
-    let order_id = orders::parse(entry)?;
-    let fails = rand::random_bool(FAILURES);
-    let event = if fails { group.failed } else { group.handled };
-    client.append(Append::to(history(&order_id)).field("event", event).field("by", consumer.to_owned())).await?;
-    if fails {
-        *group.tally().failed.entry(order_id).or_default() += 1;
-        return Ok(());
+/// What the handlers of one consumer share.
+struct Processor {
+    group: Arc<Group>,
+    name: String,
+    histories: Producer,
+}
+
+impl Processor {
+    /// Processes one order, and appends the result to its history.
+    async fn handle(self: Arc<Self>, delivery: Delivery) -> Result<(), Failure> {
+        let order_id = orders::parse(&delivery.entry).map_err(Failure::reject)?;
+        let problem = self.group.attempt(&order_id);
+        let event = if problem.is_some() { self.group.failed } else { self.group.handled };
+        let event = Append::to(history(&order_id)).field("event", event).field("by", self.name.clone());
+        self.histories.send(event).await.await?;
+        match problem {
+            None => Ok(()),
+            Some(problem @ Problem::Invalid) => Err(Failure::reject(problem.reason())),
+            Some(problem) => Err(Failure::retry(problem.reason())),
+        }
     }
-    client.ack(ORDERS, group.name, [entry.id]).await?;
-    let mut tally = group.tally();
-    *tally.by_consumer.entry(consumer.to_owned()).or_default() += 1;
-    let times = tally.handled.entry(order_id).or_default();
-    *times += 1;
-    if *times == 1 {
-        group.missing.send_modify(|missing| *missing -= 1);
-    }
-    Ok(())
 }

@@ -1,32 +1,38 @@
 //! The checks at the end of the demo.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt};
-use millstream_client::{Client, Entry, EntryId, Range};
+use millstream_client::{Client, Entry, EntryId, GroupInfo, Range};
 
-use crate::orders::Order;
-use crate::processors::{Group, history};
-use crate::{ORDERS, Outcome};
+use crate::orders::{self, Order};
+use crate::processors::{Attempts, DELIVERIES_MAX, Group, Problem, history};
+use crate::{DEAD_LETTERS, ORDERS, Outcome};
 
 /// Histories read at the same time.
 const READS_AT_ONCE: usize = 32;
 
-/// Waits for the last acknowledgements: consumers may still repeat an order that has been processed before.
-pub(crate) async fn nothing_is_pending(client: &Client, groups: &[Group]) -> Outcome<()> {
-    for group in groups {
-        while 0 < client.get_pending(ORDERS, group.name).await?.count {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    }
-    for info in client.list_groups_all(ORDERS).await? {
-        if (info.pending, info.lag) != (0, Some(0)) {
-            return Err(format!("group {} has {} pending and lags by {:?}", info.group, info.pending, info.lag).into());
-        }
-        println!("  ok: {} has no pending entry and none to come", info.group);
+/// Waits until each group has acknowledged each order or moved it to the dead-letter stream.
+pub(crate) async fn wait_until_all_are_settled(client: &Client) -> Outcome<()> {
+    while !client.list_groups_all(ORDERS).await?.iter().all(is_done) {
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
     Ok(())
+}
+
+pub(crate) async fn nothing_is_pending(client: &Client) -> Outcome<()> {
+    if let Some(info) = client.list_groups_all(ORDERS).await?.iter().find(|info| !is_done(info)) {
+        return Err(format!("group {} has {} pending and lags by {:?}", info.group, info.pending, info.lag).into());
+    }
+    println!("  ok: no group has a pending or undelivered order");
+    Ok(())
+}
+
+fn is_done(group: &GroupInfo) -> bool {
+    (group.pending, group.lag) == (0, Some(0))
 }
 
 /// Every acknowledged order is in the stream once, with the acknowledged id and in the order of the appends.
@@ -53,34 +59,92 @@ pub(crate) async fn stream_is_what_was_acknowledged(client: &Client, orders: &[O
     Ok(())
 }
 
-/// The history of every order shows success in each group, and each attempt that the consumers counted.
-pub(crate) async fn every_order_was_handled(client: &Client, orders: &[Order], groups: &[Group; 2]) -> Outcome<()> {
+/// In each group, an order with a lasting problem has exactly one dead letter and no success. Every other order has a
+/// success and no dead letter.
+pub(crate) async fn every_order_is_handled_or_dead(
+    client: &Client,
+    orders: &[Order],
+    ids: &[EntryId],
+    groups: &[Arc<Group>],
+) -> Outcome<()> {
+    let letters: Vec<Entry> = client.range_all(Range::of(DEAD_LETTERS)).try_collect().await?;
+    let mut by_origin = BTreeMap::new();
+    for letter in &letters {
+        if by_origin.insert((text(letter, "dead-letter-group"), orders::parse(letter)?), letter).is_some() {
+            return Err(format!("a second dead letter for the same order and group: {letter:?}").into());
+        }
+    }
+    for group in groups {
+        for (order, id) in orders.iter().zip(ids) {
+            let attempts = group.attempts().get(&order.id).copied().unwrap_or_default();
+            let problem = group.problems.get(&order.id).filter(|problem| **problem != Problem::Temporary);
+            let letter = by_origin.remove(&(group.name.to_owned(), order.id.clone()));
+            let is_correct = match (problem, letter) {
+                (None, None) => 0 < attempts.succeeded,
+                (Some(problem), Some(letter)) => attempts.succeeded == 0 && is_letter_of(letter, order, *id, *problem),
+                _ => false,
+            };
+            if !is_correct || DELIVERIES_MAX < (attempts.succeeded + attempts.failed) as u64 {
+                return Err(format!("{} in {}: {problem:?}, {attempts:?}, {letter:?}", order.id, group.name).into());
+            }
+        }
+    }
+    if let Some(letter) = by_origin.values().next() {
+        return Err(format!("a dead letter of an unknown order or group: {letter:?}").into());
+    }
+    println!(
+        "  ok: in each group, each order is handled or once in {DEAD_LETTERS}, which has {} entries",
+        letters.len()
+    );
+    Ok(())
+}
+
+fn is_letter_of(letter: &Entry, order: &Order, id: EntryId, problem: Problem) -> bool {
+    let has_cause = match problem {
+        // The reason may also be an expired lease, if the leader failed during the last delivery.
+        Problem::Permanent => text(letter, "dead-letter-deliveries") == DELIVERIES_MAX.to_string(),
+        Problem::Temporary | Problem::Invalid => text(letter, "dead-letter-reason") == problem.reason(),
+    };
+    let origin = [text(letter, "dead-letter-stream"), text(letter, "dead-letter-id")];
+    has_cause && origin == [ORDERS.to_owned(), id.to_string()] && text(letter, "order") == order.json
+}
+
+/// The history of every order has one event for each attempt that the consumers counted.
+pub(crate) async fn histories_show_every_attempt(
+    client: &Client,
+    orders: &[Order],
+    groups: &[Arc<Group>],
+) -> Outcome<()> {
     let histories = futures::stream::iter(orders).map(async |order| {
         let events: Vec<Entry> = client.range_all(Range::of(history(&order.id))).try_collect().await?;
+        let count = |wanted: &str| events.iter().filter(|event| text(event, "event") == wanted).count();
         for group in groups {
-            let told = events.iter().filter(|event| is(event, group.handled)).count();
-            let remembered = group.tally().handled.get(&order.id).copied().unwrap_or(0);
-            if told == 0 || told != remembered as usize {
-                let Order { id, .. } = order;
-                return Err(format!("{id}: {} {remembered} times, {told} times in its history", group.handled).into());
+            let stored = Attempts { succeeded: count(group.handled), failed: count(group.failed) };
+            let counted = group.attempts().get(&order.id).copied().unwrap_or_default();
+            if stored != counted {
+                return Err(
+                    format!("{} in {}: {counted:?}, but its history has {stored:?}", order.id, group.name).into()
+                );
             }
         }
         Outcome::Ok(events.len())
     });
     let events: usize = histories.buffer_unordered(READS_AT_ONCE).try_fold(0, async |sum, next| Ok(sum + next)).await?;
-    println!("  ok: each group has handled each order at least once: {events} events in {} histories", orders.len());
+    println!("  ok: each attempt is stored once: {events} events in {} histories", orders.len());
     Ok(())
 }
 
-/// Prints the history of the order with the most attempts.
+/// Prints the history of the order with the most attempts, and its dead letters.
 pub(crate) async fn history_can_be_replayed(
     client: &Client,
     orders: &[Order],
     ids: &[EntryId],
-    groups: &[Group],
+    groups: &[Arc<Group>],
 ) -> Outcome<()> {
-    let failures = |order: &Order| groups.iter().map(|group| group.tally().failed.get(&order.id).copied()).sum();
-    let hardest = orders.iter().zip(ids).max_by_key(|(order, _)| -> Option<u32> { failures(order) });
+    let failures = |order: &Order| -> usize {
+        groups.iter().filter_map(|group| Some(group.attempts().get(&order.id)?.failed)).sum()
+    };
+    let hardest = orders.iter().zip(ids).max_by_key(|(order, _)| failures(order));
     let Some((order, id)) = hardest else { return Err("no orders".into()) };
     let only = Range::of(ORDERS).start(Bound::Included(*id)).end(Bound::Included(*id));
     let placed = client.range(only).await?.entries;
@@ -90,12 +154,17 @@ pub(crate) async fn history_can_be_replayed(
     println!("  ok: the history of {} can be replayed by range:", order.id);
     println!("      {id} placed: {}", order.json.chars().take(80).collect::<String>());
     for event in client.range(Range::of(history(&order.id))).await?.entries {
-        let text = |name| event.get(name).map(|value| String::from_utf8_lossy(value)).unwrap_or_default();
-        println!("      {} {} by {}", event.id, text("event"), text("by"));
+        println!("      {} {} by {}", event.id, text(&event, "event"), text(&event, "by"));
+    }
+    let letters: Vec<Entry> = client.range_all(Range::of(DEAD_LETTERS)).try_collect().await?;
+    for letter in letters.iter().filter(|letter| text(letter, "order_id") == order.id) {
+        let (group, reason) = (text(letter, "dead-letter-group"), text(letter, "dead-letter-reason"));
+        println!("      {} dead letter of {group}: {reason}", letter.id);
     }
     Ok(())
 }
 
-fn is(event: &Entry, what: &str) -> bool {
-    event.get("event").is_some_and(|event| event == what.as_bytes())
+/// The value of a field; empty if it is missing.
+fn text(entry: &Entry, name: &str) -> String {
+    entry.get(name).map(|value| String::from_utf8_lossy(value).into_owned()).unwrap_or_default()
 }
