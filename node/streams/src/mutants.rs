@@ -201,6 +201,30 @@ table! {
     /// After a group read has returned nothing, a late attempt of it can still deliver entries.
     LateDeliveryNotRuledOut: "owners take turns; pending lists agree", ["resp_late_reads_while_little_happens"];
 
+    // Groups with a policy, and scheduled entries.
+    /// A lease that was extended ends at its old time.
+    ExtensionIgnored: "outcomes are the model's", ["leader_fails_with_leases_and_dead_letters"];
+    /// The backoff stays at its minimum.
+    BackoffDoesNotGrow: "outcomes are the model's", ["leader_fails_with_leases_and_dead_letters"];
+    /// An entry gets one delivery more than the maximum.
+    OneDeliveryTooMany: "the policy is kept", ["leader_fails_with_leases_and_dead_letters"];
+    /// A dead letter is acknowledged without its append.
+    DeadLetterLost: "the policy is kept", ["leader_fails_with_leases_and_dead_letters"];
+    /// An entry without a consumer does not hold back new entries with its key.
+    KeyFreedByFailure: "the policy is kept", ["leader_fails_with_leases_and_dead_letters"];
+    /// The limit in flight for one consumer has no effect.
+    ConsumerLimitIgnored: "the policy is kept", ["leader_fails_with_leases_and_dead_letters"];
+    /// A paused group delivers entries.
+    PauseIgnored: "the policy is kept", ["leader_fails_with_leases_and_dead_letters"];
+    /// The token of an earlier delivery settles the current one.
+    StaleTokenAccepted: "outcomes are the model's", ["leader_fails_with_leases_and_dead_letters"];
+    /// A redriven entry stays in the dead-letter stream.
+    RedriveKeepsLetter: "the policy is kept", ["leader_fails_with_leases_and_dead_letters"];
+    /// When one scheduled entry is due, the later ones are appended, too.
+    ScheduledEarly: "the policy is kept", ["leader_fails_with_leases_and_dead_letters"];
+    /// Blocked readers are not woken for retries and for entries that their key has held back.
+    RetriesWakeNoReader: "everything is consumed and read", ["leader_fails_with_leases_and_dead_letters"];
+
     // Members and damage.
     /// A node whose disk was wiped is accepted under its old id.
     WipedNodeAccepted: "election safety; acknowledged appends stay", ["wiped_node_does_not_vote"];

@@ -1,7 +1,7 @@
 //! The cost of a command is limited, whatever its arguments are.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
-use millstream_streams::limits::{APPEND_SCAN_MAX, LOOKS_MAX, PIPELINE_LARGE_LOOKS, RETENTION_ENTRIES_MAX};
+use millstream_streams::limits::*;
 use millstream_streams::*;
 
 struct Log {
@@ -18,10 +18,48 @@ impl Log {
     }
 
     fn run(&mut self, command: impl Into<Command>) -> Reply {
+        self.try_run(command).unwrap()
+    }
+
+    fn try_run(&mut self, command: impl Into<Command>) -> Outcome {
         self.index += 1;
         let proposal =
             Proposal { at_ms: self.index, request: None, command: command.into(), bytes_max: 0, users_at: 0 };
-        self.state.apply(self.index, &proposal.encode(), &NoBlocks, false).unwrap().outcome.unwrap()
+        self.state.apply(self.index, &proposal.encode(), &NoBlocks, false).unwrap().outcome
+    }
+
+    /// Creates the group `billing` with this policy.
+    fn create_group(&mut self, policy: Policy) {
+        let (stream, group, position) = (orders(), billing(), GroupPosition::After(EntryId::MIN));
+        self.run(CreateGroup { stream, group, position, create_stream: true, entries_read: None, defaults: None });
+        self.run(SetPolicy { stream: orders(), group: billing(), policy: Some(policy) });
+    }
+
+    /// Reads new entries. Returns their ids, and true if the read has reached a limit.
+    fn read(&mut self) -> (Vec<EntryId>, bool) {
+        let (group, consumer) = (billing(), ConsumerName::new("alice").unwrap());
+        let streams = vec![GroupRead { stream: orders(), from: GroupReadFrom::New }];
+        let read = ReadGroup {
+            group,
+            consumer,
+            streams,
+            count: 0,
+            no_ack: false,
+            bytes_max: 0,
+            total_max: 0,
+            claim_min_idle_ms: None,
+        };
+        let Reply::Delivered(mut delivered) = self.run(read) else { panic!("not delivered") };
+        (delivered.streams.remove(0).ids, delivered.more)
+    }
+
+    fn info(&self) -> PolicyInfo {
+        self.state.policy_info(&orders(), &billing()).unwrap()
+    }
+
+    fn fire(&mut self, timer: Timer) -> DeliveriesFired {
+        let Reply::TimersFired(fired) = self.run(FireTimers { timers: vec![timer] }) else { panic!("not fired") };
+        fired.deliveries.unwrap_or_default()
     }
 
     /// The group has read all entries, and all but the last are pending.
@@ -159,4 +197,101 @@ fn retention_goes_on_where_one_command_ended() {
         };
         assert_eq!(enforced.trimmed, expected);
     }
+}
+
+#[test]
+fn a_blocked_key_holds_back_a_limited_number_of_entries_and_then_drains_in_order() {
+    let entries = HELD_ENTRIES_MAX + 2_000;
+    let mut log = Log::with(entries);
+    log.create_group(Policy { ordering_key: Some(b"n".to_vec()), ..Policy::default() });
+    let (mut ids, mut more) = log.read();
+    let mut held = 0;
+    while more {
+        assert!((1..=LOOKS_MAX / HOLD_LOOKS).contains(&(log.info().held - held)), "one read does limited work");
+        held = log.info().held;
+        let (others, has_more) = log.read();
+        assert_eq!(others, []);
+        more = has_more;
+    }
+    assert_eq!((log.info().in_flight, log.info().held), (1, HELD_ENTRIES_MAX));
+    let availability = log.state.availability(&orders(), &billing(), &ConsumerName::new("alice").unwrap());
+    assert_eq!(
+        availability,
+        Ok(Availability::Nothing { may_claim: true }),
+        "readers wait instead of writing to the log"
+    );
+    for ms in 1..=entries {
+        assert_eq!(ids, [EntryId::new(ms, 0)]);
+        log.run(Ack { stream: orders(), group: billing(), ids });
+        ids = log.read().0;
+    }
+    assert_eq!((ids, log.info().held), (Vec::new(), 0));
+}
+
+#[test]
+fn one_firing_ends_a_limited_number_of_leases_and_moves_a_limited_number_of_dead_letters() {
+    let mut log = Log::with(FIRED_ENTRIES_MAX + 7);
+    log.create_group(Policy { lease_ms: Some(1), ..one_delivery() });
+    log.read();
+    let retries = Timer::Retries { stream: orders(), group: billing() };
+    assert_eq!([(); 3].map(|()| log.fire(retries.clone()).leases), [FIRED_ENTRIES_MAX, 7, 0]);
+    let dead_letters = Timer::DeadLetters { stream: orders(), group: billing() };
+    assert_eq!([(); 3].map(|()| log.fire(dead_letters.clone()).dead_letters), [FIRED_ENTRIES_MAX, 7, 0]);
+    assert_eq!(log.state.timers().count(), 0);
+}
+
+fn one_delivery() -> Policy {
+    Policy { max_deliveries: Some(1), dead_letter_stream: StreamName::new("failed").ok(), ..Policy::default() }
+}
+
+/// Fields of half a mebibyte, and what they count in the limits on scheduled and redriven entries.
+fn large_fields() -> (Fields, u64) {
+    let fields = Fields::from_pairs([("n", vec![b'x'; 1 << 19])]).unwrap();
+    let bytes = KEPT_ENTRY_BYTES + fields.packed_len() as u64;
+    (fields, bytes)
+}
+
+#[test]
+fn scheduled_entries_are_limited_in_bytes() {
+    let (mut log, (fields, bytes)) = (Log::with(0), large_fields());
+    let schedule = ScheduleEntry { stream: orders(), due: Due::AtMs(0), fields };
+    (0..SCHEDULED_BYTES_MAX / bytes).for_each(|_| drop(log.run(schedule.clone())));
+    assert!(matches!(log.try_run(schedule.clone()), Err(Refusal::LimitExceeded { limit: SCHEDULED_BYTES_MAX, .. })));
+    assert_eq!(log.fire(Timer::Schedule(orders())).scheduled, COPIED_BYTES_MAX.div_ceil(bytes));
+    assert!(log.try_run(schedule).is_ok(), "appended entries no longer count");
+}
+
+#[test]
+fn redriven_entries_are_limited_in_bytes() {
+    let (mut log, (fields, bytes)) = (Log::with(0), large_fields());
+    let fit = REDRIVEN_BYTES_MAX / bytes;
+    log.create_group(Policy { lease_ms: Some(1), ..one_delivery() });
+    (0..=fit).for_each(|_| drop(log.run(Append { fields: fields.clone(), ..append(None) })));
+    let (ids, _) = log.read();
+    log.fire(Timer::Retries { stream: orders(), group: billing() });
+    while 0 < log.fire(Timer::DeadLetters { stream: orders(), group: billing() }).dead_letters {}
+    let (dead_letter_stream, start, end) = (StreamName::new("failed").unwrap(), EntryId::MIN, EntryId::MAX);
+    let redrive = Redrive { stream: orders(), group: billing(), dead_letter_stream, start, end, count: COUNT_MAX };
+    while log.info().ready < fit {
+        let Reply::Redriven(reply) = log.run(redrive.clone()) else { panic!("not redriven") };
+        assert!((1..=COPIED_BYTES_MAX.div_ceil(bytes)).contains(&reply.redriven) && reply.next.is_some());
+    }
+    assert!(matches!(log.try_run(redrive.clone()), Err(Refusal::LimitExceeded { limit: REDRIVEN_BYTES_MAX, .. })));
+    log.run(Ack { stream: orders(), group: billing(), ids: ids[..1].to_vec() });
+    assert_eq!(log.run(redrive), Redriven { redriven: 1, skipped: 0, next: None }.into());
+}
+
+#[test]
+fn the_dead_letter_of_the_largest_entry_has_only_its_origin_and_can_be_redriven() {
+    let mut log = Log::with(0);
+    log.create_group(Policy { lease_ms: Some(1), ..one_delivery() });
+    let sized = |bytes| Fields::from_pairs([("n", vec![b'x'; bytes])]).ok();
+    log.run(Append { fields: (0..=ENTRY_BYTES_MAX).rev().find_map(sized).unwrap(), ..append(None) });
+    let (ids, _) = log.read();
+    log.fire(Timer::Retries { stream: orders(), group: billing() });
+    log.fire(Timer::DeadLetters { stream: orders(), group: billing() });
+    let (dead_letter_stream, start, end) = (StreamName::new("failed").unwrap(), EntryId::MIN, EntryId::MAX);
+    assert!((1..1_000).contains(&log.state.stream_info(&dead_letter_stream).unwrap().bytes));
+    log.run(Redrive { stream: orders(), group: billing(), dead_letter_stream, start, end, count: 1 });
+    assert_eq!(log.read().0, ids);
 }

@@ -201,8 +201,108 @@ fn version_6_stays_readable() {
     let fixture = fixture("version-6", now);
     check(&fixture, &story_of_timers());
     assert_eq!(fixture, now());
-    let fired = TimersFired { retention: RetentionEnforced { trimmed: 1, expired: 0 }, keys: 0, sessions: 1 };
+    let fired =
+        TimersFired { retention: RetentionEnforced { trimmed: 1, expired: 0 }, keys: 0, sessions: 1, deliveries: None };
     assert_eq!(decode_outcome(&fixture.outcomes[3]).unwrap(), Ok(fired.into()));
+}
+
+/// This version has policies of groups, and scheduled entries.
+#[test]
+fn version_7_stays_readable() {
+    let now = || Fixture::of(&story_of_policies());
+    let fixture = fixture("version-7", now);
+    check(&fixture, &story_of_policies());
+    assert_eq!(fixture, now());
+    assert!(fixture.outcomes.iter().all(|bytes| decode_outcome(bytes).unwrap().is_ok()));
+    let info = fixture.store().restore().policy_info(&stream("jobs"), &group("workers")).unwrap();
+    assert_eq!((info.paused, info.in_flight, info.ready, info.in_backoff, info.held, info.dead), (true, 2, 2, 1, 1, 1));
+}
+
+/// Every setting of a policy, every settlement and every timer. It leaves entries in each stage, and a scheduled one.
+fn story_of_policies() -> Vec<Proposal> {
+    let (jobs, workers, failed) = (|| stream("jobs"), || group("workers"), || stream("failed"));
+    let job = |key: u8| fields(&[("key", &[key])]);
+    let policy = Some(Policy {
+        lease_ms: Some(1_000),
+        backoff: Some(Backoff { min_ms: 100, max_ms: 400 }),
+        max_deliveries: Some(3),
+        dead_letter_stream: Some(failed()),
+        ordering_key: Some(b"key".to_vec()),
+        max_in_flight: Some(20),
+        max_in_flight_per_consumer: Some(10),
+    });
+    let read = ReadGroup {
+        group: workers(),
+        consumer: consumer("alice"),
+        streams: vec![GroupRead { stream: jobs(), from: GroupReadFrom::New }],
+        count: 0,
+        no_ack: false,
+        bytes_max: 0,
+        total_max: 0,
+        claim_min_idle_ms: None,
+    };
+    let settle = |settlements: &[(u64, Option<u64>, SettleAction)]| {
+        let settlement = |(ms, token, action)| Settlement { id: id(ms, 0), token, action };
+        let settlements = settlements.iter().cloned().map(settlement).collect();
+        Settle { stream: jobs(), group: workers(), consumer: consumer("alice"), settlements }.into()
+    };
+    let (fail, reject) = (|| SettleAction::Fail("busy".to_owned()), || SettleAction::Reject("invalid".to_owned()));
+    let timers = vec![
+        Timer::Retries { stream: jobs(), group: workers() },
+        Timer::DeadLetters { stream: jobs(), group: workers() },
+        Timer::Schedule(jobs()),
+    ];
+    let schedule = |due| ScheduleEntry { stream: jobs(), due, fields: job(9) }.into();
+    let (position, start, end) = (GroupPosition::End, EntryId::MIN, EntryId::MAX);
+    let mut first: Vec<Command> = vec![
+        CreateGroup {
+            stream: jobs(),
+            group: workers(),
+            position,
+            create_stream: true,
+            entries_read: None,
+            defaults: None,
+        }
+        .into(),
+        SetPolicy { stream: jobs(), group: workers(), policy: None }.into(),
+        SetPolicy { stream: jobs(), group: workers(), policy }.into(),
+    ];
+    first.extend(
+        [1, 2, 3, 4, 5, 6, 6]
+            .into_iter()
+            .zip(1..)
+            .map(|(key, ms)| Command::from(Append { fields: job(key), ..append("jobs", NewId::Ms(ms)) })),
+    );
+    first.extend([
+        read.clone().into(),
+        settle(&[
+            (1, Some(1), SettleAction::Ack),
+            (2, None, fail()),
+            (3, None, reject()),
+            (4, Some(99), SettleAction::Ack),
+        ]),
+        schedule(Due::AfterMs(5)),
+        schedule(Due::AtMs(9_000)),
+        schedule(Due::AtMs(9_000)),
+        CancelScheduled { stream: jobs(), tickets: vec![id(9_000, 2)] }.into(),
+    ]);
+    let third = vec![
+        FireTimers { timers: timers[..1].to_vec() }.into(),
+        read.into(),
+        settle(&[
+            (2, None, SettleAction::Release),
+            (4, None, fail()),
+            (5, None, reject()),
+            (6, None, SettleAction::Extend),
+        ]),
+        Redrive { stream: jobs(), group: workers(), dead_letter_stream: failed(), start, end, count: 5 }.into(),
+        PauseGroup { stream: jobs(), group: workers(), paused: true }.into(),
+        Query::Policy { stream: jobs(), group: workers() }.into(),
+        Query::Scheduled { stream: jobs(), start, count: 5 }.into(),
+    ];
+    let phases = [(1_000, first), (2_000, vec![FireTimers { timers }.into()]), (2_100, third)];
+    let proposal = |at_ms, command| Proposal { at_ms, request: None, command, bytes_max: 0, users_at: 0 };
+    phases.into_iter().flat_map(|(at_ms, commands)| commands.into_iter().map(move |it| proposal(at_ms, it))).collect()
 }
 
 /// A session and an entry, which both expire.
@@ -285,7 +385,8 @@ fn story_of_settings() -> Vec<Proposal> {
 /// The fixtures contain every command, reply, refusal and kind of row.
 #[test]
 fn the_stories_are_complete() {
-    let (story, of_users, later) = (story(), story_of_users(), [story_of_pipelines(), story_of_timers()].concat());
+    let (story, of_users, later) =
+        (story(), story_of_users(), [story_of_pipelines(), story_of_timers(), story_of_policies()].concat());
     let commands: BTreeSet<_> =
         story.iter().chain(&of_users).chain(&later).map(|proposal| proposal.command.name()).collect();
     assert_eq!(commands, Command::NAMES.iter().copied().collect());
@@ -310,6 +411,7 @@ fn the_stories_are_complete() {
     let kinds = |fixture: &Fixture| fixture.rows.iter().map(|(key, _)| key[0]).collect::<BTreeSet<u8>>();
     assert_eq!(kinds(&fixture), (1..=10).chain([240]).collect());
     assert_eq!(kinds(&of_users), [1, 13].into());
+    assert!(kinds(&Fixture::of(&story_of_policies())).is_superset(&[14, 15, 16].into()));
     let stored = Fixture::stored(&story, 7);
     assert_eq!(kinds(&stored), (1..=12).chain([240]).collect());
     let parts = stored.rows.iter().filter_map(|(key, _)| RowKey::from_bytes(key.clone()).body_part());

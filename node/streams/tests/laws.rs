@@ -7,6 +7,7 @@ mod support;
 use bytes::Bytes;
 use millstream_streams::rows::{META_PREFIX, REPLIES_PREFIX, SESSION_PREFIX};
 use millstream_streams::*;
+use millstream_streams_model::Audit;
 use proptest::prelude::*;
 use proptest::sample::select;
 use support::Store;
@@ -148,6 +149,95 @@ fn nack() -> impl Strategy<Value = Command> {
     )
 }
 
+/// A policy whose dead-letter stream is `returns`, so it is invalid for the groups of that stream.
+fn group_policy() -> impl Strategy<Value = Policy> {
+    let limits = (prop::option::of(1u64..4), prop::option::of(1u64..8), prop::option::of(1u64..4));
+    (prop::option::of(1u64..30), prop::option::of(1u64..10), any::<bool>(), limits).prop_map(
+        |(lease_ms, min_ms, is_ordered, (max_deliveries, max_in_flight, max_in_flight_per_consumer))| Policy {
+            lease_ms,
+            backoff: min_ms.map(|min_ms| Backoff { min_ms, max_ms: 3 * min_ms }),
+            max_deliveries,
+            dead_letter_stream: StreamName::new("returns").ok(),
+            ordering_key: is_ordered.then(|| b"n".to_vec()),
+            max_in_flight,
+            max_in_flight_per_consumer,
+        },
+    )
+}
+
+fn settle_action() -> impl Strategy<Value = SettleAction> {
+    use SettleAction::{Ack, Extend, Fail, Reject, Release};
+    select(vec![Ack, Ack, Extend, Release, Fail("busy".to_owned()), Fail(String::new()), Reject("invalid".to_owned())])
+}
+
+fn redrive(stream: StreamName, group: GroupName, count: u32) -> Command {
+    let (dead_letter_stream, start, end) = (StreamName::new("returns").unwrap(), EntryId::MIN, EntryId::MAX);
+    Redrive { stream, group, dead_letter_stream, start, end, count }.into()
+}
+
+fn fire_deliveries(stream: StreamName, group: GroupName) -> Command {
+    let retries = Timer::Retries { stream: stream.clone(), group: group.clone() };
+    FireTimers { timers: vec![Timer::DeadLetters { stream: stream.clone(), group }, retries, Timer::Schedule(stream)] }
+        .into()
+}
+
+/// The commands for policies and scheduled entries that are allowed in a batch.
+fn policy_operation() -> impl Strategy<Value = Command> {
+    let settlement = (id(), settle_action()).prop_map(|(id, action)| Settlement { id, token: None, action });
+    prop_oneof![
+        6 => (stream(), group(), prop::option::weighted(0.9, group_policy()))
+            .prop_map(|(stream, group, policy)| SetPolicy { stream, group, policy }.into()),
+        1 => (stream(), group(), any::<bool>()).prop_map(|(stream, group, paused)| PauseGroup { stream, group, paused }.into()),
+        3 => (stream(), group(), consumer(), prop::collection::vec(settlement, 0..30))
+            .prop_map(|(stream, group, consumer, settlements)| Settle { stream, group, consumer, settlements }.into()),
+        2 => (stream(), group(), 0u32..4).prop_map(|(stream, group, count)| redrive(stream, group, count)),
+        2 => (stream(), 0u64..60, fields())
+            .prop_map(|(stream, due_ms, fields)| ScheduleEntry { stream, due: Due::AtMs(due_ms), fields }.into()),
+        1 => (stream(), ids()).prop_map(|(stream, tickets)| CancelScheduled { stream, tickets }.into()),
+    ]
+}
+
+/// A command of a producer, a worker or the leader for the group `billing` of `orders`. `kind` selects it, and `number` its
+/// arguments. The fields of an entry contain the log index, so they are unique.
+fn job_command(state: &State, (kind, number, consumer, action): (u8, u64, ConsumerName, SettleAction)) -> Command {
+    let (stream, group) = (StreamName::new("orders").unwrap(), GroupName::new("billing").unwrap());
+    let name = if number % 4 == 3 { "other" } else { "n" };
+    let fields =
+        Fields::from_pairs([(name, (number % 4).to_string()), ("at", state.applied_index().to_string())]).unwrap();
+    let pending = state.stream_details(&stream, 1_000).unwrap().groups.remove(0).pending;
+    let in_flight: Vec<_> = pending.iter().filter_map(|it| Some((it.id, it.consumer.clone()?))).collect();
+    let (id, owner) =
+        in_flight.get(number as usize % in_flight.len().max(1)).cloned().unwrap_or((EntryId::MIN, consumer.clone()));
+    let ids = pending.iter().map(|pending| pending.id).skip(number as usize % 5).take(2).collect();
+    let (count, ids_only) = (1 + number as u32 % 4, number.is_multiple_of(3));
+    match kind {
+        0..6 => {
+            Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None, defaults: None }
+                .into()
+        }
+        6..12 => {
+            let from = if kind == 6 { GroupReadFrom::PendingAfter(EntryId::MIN) } else { GroupReadFrom::New };
+            let (streams, claim_min_idle_ms) = (vec![GroupRead { stream, from }], (kind == 7).then_some(5));
+            ReadGroup { group, consumer, streams, count, no_ack: false, bytes_max: 0, total_max: 0, claim_min_idle_ms }
+                .into()
+        }
+        12..17 => {
+            Settle { stream, group, consumer: owner, settlements: vec![Settlement { id, token: None, action }] }.into()
+        }
+        17 => Ack { stream, group, ids }.into(),
+        18 => {
+            Nack { stream, group, ids, mode: NackMode::Fail, delivery_count: None, force: false, skip_released: None }
+                .into()
+        }
+        19 => AutoClaim { stream, group, consumer, min_idle_ms: 3, start: EntryId::MIN, count, ids_only }.into(),
+        20 => DeleteConsumer { stream, group, consumer }.into(),
+        21 => PauseGroup { stream, group, paused: ids_only }.into(),
+        22 => redrive(stream, group, count),
+        23 => ScheduleEntry { stream, due: Due::AfterMs(number), fields }.into(),
+        _ => fire_deliveries(stream, group),
+    }
+}
+
 fn query() -> impl Strategy<Value = Command> {
     let range = (stream(), id(), id(), any::<bool>(), 0u32..20).prop_map(|(stream, start, end, reverse, count)| {
         Query::Range(RangeQuery { stream, start, end, reverse, count })
@@ -193,6 +283,7 @@ fn operation() -> impl Strategy<Value = Command> {
     let entries_read = || prop::option::of(0u64..40);
     prop_oneof![
         30 => append(),
+        15 => policy_operation(),
         4 => (stream(), ids(), references())
             .prop_map(|(stream, ids, references)| DeleteEntries { stream, ids, references }.into()),
         3 => (stream(), policy()).prop_map(|(stream, policy)| Trim { stream, policy }.into()),
@@ -235,6 +326,7 @@ fn command() -> impl Strategy<Value = Command> {
     prop_oneof![
         60 => operation(),
         12 => batch(),
+        5 => (stream(), group()).prop_map(|(stream, group)| fire_deliveries(stream, group)),
         2 => query(),
         1 => prop::collection::vec(stream(), 0..3).prop_map(|streams| EnforceRetention { streams }.into()),
         1 => stream().prop_map(|name| FireTimers { timers: vec![Timer::Key((&name).into()), Timer::Sessions] }.into()),
@@ -392,7 +484,9 @@ proptest! {
             let restarted = apply(&mut other, index, proposal, &store);
             prop_assert_eq!(applied.outcome, restarted.outcome);
             prop_assert_eq!(applied.entries, restarted.entries);
-            prop_assert_eq!(applied.changes, restarted.changes);
+            // A group with a policy can announce its entries again without need, and a restart discards such an event.
+            let exact = |changes: Vec<Change>| changes.into_iter().filter(|it| !matches!(it, Change::Available { .. })).collect::<Vec<_>>();
+            prop_assert_eq!(exact(applied.changes), exact(restarted.changes));
         }
         prop_assert_eq!(one.digest(), other.digest());
         prop_assert_eq!(one.all_rows(&NoBlocks).unwrap(), other.all_rows(&store).unwrap());
@@ -435,6 +529,32 @@ proptest! {
         store.check(&other);
         prop_assert_eq!(one.all_rows(&NoBlocks).unwrap(), other.all_rows(&store).unwrap());
         prop_assert_eq!(store.restore().logical_hash(&store).unwrap(), one.logical_hash(&NoBlocks).unwrap());
+    }
+
+    /// See [`Audit`] for the guarantees.
+    #[test]
+    fn a_group_with_a_policy_keeps_its_guarantees(
+        policy in group_policy(),
+        steps in prop::collection::vec((0u8..29, 0u64..60, consumer(), settle_action()), 1..200),
+    ) {
+        let (stream, group) = (StreamName::new("orders").unwrap(), GroupName::new("billing").unwrap());
+        let (mut state, mut audit) = (State::new(), Audit::new(stream.clone(), group.clone()));
+        let mut run = |state: &mut State, command: Command| {
+            let index = state.applied_index() + 1;
+            let proposal = Proposal { at_ms: 2 * index, request: None, command, bytes_max: 0, users_at: 0 };
+            match apply(state, index, &proposal, &NoBlocks).outcome {
+                Ok(reply) => audit.step(&proposal.command, &reply, state),
+                Err(_) => Ok(()),
+            }
+        };
+        let (position, entries_read) = (GroupPosition::End, None);
+        let create = CreateGroup { stream: stream.clone(), group: group.clone(), position, create_stream: true, entries_read, defaults: None };
+        prop_assert_eq!(run(&mut state, create.into()), Ok(()));
+        prop_assert_eq!(run(&mut state, SetPolicy { stream, group, policy: Some(policy) }.into()), Ok(()));
+        for step in steps {
+            let command = job_command(&state, step);
+            prop_assert_eq!(run(&mut state, command), Ok(()));
+        }
     }
 
     #[test]

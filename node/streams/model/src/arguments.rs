@@ -23,6 +23,7 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
         Command::Trim(Trim { policy, .. }) => require(is_well_formed(policy), invalid()),
         Command::DeleteEntries(DeleteEntries { ids, .. })
         | Command::Ack(Ack { ids, .. })
+        | Command::CancelScheduled(CancelScheduled { tickets: ids, .. })
         | Command::AckAndDelete(AckAndDelete { ids, .. }) => {
             require(!ids.is_empty(), invalid());
             require(ids_fit(ids), too_large(IDS_MAX as u64));
@@ -74,6 +75,33 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
             require(!timers.is_empty(), invalid());
             require(timers.len() <= limits::TIMERS_MAX, too_large(limits::TIMERS_MAX as u64));
         }
+        Command::SetPolicy(SetPolicy { stream, policy: Some(policy), .. }) => {
+            let (min_ms, max_ms) = policy.backoff.map(|backoff| (backoff.min_ms, backoff.max_ms)).unzip();
+            let counts = [policy.max_deliveries, policy.max_in_flight, policy.max_in_flight_per_consumer];
+            for (numbers, limit) in [([policy.lease_ms, min_ms, max_ms], POLICY_MS_MAX), (counts, DELIVERY_COUNT_MAX)] {
+                require(!numbers.contains(&Some(0)), invalid());
+                require(numbers.iter().all(|number| *number <= Some(limit)), too_large(limit));
+            }
+            require(min_ms <= max_ms, invalid());
+            require(policy.max_deliveries.is_none() || policy.dead_letter_stream.is_some(), invalid());
+            require(policy.dead_letter_stream.as_ref() != Some(stream), invalid());
+            let key_bytes = policy.ordering_key.as_ref().map(Vec::len);
+            require(key_bytes != Some(0), invalid());
+            require(key_bytes <= Some(NAME_BYTES_MAX), too_large(NAME_BYTES_MAX as u64));
+        }
+        Command::Settle(Settle { settlements, .. }) => {
+            require(!settlements.is_empty(), invalid());
+            require(settlements.len() <= IDS_MAX, too_large(IDS_MAX as u64));
+            for settlement in settlements {
+                if let SettleAction::Fail(reason) | SettleAction::Reject(reason) = &settlement.action {
+                    require(reason.len() <= REASON_BYTES_MAX, too_large(REASON_BYTES_MAX as u64));
+                }
+            }
+        }
+        Command::Redrive(Redrive { stream, dead_letter_stream, count, .. }) => {
+            require(stream != dead_letter_stream && *count > 0, invalid());
+            require(*count <= COUNT_MAX, too_large(COUNT_MAX.into()));
+        }
         Command::Batch(Batch { operations, guards, mode }) => {
             require(!operations.is_empty(), invalid());
             require(operations.len() <= BATCH_OPERATIONS_MAX, too_large(BATCH_OPERATIONS_MAX as u64));
@@ -115,8 +143,9 @@ fn count_of(query: &Query) -> u32 {
         | Query::Details { count, .. }
         | Query::Pending(PendingQuery { count, .. })
         | Query::Groups { count, .. }
+        | Query::Scheduled { count, .. }
         | Query::Consumers { count, .. } => *count,
-        Query::Stream(_) | Query::Length(_) | Query::PendingSummary { .. } => 0,
+        Query::Stream(_) | Query::Length(_) | Query::PendingSummary { .. } | Query::Policy { .. } => 0,
     }
 }
 

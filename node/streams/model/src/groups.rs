@@ -6,10 +6,11 @@ use millstream_streams::*;
 use crate::budget::Budget;
 use crate::lag::entries_read_after;
 use crate::outcome::Step;
-use crate::state::{Corners, Group, Model, Pending, Stream};
+use crate::policy::{Failure, count_after};
+use crate::state::{Corners, Group, Model, Pending, Stream, Wait};
 
-fn packed_len(entry: &Entry) -> u64 {
-    entry.fields.packed_len() as u64
+fn packed_len(fields: &Fields) -> u64 {
+    fields.packed_len() as u64
 }
 
 fn one_more(delivery_count: u64) -> u64 {
@@ -86,17 +87,23 @@ impl Model {
         Ok(ConsumerCreated { created })
     }
 
-    /// XGROUP DELCONSUMER: discards the consumer's pending entries.
+    /// XGROUP DELCONSUMER: discards the consumer's pending entries. With a policy, their deliveries fail instead.
     pub(crate) fn delete_consumer(&mut self, index: u64, command: &DeleteConsumer) -> Step<ConsumerDeleted> {
         let DeleteConsumer { stream: name, group, consumer } = command;
+        let failure = Failure { mode: NackMode::Fail, reason: "consumer deleted", now_ms: self.clock_ms };
         let stream = self.named_stream(name)?;
         let group = stream.groups.get_mut(group).ok_or_else(|| group_not_found(name, group))?;
-        let before = group.pending.len();
+        let own: Vec<Pending> = group.of_consumer(consumer).into_iter().cloned().collect();
+        for pending in &own {
+            match group.policy {
+                Some(_) => group.fail(pending.id, pending.delivery_count, failure),
+                None => drop(group.take(pending.id)),
+            }
+        }
         if group.consumers.remove(consumer).is_some() {
-            group.pending.retain(|pending| pending.consumer.as_ref() != Some(consumer));
             stream.last_change_index = index;
         }
-        let pending = (before - group.pending.len()) as u64;
+        let pending = own.len() as u64;
         self.corners.reach_if(pending > 0, "4.9 deleted consumer lost pending entries");
         Ok(ConsumerDeleted { pending })
     }
@@ -124,6 +131,13 @@ impl Model {
             let mut reader =
                 Reader { stream, group: &mut group, consumer, now_ms, budget: &mut budget, corners: &mut self.corners };
             let delivery = match from {
+                _ if reader.group.paused => {
+                    reader.corners.reach("policy: a paused group was read");
+                    Delivery::default()
+                }
+                GroupReadFrom::New if reader.group.policy.is_some() => {
+                    reader.deliver_by_policy(count, *claim_min_idle_ms, *no_ack)
+                }
                 GroupReadFrom::PendingAfter(after) => reader.repeat(*after, count),
                 GroupReadFrom::New => {
                     let mut delivery = Delivery::default();
@@ -203,26 +217,21 @@ impl Model {
                 self.corners.reach("4.14 passed over what was given back");
                 continue;
             }
-            let count = match group.take(*id) {
+            let count = match group.find(*id) {
                 Some(pending) => {
                     self.corners.reach_if(pending.consumer.is_none(), "4.14 given back again");
                     self.corners.reach_if(!stream.is_live(*id), "4.14 gave back a dangling one");
                     pending.delivery_count
                 }
-                None if *force && stream.is_live(*id) => {
+                None if *force && stream.is_live(*id) && !group.is_ordered() => {
                     self.corners.reach("4.14 FORCE");
                     self.corners.reach_if(*id > group.last_id, "4.14 FORCE beyond the group's position");
                     0
                 }
                 None => continue,
             };
-            let by_mode = match mode {
-                NackMode::Silent => count.saturating_sub(1),
-                NackMode::Fail => count,
-                NackMode::Fatal => DELIVERY_COUNT_MAX,
-            };
-            let delivery_count = delivery_count.unwrap_or(by_mode);
-            group.put(Pending { id: *id, consumer: None, delivered_ms: 0, delivery_count });
+            let failure = Failure { mode: *mode, reason: "released", now_ms: self.clock_ms };
+            group.fail(*id, delivery_count.unwrap_or(count_after(*mode, count)), failure);
             released += 1;
         }
         stream.groups.insert(group_name.clone(), group);
@@ -266,9 +275,9 @@ impl Model {
         let mut budget = Budget::new(0, 0, &mut self.shared);
         let mut claimed = Vec::new();
         for id in ids {
-            let Some(entry) = stream.entry(*id) else {
-                let dropped = group.take(*id).is_some();
-                self.corners.reach_if(dropped, "4.16 dropped a dangling one");
+            let Some(fields) = group.fields(stream, *id) else {
+                self.corners.reach_if(group.find(*id).is_some(), "4.16 dropped a dangling one");
+                group.discard(*id, &mut self.corners);
                 continue;
             };
             let before = match group.find(*id) {
@@ -290,19 +299,16 @@ impl Model {
                 }
                 None => continue,
             };
+            if !group.may_claim(*id, consumer, !ids_only, &mut self.corners) {
+                continue;
+            }
             // Without payloads, entries count as 0 bytes.
-            if !ids_only && !budget.admit(packed_len(entry)) {
+            if !ids_only && !budget.admit(packed_len(&fields)) {
                 self.corners.reach("4.16 stopped by size");
                 break;
             }
             let by_claim = if *ids_only { before } else { one_more(before) };
-            group.take(*id);
-            group.put(Pending {
-                id: *id,
-                consumer: Some(consumer.clone()),
-                delivered_ms,
-                delivery_count: delivery_count.unwrap_or(by_claim),
-            });
+            group.put(*id, Some(consumer), delivered_ms, delivery_count.unwrap_or(by_claim));
             group.activate(consumer, now_ms);
             claimed.push(*id);
         }
@@ -322,7 +328,7 @@ impl Model {
 
         let walk: Vec<Pending> = group.by_id().into_iter().filter(|pending| pending.id >= *start).cloned().collect();
         let mut budget = Budget::new(0, 0, &mut self.shared);
-        let mut left = *count;
+        let (mut left, mut found) = (*count, Vec::new());
         let mut reply = AutoClaimed { cursor: EntryId::MIN, ids: Vec::new(), deleted: Vec::new() };
         for (looked_at, pending) in walk.into_iter().enumerate() {
             if left == 0 || looked_at == AUTOCLAIM_SCAN_FACTOR * *count as usize {
@@ -330,8 +336,10 @@ impl Model {
                 reply.cursor = pending.id;
                 break;
             }
-            let Some(entry) = stream.entry(pending.id) else {
-                group.take(pending.id);
+            if group.is_waiting(pending.id) {
+                continue;
+            }
+            let Some(fields) = group.fields(stream, pending.id) else {
                 reply.deleted.push(pending.id);
                 left -= 1;
                 continue;
@@ -341,23 +349,25 @@ impl Model {
                 continue;
             }
             // Without payloads, entries count as 0 bytes.
-            if !ids_only && !budget.admit(packed_len(entry)) {
+            if !ids_only && !budget.admit(packed_len(&fields)) {
                 self.corners.reach("4.17 stopped by size");
                 reply.cursor = pending.id;
                 break;
             }
             self.corners.reach_if(pending.consumer.is_none(), "4.17 claimed one that was given back");
-            group.take(pending.id);
-            let delivery_count = if *ids_only { pending.delivery_count } else { one_more(pending.delivery_count) };
-            group.put(Pending {
-                id: pending.id,
-                consumer: Some(consumer.clone()),
-                delivered_ms: now_ms,
-                delivery_count,
-            });
-            group.activate(consumer, now_ms);
-            reply.ids.push(pending.id);
+            found.push(pending);
             left -= 1;
+        }
+        for id in &reply.deleted {
+            group.discard(*id, &mut self.corners);
+        }
+        for pending in found {
+            if group.may_claim(pending.id, consumer, !ids_only, &mut self.corners) {
+                let delivery_count = if *ids_only { pending.delivery_count } else { one_more(pending.delivery_count) };
+                group.put(pending.id, Some(consumer), now_ms, delivery_count);
+                group.activate(consumer, now_ms);
+                reply.ids.push(pending.id);
+            }
         }
         self.corners.reach_if(!reply.cursor.is_zero(), "4.17 stopped before the end");
         self.corners.reach_if(!reply.deleted.is_empty(), "4.17 dropped a dangling one");
@@ -393,25 +403,111 @@ impl Reader<'_, '_> {
         let own = |pending: &&Pending| pending.consumer.as_ref() == Some(self.consumer) && pending.id > after;
         let own: Vec<Pending> = self.group.by_id().into_iter().filter(own).cloned().collect();
         let mut delivery = Delivery::default();
-        for pending in own.into_iter().take(count) {
-            let entry = self.stream.entry(pending.id);
-            if !self.budget.admit(entry.map_or(0, packed_len)) {
+        let mut live = Vec::new();
+        for pending in own {
+            if delivery.ids.len() == count || self.budget.cut {
+                break;
+            }
+            if self.group.give_up_if_exhausted(pending.id, self.corners) {
+                continue;
+            }
+            let fields = self.group.fields(self.stream, pending.id);
+            if !self.budget.admit(fields.as_ref().map_or(0, packed_len)) {
                 self.corners.reach("4.11 history stopped by size or total");
                 break;
             }
             delivery.ids.push(pending.id);
-            if entry.is_none() {
-                self.corners.reach("4.11 history of a dangling one");
-                continue;
-            }
-            self.group.take(pending.id);
-            self.group.put(Pending {
-                delivered_ms: self.now_ms,
-                delivery_count: one_more(pending.delivery_count),
-                ..pending
-            });
+            self.corners.reach_if(fields.is_none(), "4.11 history of a dangling one");
+            live.extend(fields.and(Some(pending)));
+        }
+        for pending in live {
+            self.group.put(pending.id, Some(self.consumer), self.now_ms, one_more(pending.delivery_count));
         }
         delivery
+    }
+
+    /// With a policy: the entries that wait for a reader, then idle ones if requested, then new ones.
+    fn deliver_by_policy(&mut self, wanted: usize, min_idle_ms: Option<u64>, no_ack: bool) -> Delivery {
+        let count = self.group.capacity(self.consumer).min(wanted as u64) as usize;
+        self.corners.reach_if(count == 0, "policy: a read reached a limit in flight");
+        let (mut again, mut last) = (Vec::new(), None);
+        // Discarding an entry can make the next one with its key ready.
+        while again.len() < count
+            && let Some(id) = self.group.waiting_for(Wait::Reader).into_iter().find(|id| Some(*id) > last)
+            && self.select_again(id, &mut again)
+        {
+            last = Some(id);
+        }
+        let is_idle =
+            |it: &&Pending| it.consumer.is_some() && min_idle_ms.is_some_and(|ms| self.now_ms - it.delivered_ms >= ms);
+        let idle: Vec<_> =
+            self.group.pending.iter().filter(is_idle).take(count - again.len()).map(|it| it.id).collect();
+        for id in idle {
+            if !self.select_again(id, &mut again) {
+                break;
+            }
+        }
+        let new = self.select_new(count - again.len());
+        let mut delivery = Delivery::default();
+        let previous =
+            |it: &Pending| Redelivery { idle_ms: self.now_ms - it.delivered_ms, delivery_count: it.delivery_count };
+        delivery.claimed = again.iter().map(previous).collect();
+        for Pending { id, delivery_count, key, .. } in again.into_iter().chain(new) {
+            let pending = self.group.put(id, Some(self.consumer), self.now_ms, one_more(delivery_count));
+            pending.key = key;
+            delivery.first_token.get_or_insert(pending.token);
+            delivery.ids.push(id);
+            self.group.activate(self.consumer, self.now_ms);
+        }
+        // A redriven entry that is no longer in the stream stays pending, because the reply needs its copy.
+        for id in delivery.ids.iter().filter(|id| no_ack && self.stream.is_live(**id)) {
+            self.group.take(*id);
+        }
+        delivery
+    }
+
+    /// Adds a pending entry to `selected`, unless it was deleted or has no deliveries left. Returns false if the reply is full.
+    fn select_again(&mut self, id: EntryId, selected: &mut Vec<Pending>) -> bool {
+        if self.budget.cut {
+            return false;
+        }
+        let Some(fields) = self.group.fields(self.stream, id) else {
+            self.group.discard(id, self.corners);
+            return true;
+        };
+        if self.group.give_up_if_exhausted(id, self.corners) {
+            return true;
+        }
+        let fits = self.budget.admit(packed_len(&fields));
+        self.corners.reach_if(fits && !self.stream.is_live(id), "policy: a redriven entry was delivered from its copy");
+        selected.extend(self.group.find(id).filter(|_| fits).cloned());
+        fits
+    }
+
+    /// Selects new entries and moves the position. An entry whose ordering key is in use becomes pending without a delivery.
+    fn select_new(&mut self, count: usize) -> Vec<Pending> {
+        let (mut selected, after) = (Vec::<Pending>::new(), self.group.last_id);
+        for &Entry { id, ref fields } in self.stream.entries.iter().filter(|entry| entry.id > after) {
+            if selected.len() == count || self.budget.cut {
+                break;
+            }
+            let key = self.group.key_of(fields);
+            if self.group.find(id).is_some() {
+                self.corners.reach("policy: a read skipped a new entry that is pending");
+            } else if self.group.has_key(key.as_ref()) || (key.is_some() && selected.iter().any(|it| it.key == key)) {
+                self.corners.reach("policy: an entry was held back");
+                let held = self.group.put(id, None, 0, 0);
+                (held.wait, held.key) = (Some(Wait::Key), key);
+            } else if self.budget.admit(packed_len(fields)) {
+                self.corners.reach_if(self.group.is_ordered() && key.is_none(), "policy: an entry had no key");
+                selected.push(Pending { id, key, ..Pending::default() });
+            } else {
+                break;
+            }
+            self.group.entries_read = entries_read_after(self.stream, self.group, id);
+            self.group.last_id = id;
+        }
+        selected
     }
 
     /// "CLAIM min-idle".
@@ -427,7 +523,7 @@ impl Reader<'_, '_> {
                 self.corners.reach("4.11 CLAIM passed over a dangling one");
                 continue;
             };
-            if !self.budget.admit(packed_len(entry)) {
+            if !self.budget.admit(packed_len(&entry.fields)) {
                 self.corners.reach("4.11 CLAIM stopped by size or total");
                 break;
             }
@@ -439,13 +535,7 @@ impl Reader<'_, '_> {
             );
             delivery.ids.push(pending.id);
             delivery.claimed.push(Redelivery { idle_ms, delivery_count: pending.delivery_count });
-            self.group.take(pending.id);
-            self.group.put(Pending {
-                id: pending.id,
-                consumer: Some(self.consumer.clone()),
-                delivered_ms: self.now_ms,
-                delivery_count: one_more(pending.delivery_count),
-            });
+            self.group.put(pending.id, Some(self.consumer), self.now_ms, one_more(pending.delivery_count));
             self.group.activate(self.consumer, self.now_ms);
         }
     }
@@ -459,7 +549,7 @@ impl Reader<'_, '_> {
             if delivery.ids.len() == count {
                 break;
             }
-            if !self.budget.admit(packed_len(entry)) {
+            if !self.budget.admit(packed_len(&entry.fields)) {
                 self.corners.reach("4.11 new entries stopped by size or total");
                 break;
             }
@@ -471,14 +561,9 @@ impl Reader<'_, '_> {
                 self.corners.reach_if(self.group.find(entry.id).is_some(), "4.11 NOACK left one pending");
                 continue;
             }
-            let was_pending = self.group.take(entry.id).is_some();
+            let was_pending = self.group.find(entry.id).is_some();
             self.corners.reach_if(was_pending, "4.11 new to the group, but pending");
-            self.group.put(Pending {
-                id: entry.id,
-                consumer: Some(self.consumer.clone()),
-                delivered_ms: self.now_ms,
-                delivery_count: 1,
-            });
+            self.group.put(entry.id, Some(self.consumer), self.now_ms, 1);
             self.group.activate(self.consumer, self.now_ms);
         }
     }

@@ -9,12 +9,15 @@
 //! with all queries; and the witness of the simulator, which replays the log of a cluster. Only the latter uses
 //! sessions and node records ([`Cluster`]).
 //!
-//! The model does not implement the limits on what a command examines (`LOOKS_MAX`, `TRIM_SCAN_MAX` and others): its
-//! users must stay below them.
+//! The model does not implement the limits on what a command examines (`LOOKS_MAX`, `TRIM_SCAN_MAX` and others), nor
+//! those on held, redriven and scheduled entries: its users must stay below them.
+//!
+//! [`Audit`] checks the guarantees of a group with a policy without the model.
 
 #![allow(clippy::unwrap_used, reason = "a model that contradicts itself must not go on")]
 
 mod arguments;
+mod audit;
 mod batch;
 mod budget;
 mod cluster;
@@ -23,13 +26,16 @@ mod idempotency;
 mod lag;
 mod outcome;
 mod pipeline;
+mod policy;
 mod queries;
+mod schedule;
 mod state;
 mod step;
 mod streams;
 mod trimming;
 
+pub use audit::Audit;
 pub use cluster::{Cluster, Done, Session};
 pub use idempotency::expire;
-pub use state::{Consumer, Corners, Group, Key, Model, Pending, Producers, Remembered, Stream};
+pub use state::{Consumer, Corners, Group, Key, Model, Pending, Producers, Remembered, Stream, Wait};
 pub use trimming::retain;

@@ -33,6 +33,10 @@ impl Model {
                 Answer::Stream { info, ids: admitted(ends, &mut budget) }
             }
             Query::Length(name) => Answer::Length(self.stream(name)?.length()),
+            Query::Policy { stream, group } => Answer::Policy(Box::new(self.policy_info(stream, group)?)),
+            Query::Scheduled { stream, start, count } => {
+                Answer::Scheduled(self.list_scheduled(stream, *start, *count, &mut budget))
+            }
             Query::Details { stream: name, count } => {
                 let details = Box::new(self.details_within(name, *count, &mut budget)?);
                 self.corners.reach_if(details.truncated, "bytes: details did not fit");
@@ -75,11 +79,11 @@ impl Model {
         })
     }
 
-    fn stream(&self, name: &StreamName) -> Result<&Stream, Refusal> {
+    pub(crate) fn stream(&self, name: &StreamName) -> Result<&Stream, Refusal> {
         self.streams.get(name).ok_or_else(|| Refusal::StreamNotFound { stream: name.clone() })
     }
 
-    fn group(&self, stream: &StreamName, group: &GroupName) -> Result<&Group, Refusal> {
+    pub(crate) fn group(&self, stream: &StreamName, group: &GroupName) -> Result<&Group, Refusal> {
         let found = self.streams.get(stream).and_then(|stream| stream.groups.get(group));
         found.ok_or_else(|| Refusal::GroupNotFound { stream: stream.clone(), group: group.clone() })
     }
@@ -231,12 +235,14 @@ impl Model {
         after: Option<u64>,
     ) -> (Option<u64>, Vec<u64>) {
         let mut earlier = Vec::new();
-        for pending in &self.streams[stream].groups[group].pending {
+        let group = &self.streams[stream].groups[group];
+        // A group with a policy retries its released entries without a claim.
+        for pending in group.pending.iter().filter(|pending| pending.wait.is_none()) {
             let at_ms = if pending.consumer.is_none() { 0 } else { pending.delivered_ms + min_idle_ms };
             if after.is_some_and(|after| at_ms <= after) {
                 continue;
             }
-            if self.streams[stream].is_live(pending.id) {
+            if group.policy.is_some() || self.streams[stream].is_live(pending.id) {
                 return (Some(at_ms), earlier);
             }
             earlier.push(at_ms);
@@ -282,7 +288,7 @@ impl Stream {
 }
 
 impl Group {
-    fn of_consumer(&self, consumer: &ConsumerName) -> Vec<&Pending> {
+    pub(crate) fn of_consumer(&self, consumer: &ConsumerName) -> Vec<&Pending> {
         self.by_id().into_iter().filter(|pending| pending.consumer.as_ref() == Some(consumer)).collect()
     }
 }

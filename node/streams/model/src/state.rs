@@ -12,7 +12,8 @@ pub struct Model {
     pub clock_ms: u64,
     pub streams: BTreeMap<StreamName, Stream>,
     pub corners: Corners,
-    /// The expected events for waiting readers after the last command, added up.
+    /// The expected events for waiting readers after the last command, added up. Without [`Change::Available`], which
+    /// is an estimate.
     pub changes: Vec<Change>,
     /// The expected payloads of the last reply; `None` for a deleted entry.
     pub payloads: Vec<Option<Entry>>,
@@ -52,6 +53,10 @@ pub struct Stream {
     pub producers: Producers,
     /// The log index of the last command that changed the stream or one of its groups.
     pub last_change_index: u64,
+    /// Tickets and fields of the scheduled entries, in ascending order.
+    pub scheduled: Vec<(EntryId, Fields)>,
+    /// Number of entries ever scheduled.
+    pub tickets: u64,
 }
 
 /// The idempotency keys of a stream.
@@ -88,14 +93,19 @@ pub struct Group {
     pub last_id: EntryId,
     /// `None`: unknown.
     pub entries_read: Option<u64>,
-    /// Released entries first, in the order of their release; then by delivery time, and with equal times by their last
-    /// change.
+    /// Released entries first, in the order of their release; then by delivery time, and with equal times by their
+    /// tokens.
     pub pending: Vec<Pending>,
     pub consumers: BTreeMap<ConsumerName, Consumer>,
+    pub policy: Option<Policy>,
+    pub paused: bool,
+    pub counters: PolicyCounters,
+    /// The number of deliveries and releases so far.
+    pub next_token: u64,
 }
 
 /// An entry that was delivered and not acknowledged.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Pending {
     /// The entry may have been deleted.
     pub id: EntryId,
@@ -103,6 +113,28 @@ pub struct Pending {
     pub consumer: Option<ConsumerName>,
     pub delivered_ms: u64,
     pub delivery_count: u64,
+    /// Identifies its last delivery or release.
+    pub token: u64,
+    /// `None` if a consumer has the entry, or the group has no policy.
+    pub wait: Option<Wait>,
+    /// The value of the ordering key.
+    pub key: Option<Vec<u8>>,
+    /// The consumer, the delivery count and the reason of the last failure, as in a dead letter.
+    pub failure: Option<[String; 3]>,
+    /// The fields of a redriven entry.
+    pub copy: Option<Fields>,
+}
+
+/// What a released entry of a group with a policy waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Wait {
+    Reader,
+    /// Until this time, in milliseconds since the Unix epoch.
+    Backoff(u64),
+    /// For another entry with its ordering key.
+    Key,
+    /// For its append to the dead-letter stream.
+    DeadLetter,
 }
 
 #[derive(Debug, Clone)]
@@ -175,22 +207,42 @@ impl Group {
         self.pending.iter().find(|pending| pending.id == id)
     }
 
-    /// Removes the pending entry with this id.
-    pub fn take(&mut self, id: EntryId) -> Option<Pending> {
-        let at = self.pending.iter().position(|pending| pending.id == id)?;
-        Some(self.pending.remove(at))
+    pub(crate) fn find_mut(&mut self, id: EntryId) -> Option<&mut Pending> {
+        self.pending.iter_mut().find(|pending| pending.id == id)
     }
 
-    /// Inserts a pending entry, which must not exist yet, at its position in the order.
-    pub fn put(&mut self, new: Pending) {
-        assert!(self.find(new.id).is_none());
-        let comes_after = |old: &Pending| match (&new.consumer, &old.consumer) {
-            (None, old) => old.is_some(),
-            (Some(_), None) => false,
-            (Some(_), Some(_)) => new.delivered_ms < old.delivered_ms,
-        };
-        let at = self.pending.iter().position(comes_after).unwrap_or(self.pending.len());
-        self.pending.insert(at, new);
+    /// Removes the pending entry with this id. If it has blocked its ordering key, the first entry with that key is next.
+    pub fn take(&mut self, id: EntryId) -> Option<Pending> {
+        let at = self.pending.iter().position(|pending| pending.id == id)?;
+        let taken = self.pending.remove(at);
+        let is_next = |it: &&mut Pending| taken.key.is_some() && taken.wait != Some(Wait::Key) && it.key == taken.key;
+        if let Some(next) = self.pending.iter_mut().filter(is_next).min_by_key(|pending| pending.id) {
+            next.wait = Some(Wait::Reader);
+        }
+        Some(taken)
+    }
+
+    /// Gives an entry to a consumer, or releases it. The entry becomes pending if it is not.
+    pub(crate) fn put(
+        &mut self,
+        id: EntryId,
+        consumer: Option<&ConsumerName>,
+        delivered_ms: u64,
+        delivery_count: u64,
+    ) -> &mut Pending {
+        let mut old = self.pending.extract_if(.., |pending| pending.id == id).next().unwrap_or_default();
+        if consumer.is_some() {
+            (old.wait, old.failure) = (None, None);
+        }
+        let (consumer, token) = (consumer.cloned(), self.next_token);
+        self.next_token += 1;
+        self.pending.push(Pending { id, consumer, delivered_ms, delivery_count, token, ..old });
+        self.sort();
+        self.find_mut(id).unwrap()
+    }
+
+    pub(crate) fn sort(&mut self) {
+        self.pending.sort_by_key(|pending| (pending.consumer.is_some(), pending.delivered_ms, pending.token));
     }
 
     /// In ascending order of ids.

@@ -66,6 +66,12 @@ impl Model {
             Command::Nack(command) => self.nack(index, command)?.into(),
             Command::Claim(command) => self.claim(index, command)?.into(),
             Command::AutoClaim(command) => self.auto_claim(index, command)?.into(),
+            Command::SetPolicy(command) => self.set_policy(index, command)?.into(),
+            Command::PauseGroup(command) => self.pause_group(index, command)?.into(),
+            Command::Settle(command) => self.settle(index, command)?.into(),
+            Command::Redrive(command) => self.redrive(index, command)?.into(),
+            Command::ScheduleEntry(command) => self.schedule_entry(index, command)?.into(),
+            Command::CancelScheduled(command) => self.cancel_scheduled(index, command).into(),
             Command::Batch(command) => self.batch(index, command, observed)?.into(),
             Command::Pipeline(command) => self.pipeline(index, command, observed)?.into(),
             Command::Query(query) => self.query(query)?.into(),
@@ -105,7 +111,19 @@ impl Model {
             }
             _ => {}
         }
-        let entry = |(stream, id)| self.streams.get(stream)?.entry(id).cloned();
+        let group = match command {
+            Command::ReadGroup(ReadGroup { group, .. })
+            | Command::Claim(Claim { group, .. })
+            | Command::AutoClaim(AutoClaim { group, .. }) => Some(group),
+            _ => None,
+        };
+        let entry = |(stream, id)| {
+            let stream = self.streams.get(stream)?;
+            match group.and_then(|group| stream.groups.get(group)) {
+                Some(group) => Some(Entry { id, fields: group.fields(stream, id)? }),
+                None => stream.entry(id).cloned(),
+            }
+        };
         self.payloads.extend(named.into_iter().map(entry));
     }
 }

@@ -201,20 +201,6 @@ impl Model {
         }
     }
 
-    /// No command gives a key an expiry, so this only enforces retention. [`Cluster`](crate::Cluster) closes the sessions.
-    pub(crate) fn fire_timers(&mut self, index: u64, FireTimers { timers }: &FireTimers) -> Step<TimersFired> {
-        let stream = |timer: &Timer| match timer {
-            Timer::Key(key) if key.db == DEFAULT_DB => key.name.as_stream_name().cloned(),
-            Timer::Key(_) | Timer::Sessions => None,
-        };
-        let streams = timers.iter().filter_map(stream).collect();
-        Ok(TimersFired {
-            retention: self.enforce_retention(index, &EnforceRetention { streams })?,
-            keys: 0,
-            sessions: 0,
-        })
-    }
-
     pub(crate) fn enforce_retention(&mut self, index: u64, command: &EnforceRetention) -> Step<RetentionEnforced> {
         let mut all = RetentionEnforced { trimmed: 0, expired: 0 };
         for name in &command.streams {

@@ -75,7 +75,7 @@ impl Firing {
                 None => source.entries.cursor(context.blocks).get(id)?.map(|entry| entry.to_entry().fields),
             };
             let letter = dead_letter::encode((stream, group, id), fields.as_ref(), note.failure.as_deref());
-            if !letter.is_some_and(|letter| self.append(&target, &letter, context)) {
+            if !letter.is_some_and(|letter| crate::mutant!(DeadLetterLost) || self.append(&target, &letter, context)) {
                 context.state.keyspace.postpone(stream, timer, &mut context.state.timers, context.now_ms);
                 break;
             }
@@ -92,7 +92,8 @@ impl Firing {
     pub(super) fn append_scheduled(&mut self, timer: &Timer, stream: &StreamName, context: &mut Context<'_>) {
         while self.may_append()
             && let Some(schedule) = context.state.keyspace.stream(stream).and_then(|it| it.schedule.as_ref())
-            && let Some((ticket, fields)) = schedule.first().filter(|(ticket, _)| ticket.ms <= context.now_ms)
+            && let Some((ticket, fields)) =
+                schedule.first().filter(|(ticket, _)| ticket.ms <= context.now_ms || crate::mutant!(ScheduledEarly))
         {
             if !self.append(stream, &fields.clone(), context) {
                 return context.state.keyspace.postpone(stream, timer, &mut context.state.timers, context.now_ms);

@@ -30,7 +30,8 @@ pub struct ReadGroup {
     /// Maximum number of entries per stream, including claimed ones: 1 to [`COUNT_MAX`]. 0: [`COUNT_MAX`].
     #[n(3)]
     pub count: u32,
-    /// New entries do not become pending (NOACK). Claimed ones stay pending.
+    /// New entries do not become pending (NOACK). Claimed ones stay pending. With a policy, only a redriven entry that is
+    /// no longer in the stream stays pending.
     #[n(4)]
     pub no_ack: bool,
     /// Maximum packed bytes of all entries together, although at least one is delivered (MAXSIZE). In each stream, the
@@ -150,7 +151,7 @@ impl Apply for ReadGroup {
             let consumer = group.seen(&self.consumer, context.now_ms);
             let reader = Reader { entries, group, consumer, now_ms: context.now_ms, blocks: context.blocks };
             streams.push(match from {
-                _ if reader.group.is_paused() => Delivery::default(),
+                _ if reader.group.is_paused() && !crate::mutant!(PauseIgnored) => Delivery::default(),
                 GroupReadFrom::New if reader.group.policy().is_some() => reader.deliver_by_policy(self, &mut budget)?,
                 GroupReadFrom::New => reader.deliver(self, &mut budget)?,
                 GroupReadFrom::PendingAfter(after) => {
@@ -314,7 +315,7 @@ impl Reader<'_> {
             again.extend(self.take_idle(min_idle_ms, count - again.len(), budget)?);
         }
         let new = self.take_new(count - again.len(), budget)?;
-        let Reader { group, consumer, now_ms, .. } = self;
+        let Reader { entries, group, consumer, now_ms, blocks } = self;
         // Nothing else changes a pending entry from here on, so the tokens are consecutive.
         let first_token = Some(group.next_token());
         again.iter().for_each(|pending| group.give(pending.id, consumer, now_ms, one_more(pending.delivery_count)));
@@ -326,8 +327,12 @@ impl Reader<'_> {
             return Ok(Delivery::default());
         }
         if read.no_ack {
-            for id in &ids {
-                group.remove_pending(*id);
+            let mut cursor = entries.cursor(blocks);
+            for &id in &ids {
+                // The reply needs the copy of a redriven entry that is no longer in the stream, so that entry stays pending.
+                if group.copy_of(id).is_none() || cursor.contains(id)? {
+                    group.remove_pending(id);
+                }
             }
         }
         group.active(consumer, now_ms);

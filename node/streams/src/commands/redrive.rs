@@ -96,7 +96,7 @@ impl Apply for Redrive {
         if !returned.is_empty() {
             context.state.keyspace.touch(&self.stream, context.index);
             let mut letters = context.state.keyspace.find_stream_mut(&self.dead_letter_stream)?;
-            for id in returned {
+            for id in returned.into_iter().filter(|_| !crate::mutant!(RedriveKeepsLetter)) {
                 letters.remove_entry(id, References::Delete, context.blocks)?;
             }
             letters.touch(context.index);

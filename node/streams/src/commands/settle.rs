@@ -108,7 +108,7 @@ impl Apply for Settle {
             let Some(&pending) = group.pending().get(*id) else { return false };
             if consumer.is_none()
                 || pending.consumer != consumer
-                || token.is_some_and(|token| token != pending.put_number)
+                || token.is_some_and(|token| token != pending.put_number && !crate::mutant!(StaleTokenAccepted))
             {
                 return false;
             }

@@ -208,6 +208,13 @@ mod tests {
     }
 
     #[test]
+    fn the_dead_letter_stream_is_a_key_of_a_policy() {
+        assert_eq!(get_keys("XGROUP POLICY s g LEASE 5 DEADLETTER d"), Ok(r#"["s", "d"]"#.to_owned()));
+        assert_eq!(get_keys("XGROUP POLICY s g ORDERBY DEADLETTER LEASE 5"), Ok(r#"["s"]"#.to_owned()));
+        assert_eq!(get_keys("XREDRIVE d s g"), Ok(r#"["d", "s"]"#.to_owned()));
+    }
+
+    #[test]
     fn keys_of_requests() {
         for (line, expected) in [
             ("xadd s * a b", r#"["s"]"#),

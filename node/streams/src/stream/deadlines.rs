@@ -41,6 +41,7 @@ impl Stream {
             match group.filter(|group| group.policy().is_some()).map(|group| group.available(&self.entries)) {
                 None => drop(own.groups.remove(&name)),
                 Some(0) => {}
+                Some(_) if crate::mutant!(RetriesWakeNoReader) => {}
                 Some(entries) => changes.push(Change::Available { stream: stream.clone(), group: name, entries }),
             }
         }

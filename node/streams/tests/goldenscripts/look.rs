@@ -74,6 +74,9 @@ pub(crate) fn look(
             let name = |timer: &Timer| match timer {
                 Timer::Key(key) => format!("{:?}", key.name),
                 Timer::Sessions => "sessions".to_owned(),
+                Timer::Retries { stream, group } => format!("retries of {stream}/{group}"),
+                Timer::DeadLetters { stream, group } => format!("dead letters of {stream}/{group}"),
+                Timer::Schedule(stream) => format!("schedule of {stream}"),
             };
             let timers: Vec<_> = state.timers().map(|(at_ms, timer)| format!("{} at {at_ms}", name(timer))).collect();
             writeln!(out, "timers [{}]", timers.join(", "))?;

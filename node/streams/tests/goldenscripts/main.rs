@@ -68,6 +68,16 @@ impl goldenscript::Runner for Runner {
                 self.at_ms = pos(&mut args, "milliseconds")?.parse()?;
                 String::new()
             }
+            // Sets the time, and fires the timers that are due then, as a leader does.
+            "tick" => {
+                self.at_ms = pos(&mut args, "milliseconds")?.parse()?;
+                let due = self.state.timers().filter(|(at_ms, _)| *at_ms <= self.at_ms);
+                let timers: Vec<_> = due.map(|(_, timer)| timer.clone()).collect();
+                match timers.is_empty() {
+                    true => "no timer is due\n".to_owned(),
+                    false => self.propose(None, FireTimers { timers }.into())?,
+                }
+            }
             "answer_bytes" => {
                 self.bytes_max = pos(&mut args, "bytes")?.parse()?;
                 String::new()

@@ -29,14 +29,7 @@ pub(crate) fn command(
             };
             let trim = policy(args, "_", flag)?;
             let (idempotency, defaults) = (idempotency(args)?, defaults(args)?);
-            let mut pairs = Vec::new();
-            while let Some(pair) = args.next_key() {
-                pairs.push(pair);
-            }
-            if pairs.is_empty() {
-                pairs.push(("n", "1"));
-            }
-            let fields = Fields::from_pairs(pairs)?;
+            let fields = fields(args)?;
             Append { id, no_create: flag("no_create"), trim, idempotency, defaults, ..append(stream, fields) }.into()
         }
         "delete" => DeleteEntries { stream: stream(args)?, ids: ids(args)?, references }.into(),
@@ -72,8 +65,24 @@ pub(crate) fn command(
         "fire_timers" => {
             let keys =
                 std::iter::from_fn(|| args.next_pos()).map(|name| Key { db: 0, name: KeyName::new(name.as_bytes()) });
-            FireTimers { timers: keys.map(Timer::Key).collect() }.into()
+            let mut timers: Vec<_> = keys.map(Timer::Key).collect();
+            while let Some((kind, names)) = args.next_key() {
+                let (stream, group) = names.split_once('/').unwrap_or((names, ""));
+                let (stream, group) = (StreamName::new(stream)?, GroupName::new(group)?);
+                timers.push(match kind {
+                    "retries" => Timer::Retries { stream, group },
+                    "dead_letters" => Timer::DeadLetters { stream, group },
+                    "schedule" => Timer::Schedule(stream),
+                    _ => return Err(format!("no such timer: {kind}").into()),
+                });
+            }
+            FireTimers { timers }.into()
         }
+        "schedule" => {
+            let due = key(args, "_delay")?.map(Due::AfterMs).or(key(args, "_at")?.map(Due::AtMs));
+            ScheduleEntry { stream: stream(args)?, due: due.ok_or("no time")?, fields: fields(args)? }.into()
+        }
+        "cancel" => CancelScheduled { stream: stream(args)?, tickets: ids(args)? }.into(),
         "open_session" => OpenSession::default().into(),
         "close_session" => CloseSession { session: pos(args, "session")?.parse()? }.into(),
         "create_cluster" => CreateCluster { cluster_id: pos(args, "cluster id")?.to_owned() }.into(),
@@ -101,7 +110,8 @@ pub(crate) fn command(
         "read" => read_group(consumer, args, flag)?.into(),
         "ask" => query(args, flag)?.into(),
         "create_group" | "set_position" | "delete_group" | "create_consumer" | "delete_consumer" | "ack"
-        | "ack_and_delete" | "nack" | "claim" | "auto_claim" => {
+        | "ack_and_delete" | "nack" | "claim" | "auto_claim" | "set_policy" | "pause" | "resume" | "settle"
+        | "redrive" => {
             let (stream, group) = (stream(args)?, GroupName::new(pos(args, "group")?)?);
             of_group(name, stream, group, consumer, args, flag)?
         }
@@ -131,6 +141,18 @@ fn of_group(
             let (position, entries_read) = (position(args)?, key(args, "entries_read")?);
             SetGroupPosition { stream, group, position, entries_read }.into()
         }
+        "set_policy" => SetPolicy { stream, group, policy: Some(group_policy(args)?).filter(|_| !flag("none")) }.into(),
+        "pause" | "resume" => PauseGroup { stream, group, paused: name == "pause" }.into(),
+        "settle" => Settle { stream, group, consumer, settlements: settlements(args)? }.into(),
+        "redrive" => Redrive {
+            stream,
+            group,
+            dead_letter_stream: self::stream(args)?,
+            start: key(args, "start")?.unwrap_or(EntryId::MIN),
+            end: key(args, "end")?.unwrap_or(EntryId::MAX),
+            count: key(args, "count")?.unwrap_or(100),
+        }
+        .into(),
         "delete_group" => DeleteGroup { stream, group }.into(),
         "create_consumer" => CreateConsumer { stream, group, consumer }.into(),
         "delete_consumer" => DeleteConsumer { stream, group, consumer }.into(),
@@ -180,6 +202,44 @@ fn of_group(
     })
 }
 
+/// The remaining keys and values; `n=1` if there are none.
+fn fields(args: &mut ArgumentConsumer<'_>) -> Result<Fields> {
+    let pairs: Vec<_> = std::iter::from_fn(|| args.next_key()).collect();
+    Ok(Fields::from_pairs(if pairs.is_empty() { vec![("n", "1")] } else { pairs })?)
+}
+
+fn group_policy(args: &mut ArgumentConsumer<'_>) -> Result<Policy> {
+    let backoff = key(args, "backoff")?.zip(key(args, "backoff_max")?);
+    Ok(Policy {
+        lease_ms: key(args, "lease")?,
+        backoff: backoff.map(|(min_ms, max_ms)| Backoff { min_ms, max_ms }),
+        max_deliveries: key(args, "max_deliveries")?,
+        dead_letter_stream: args.take_key("dead_letter").map(StreamName::new).transpose()?,
+        ordering_key: args.take_key("order_by").map(|name| name.as_bytes().to_vec()),
+        max_in_flight: key(args, "in_flight")?,
+        max_in_flight_per_consumer: key(args, "consumer_in_flight")?,
+    })
+}
+
+/// Each is `action=id` or `action="id/token"`.
+fn settlements(args: &mut ArgumentConsumer<'_>) -> Result<Vec<Settlement>> {
+    let reason = args.take_key("reason").unwrap_or("failed").to_owned();
+    let mut settlements = Vec::new();
+    while let Some((action, delivery)) = args.next_key() {
+        let action = match action {
+            "ack" => SettleAction::Ack,
+            "extend" => SettleAction::Extend,
+            "release" => SettleAction::Release,
+            "fail" => SettleAction::Fail(reason.clone()),
+            "reject" => SettleAction::Reject(reason.clone()),
+            _ => return Err(format!("no such action: {action}").into()),
+        };
+        let (id, token) = delivery.split_once('/').map_or((delivery, None), |(id, token)| (id, Some(token)));
+        settlements.push(Settlement { id: id.parse()?, token: token.map(str::parse).transpose()?, action });
+    }
+    Ok(settlements)
+}
+
 fn read_group(
     consumer: ConsumerName,
     args: &mut ArgumentConsumer<'_>,
@@ -223,6 +283,8 @@ fn query(args: &mut ArgumentConsumer<'_>, flag: &dyn Fn(&str) -> bool) -> Result
         "range" => Query::Range(range(stream, count, args, flag("reverse"))?),
         "info" => Query::Stream(stream),
         "length" => Query::Length(stream),
+        "policy" => Query::Policy { stream, group: GroupName::new(pos(args, "group")?)? },
+        "scheduled" => Query::Scheduled { stream, start: key(args, "start")?.unwrap_or(EntryId::MIN), count },
         "details" => Query::Details { stream, count },
         "groups" => Query::Groups { stream, after: args.take_key("after").map(GroupName::new).transpose()?, count },
         "pending_summary" => Query::PendingSummary { stream, group: GroupName::new(pos(args, "group")?)? },

@@ -84,6 +84,20 @@ fn reply(reply: &Reply) -> String {
         Reply::AckedAndDeleted(AckedAndDeleted { results }) => removals(results),
         Reply::Nacked(Nacked { released }) => format!("gave back {released}"),
         Reply::AllDeleted(AllDeleted { streams }) => format!("deleted {streams} streams"),
+        Reply::PolicySet(PolicySet {}) => "policy set".to_owned(),
+        Reply::GroupPaused(GroupPaused { changed }) => format!("changed: {changed}"),
+        Reply::Settled(Settled { accepted }) => format!("accepted {accepted:?}"),
+        Reply::Redriven(Redriven { redriven, skipped, next }) => {
+            format!("redriven {redriven}, skipped {skipped}, next {}", option(*next))
+        }
+        Reply::EntryScheduled(EntryScheduled { ticket }) => format!("ticket {ticket}"),
+        Reply::ScheduledCancelled(ScheduledCancelled { cancelled }) => format!("cancelled {cancelled}"),
+        Reply::TimersFired(TimersFired { deliveries: Some(fired), .. }) => {
+            let DeliveriesFired { backoffs, leases, dead_letters, scheduled } = *fired;
+            let all =
+                [(backoffs, "backoffs"), (leases, "leases"), (dead_letters, "dead letters"), (scheduled, "scheduled")];
+            format!("fired: {}", counts(&all))
+        }
         Reply::RetentionEnforced(RetentionEnforced { trimmed, expired })
         | Reply::TimersFired(TimersFired { retention: RetentionEnforced { trimmed, expired }, .. }) => {
             format!("trimmed {trimmed} entries, forgot {expired} keys")
@@ -102,6 +116,33 @@ fn answer(answer: &Answer) -> String {
                 .iter()
                 .map(|found| format!("{} to {}{}", self::ids(&found.ids), found.next_after, and_more(found.more)));
             format!("read {}", found.collect::<Vec<_>>().join(" and "))
+        }
+        Answer::Policy(info) => {
+            let PolicyCounters { failed, leases_expired, dead_lettered, redriven } = info.counters;
+            let stages = [
+                (info.in_flight, "in flight"),
+                (info.ready, "ready"),
+                (info.in_backoff, "in backoff"),
+                (info.held, "held"),
+                (info.dead, "dead"),
+            ];
+            let totals = [
+                (failed, "failed"),
+                (leases_expired, "expired"),
+                (dead_lettered, "dead letters"),
+                (redriven, "redriven"),
+            ];
+            let policy = if info.policy.is_some() { "policy" } else { "no policy" };
+            format!(
+                "{policy}{}; now {}; so far {}",
+                if info.paused { ", paused" } else { "" },
+                counts(&stages),
+                counts(&totals)
+            )
+        }
+        Answer::Scheduled(ScheduledPage { entries, next, total }) => {
+            let entries: Vec<_> = entries.iter().cloned().map(|(id, fields)| entry(&Entry { id, fields })).collect();
+            format!("{total} scheduled: [{}], next {}", entries.join(", "), option(*next))
         }
         Answer::Length(length) => format!("{length} entries"),
         Answer::Stream { info, .. } => format!("stream of {} entries, last id {}", info.length, info.last_id),
@@ -124,12 +165,20 @@ fn answer(answer: &Answer) -> String {
     }
 }
 
-fn delivery(Delivery { ids, claimed }: &Delivery) -> String {
+/// The numbers that are not 0, with their names.
+fn counts(all: &[(u64, &str)]) -> String {
+    let named: Vec<_> =
+        all.iter().filter(|(count, _)| *count > 0).map(|(count, name)| format!("{count} {name}")).collect();
+    if named.is_empty() { "nothing".to_owned() } else { named.join(", ") }
+}
+
+fn delivery(Delivery { ids, claimed, first_token }: &Delivery) -> String {
+    let ids = self::ids(ids) + &first_token.map(|token| format!(" from token {token}")).unwrap_or_default();
     if claimed.is_empty() {
-        return self::ids(ids);
+        return ids;
     }
     let claimed: Vec<_> = claimed.iter().map(|c| format!("idle {} count {}", c.idle_ms, c.delivery_count)).collect();
-    format!("{} (claimed: {})", self::ids(ids), claimed.join(", "))
+    format!("{ids} (claimed: {})", claimed.join(", "))
 }
 
 fn removals(results: &[Removal]) -> String {

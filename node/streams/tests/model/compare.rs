@@ -1,10 +1,12 @@
 //! Compares everything that can be read of the state machine with the model.
 
+use std::collections::BTreeMap;
+
 use millstream_streams::*;
 
 use super::run::sum;
 use crate::support::Store;
-use millstream_streams_model::{Corners, Model, expire, retain};
+use millstream_streams_model::{Corners, Model, Wait, expire, retain};
 
 fn same<T: PartialEq + std::fmt::Debug>(what: &str, model: &T, core: &T) -> Result<(), String> {
     if model == core { Ok(()) } else { Err(format!("{what}:\n  model: {model:?}\n  core:  {core:?}")) }
@@ -23,6 +25,67 @@ pub(crate) fn applied(model: &Model, applied: &Applied) -> Result<(), String> {
         return same("payloads after a refusal", &Vec::new(), &applied.entries);
     }
     same("payloads", &model.payloads, &applied.entries)
+}
+
+/// A stream, a group with a policy, and a consumer.
+pub(crate) type Reader = (StreamName, GroupName, ConsumerName);
+
+/// The consumers of groups with a policy for which a read of new entries would change something.
+pub(crate) fn readers_with_work(model: &Model) -> Vec<Reader> {
+    let mut readers = Vec::new();
+    for (stream_name, stream) in &model.streams {
+        for (name, group) in stream.groups.iter().filter(|(_, group)| group.policy.is_some()) {
+            if stream.entries.last().is_some_and(|last| last.id > group.last_id)
+                || !group.waiting_for(Wait::Reader).is_empty()
+            {
+                let consumers = group.consumers.keys().filter(|consumer| group.capacity(consumer) > 0);
+                readers.extend(consumers.map(|consumer| (stream_name.clone(), name.clone(), consumer.clone())));
+            }
+        }
+    }
+    readers
+}
+
+/// A command that gives a reader work must have an event that wakes it.
+pub(crate) fn readers_are_woken(before: &[Reader], model: &Model, applied: &Applied) -> Result<(), String> {
+    for reader in readers_with_work(model).iter().filter(|reader| !before.contains(reader)) {
+        let wakes = |change: &Change| match change {
+            Change::Appended { stream, .. } => *stream == reader.0,
+            Change::Available { stream, group, .. } => (stream, group) == (&reader.0, &reader.1),
+            _ => false,
+        };
+        if !applied.changes.iter().any(wakes) {
+            return Err(format!("{reader:?} has work, but is not woken by {:?}", applied.changes));
+        }
+    }
+    Ok(())
+}
+
+/// Each lease, backoff, dead letter and scheduled entry has a timer that fires in time, and there are no other such timers.
+fn delivery_timers(model: &Model, core: &State) -> Result<(), String> {
+    let mut expected = BTreeMap::new();
+    for (name, stream) in &model.streams {
+        expected.extend(stream.scheduled.first().map(|(ticket, _)| (Timer::Schedule(name.clone()), ticket.ms)));
+        for (group_name, group) in &stream.groups {
+            let first_ms = group.pending.iter().filter_map(|pending| group.deadline_ms(pending)).min();
+            expected
+                .extend(first_ms.map(|ms| (Timer::Retries { stream: name.clone(), group: group_name.clone() }, ms)));
+            let has_target = group.policy.as_ref().is_some_and(|policy| policy.dead_letter_stream.is_some());
+            if has_target && !group.waiting_for(Wait::DeadLetter).is_empty() {
+                expected.insert(Timer::DeadLetters { stream: name.clone(), group: group_name.clone() }, 0);
+            }
+        }
+    }
+    for (at_ms, timer) in core.timers().filter(|(_, timer)| !matches!(timer, Timer::Key(_))) {
+        let deadline_ms = expected.remove(timer).ok_or_else(|| format!("{timer:?} at {at_ms} has nothing to do"))?;
+        let may_be_postponed =
+            timer.appends() && model.corners.0.contains_key("timers: the stream has used its last id");
+        let delay_ms = if may_be_postponed { limits::APPEND_RETRY_MS } else { limits::DELIVERY_INTERVAL_MS };
+        if !(deadline_ms..=deadline_ms.max(model.clock_ms) + delay_ms).contains(&at_ms) {
+            return Err(format!("{timer:?} fires at {at_ms} for a deadline of {deadline_ms}"));
+        }
+    }
+    same("missing timers", &BTreeMap::new(), &expected)
 }
 
 /// A query must have the same answer outside the log. `bytes_max` is that of its proposal.
@@ -65,6 +128,7 @@ pub(crate) fn all(model: &Model, core: &State, store: &Store) -> Result<(), Stri
         return Err(format!("streams:\n  model: {streams:?}\n  core:  {listed:?}"));
     }
     retention(model, core)?;
+    delivery_timers(model, core)?;
     for name in model.streams.keys() {
         stream(name, model, core, store)?;
         questions(name, model, core)?;
@@ -77,7 +141,11 @@ pub(crate) fn all(model: &Model, core: &State, store: &Store) -> Result<(), Stri
 fn retention(model: &Model, core: &State) -> Result<(), String> {
     let of_streams =
         core.timers().filter(|(_, timer)| model.streams.keys().any(|name| **timer == Timer::Key(name.into())));
-    same("timers of existing streams", &core.timers().count(), &of_streams.count())?;
+    same(
+        "timers of existing streams",
+        &core.timers().filter(|(_, timer)| matches!(timer, Timer::Key(_))).count(),
+        &of_streams.count(),
+    )?;
     for (name, stream) in &model.streams {
         let mut after = stream.clone();
         let trimmed = retain(&mut after, model.clock_ms, &mut Corners::default());
@@ -115,6 +183,7 @@ pub(crate) fn stream(name: &StreamName, model: &Model, core: &State, store: &Sto
     same("details", &model.details(name, 100_000), &core.stream_details(name, 100_000))?;
 
     for group in known.into_iter().flat_map(|stream| stream.groups.keys()) {
+        same("policy", &model.policy_info(name, group), &core.policy_info(name, group))?;
         for min_idle_ms in [0, 7] {
             let first = model.next_claimable_ms(name, group, min_idle_ms, None).0;
             for after in [None, first, Some(model.clock_ms)] {
@@ -135,6 +204,8 @@ fn questions(name: &StreamName, model: &Model, core: &State) -> Result<(), Strin
     same("info", &Ok(stream.info()), &core.stream_info(name))?;
     same("groups", &Ok(stream.groups_info()), &core.groups(name, None, 100_000))?;
     same("last id", &stream.last_id, &core.last_id(name))?;
+    same("scheduled", &(stream.scheduled.len() as u64), &core.scheduled_count(name))?;
+    let with_work = readers_with_work(model);
     let last = stream.entries.last().map(|last| last.id);
     same("last entry", &last, &core.last_entry_id(name))?;
     for (group_name, group) in &stream.groups {
@@ -159,6 +230,9 @@ fn questions(name: &StreamName, model: &Model, core: &State) -> Result<(), Strin
         same("has entries after", &has_new, &core.has_entries_after(name, group.last_id))?;
         for consumer in group.consumers.keys() {
             same("consumer exists", &Ok(true), &core.consumer_exists(name, group_name, consumer))?;
+            let has_work = with_work.contains(&(name.clone(), group_name.clone(), consumer.clone()));
+            let availability = core.availability(name, group_name, consumer);
+            same("availability", &has_work, &(availability == Ok(Availability::Entries { has_policy: true })))?;
         }
     }
     Ok(())

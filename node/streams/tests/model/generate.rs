@@ -23,6 +23,8 @@ pub(crate) struct Profile {
     ends: bool,
     /// Mostly idempotent appends.
     producers: bool,
+    /// With policies and scheduled entries.
+    policies: bool,
 }
 
 pub(crate) struct Generator {
@@ -65,6 +67,14 @@ enum Kind {
     EnforceRetention,
     Query,
     Batch,
+    SetPolicy,
+    PauseGroup,
+    Settle,
+    Redrive,
+    Schedule,
+    Cancel,
+    FireDeliveries,
+    PolicyQuery,
 }
 
 const KINDS: &[(u64, Kind)] = &[
@@ -92,6 +102,19 @@ const KINDS: &[(u64, Kind)] = &[
     (45, Kind::Batch),
 ];
 
+/// The commands that a run with policies has in addition.
+const POLICY_KINDS: &[(u64, Kind)] = &[
+    (12, Kind::SetPolicy),
+    (4, Kind::PauseGroup),
+    (25, Kind::Settle),
+    (8, Kind::Redrive),
+    (5, Kind::Schedule),
+    (2, Kind::Cancel),
+    (30, Kind::FireDeliveries),
+    (3, Kind::PolicyQuery),
+    (20, Kind::ReadGroup),
+];
+
 impl Generator {
     pub(crate) fn new(seed: u64) -> Generator {
         let mut random = Random::new(seed);
@@ -100,6 +123,7 @@ impl Generator {
             restarts: random.once_in(8),
             ends: random.once_in(12),
             producers: random.once_in(6),
+            policies: random.once_in(3),
         };
         let at_ms = random.pick(&[0, 3, 1000, 5000]);
         let names = Names {
@@ -146,8 +170,13 @@ impl Generator {
         (at_ms < self.at_ms + 3000).then_some(at_ms)
     }
 
+    fn kind(&mut self) -> Kind {
+        let kinds = if self.profile.policies && self.random.below(5) < 2 { POLICY_KINDS } else { KINDS };
+        self.random.weighted(kinds)
+    }
+
     fn command(&mut self, model: &Model) -> Command {
-        let kind = self.random.weighted(KINDS);
+        let kind = self.kind();
         match kind {
             Kind::Batch if self.random.once_in(4) => self.pipeline(model).into(),
             Kind::Batch => self.batch(model).into(),
@@ -259,9 +288,99 @@ impl Generator {
                 }
             }
             Kind::Query => self.query(name, group, consumer, model).into(),
+            Kind::SetPolicy => {
+                let policy = (!self.random.once_in(10)).then(|| self.group_policy(stream, &group));
+                SetPolicy { stream: name, group, policy }.into()
+            }
+            Kind::PauseGroup => PauseGroup { stream: name, group, paused: self.random.once_in(4) }.into(),
+            Kind::Settle => self.settle(name, group, consumer, model).into(),
+            Kind::Redrive => {
+                let policy = stream.and_then(|stream| stream.groups.get(&group)?.policy.clone());
+                let target = policy.and_then(|policy| policy.dead_letter_stream).filter(|_| !in_vain);
+                let dead_letter_stream = target.unwrap_or_else(|| self.stream());
+                let letters = model.streams.get(&dead_letter_stream);
+                let start = if self.random.once_in(4) { self.id(letters) } else { EntryId::MIN };
+                let end = if self.random.once_in(4) { self.id(letters) } else { EntryId::MAX };
+                let count = self.random.weighted(&[(1, 0), (1, COUNT_MAX + 1), (10, 1), (20, 9)]);
+                Redrive { stream: name, group, dead_letter_stream, start, end, count }.into()
+            }
+            Kind::Schedule => {
+                let (delay_ms, due_ms) = (self.random.below(60), self.random.below(self.at_ms + 60));
+                let far = Due::AfterMs(SCHEDULE_MS_MAX + self.random.below(2));
+                let due = self.random.weighted(&[(9, Due::AfterMs(delay_ms)), (5, Due::AtMs(due_ms)), (1, far)]);
+                ScheduleEntry { stream: name, due, fields: self.fields() }.into()
+            }
+            Kind::Cancel => {
+                let mut tickets = self.ids(stream);
+                tickets.extend(stream.and_then(|stream| stream.scheduled.last()).map(|(ticket, _)| *ticket));
+                CancelScheduled { stream: name, tickets }.into()
+            }
+            Kind::FireDeliveries => {
+                let mut timers = vec![
+                    Timer::Retries { stream: name.clone(), group: group.clone() },
+                    Timer::DeadLetters { stream: name.clone(), group },
+                    Timer::Schedule(name),
+                ];
+                timers.retain(|_| !self.random.once_in(4));
+                FireTimers { timers }.into()
+            }
+            Kind::PolicyQuery if self.random.once_in(2) => Query::Policy { stream: name, group }.into(),
+            Kind::PolicyQuery => {
+                let start = EntryId::new(self.random.pick(&[0, self.at_ms]), 0);
+                Query::Scheduled { stream: name, start, count: self.random.below(4) as u32 }.into()
+            }
             // Not allowed in a batch; and a batch in a batch cannot be encoded.
             Kind::Batch => OpenSession::default().into(),
         }
+    }
+
+    /// A policy that is seldom invalid. It mostly keeps the ordering key, which can only change without pending entries.
+    fn group_policy(&mut self, stream: Option<&Stream>, group: &GroupName) -> Policy {
+        let random = &mut self.random;
+        let mut number = |once_in, max| {
+            random.seldom(once_in, |random| {
+                if random.once_in(40) { random.pick(&[0, u64::MAX]) } else { random.between(1, max) }
+            })
+        };
+        let (lease_ms, max_deliveries) = (number(1, 60), number(2, 3));
+        let backoff = number(2, 10).zip(number(1, 60)).map(|(min_ms, max_ms)| Backoff { min_ms, max_ms });
+        let (max_in_flight, max_in_flight_per_consumer) = (number(4, 6), number(4, 3));
+        let has_target = !random.once_in(if max_deliveries.is_some() { 20 } else { 2 });
+        let old_key = stream.and_then(|stream| stream.groups.get(group)?.policy.clone()?.ordering_key);
+        let new_key = random.seldom(2, |random| random.weighted(&[(20, "n"), (10, "m"), (1, "")]).as_bytes().to_vec());
+        Policy {
+            lease_ms: lease_ms.filter(|_| !random.once_in(5)),
+            backoff,
+            max_deliveries,
+            dead_letter_stream: has_target.then(|| random.pick(&self.names.streams[1..])),
+            ordering_key: old_key.filter(|_| !random.once_in(5)).or(new_key),
+            max_in_flight,
+            max_in_flight_per_consumer,
+        }
+    }
+
+    /// Settlements that are mostly for entries which the consumer has.
+    fn settle(&mut self, stream: StreamName, group: GroupName, consumer: ConsumerName, model: &Model) -> Settle {
+        let there = model.streams.get(&stream);
+        let pending = there.and_then(|there| there.groups.get(&group)).map_or(&[][..], |group| &group.pending);
+        let consumer = pending.last().and_then(|last| last.consumer.clone()).unwrap_or(consumer);
+        let mut settlements = Vec::new();
+        for other in self.ids(there) {
+            let random = &mut self.random;
+            let known = (!pending.is_empty() && !random.once_in(8)).then(|| random.pick(pending));
+            let token = known.as_ref().map_or(0, |known| known.token) + u64::from(random.once_in(6));
+            let reason = "?".repeat(random.weighted(&[(50, 2), (1, REASON_BYTES_MAX + 1)]));
+            let action = random.weighted(&[
+                (2, SettleAction::Ack),
+                (2, SettleAction::Extend),
+                (1, SettleAction::Release),
+                (4, SettleAction::Fail(reason.clone())),
+                (1, SettleAction::Reject(reason)),
+            ]);
+            let (id, token) = (known.map_or(other, |known| known.id), random.seldom(2, |_| token));
+            settlements.push(Settlement { id, token, action });
+        }
+        Settle { stream, group, consumer, settlements }
     }
 
     fn append(&mut self, stream: StreamName, there: Option<&Stream>) -> Append {
@@ -510,7 +629,7 @@ impl Generator {
 
     fn pipeline(&mut self, model: &Model) -> Pipeline {
         let count = if self.random.once_in(30) { 0 } else { self.random.between(1, 7) };
-        let request = |_| match self.random.weighted(KINDS) {
+        let request = |_| match self.kind() {
             Kind::Batch => self.batch(model).into(),
             Kind::Append if self.random.once_in(2) => self.simple(Kind::Query, model),
             kind => self.simple(kind, model),
@@ -525,10 +644,10 @@ impl Generator {
         let mut operations = Vec::new();
         let count = if self.random.once_in(50) { 0 } else { self.random.between(1, 7) };
         for _ in 0..count {
-            let operation = match self.random.weighted(KINDS) {
+            let operation = match self.kind() {
                 // These are not allowed in a batch.
                 kind @ (Kind::Batch | Kind::EnforceRetention) if self.random.once_in(20) => self.simple(kind, model),
-                Kind::Batch | Kind::EnforceRetention => self.simple(Kind::Append, model),
+                Kind::Batch | Kind::EnforceRetention | Kind::FireDeliveries => self.simple(Kind::Append, model),
                 kind => self.simple(kind, model),
             };
             operations.push(operation);

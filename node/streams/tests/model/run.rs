@@ -59,20 +59,29 @@ impl Pair {
             .apply(self.index, &proposal.encode(), &self.store, true)
             .map_err(|error| format!("the core failed: {error}"))?;
         coverage.count(command, &applied.outcome);
+        let could_read = compare::readers_with_work(&self.model);
         self.model.step(self.index, proposal, &applied.outcome)?;
         if may_be_undone && applied.outcome.is_err() && before != self.rows() {
             return Err("a batch that was refused left a trace in the rows".to_owned());
         }
         compare::applied(&self.model, &applied)?;
+        compare::readers_are_woken(&could_read, &self.model, &applied)?;
         if let Command::Query(query) = command {
             compare::without_log(query, &applied, &self.core, &self.store, proposal.bytes_max)?;
         }
         if self.index % COMPARE_ALL_EVERY < 2
-            || matches!(command, Command::Batch(_) | Command::Pipeline(_) | Command::DeleteAll(_))
+            || matches!(
+                command,
+                Command::Batch(_)
+                    | Command::Pipeline(_)
+                    | Command::DeleteAll(_)
+                    | Command::FireTimers(_)
+                    | Command::EnforceRetention(_)
+            )
         {
             return compare::all(&self.model, &self.core, &self.store);
         }
-        for stream in streams_of(command) {
+        for stream in command.keys() {
             compare::stream(stream, &self.model, &self.core, &self.store)?;
         }
         Ok(())
@@ -134,36 +143,6 @@ fn guarded(step: impl FnOnce() -> Result<(), String>) -> Result<(), String> {
     })
 }
 
-/// The streams in a command that is not a batch.
-pub(crate) fn streams_of(command: &Command) -> Vec<&StreamName> {
-    match command {
-        Command::Append(Append { stream, .. })
-        | Command::DeleteEntries(DeleteEntries { stream, .. })
-        | Command::Trim(Trim { stream, .. })
-        | Command::DeleteStream(DeleteStream { stream })
-        | Command::CreateGroup(CreateGroup { stream, .. })
-        | Command::SetGroupPosition(SetGroupPosition { stream, .. })
-        | Command::DeleteGroup(DeleteGroup { stream, .. })
-        | Command::CreateConsumer(CreateConsumer { stream, .. })
-        | Command::DeleteConsumer(DeleteConsumer { stream, .. })
-        | Command::Ack(Ack { stream, .. })
-        | Command::AckAndDelete(AckAndDelete { stream, .. })
-        | Command::Nack(Nack { stream, .. })
-        | Command::Claim(Claim { stream, .. })
-        | Command::AutoClaim(AutoClaim { stream, .. })
-        | Command::SetLastId(SetLastId { stream, .. })
-        | Command::ConfigureStream(ConfigureStream { stream, .. })
-        | Command::RecordIdempotency(RecordIdempotency { stream, .. }) => vec![stream],
-        Command::ReadGroup(ReadGroup { streams, .. }) => streams.iter().map(|read| &read.stream).collect(),
-        Command::FireTimers(FireTimers { timers }) => timers
-            .iter()
-            .filter_map(|timer| if let Timer::Key(key) = timer { key.name.as_stream_name() } else { None })
-            .collect(),
-        Command::EnforceRetention(EnforceRetention { streams }) => streams.iter().collect(),
-        _ => Vec::new(),
-    }
-}
-
 /// Adds up the events for waiting readers, independently of their order.
 pub(crate) fn sum(changes: &[Change]) -> BTreeMap<String, u64> {
     let mut sums = BTreeMap::new();
@@ -171,6 +150,7 @@ pub(crate) fn sum(changes: &[Change]) -> BTreeMap<String, u64> {
         let (what, entries) = match change {
             Change::Appended { stream, entries } => (format!("appended {stream:?}"), *entries),
             Change::Released { stream, group, entries } => (format!("released {stream:?} {group:?}"), *entries),
+            Change::Available { .. } => continue,
             other => (format!("{other:?}"), 1),
         };
         *sums.entry(what).or_default() += entries;

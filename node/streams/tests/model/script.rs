@@ -309,8 +309,53 @@ fn tell(text: &mut String, command: &Command) {
             timers.iter().fold(Line::new("fire_timers"), |line, timer| match timer {
                 Timer::Key(key) => line.word(key.name.as_bytes().escape_ascii()),
                 Timer::Sessions => line,
+                Timer::Retries { stream, group } => line.key("retries", format!("{stream}/{group}")),
+                Timer::DeadLetters { stream, group } => line.key("dead_letters", format!("{stream}/{group}")),
+                Timer::Schedule(stream) => line.key("schedule", stream),
             })
         }
+        Command::SetPolicy(SetPolicy { stream, group, policy }) => {
+            let (line, policy) =
+                (Line::new("set_policy").tag(policy.is_none(), "none"), policy.clone().unwrap_or_default());
+            line.word(stream)
+                .word(group)
+                .maybe("lease", policy.lease_ms)
+                .maybe("backoff", policy.backoff.map(|backoff| backoff.min_ms))
+                .maybe("backoff_max", policy.backoff.map(|backoff| backoff.max_ms))
+                .maybe("max_deliveries", policy.max_deliveries)
+                .maybe("dead_letter", policy.dead_letter_stream)
+                .maybe("order_by", policy.ordering_key.map(|name| name.escape_ascii().to_string()))
+                .maybe("in_flight", policy.max_in_flight)
+                .maybe("consumer_in_flight", policy.max_in_flight_per_consumer)
+        }
+        Command::PauseGroup(PauseGroup { stream, group, paused }) => {
+            Line::new(if *paused { "pause" } else { "resume" }).word(stream).word(group)
+        }
+        Command::Settle(Settle { stream, group, consumer, settlements }) => {
+            who = Some(consumer);
+            settlements.iter().fold(
+                Line::new("settle").word(stream).word(group),
+                |line, Settlement { id, token, action }| {
+                    let action = match action {
+                        SettleAction::Ack => "ack",
+                        SettleAction::Extend => "extend",
+                        SettleAction::Release => "release",
+                        SettleAction::Fail(_) => "fail",
+                        SettleAction::Reject(_) => "reject",
+                    };
+                    line.key(action, token.map_or(id.to_string(), |token| format!("{id}/{token}")))
+                },
+            )
+        }
+        Command::Redrive(Redrive { stream, group, dead_letter_stream, start, end, count }) => {
+            let line = Line::new("redrive").word(stream).word(group).word(dead_letter_stream);
+            line.key("start", start).key("end", end).key("count", count)
+        }
+        Command::ScheduleEntry(ScheduleEntry { stream, due, .. }) => match due {
+            Due::AfterMs(delay_ms) => Line::new("schedule").word(stream).key("_delay", delay_ms),
+            Due::AtMs(due_ms) => Line::new("schedule").word(stream).key("_at", due_ms),
+        },
+        Command::CancelScheduled(CancelScheduled { stream, tickets }) => Line::new("cancel").word(stream).ids(tickets),
         Command::EnforceRetention(EnforceRetention { streams }) => {
             streams.iter().fold(Line::new("enforce_retention"), Line::word)
         }
@@ -360,6 +405,10 @@ fn ask(query: &Query) -> Line {
             line.key("_count", count).unless_zero("_total", (*total_max).into()).unless_zero("_bytes_max", *bytes_max)
         }
         Query::Stream(stream) => line.word("info").word(stream),
+        Query::Policy { stream, group } => line.word("policy").word(stream).word(group),
+        Query::Scheduled { stream, start, count } => {
+            line.word("scheduled").word(stream).key("start", start).key("count", count)
+        }
         Query::Length(stream) => line.word("length").word(stream),
         Query::Details { stream, count } => line.word("details").word(stream).key("count", count),
         Query::PendingSummary { stream, group } => line.word("pending_summary").word(stream).word(group),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::reads;
-use crate::commands::{Command, Outcome, Proposal, Query};
+use crate::commands::{Command, FireTimers, Outcome, Proposal, Query};
 use crate::encoding::block::NoBlocks;
 use crate::redis::arguments::ErrorReply;
 use crate::redis::call::Call;
@@ -92,6 +92,10 @@ fn check_replies(steps: &[(&str, &str)]) {
     let mut machine = Machine::new();
     for (request, expected) in steps {
         machine.now_ms += 10;
+        let due = machine.state.timers().filter(|(at_ms, timer)| *at_ms <= machine.now_ms && timer.appends());
+        let timers = due.map(|(_, timer)| timer.clone()).collect();
+        // Dead letters and scheduled entries are appended as on a leader. Without any, the command is refused.
+        drop(machine.run(FireTimers { timers }.into()));
         assert_eq!(machine.ask(request), *expected, "{request}");
     }
 }
@@ -338,5 +342,88 @@ fn an_entry_can_be_released_again() {
         ("XNACK s g FAIL IDS 1 2 RETRYCOUNT 4", "1"),
         ("XREADGROUP GROUP g c COUNT 1 CLAIM 9999 STREAMS s >", "{s=[[1-0 [f v] 1270 1]]}"),
         ("XPENDING s g 2 + 10", "[[2-0 '' -1 4]]"),
+    ]);
+}
+
+#[test]
+fn policies_are_set_shown_and_removed() {
+    let counts = "in-flight=0 ready=0 in-backoff=0 held=0 dead=0 failed=0 leases-expired=0 dead-lettered=0 redriven=0";
+    let all = format!(
+        "{{has-policy=1 paused=0 lease=30 backoff-min=5 backoff-max=9 max-deliveries=3 dead-letter=d order-by=k \
+         max-in-flight=7 consumer-in-flight=2 {counts}}}"
+    );
+    let none = format!(
+        "{{has-policy=0 paused=1 lease=nil backoff-min=nil backoff-max=nil max-deliveries=nil dead-letter=nil order-by=nil \
+         max-in-flight=nil consumer-in-flight=nil {counts}}}"
+    );
+    check_replies(&[
+        ("XGROUP CREATE s g 0 MKSTREAM", "OK"),
+        (
+            "XGROUP POLICY s g lease 30 BACKOFF 5 9 MAXDELIVERIES 3 DEADLETTER d ORDERBY k MAXINFLIGHT 7 CONSUMERINFLIGHT 2",
+            "OK",
+        ),
+        ("XGROUP POLICY s g LEASE 0", "(ERR LEASE must be a positive integer)"),
+        ("XGROUP POLICY s g LEASE 1 lease 2", "(ERR LEASE specified multiple times)"),
+        ("XGROUP POLICY s g BACKOFF 5", "?"),
+        ("XGROUP POLICY s g NONE LEASE 5", "?"),
+        ("XGROUP POLICY s g MAXDELIVERIES 3", "?"),
+        ("XGROUP POLICY s g DEADLETTER s", "?"),
+        ("XGROUP POLICY s other LEASE 5", "(NOGROUP No such consumer group 'other' for key name 's')"),
+        ("XINFO POLICY s g", &all),
+        ("XINFO POLICY s other", "(NOGROUP No such consumer group 'other' for key name 's')"),
+        ("XINFO POLICY other g", "(ERR no such key)"),
+        ("XGROUP POLICY s g NONE", "OK"),
+        ("XGROUP PAUSE s g", "OK"),
+        ("XINFO POLICY s g", &none),
+        ("XADD s 1 f v", "1-0"),
+        ("XREADGROUP GROUP g c STREAMS s >", "nil[]"),
+        ("XGROUP RESUME s g", "OK"),
+        ("XREADGROUP GROUP g c STREAMS s >", "{s=[[1-0 [f v]]]}"),
+    ]);
+}
+
+#[test]
+fn failed_entries_are_retried_moved_and_redriven() {
+    let letter = "[[1080-0 [f v dead-letter-stream s dead-letter-id 1-0 dead-letter-group g dead-letter-consumer c \
+                  dead-letter-deliveries 2 dead-letter-reason broken]]]";
+    check_replies(&[
+        ("XGROUP CREATE s g 0 MKSTREAM", "OK"),
+        ("XGROUP POLICY s g LEASE 1000 DEADLETTER d", "OK"),
+        ("XADD s 1 f v", "1-0"),
+        ("XREADGROUP GROUP g c STREAMS s >", "{s=[[1-0 [f v]]]}"),
+        ("XFAIL s g c busy 1-0 2-0", "1"),
+        // A retry has the shape of a new entry.
+        ("XREADGROUP GROUP g c STREAMS s >", "{s=[[1-0 [f v]]]}"),
+        ("XFAIL s g c broken FATAL 1-0", "1"),
+        ("XRANGE d - +", letter),
+        ("XDEL s 1-0", "1"),
+        ("XREDRIVE d s g END 5", "[0-0 0 0]"),
+        ("XREDRIVE d s g START - COUNT 5", "[0-0 1 0]"),
+        ("XLEN d", "0"),
+        ("XREADGROUP GROUP g c STREAMS s >", "{s=[[1-0 [f v]]]}"),
+        ("XEXTEND s g c 1-0", "1"),
+        ("XEXTEND s g other 1-0", "0"),
+        ("XEXTEND s g c x", "(ERR Invalid stream ID specified as stream command argument)"),
+        ("XEXTEND s other c 1-0", "?"),
+        ("XREDRIVE d s g COUNT 0", "(ERR COUNT must be a positive integer)"),
+        ("XREDRIVE d s g NOW", "(ERR syntax error)"),
+        ("XREDRIVE d s other", "?"),
+    ]);
+}
+
+#[test]
+fn scheduled_entries_are_listed_cancelled_and_appended() {
+    check_replies(&[
+        ("XSCHEDULE ADD s DELAY 60 f soon", "1070-1"),
+        ("XSCHEDULE ADD s AT 9000 f late", "9000-2"),
+        ("XSCHEDULE LIST s COUNT 1", "[9000-2 [[1070-1 [f soon]]] 2]"),
+        ("XSCHEDULE LIST s START 9000-2", "[0-0 [[9000-2 [f late]]] 2]"),
+        ("XSCHEDULE CANCEL s 9000-2 9000-3", "1"),
+        ("XLEN s", "0"),
+        ("XRANGE s - +", "[[1070-0 [f soon]]]"),
+        ("XSCHEDULE LIST other", "[0-0 [] 0]"),
+        ("XSCHEDULE ADD s SOON 5 f v", "(ERR syntax error, expected DELAY or AT)"),
+        ("XSCHEDULE ADD s DELAY -5 f v", "(ERR the time must not be negative)"),
+        ("XSCHEDULE ADD s DELAY 5 f v g", "(ERR wrong number of arguments for 'xschedule|add' command)"),
     ]);
 }

@@ -101,13 +101,15 @@ impl Policy {
 
     /// Returns true if an entry with this delivery count must not be delivered again.
     pub(crate) fn is_exhausted(&self, delivery_count: u64) -> bool {
-        self.max_deliveries.unwrap_or(DELIVERY_COUNT_MAX) <= delivery_count
+        self.max_deliveries.unwrap_or(DELIVERY_COUNT_MAX) + u64::from(crate::mutant!(OneDeliveryTooMany))
+            <= delivery_count
     }
 
     /// The pause after the delivery with this count has failed, in milliseconds.
     pub(crate) fn backoff_ms(&self, delivery_count: u64) -> Option<u64> {
         let Backoff { min_ms, max_ms } = self.backoff?;
-        Some(min_ms.saturating_mul(1 << delivery_count.saturating_sub(1).min(63)).min(max_ms))
+        let doublings = if crate::mutant!(BackoffDoesNotGrow) { 0 } else { delivery_count.saturating_sub(1) };
+        Some(min_ms.saturating_mul(1 << doublings.min(63)).min(max_ms))
     }
 
     /// A hash of the ordering key in packed fields: of the first value with that name. Two keys with the same hash only wait

@@ -115,12 +115,18 @@ impl Group {
     /// How many more entries the group may deliver.
     fn capacity(&self) -> u64 {
         let limit = self.policy().and_then(|policy| policy.max_in_flight).unwrap_or(u64::MAX);
-        if self.is_paused() { 0 } else { limit.saturating_sub(self.in_flight()) }
+        if self.is_paused() && !crate::mutant!(PauseIgnored) { 0 } else { limit.saturating_sub(self.in_flight()) }
     }
 
     /// How many more entries the consumer with this number may have, whatever the limit of the group.
     pub(crate) fn capacity_of(&self, consumer: u64) -> u64 {
-        let Some(limit) = self.policy().and_then(|policy| policy.max_in_flight_per_consumer) else { return u64::MAX };
+        let Some(limit) = self
+            .policy()
+            .and_then(|policy| policy.max_in_flight_per_consumer)
+            .filter(|_| !crate::mutant!(ConsumerLimitIgnored))
+        else {
+            return u64::MAX;
+        };
         limit.saturating_sub(self.consumer(consumer).map_or(0, |consumer| consumer.pending().len() as u64))
     }
 
@@ -221,12 +227,15 @@ impl Group {
 
     /// Restarts the lease of a delivered entry. Its token stays valid.
     pub(crate) fn extend_lease(&mut self, pending: Pending, now_ms: u64) {
-        self.pending.put(Pending { delivered_ms: now_ms, ..pending });
+        if !crate::mutant!(ExtensionIgnored) {
+            self.pending.put(Pending { delivered_ms: now_ms, ..pending });
+        }
     }
 
     /// Returns true if a pending entry has this ordering key.
     pub(crate) fn has_key(&self, key: u64) -> bool {
-        self.queue().is_some_and(|queue| queue.index.first_with_key(key).is_some())
+        let first = self.queue().and_then(|queue| queue.index.first_with_key(key));
+        first.is_some_and(|id| !(crate::mutant!(KeyFreedByFailure) && self.is_waiting(id)))
     }
 
     /// Notes the ordering key of a new entry. The caller delivers the entry in the same command.

@@ -1,0 +1,384 @@
+//! Groups with a policy, which are an extension: leases, backoff, dead letters, ordering by key, and limits in flight.
+
+use millstream_streams::limits::{DELIVERY_COUNT_MAX, FIRED_ENTRIES_MAX};
+use millstream_streams::*;
+
+use crate::outcome::{Step, invalid};
+use crate::state::{Corners, Group, Model, Pending, Stream, Wait};
+
+/// How a delivery ends without an acknowledgement.
+#[derive(Clone, Copy)]
+pub(crate) struct Failure<'a> {
+    pub(crate) mode: NackMode,
+    pub(crate) reason: &'a str,
+    pub(crate) now_ms: u64,
+}
+
+pub(crate) fn count_after(mode: NackMode, count: u64) -> u64 {
+    match mode {
+        NackMode::Silent => count.saturating_sub(1),
+        NackMode::Fail => count,
+        NackMode::Fatal => DELIVERY_COUNT_MAX,
+    }
+}
+
+impl Group {
+    /// The fields that the group delivers for an id; `None` if the entry was deleted.
+    pub(crate) fn fields(&self, stream: &Stream, id: EntryId) -> Option<Fields> {
+        let copy = self.find(id).and_then(|pending| pending.copy.clone());
+        copy.or_else(|| Some(stream.entry(id)?.fields.clone()))
+    }
+
+    /// The value of the ordering key in these fields.
+    pub(crate) fn key_of(&self, fields: &Fields) -> Option<Vec<u8>> {
+        let wanted = self.policy.as_ref()?.ordering_key.as_ref()?;
+        fields.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.to_vec())
+    }
+
+    pub(crate) fn is_ordered(&self) -> bool {
+        self.policy.as_ref().is_some_and(|policy| policy.ordering_key.is_some())
+    }
+
+    pub(crate) fn has_key(&self, key: Option<&Vec<u8>>) -> bool {
+        key.is_some() && self.pending.iter().any(|pending| pending.key.as_ref() == key)
+    }
+
+    /// Returns true if an entry waits for something other than a reader.
+    pub(crate) fn is_waiting(&self, id: EntryId) -> bool {
+        self.find(id).and_then(|pending| pending.wait).is_some_and(|wait| wait != Wait::Reader)
+    }
+
+    pub(crate) fn is_exhausted(&self, count: u64) -> bool {
+        self.policy.as_ref().is_some_and(|policy| count >= policy.max_deliveries.unwrap_or(DELIVERY_COUNT_MAX))
+    }
+
+    /// The ids of the entries that wait for this, in ascending order.
+    pub fn waiting_for(&self, wait: Wait) -> Vec<EntryId> {
+        self.by_id().into_iter().filter(|pending| pending.wait == Some(wait)).map(|pending| pending.id).collect()
+    }
+
+    fn in_flight(&self) -> u64 {
+        self.pending.iter().filter(|pending| pending.consumer.is_some()).count() as u64
+    }
+
+    /// How many more entries the limit for one consumer allows.
+    fn own_capacity(&self, consumer: &ConsumerName) -> u64 {
+        let limit = self.policy.as_ref().and_then(|policy| policy.max_in_flight_per_consumer).unwrap_or(u64::MAX);
+        limit.saturating_sub(self.of_consumer(consumer).len() as u64)
+    }
+
+    /// How many more entries the consumer may get.
+    pub fn capacity(&self, consumer: &ConsumerName) -> u64 {
+        let limit = self.policy.as_ref().and_then(|policy| policy.max_in_flight).unwrap_or(u64::MAX);
+        if self.paused { 0 } else { limit.saturating_sub(self.in_flight()).min(self.own_capacity(consumer)) }
+    }
+
+    /// Releases an entry with a new delivery count. With a policy, the entry then waits.
+    pub(crate) fn fail(&mut self, id: EntryId, count: u64, Failure { mode, reason, now_ms }: Failure<'_>) {
+        let before = self.find(id).cloned().unwrap_or_default();
+        let is_exhausted = self.is_exhausted(count);
+        let backoff = self.policy.as_ref().map(|policy| policy.backoff);
+        let pending = self.put(id, None, 0, count);
+        let Some(backoff) = backoff else { return };
+        if matches!(before.wait, Some(Wait::Key | Wait::DeadLetter)) {
+            return;
+        }
+        pending.wait = Some(match (mode, backoff) {
+            _ if is_exhausted || mode == NackMode::Fatal => Wait::DeadLetter,
+            (NackMode::Fail, Some(Backoff { min_ms, max_ms })) => {
+                Wait::Backoff(now_ms + (1..count.min(64)).fold(min_ms, |pause, _| (2 * pause).min(max_ms)))
+            }
+            _ => Wait::Reader,
+        });
+        let consumer = before.consumer.as_ref().map(ToString::to_string);
+        let consumer = consumer.or(before.failure.map(|[consumer, ..]| consumer)).unwrap_or_default();
+        pending.failure = Some([consumer, before.delivery_count.to_string(), reason.to_owned()]);
+        self.counters.failed += u64::from(before.consumer.is_some() && mode != NackMode::Silent);
+    }
+
+    fn give_up(&mut self, id: EntryId, reason: &str) {
+        let count = self.find(id).unwrap().delivery_count;
+        self.fail(id, count, Failure { mode: NackMode::Fatal, reason, now_ms: 0 });
+    }
+
+    /// Makes a pending entry a dead letter if it has no deliveries left, and returns true then.
+    pub(crate) fn give_up_if_exhausted(&mut self, id: EntryId, corners: &mut Corners) -> bool {
+        let is_exhausted = self.find(id).is_some_and(|pending| self.is_exhausted(pending.delivery_count));
+        if is_exhausted {
+            corners.reach("policy: a reader found no deliveries left");
+            self.give_up(id, "maximum deliveries reached");
+        }
+        is_exhausted
+    }
+
+    /// Removes a pending entry that was deleted from the stream, through the dead-letter stream if there is one.
+    pub(crate) fn discard(&mut self, id: EntryId, corners: &mut Corners) {
+        let Some(wait) = self.find(id).map(|pending| pending.wait) else { return };
+        if self.policy.as_ref().is_none_or(|policy| policy.dead_letter_stream.is_none()) {
+            self.take(id);
+        } else if !matches!(wait, Some(Wait::Key | Wait::DeadLetter)) {
+            corners.reach("policy: a deleted entry became a dead letter");
+            self.give_up(id, "entry deleted");
+        }
+    }
+
+    /// Decides whether a consumer may claim an entry. `counts`: the claim is a delivery.
+    pub(crate) fn may_claim(
+        &mut self,
+        id: EntryId,
+        consumer: &ConsumerName,
+        counts: bool,
+        corners: &mut Corners,
+    ) -> bool {
+        let owner = self.find(id).and_then(|pending| pending.consumer.clone());
+        let is_own = owner.as_ref() == Some(consumer);
+        if is_own && !counts {
+            return true;
+        }
+        if self.paused || self.is_waiting(id) || (self.is_ordered() && self.find(id).is_none()) {
+            corners.reach("policy: a claim passed over an entry");
+            return false;
+        }
+        if counts && self.give_up_if_exhausted(id, corners) {
+            return false;
+        }
+        let capacity = if owner.is_some() { self.own_capacity(consumer) } else { self.capacity(consumer) };
+        corners.reach_if(!is_own && capacity == 0, "policy: a claim reached a limit in flight");
+        is_own || capacity > 0
+    }
+
+    /// Makes an entry pending that has no delivery yet.
+    pub(crate) fn enqueue(&mut self, id: EntryId, key: Option<Vec<u8>>, copy: Option<Fields>) {
+        let wait = Some(if self.has_key(key.as_ref()) { Wait::Key } else { Wait::Reader });
+        let pending = self.put(id, None, 0, 0);
+        (pending.wait, pending.key, pending.copy) = (wait, key, copy);
+    }
+
+    /// The time at which a pending entry's lease or backoff ends.
+    pub fn deadline_ms(&self, pending: &Pending) -> Option<u64> {
+        match pending.wait {
+            Some(Wait::Backoff(until_ms)) => Some(until_ms),
+            _ => pending.consumer.as_ref().and(Some(pending.delivered_ms + self.policy.as_ref()?.lease_ms?)),
+        }
+    }
+}
+
+impl Model {
+    /// The group of an XGROUP or XINFO command, which distinguishes a missing stream from a missing group.
+    fn named_group(&self, stream: &StreamName, group: &GroupName) -> Result<&Group, Refusal> {
+        self.stream(stream)?;
+        self.group(stream, group)
+    }
+
+    pub(crate) fn touch(&mut self, stream: &StreamName, index: u64) {
+        self.streams.get_mut(stream).unwrap().last_change_index = index;
+    }
+
+    /// XGROUP POLICY.
+    pub(crate) fn set_policy(&mut self, index: u64, command: &SetPolicy) -> Step<PolicySet> {
+        let SetPolicy { stream, group: name, policy } = command;
+        let mut group = self.named_group(stream, name)?.clone();
+        if group.policy == *policy {
+            return Ok(PolicySet {});
+        }
+        let key = |policy: &Option<Policy>| policy.clone().and_then(|policy| policy.ordering_key);
+        let depends = |pending: &Pending| pending.wait.is_some() || pending.key.is_some() || pending.copy.is_some();
+        if policy.is_none() {
+            if group.pending.iter().any(depends) {
+                self.corners.reach("policy: not removed, because entries depend on it");
+                return Err(invalid().into());
+            }
+            group.counters = PolicyCounters::default();
+        } else if key(policy) != key(&group.policy) && !group.pending.is_empty() {
+            self.corners.reach("policy: the key was not changed, because entries are pending");
+            return Err(invalid().into());
+        }
+        for pending in group.pending.iter_mut().filter(|pending| pending.consumer.is_none() && pending.wait.is_none()) {
+            self.corners.reach("policy: took over a released entry");
+            pending.wait = Some(Wait::Reader);
+        }
+        group.policy.clone_from(policy);
+        *self.group_mut(stream, name).unwrap() = group;
+        self.touch(stream, index);
+        Ok(PolicySet {})
+    }
+
+    /// XGROUP PAUSE and XGROUP RESUME.
+    pub(crate) fn pause_group(&mut self, index: u64, command: &PauseGroup) -> Step<GroupPaused> {
+        let PauseGroup { stream, group, paused } = command;
+        let changed = self.named_group(stream, group)?.paused != *paused;
+        if changed {
+            self.group_mut(stream, group).unwrap().paused = *paused;
+            self.touch(stream, index);
+        }
+        Ok(GroupPaused { changed })
+    }
+
+    /// XINFO POLICY.
+    pub fn policy_info(&self, stream: &StreamName, group: &GroupName) -> Result<PolicyInfo, Refusal> {
+        let group = self.named_group(stream, group)?;
+        let count = |wait| group.waiting_for(wait).len() as u64;
+        Ok(PolicyInfo {
+            policy: group.policy.clone(),
+            paused: group.paused,
+            in_flight: group.in_flight(),
+            ready: count(Wait::Reader),
+            in_backoff: group.pending.iter().filter(|it| matches!(it.wait, Some(Wait::Backoff(_)))).count() as u64,
+            held: count(Wait::Key),
+            dead: count(Wait::DeadLetter),
+            counters: group.counters,
+        })
+    }
+
+    /// XFAIL, XEXTEND, and the settlements of gRPC.
+    pub(crate) fn settle(&mut self, index: u64, command: &Settle) -> Step<Settled> {
+        let Settle { stream, group: name, consumer, settlements } = command;
+        let mut group = self.group(stream, name)?.clone();
+        let (now_ms, mut accepted, mut released) = (self.clock_ms, Vec::new(), 0);
+        for Settlement { id, token, action } in settlements {
+            let own = group.find(*id).filter(|pending| pending.consumer.as_ref() == Some(consumer));
+            let is_stale = own.is_some_and(|pending| token.is_some_and(|token| token != pending.token));
+            self.corners.reach_if(is_stale, "policy: a settlement had the token of another delivery");
+            accepted.push(own.is_some() && !is_stale);
+            let Some(count) = own.filter(|_| !is_stale).map(|pending| pending.delivery_count) else { continue };
+            let (mode, reason) = match action {
+                SettleAction::Ack => {
+                    group.take(*id);
+                    continue;
+                }
+                SettleAction::Extend => {
+                    self.corners.reach("policy: a lease was extended");
+                    group.find_mut(*id).unwrap().delivered_ms = now_ms;
+                    group.sort();
+                    continue;
+                }
+                SettleAction::Release => (NackMode::Silent, "released"),
+                SettleAction::Fail(reason) => (NackMode::Fail, reason.as_str()),
+                SettleAction::Reject(reason) => (NackMode::Fatal, reason.as_str()),
+            };
+            group.fail(*id, count_after(mode, count), Failure { mode, reason, now_ms });
+            released += 1;
+        }
+        *self.group_mut(stream, name).unwrap() = group;
+        if accepted.contains(&true) {
+            self.touch(stream, index);
+        }
+        if released > 0 {
+            self.changes.push(Change::Released { stream: stream.clone(), group: name.clone(), entries: released });
+        }
+        Ok(Settled { accepted })
+    }
+
+    /// XREDRIVE.
+    pub(crate) fn redrive(&mut self, index: u64, command: &Redrive) -> Step<Redriven> {
+        let Redrive { stream, group: name, dead_letter_stream, start, end, count } = command;
+        let mut group = self.group(stream, name)?.clone();
+        if group.policy.is_none() {
+            return Err(invalid().into());
+        }
+        let letters = self.streams.get(dead_letter_stream).map(|letters| letters.entries.clone()).unwrap_or_default();
+        let (mut reply, mut left) = (Redriven { redriven: 0, skipped: 0, next: None }, *count);
+        for letter in letters.iter().filter(|letter| *start <= letter.id && letter.id <= *end) {
+            if left == 0 {
+                self.corners.reach("policy: a redrive stopped before the end");
+                reply.next = Some(letter.id);
+                break;
+            }
+            let Some((id, fields)) = open_letter(&letter.fields, stream, name) else { continue };
+            let fields = fields.or_else(|| Some(self.streams[stream].entry(id)?.fields.clone()));
+            let fields = fields.filter(|_| id <= group.last_id);
+            left -= u32::from(fields.is_some());
+            let Some(fields) = fields.filter(|_| group.find(id).is_none()) else {
+                self.corners.reach("policy: a redrive skipped a dead letter");
+                reply.skipped += 1;
+                continue;
+            };
+            self.corners.reach("policy: redriven");
+            group.enqueue(id, group.key_of(&fields), Some(fields));
+            group.counters.redriven += 1;
+            reply.redriven += 1;
+            self.streams.get_mut(dead_letter_stream).unwrap().delete(letter.id, References::Delete, &mut self.corners);
+            self.touch(stream, index);
+            self.touch(dead_letter_stream, index);
+        }
+        *self.group_mut(stream, name).unwrap() = group;
+        Ok(reply)
+    }
+
+    /// Ends the backoffs and then the leases of a group that are over.
+    pub(crate) fn fire_retries(
+        &mut self,
+        index: u64,
+        stream: &StreamName,
+        name: &GroupName,
+        fired: &mut DeliveriesFired,
+    ) {
+        let Ok(mut group) = self.group(stream, name).cloned() else { return };
+        let now_ms = self.clock_ms;
+        let is_over = |pending: &&Pending| group.deadline_ms(pending).is_some_and(|end_ms| end_ms <= now_ms);
+        let over: Vec<Pending> = group.pending.iter().filter(is_over).cloned().collect();
+        assert!((over.len() as u64) < FIRED_ENTRIES_MAX);
+        for pending in over {
+            if pending.consumer.is_none() {
+                self.corners.reach("policy: a backoff ended");
+                group.find_mut(pending.id).unwrap().wait = Some(Wait::Reader);
+                fired.backoffs += 1;
+            } else {
+                self.corners.reach("policy: a lease expired");
+                let failure = Failure { mode: NackMode::Fail, reason: "lease expired", now_ms };
+                group.fail(pending.id, pending.delivery_count, failure);
+                group.counters.leases_expired += 1;
+                fired.leases += 1;
+            }
+            self.touch(stream, index);
+        }
+        *self.group_mut(stream, name).unwrap() = group;
+    }
+
+    /// Appends the dead letters of a group to its dead-letter stream, the smallest ids first.
+    pub(crate) fn fire_dead_letters(
+        &mut self,
+        index: u64,
+        stream: &StreamName,
+        name: &GroupName,
+        fired: &mut DeliveriesFired,
+    ) {
+        while let Ok(group) = self.group(stream, name)
+            && let Some(target) = group.policy.as_ref().and_then(|policy| policy.dead_letter_stream.clone())
+            && let Some(&id) = group.waiting_for(Wait::DeadLetter).first()
+        {
+            let [consumer, deliveries, reason] = group.find(id).unwrap().failure.clone().unwrap();
+            let origin = [stream.to_string(), id.to_string(), name.to_string(), consumer, deliveries, reason];
+            let own = group.fields(&self.streams[stream], id);
+            let mut pairs: Vec<_> = own.iter().flat_map(Fields::iter).collect();
+            pairs.extend(
+                DEAD_LETTER_FIELDS.iter().zip(&origin).map(|(name, value)| (name.as_bytes(), value.as_bytes())),
+            );
+            if !self.append_by_timer(index, &target, Fields::from_pairs(pairs).unwrap()) {
+                return;
+            }
+            self.corners.reach("policy: a dead letter was appended");
+            let group = self.group_mut(stream, name).unwrap();
+            group.take(id);
+            group.counters.dead_lettered += 1;
+            self.touch(stream, index);
+            fired.dead_letters += 1;
+        }
+    }
+}
+
+/// The id and the fields of the entry in a dead letter of this group; `None` for any other entry.
+pub(crate) fn open_letter(
+    letter: &Fields,
+    stream: &StreamName,
+    group: &GroupName,
+) -> Option<(EntryId, Option<Fields>)> {
+    let mut own: Vec<_> = letter.iter().collect();
+    let origin = own.split_off(own.len().checked_sub(DEAD_LETTER_FIELDS.len())?);
+    let has_names = origin.iter().zip(DEAD_LETTER_FIELDS).all(|((name, _), wanted)| *name == wanted.as_bytes());
+    let value = |at: usize| String::from_utf8_lossy(origin[at].1);
+    if !has_names || value(0) != stream.as_str() || value(2) != group.as_str() {
+        return None;
+    }
+    Some((value(1).parse().ok()?, Fields::from_pairs(own).ok()))
+}
