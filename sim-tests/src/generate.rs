@@ -31,6 +31,7 @@ pub fn plan(seed: u64) -> Plan {
     let mut load = Load::draw(&mut Rng::stream(seed, "plan load"));
     let mut resp = Rng::stream(seed, "plan door");
     load.draw_resp(&mut resp);
+    load.draw_jobs(&mut Rng::stream(seed, "plan jobs"));
     let mut rng = Rng::stream(seed, "plan run");
     // Small steps allow more interleavings and cost several times as much.
     let tick_ms = if rng.one_in(10) { 1 } else { 5 };
@@ -373,7 +374,7 @@ mod tests {
                     fault.kinds.retain(|kind| !RESP_KINDS.contains(kind));
                 }
             }
-            (plan.load.resp_one_in, plan.load.pipeliners) = (0, 0);
+            (plan.load.resp_one_in, plan.load.pipeliners, plan.load.job_workers) = (0, 0, 0);
             assert_eq!(plan.load, load);
             let words = |steps: &[Step]| serde_json::to_string(steps).expect("plain data");
             assert_eq!(words(&plan.steps), words(&drawn), "seed {seed}");

@@ -4,6 +4,7 @@
 //! any time after it was made.
 
 mod action;
+mod jobs;
 mod line;
 mod outcome;
 
@@ -15,6 +16,7 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 pub use action::{Action, After, Fresh, GroupName, Guard, Keep, Mode, Put, Trim};
+pub use jobs::{JOBS, JobReceipts};
 pub use outcome::{Outcome, Pending, Placed, Removed};
 
 use crate::trace::Trace;

@@ -35,13 +35,14 @@ mod waiting_reads_wake;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::history::{Call, Entry, GroupName, Id};
+use crate::history::{Call, Entry, GroupName, Id, JobReceipts};
 use ledger::{Ledger, NEVER};
 
 /// Everything that was recorded in a simulation.
 #[derive(Debug, Clone, Default)]
 pub struct Evidence {
     pub calls: Vec<Call>,
+    pub jobs: JobReceipts,
     /// Streams and groups after the drain.
     pub end: Ending,
     /// Further reads of everything, including one after a power loss of all nodes.

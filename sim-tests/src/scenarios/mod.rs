@@ -14,6 +14,7 @@ mod links;
 mod membership;
 mod pacing;
 mod planted;
+mod policies;
 mod reads;
 mod resp;
 mod snapshots;
@@ -82,6 +83,8 @@ pub const SCENARIOS: &[Scenario] = &[
     resp::LATE_READS_WITHOUT_TRAFFIC,
     resp::PIPELINES_UNDER_FAULTS,
     users::PERMISSIONS_CHANGE_UNDER_LOAD,
+    policies::LEADER_FAILS_WITH_LEASES,
+    policies::FULL_DISKS,
     planted::VOTES_WAIT_FOR_SLOW_DISKS,
     planted::DAMAGED_LOG_DOES_NOT_VOTE,
     planted::WIPED_NODE_DOES_NOT_VOTE,

@@ -11,7 +11,7 @@ use millstream_streams::{
     SetGroupPosition, StreamName, TrimPolicy, TrimThreshold,
 };
 
-use crate::history::{Action, After, GroupName, Guard, Id, Keep, Mode, Put, Trim};
+use crate::history::{Action, After, GroupName, Guard, Id, JOBS, Keep, Mode, Put, Trim};
 use crate::trace::fingerprint;
 
 /// The field that holds an entry's content.
@@ -88,6 +88,12 @@ fn of_after(after: &After) -> String {
     }
 }
 
+/// Returns true for a command on the stream with a policy, outside a batch. Such calls are not in the history.
+pub(super) fn is_about_jobs(command: &Command) -> bool {
+    !matches!(command, Command::Batch(_) | Command::Pipeline(_))
+        && command.keys().iter().any(|key| key.as_str() == JOBS.0)
+}
+
 /// `None` for commands that the cluster or its operator creates. This includes CreateConsumer: clients of the simulation do not
 /// send it, but a node does, to use up the sequence number of a group read that found nothing.
 pub(super) fn of_command(command: &Command) -> Option<String> {
@@ -95,6 +101,7 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         format!("{what} {}/{}", stream.as_str(), group.as_str())
     };
     Some(match command {
+        _ if is_about_jobs(command) => return None,
         Command::OpenSession(_)
         | Command::CloseSession(_)
         | Command::CreateCluster(_)

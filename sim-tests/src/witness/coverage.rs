@@ -23,7 +23,19 @@ pub(super) fn mark_outcome(outcome: &Outcome, mark: &mut impl FnMut(&'static str
         Ok(Reply::Claimed(claimed)) if !claimed.ids.is_empty() => mark("claim_took"),
         Ok(Reply::AutoClaimed(claimed)) if !claimed.ids.is_empty() => mark("claim_took"),
         Ok(Reply::Appended(appended)) if appended.duplicate => mark("idempotency_hit"),
-        Ok(Reply::TimersFired(fired)) if 0 < fired.retention.trimmed => mark("retention_trimmed"),
+        Ok(Reply::Redriven(redriven)) if 0 < redriven.redriven => mark("dead_letter_redriven"),
+        Ok(Reply::Settled(settled)) if settled.accepted.contains(&false) => mark("settlement_refused"),
+        Ok(Reply::TimersFired(fired)) => {
+            let deliveries = fired.deliveries.unwrap_or_default();
+            let counts = [
+                (fired.retention.trimmed, "retention_trimmed"),
+                (deliveries.backoffs, "backoff_ended"),
+                (deliveries.leases, "lease_expired"),
+                (deliveries.dead_letters, "dead_letter_appended"),
+                (deliveries.scheduled, "scheduled_appended"),
+            ];
+            counts.into_iter().filter(|(count, _)| 0 < *count).for_each(|(_, name)| mark(name));
+        }
         Ok(Reply::RetentionEnforced(enforced)) if 0 < enforced.trimmed => mark("retention_trimmed"),
         Ok(Reply::Batched(batched)) => batched.results.iter().for_each(|outcome| mark_outcome(outcome, mark)),
         _ => {}
@@ -31,12 +43,18 @@ pub(super) fn mark_outcome(outcome: &Outcome, mark: &mut impl FnMut(&'static str
 }
 
 /// The marks that a probe sets in addition to those of the node.
-const MARKS: [(&str, &str); 7] = [
+const MARKS: [(&str, &str); 13] = [
+    ("backoff_ended", "an entry became ready after its backoff"),
     ("batch_undone", "a batch was refused as a whole because of one operation"),
     ("claim_took", "a claim moved entries to another consumer"),
+    ("dead_letter_appended", "an entry was moved to a dead-letter stream"),
+    ("dead_letter_redriven", "a dead letter was returned to its group"),
     ("dedup_hit", "a session answered a repeated request from its record"),
     ("guard_failed", "a batch was refused because its guard did not hold"),
     ("idempotency_hit", "an append was found to have been done before, by its idempotency key"),
+    ("lease_expired", "a delivery failed because its lease had ended"),
     ("retention_trimmed", "retention removed entries"),
+    ("scheduled_appended", "a scheduled entry was appended"),
     ("session_refused", "a request was refused because of its session or sequence number"),
+    ("settlement_refused", "a consumer settled a delivery that it no longer had"),
 ];

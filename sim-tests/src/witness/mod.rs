@@ -6,12 +6,13 @@
 //! must give the same outcomes. Then the clients' calls are checked: responses agree with the log, each command was
 //! sent by a client and took effect at most once, and calls reported to have had no effect had none ([`responses`]);
 //! the log keeps the order in real time ([`order`]); queries were answered as by the model ([`queries`]); the state's
-//! clock advances ([`time`]).
+//! clock advances ([`time`]); the group with a policy keeps its guarantees ([`jobs`]).
 //!
 //! Entries that no node has applied are not checked here. The [`invariants`](crate::invariants) check logs on disks.
 
 mod canonical;
 mod coverage;
+mod jobs;
 mod log;
 mod order;
 mod permissions;
@@ -200,10 +201,13 @@ fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(
     let acknowledged = order::acknowledged(calls, requests.as_ref().ok());
     let not_beyond = requests.as_ref().map(|requests| order::not_beyond(calls, requests)).unwrap_or_default();
     let mut queries = Queries::new(calls, &acknowledged, &not_beyond, log.last().unwrap_or_default());
-    let mut replay = replay::replay(log, states, &mut |index, cluster, entry| queries.ask(index, cluster, entry));
+    let mut audit = jobs::audit();
+    let mut replay =
+        replay::replay(log, states, audit.as_mut(), &mut |index, cluster, entry| queries.ask(index, cluster, entry));
     replay.queries = queries.checked;
     let mut problems = Vec::new();
     let mut found = |property, problem: Option<String>| problems.extend(problem.map(|problem| (property, problem)));
+    found("the policy is kept", replay.policy.take());
     found("outcomes are the model's", replay.outcomes.take());
     found("replicas are the same", replay.states.take());
     if !problems.is_empty() {
@@ -214,6 +218,7 @@ fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(
     found("answers are the log's", responses::fit(calls, &replay.commands).err());
     found("commands were permitted", replay.permissions.take());
     found("no entry is appended twice", responses::once(&replay.commands).err());
+    found("jobs are as confirmed", audit.and_then(|it| jobs::check(&evidence.jobs, &replay.commands, &it).err()));
     found("time passes", time::check(calls, log).err());
     match &requests {
         Ok(requests) => {

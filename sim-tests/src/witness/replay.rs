@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use millstream_streams::{Command, Entry, NoBlocks, Outcome, Proposal, Refusal, RequestId, State};
-use millstream_streams_model::{Cluster, Done};
+use millstream_streams_model::{Audit, Cluster, Done};
 
 use super::log::Committed;
 use super::permissions;
@@ -42,6 +42,8 @@ pub(super) struct Replay {
     pub states: Option<String>,
     /// The first command that was applied without a permission.
     pub permissions: Option<String>,
+    /// The first broken guarantee of the group with a policy.
+    pub policy: Option<String>,
     /// The first error of [`Ask`].
     pub responses: Option<String>,
     /// Number of queries compared.
@@ -70,13 +72,21 @@ pub(super) fn commands(log: &Committed) -> Commands {
     log.entries().filter_map(command).collect()
 }
 
-pub(super) fn replay(log: &Committed, states: &States, ask: &mut Ask<'_>) -> Replay {
+pub(super) fn replay(log: &Committed, states: &States, mut audit: Option<&mut Audit>, ask: &mut Ask<'_>) -> Replay {
     let mut replay = Replay::default();
     let (mut fresh, mut cluster) = (State::new(), Cluster::default());
     let mut seen = states.indexes().peekable();
     for (index, applied) in log.entries() {
         if !applied.proposal.is_empty() {
-            match step(&mut fresh, &mut cluster, index, applied) {
+            let stepped = step(&mut fresh, &mut cluster, index, applied);
+            // Also if the model disagrees, because a broken guarantee is the better explanation.
+            if let (Some(audit), Some(Ok(reply)), None) = (&mut audit, &applied.outcome, &replay.policy)
+                && let Some(proposal) = Proposal::decode(&applied.proposal).ok().filter(|_| !applied.repeated)
+            {
+                let audited = audit.step(&proposal.command, reply, &fresh);
+                replay.policy = audited.err().map(|problem| format!("entry {index}: {problem}"));
+            }
+            match stepped {
                 Ok(done) => {
                     let took_effect = done.done == Done::Now && done.outcome.is_ok();
                     if took_effect && replay.permissions.is_none() {

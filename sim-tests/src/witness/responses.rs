@@ -106,6 +106,9 @@ impl Requests {
             };
             for position in positions {
                 let part = part(replayed, position).ok_or_else(|| format!("entry {index} lacks an outcome"))?;
+                if canonical::is_about_jobs(&part.command) {
+                    continue;
+                }
                 let description = canonical::of_command(&part.command).unwrap_or_else(|| description.clone());
                 let new = Request { description, first: at, position, effects: Vec::new() };
                 let request = all.requests.entry((at, position)).or_insert(new);

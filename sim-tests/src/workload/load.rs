@@ -40,6 +40,10 @@ pub struct Load {
     pub changers: u64,
     /// RESP clients that send pipelines. They need `resp_one_in`.
     pub pipeliners: u64,
+    /// Workers that use Consume on a group with a policy. 0: there is no such group.
+    pub job_workers: u64,
+    /// Longest pause between two entries for that group, in milliseconds.
+    pub job_pause_max_ms: u64,
     /// Longest pause between two calls of a client, in milliseconds.
     pub pause_max_ms: u64,
     /// Minimum idle time of claims, in milliseconds.
@@ -79,6 +83,8 @@ impl Default for Load {
             deleters: 1,
             changers: 1,
             pipeliners: 0,
+            job_workers: 0,
+            job_pause_max_ms: 500,
             pause_max_ms: 100,
             idle_min_ms: 1_500,
             large_one_in: 60,
@@ -120,6 +126,8 @@ impl Load {
             deleters,
             changers,
             pipeliners: 0,
+            job_workers: 0,
+            job_pause_max_ms: 500,
             // All clients together make 100 to 400 calls a second.
             pause_max_ms: clients * (4 + rng.below(10)),
             idle_min_ms: [300, 1_000, 1_500, 3_000][rng.below(4) as usize],
@@ -137,6 +145,11 @@ impl Load {
     pub fn draw_resp(&mut self, rng: &mut Rng) {
         self.resp_one_in = if rng.one_in(2) { 0 } else { 1 + rng.below(4) };
         self.pipeliners = if self.resp_one_in == 0 { 0 } else { rng.fork("pipeliners").below(3) };
+    }
+
+    /// Half of the plans have a group with a policy. `rng` is a separate stream, so that other draws do not change.
+    pub fn draw_jobs(&mut self, rng: &mut Rng) {
+        self.job_workers = if rng.one_in(2) { 0 } else { 2 + rng.below(2) };
     }
 
     pub(super) fn pause_max(&self) -> Duration {

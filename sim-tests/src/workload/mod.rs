@@ -10,6 +10,7 @@ mod deleters;
 mod drain;
 mod guarded;
 mod impatient;
+mod jobs;
 mod keyed;
 mod load;
 mod observer;
@@ -30,7 +31,7 @@ use millstream_node::world::Net;
 use parking_lot::Mutex;
 
 use crate::checks::{Ending, Evidence};
-use crate::history::{GroupName, History};
+use crate::history::{GroupName, History, JobReceipts};
 use crate::marks::Marks;
 
 pub use admin::{Admin, Order, OrderResult};
@@ -68,6 +69,7 @@ pub struct Workload {
     load: Load,
     seed: u64,
     history: History,
+    jobs: Arc<Mutex<JobReceipts>>,
     marks: Marks,
     stage: Arc<AtomicU8>,
     /// Clients begin no calls while this is set.
@@ -96,6 +98,7 @@ impl Workload {
             load,
             seed,
             history,
+            jobs: Arc::default(),
             marks,
             stage,
             is_suspended: Arc::default(),
@@ -152,7 +155,13 @@ impl Workload {
     pub fn evidence(&self) -> Evidence {
         let mut endings = self.lock().clone().into_iter();
         let end = endings.next().unwrap_or_default();
-        Evidence { calls: self.history.calls(), end, later: endings.collect(), ..Evidence::default() }
+        Evidence {
+            calls: self.history.calls(),
+            jobs: self.jobs.lock().clone(),
+            end,
+            later: endings.collect(),
+            ..Evidence::default()
+        }
     }
 
     /// The groups that are drained.

@@ -5,8 +5,8 @@ use tokio::task::JoinSet;
 
 use super::worker::Worker;
 use super::{
-    Stage, Workload, changers, consumers, deleters, drain, guarded, impatient, keyed, pipeliners, producers, readers,
-    tailers, trimmers,
+    Stage, Workload, changers, consumers, deleters, drain, guarded, impatient, jobs, keyed, pipeliners, producers,
+    readers, tailers, trimmers,
 };
 
 /// Smallest number of initial nodes.
@@ -54,6 +54,9 @@ impl Workload {
         }
         for number in 1..=self.load.pipeliners {
             workers.spawn(pipeliners::run(Worker::over_resp(&self, &format!("pipe{number}"))?));
+        }
+        if 0 < self.load.job_workers {
+            workers.spawn(jobs::run(self.clone()));
         }
         for group in 1..=self.load.groups {
             for number in 1..=self.load.consumers {
