@@ -7,9 +7,10 @@ use std::time::Duration;
 use crate::support::{Cluster, Step};
 use futures::TryStreamExt;
 use millstream_client::{
-    AckAndDelete, Append, AutoClaim, Batch, Claim, Client, ClientOptions, ConfigureStream, CreateGroup, DeleteEntries,
-    EntryId, Error, ErrorReason, GroupPosition, InspectStream, ListPending, Nack, Operation, OperationResult, Range,
-    Read, ReadGroup, Removal, SetLastId, Trim,
+    AckAndDelete, Append, AutoClaim, Batch, Claim, Client, ClientOptions, ConfigureStream, Consumer, CreateGroup,
+    DeleteEntries, EntryId, Error, ErrorReason, GroupPosition, InspectStream, ListPending, ListScheduled, Nack,
+    Operation, OperationResult, Policy, Range, Read, ReadGroup, Redrive, Removal, Schedule, SetLastId, Settle,
+    SettleAction, Trim,
 };
 use prost::Message;
 
@@ -60,6 +61,17 @@ async fn every_rpc_has_a_method() {
     let _ = client.list_groups("s", None).await;
     let _ = client.list_consumers("s", "g", None).await;
     let _ = client.batch(Batch::new().add(Operation::delete_all())).await;
+    let _ = client.set_policy("s", "g", Policy::new()).await;
+    let _ = client.get_policy("s", "g").await;
+    let _ = client.pause_group("s", "g").await;
+    let _ = client.resume_group("s", "g").await;
+    let _ = client.settle(Settle::new("s", "g", "c").entry(id, SettleAction::Ack)).await;
+    let _ = client.redrive(Redrive::new("s", "g", "dead")).await;
+    let _ = client.schedule(Schedule::at("s", 1).field("f", "v")).await;
+    let _ = client.list_scheduled(ListScheduled::of("s")).await;
+    let _ = client.cancel_scheduled("s", [id]).await;
+    let shutdown = tokio::time::sleep(Duration::from_secs(1));
+    let _ = Consumer::new(&client, "s", "g", "c").run_until(shutdown, async |_| Ok(())).await;
     let _ = client.close().await;
 
     let files = prost_types::FileDescriptorSet::decode(millstream_proto::DESCRIPTORS).expect("descriptors");

@@ -1,5 +1,7 @@
 //! The integration tests as one program, so that the library is linked once.
 
 mod calls;
+mod consumer;
+mod producer;
 mod retries;
 mod support;

@@ -8,6 +8,7 @@ use millstream_client::{ErrorReason, Member, NodeRole, NodeStatus};
 use support::{Cluster, Step};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+mod delivery;
 #[path = "../../tests/support/mod.rs"]
 mod support;
 

@@ -3,6 +3,8 @@
 
 #![allow(dead_code, reason = "each test file uses a part")]
 
+pub(crate) mod delivery;
+
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::future::Future;
 use std::io;
@@ -14,6 +16,7 @@ use millstream_client::proto as pb;
 use millstream_client::{Client, ClientOptions, ErrorReason};
 use millstream_proto::v1::batch_service_server::{BatchService, BatchServiceServer};
 use millstream_proto::v1::consumer_group_service_server::{ConsumerGroupService, ConsumerGroupServiceServer};
+use millstream_proto::v1::delivery_service_server::DeliveryServiceServer;
 use millstream_proto::v1::session_service_server::{SessionService, SessionServiceServer};
 use millstream_proto::v1::stream_service_server::{StreamService, StreamServiceServer};
 use millstream_proto::{admin, reasons};
@@ -61,6 +64,7 @@ struct World {
     sessions: u64,
     /// Replaces the usual status.
     status: Option<admin::v1::GetStatusResponse>,
+    deliveries: delivery::Deliveries,
 }
 
 #[derive(Clone, Default)]
@@ -109,6 +113,7 @@ impl Cluster {
             tonic::transport::Server::builder()
                 .add_service(StreamServiceServer::new(node.clone()))
                 .add_service(ConsumerGroupServiceServer::new(node.clone()))
+                .add_service(DeliveryServiceServer::new(node.clone()))
                 .add_service(BatchServiceServer::new(node.clone()))
                 .add_service(SessionServiceServer::new(node.clone()))
                 .add_service(admin::v1::cluster_service_server::ClusterServiceServer::new(node))
@@ -441,8 +446,8 @@ impl ConsumerGroupService for Node {
     methods! {
         create_group(CreateGroupRequest) -> CreateGroupResponse = |_world| pb::CreateGroupResponse::default(); request,
         set_group_position(SetGroupPositionRequest) -> SetGroupPositionResponse,
-        delete_group(DeleteGroupRequest) -> DeleteGroupResponse,
-        create_consumer(CreateConsumerRequest) -> CreateConsumerResponse,
+        delete_group(DeleteGroupRequest) -> DeleteGroupResponse = |_world| pb::DeleteGroupResponse::default(); request,
+        create_consumer(CreateConsumerRequest) -> CreateConsumerResponse = |_world| Default::default(); request,
         delete_consumer(DeleteConsumerRequest) -> DeleteConsumerResponse,
         read_group(ReadGroupRequest) -> ReadGroupResponse = |_world| delivery(); request wait,
         ack(AckRequest) -> AckResponse = |_world| pb::AckResponse::default(); request,

@@ -1,6 +1,7 @@
 //! The gRPC API.
 
 mod batch;
+mod consumer;
 mod forward;
 mod pending;
 mod reasons;

@@ -1,0 +1,234 @@
+//! The verbs for policies and scheduled entries, and `consume`.
+
+use std::io::{BufRead, BufReader};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use millstream_client::ErrorReason;
+use serde_json::{Value, json};
+
+use crate::millstream;
+use crate::support::{Cluster, Step};
+
+/// The stdout of a command that succeeds. No argument contains a space.
+fn stdout(node: &str, arguments: &str) -> String {
+    let (code, stdout, stderr) = millstream(node, &arguments.split(' ').collect::<Vec<_>>());
+    assert_eq!((code, stderr.as_str()), (0, ""), "{arguments}");
+    stdout
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_policy_is_set_shown_and_removed() {
+    let node = Cluster::default().start_tcp().await;
+    let shown = || serde_json::from_str::<Value>(&stdout(&node, "policy show s g")).expect("JSON");
+    stdout(
+        &node,
+        "policy set s g --lease 30s --min-backoff 100 --max-backoff 1m --max-deliveries 5 --dead-letter-stream dead \
+         --ordering-key k\x1b --max-in-flight 7 --max-in-flight-per-consumer 3",
+    );
+    let expected = json!({
+        "lease_ms": 30_000, "min_backoff_ms": 100, "max_backoff_ms": 60_000, "max_deliveries": 5,
+        "dead_letter_stream": "dead", "ordering_key": "k\x1b", "max_in_flight": 7, "max_in_flight_per_consumer": 3,
+    });
+    let info = shown();
+    assert_eq!((&info["policy"], &info["in_flight"], &info["dead_lettered"]), (&expected, &json!(1), &json!(2)));
+    let text = stdout(&node, "policy show s g --output text");
+    assert!(text.contains("\nordering key                \"k\\u{1b}\"\n"), "{text}");
+    assert_eq!(stdout(&node, "policy remove s g --output text"), "removed\n");
+    assert_eq!(shown()["policy"], Value::Null);
+    assert_eq!(stdout(&node, "pause s g"), "{\"changed\":true,\"log_index\":0}\n");
+    assert_eq!(stdout(&node, "resume s g --output text"), "it was not paused\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn redrive_returns_all_pages_up_to_the_last_dead_letter_at_its_start() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    let (code, _, stderr) = millstream(&node, &["redrive", "s", "g"]);
+    assert!(code == 2 && stderr.contains("--dead-letter-stream"), "{stderr}");
+    stdout(&node, "policy set s g --dead-letter-stream dead");
+    assert_eq!(stdout(&node, "redrive s g"), "{\"redriven\":4,\"skipped\":2,\"log_index\":0}\n");
+    let requests = cluster.delivery_requests();
+    assert!(
+        requests.iter().all(|request| request.contains("\"dead\"") && request.contains("end: Some")),
+        "{requests:?}"
+    );
+    assert!(requests[1].contains("Inclusive(EntryId { ms: 1, seq: 7 })"), "{requests:?}");
+    assert_eq!(stdout(&node, "redrive s g --count 2 --output text"), "returned 2, skipped 1\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn entries_are_scheduled_listed_and_cancelled() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    assert_eq!(stdout(&node, "schedule add s a=b --delay 2m --output text"), "1-3\n");
+    let added = stdout(&node, "schedule add s a=b --at 17");
+    assert_eq!(added, "{\"stream\":\"s\",\"ticket\":\"1-3\",\"due_ms\":1,\"log_index\":0}\n");
+    let requests = cluster.delivery_requests();
+    assert!(requests[0].contains("DelayMs(120000)") && requests[1].contains("UnixMs(17)"), "{requests:?}");
+    assert_eq!(stdout(&node, "schedule list s --output text"), "1-1 n=\"\\u{1b}\"\n1-2 n=\"\\u{1b}\"\n");
+    let first = stdout(&node, "schedule list s --count 1");
+    assert_eq!(first, "{\"ticket\":\"1-1\",\"due_ms\":1,\"fields\":[[\"n\",\"\\u001b\"]]}\n");
+    assert_eq!(stdout(&node, "schedule cancel s 1-1 1-2 --output text"), "cancelled 2\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wrong_usage_is_refused_before_any_call() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    for (arguments, advice) in [
+        (&["policy", "set", "s", "g"][..], "--lease"),
+        (&["policy", "set", "s", "g", "--max-deliveries", "3"], "--dead-letter-stream"),
+        (&["schedule", "add", "s", "a=b"], "--delay"),
+        (&["schedule", "add", "s", "a=b", "--delay", "1", "--at", "1"], "cannot be used with"),
+        (&["bench", "consume", "--rate", "5"], "--window"),
+        (&["consume", "s", "g", "--exec", "cat", "--exec-timeout", "0"], "more than 0"),
+        (&["consume", "s", "g", "--exec", " "], "empty"),
+        (&["consume", "s", "g", "--exec", "echo 'open"], "not valid"),
+        (&["consume", "s", "g", "--exec", "no-such-program --now"], "no-such-program is not in PATH"),
+        (&["consume", "s", "g", "--exec", "./no-such-file"], "check its path"),
+        (&["consume", "s", "g", "--exec", "./Cargo.toml"], "chmod +x"),
+    ] {
+        let (code, _, stderr) = millstream(&node, arguments);
+        assert!(code == 2 && stderr.contains(advice), "{arguments:?}: {code} {stderr}");
+    }
+    assert!(cluster.seen("consume").is_empty() && cluster.seen("open_session").is_empty());
+}
+
+/// `millstream consume` in a process group of its own, like a job of a shell.
+struct Job {
+    child: Child,
+    stdout: BufReader<ChildStdout>,
+}
+
+impl Job {
+    fn start(node: &str, command: &str, options: &[&str]) -> Self {
+        let mut millstream = Command::new(env!("CARGO_BIN_EXE_millstream"));
+        millstream.args(["consume", "s", "g", "--endpoints", node, "--exec", command]).args(options);
+        let mut child =
+            millstream.stdout(Stdio::piped()).stderr(Stdio::null()).process_group(0).spawn().expect("starts");
+        Self { stdout: BufReader::new(child.stdout.take().expect("piped")), child }
+    }
+
+    /// The next line; empty when all processes have closed stdout.
+    fn line(&mut self) -> String {
+        let mut line = String::new();
+        self.stdout.read_line(&mut line).expect("readable");
+        line
+    }
+
+    /// Signals the whole process group, as a terminal does.
+    fn signal(&self, signal: libc::c_int) {
+        // SAFETY: the call has no pointers.
+        assert_eq!(unsafe { libc::killpg(self.child.id().try_into().expect("a process id"), signal) }, 0);
+    }
+
+    fn exit_code(&mut self) -> Option<i32> {
+        self.child.wait().expect("it ends").code()
+    }
+}
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        let _ = (self.child.kill(), self.child.wait());
+    }
+}
+
+/// Waits for this many messages of the consumer, apart from extensions.
+fn messages(cluster: &Cluster, count: usize) -> Vec<String> {
+    let start = Instant::now();
+    loop {
+        let mut messages = cluster.consume_messages();
+        messages.retain(|message| !message.starts_with("Extend"));
+        if count <= messages.len() {
+            return messages;
+        }
+        assert!(start.elapsed() < Duration::from_secs(60), "only {messages:?}");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_reads_the_entry_and_its_exit_code_decides() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    cluster.provide(&["$(exit 9)'", "invalid", "noisy", "signal"]);
+    let command = r#"read -r entry; case $entry in
+        *invalid*) echo no item >&2; exit 65;;
+        *noisy*) printf '%020000d the end\n' 0 >&2; exit 3;;
+        *signal*) kill -9 $$;;
+        *) printf '%s\n' "$entry";; esac"#;
+    let mut job = Job::start(&node, command, &[]);
+    let entry = r#"{"stream":"s","group":"g","id":"1-1","fields":[["n","$(exit 9)'"]],"delivery_count":2}"#;
+    assert_eq!(job.line().trim_end(), entry);
+    let noisy = format!("Fail 3 exit code 3: {} the end", "0".repeat(891));
+    assert_eq!(messages(&cluster, 4), ["Ack 1", "Reject 2 exit code 65: no item", &noisy, "Fail 4 killed by signal 9"]);
+    job.signal(libc::SIGTERM);
+    assert_eq!((job.exit_code(), job.line().as_str()), (Some(0), ""));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ctrl_c_lets_the_running_commands_finish() {
+    let (cluster, directory) = (Cluster::default(), tempfile::tempdir().expect("a directory"));
+    let node = cluster.start_tcp().await;
+    // The command does not read this entry, which is larger than a pipe.
+    cluster.provide(&[&"x".repeat(200_000), "b", "not started"]);
+    let path = directory.path().display();
+    let command = format!("echo started; while [ -d '{path}' ]; do sleep 0.01; done");
+    let mut job = Job::start(&node, &command, &["--concurrency", "2"]);
+    assert_eq!([job.line(), job.line()], ["started\n"; 2]);
+    job.signal(libc::SIGINT);
+    assert_eq!(messages(&cluster, 1), ["drain"]);
+    drop(directory);
+    assert_eq!((job.exit_code(), job.line().as_str()), (Some(0), ""));
+    let mut messages = messages(&cluster, 3);
+    messages.sort();
+    assert_eq!(messages, ["Ack 1", "Ack 2", "drain"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_signal_and_a_timeout_kill_the_command_with_its_children() {
+    const COMMAND: &str = "(echo started; sleep 60; echo survived) & wait";
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    cluster.provide(&["a"]);
+    let mut job = Job::start(&node, COMMAND, &[]);
+    assert_eq!(job.line(), "started\n");
+    job.signal(libc::SIGTERM);
+    assert_eq!(messages(&cluster, 1), ["drain"]);
+    job.signal(libc::SIGINT);
+    assert_eq!((job.exit_code(), job.line().as_str()), (Some(130), ""));
+
+    cluster.provide(&["a"]);
+    let mut job = Job::start(&node, "(sleep 60; echo survived) & wait", &["--exec-timeout", "100ms"]);
+    assert_eq!(messages(&cluster, 2), ["drain", "Fail 1 timed out after 100ms"]);
+    job.signal(libc::SIGTERM);
+    assert_eq!((job.exit_code(), job.line().as_str()), (Some(0), ""));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_missing_lease_or_program_uses_up_no_delivery() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    cluster.provide(&["a", "b"]);
+    cluster.script("tcp", "consume", [Step::Refuse(ErrorReason::InvalidArgument, &[("field", "group")])]);
+    let (code, _, stderr) = millstream(&node, &["consume", "s", "g", "--exec", "cat"]);
+    assert!(code == 1 && stderr.contains("millstream policy set STREAM GROUP --lease"), "{stderr}");
+
+    let (code, _, stderr) = millstream(&node, &["consume", "s", "g", "--exec", "cat | no-such-program"]);
+    assert!(code == 2 && stderr.contains("a program is missing"), "{stderr}");
+    assert_eq!(messages(&cluster, 2), ["drain", "Release 1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_consume_benchmark_counts_confirmed_entries() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    cluster.provide(&["a"; 25]);
+    let row = stdout(&node, "bench consume --fill 1 --window 10 --seconds 500ms");
+    let row: Value = serde_json::from_str(&row).expect("one row");
+    let acknowledged = cluster.consume_messages().iter().filter(|message| message.starts_with("Ack")).count();
+    assert!(0 < acknowledged);
+    assert_eq!([&row["clients"], &row["calls"], &row["errors"]], [&json!(1), &json!(acknowledged), &json!(0)]);
+}

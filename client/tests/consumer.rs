@@ -1,0 +1,133 @@
+//! The messages of a `Consumer` to fake nodes, in paused time. `node/tests/api/consumer.rs` tests it with real clusters.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use millstream_client::{
+    Client, Consumer, ConsumerError, ConsumerEvent, ConsumerTotals, Delivery, ErrorReason, Failure,
+};
+use tokio::time::sleep;
+
+use crate::support::delivery::LEASE_MS;
+use crate::support::{Cluster, Step};
+
+const LEASE: Duration = Duration::from_millis(LEASE_MS);
+const MOMENT: Duration = Duration::from_millis(100);
+
+fn consumer(client: &Client) -> Consumer {
+    Consumer::new(client, "s", "g", "c")
+}
+
+/// Acknowledged, failed, rejected, released, lost and unknown.
+fn counts(totals: Result<ConsumerTotals, ConsumerError>) -> [u64; 6] {
+    let totals = totals.expect("a complete shutdown");
+    [totals.acknowledged, totals.failed, totals.rejected, totals.released, totals.leases_lost, totals.outcomes_unknown]
+}
+
+async fn succeed_after(time: Duration) -> Result<(), Failure> {
+    sleep(time).await;
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_end_of_a_handler_decides_the_settlement() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.provide(&["ok", "error", "reject", "panic", "hang"]);
+    let handler = async |delivery: Delivery| match &delivery.entry.fields[0].1[..] {
+        b"ok" => Ok(()),
+        b"error" => Err(std::io::Error::other("busy").into()),
+        b"reject" => Err(Failure::reject("invalid")),
+        b"panic" => panic!("at {}", delivery.entry.id),
+        _ => std::future::pending().await,
+    };
+    let consumer = consumer(&cluster.client(&["a:1"])).handler_timeout(MOMENT);
+    assert_eq!(counts(consumer.run_until(sleep(LEASE), handler).await), [1, 3, 1, 0, 0, 0]);
+    assert_eq!(
+        cluster.consume_messages(),
+        [
+            "Ack 1",
+            "Fail 2 busy",
+            "Reject 3 invalid",
+            "Fail 4 panicked: at 1-4",
+            "Fail 5 timed out after 100ms",
+            "drain"
+        ]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_drains_releases_waiting_entries_and_extends_running_ones() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.provide(&["a", "b", "c", "d"]);
+    let consumer = consumer(&cluster.client(&["a:1"])).prefetch(2);
+    assert_eq!(counts(consumer.run_until(sleep(MOMENT), |_| succeed_after(LEASE)).await), [1, 0, 0, 2, 0, 0]);
+    assert_eq!(cluster.consume_messages(), ["drain", "Release 2", "Release 3", "Extend 1", "Extend 1", "Ack 1"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unconfirmed_settlement_is_sent_again_to_another_node() {
+    for (failure, is_lost, expected) in [
+        (Step::Cut, false, [2, 0, 0, 0, 0, 0]),
+        (Step::Hang, false, [2, 0, 0, 0, 0, 0]),
+        (Step::Refuse(ErrorReason::NoLeader, &[]), true, [1, 0, 0, 0, 0, 1]),
+    ] {
+        let cluster = Cluster::new(&["a:1", "b:1"]);
+        cluster.provide(&["fast", "slow"]);
+        cluster.script("a:1", "settlements", [failure.clone()]);
+        if is_lost {
+            cluster.lose_lease(1);
+        }
+        let handler = |delivery: Delivery| succeed_after(5 * LEASE * (delivery.token as u32 - 1));
+        let consumer = consumer(&cluster.client(&["a:1", "b:1"])).concurrency(2);
+        assert_eq!(counts(consumer.run_until(sleep(6 * LEASE), handler).await), expected, "{failure:?}");
+        assert_eq!(cluster.told("consume"), ["a:1:-", "b:1:-"]);
+        let mut results = cluster.consume_messages();
+        results.retain(|message| message != "Extend 2");
+        assert_eq!(results, ["Ack 1", "Ack 1", "Ack 2", "drain"], "{failure:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_lease_is_reported_once_and_its_waiting_entry_is_not_started() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.provide(&["running", "waiting"]);
+    cluster.lose_lease(1);
+    cluster.lose_lease(2);
+    let lost = Arc::new(Mutex::new(Vec::new()));
+    let observed = lost.clone();
+    let consumer = consumer(&cluster.client(&["a:1"])).prefetch(1).on_event(move |event| {
+        if let ConsumerEvent::LeaseLost { id, .. } = event {
+            observed.lock().expect("not poisoned").push(id.to_string());
+        }
+    });
+    let handler = async |delivery: Delivery| {
+        delivery.lease_lost().await;
+        Err(Failure::retry("stopped"))
+    };
+    assert_eq!(counts(consumer.run_until(sleep(LEASE), handler).await), [0, 0, 0, 0, 2, 0]);
+    assert_eq!(*lost.lock().expect("not poisoned"), ["1-1", "1-2"]);
+    assert_eq!(cluster.consume_messages(), ["Extend 1", "Extend 2", "Fail 1 stopped", "Release 2", "drain"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_without_a_node_ends_at_the_deadline() {
+    let cluster = Cluster::new(&["a:1"]);
+    let consumer = consumer(&cluster.client(&["a:1"]));
+    cluster.provide(&["a"]);
+    cluster.script("a:1", "settlements", [Step::Cut]);
+    cluster.script("a:1", "consume", [Step::Answer]);
+    cluster.script("a:1", "consume", vec![Step::Refuse(ErrorReason::NotReady, &[]); 1_000]);
+    let unconfirmed = consumer.run_until(sleep(LEASE), async |_| Ok(())).await;
+    assert!(matches!(unconfirmed, Err(ConsumerError::Unconfirmed { results: 1, .. })), "{unconfirmed:?}");
+    assert_eq!(counts(consumer.run_until(sleep(LEASE), async |_| Ok(())).await), [0; 6], "nothing is unconfirmed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_invalid_concurrency_is_refused_before_any_call() {
+    let cluster = Cluster::new(&["a:1"]);
+    for (concurrency, prefetch) in [(0, 1), (10_000, 1), (u32::MAX, u32::MAX)] {
+        let consumer = consumer(&cluster.client(&["a:1"])).concurrency(concurrency).prefetch(prefetch);
+        assert_eq!(consumer.run(async |_| Ok(())).await, Err(ConsumerError::InvalidConcurrency));
+    }
+    assert!(cluster.connects().is_empty());
+}
