@@ -64,6 +64,7 @@ impl Future for PendingAppend {
     }
 }
 
+#[allow(clippy::large_enum_variant, reason = "almost all items are entries")]
 enum Item {
     Entry(Buffered),
     Flush(oneshot::Sender<Result<(), Error>>),

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
-use millstream_client::{Client, Consumer, ConsumerEvent, Delivery, Failure, SettleAction};
+use millstream_client::{Client, Consumer, ConsumerEvent, ConsumerTotals, Delivery, Failure, SettleAction};
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Notify;
@@ -38,7 +38,9 @@ Ctrl-C or SIGTERM lets the running commands finish; a second signal kills them."
 #[derive(Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Consume {
+    /// The stream of the group
     stream: String,
+    /// The group, which must exist
     group: String,
     /// The command, as one argument for /bin/sh -c. The entry is never a part of it
     #[arg(long, value_name = "COMMAND")]
@@ -85,12 +87,21 @@ impl Consume {
             () = second_signal => return Err(CliError::Interrupted),
             totals = consumer.run_until(worker.stop.notified(), handler) => totals?,
         };
-        say(format_args!(
-            "millstream: {} acknowledged, {} failed, {} rejected",
-            totals.acknowledged, totals.failed, totals.rejected
-        ));
+        say(format_args!("millstream: {}", summary(totals)));
         worker.problem.get().map_or(Ok(()), |problem| Err(CliError::Usage(format!("--exec: {problem}"))))
     }
+}
+
+/// The last two counts are rare, and are left out if they are 0.
+fn summary(totals: ConsumerTotals) -> String {
+    let mut text =
+        format!("{} acknowledged, {} failed, {} rejected", totals.acknowledged, totals.failed, totals.rejected);
+    for (count, name) in [(totals.leases_lost, "with a lost lease"), (totals.outcomes_unknown, "unconfirmed")] {
+        if 0 < count {
+            text.push_str(&format!(", {count} {name}"));
+        }
+    }
+    text
 }
 
 /// What the handlers share.
@@ -142,12 +153,14 @@ fn reporter() -> impl Fn(&ConsumerEvent) + Send + Sync {
     let is_connected = parking_lot::Mutex::new(None);
     move |event| match event {
         ConsumerEvent::Connected { address, .. } => {
-            if is_connected.lock().replace(true) == Some(false) {
+            let was_connected = is_connected.lock().replace(true);
+            if was_connected == Some(false) {
                 say(format_args!("millstream: consuming at {address}"));
             }
         }
         ConsumerEvent::Disconnected { address, error, .. } => {
-            if is_connected.lock().replace(false) != Some(false) {
+            let was_connected = is_connected.lock().replace(false);
+            if was_connected != Some(false) {
                 say(format_args!("millstream: {address}: {error}; retrying"));
             }
         }
