@@ -1,0 +1,183 @@
+"""The blocking interface. It runs the asyncio classes in a background thread, and can be used from several threads."""
+
+import functools
+import inspect
+import signal
+import threading
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from concurrent.futures import Future
+from contextlib import contextmanager
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+from google.protobuf.message import Message
+
+from ._calls import Response
+from ._client import AsyncClient
+from ._consumer import AsyncConsumer
+from ._errors import invalid
+from ._options import Options
+from ._producer import AsyncProducer
+from ._threads import Workers, background_loop, wait
+from ._types import Delivery, EntryId, Fields
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _blocking(method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate["Client", P], T]:
+    """Turns a method of AsyncClient into one of Client, with the same parameters and documentation."""
+
+    @functools.wraps(method)
+    def blocking(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return wait(self._loop, method(self._inner, *args, **kwargs))
+
+    return blocking
+
+
+class Client:
+    """The blocking form of `AsyncClient`. Create it after a fork, not before."""
+
+    def __init__(self, options: Options | str | Sequence[str] | None = None) -> None:
+        """Takes the options, or only the endpoints. Without an argument it uses `Options.from_env`."""
+        self._inner = AsyncClient(options)
+        self._loop = background_loop()
+        self.options = self._inner.options
+
+    def __enter__(self) -> "Client":
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def call(self, request: Message, response_type: type[Response], *, timeout: float | None = None) -> Response:
+        """See `AsyncClient.call`."""
+        return wait(self._loop, self._inner.call(request, response_type, timeout=timeout))
+
+    close = _blocking(AsyncClient.close)
+    append = _blocking(AsyncClient.append)
+    range = _blocking(AsyncClient.range)
+    delete_stream = _blocking(AsyncClient.delete_stream)
+    create_group = _blocking(AsyncClient.create_group)
+    delete_group = _blocking(AsyncClient.delete_group)
+    set_policy = _blocking(AsyncClient.set_policy)
+    get_policy = _blocking(AsyncClient.get_policy)
+    pause_group = _blocking(AsyncClient.pause_group)
+    resume_group = _blocking(AsyncClient.resume_group)
+    settle = _blocking(AsyncClient.settle)
+    redrive = _blocking(AsyncClient.redrive)
+    schedule = _blocking(AsyncClient.schedule)
+    list_scheduled = _blocking(AsyncClient.list_scheduled)
+    cancel_scheduled = _blocking(AsyncClient.cancel_scheduled)
+
+
+class Producer:
+    """The blocking form of `AsyncProducer`. Close it before the process exits, or queued entries are lost."""
+
+    def __init__(
+        self, client: Client, stream: str, *, max_entries: int = 10_000, max_bytes: int = 32 << 20, timeout: float = 60.0
+    ) -> None:
+        self._loop = client._loop
+        self._inner = AsyncProducer(client._inner, stream, max_entries=max_entries, max_bytes=max_bytes, timeout=timeout)
+
+    def __enter__(self) -> "Producer":
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def send(self, fields: Fields) -> Future[EntryId]:
+        """Queues an entry, and blocks while the queue is full. Returns the future of its id, whose callbacks must not block."""
+        return wait(self._loop, self._inner._enqueue(fields))
+
+    def flush(self) -> None:
+        """Waits for the results of all entries sent before. Raises the first error of an entry since the last flush."""
+        wait(self._loop, self._inner.flush())
+
+    def close(self) -> None:
+        """Refuses further entries, flushes, and closes the session."""
+        wait(self._loop, self._inner.close())
+
+
+class Consumer:
+    """The blocking form of `AsyncConsumer`. Handlers run in up to `concurrency` threads, and may use the client.
+
+    A thread cannot be cancelled: a handler that exceeds `grace` continues until the process exits, and its result is ignored.
+    """
+
+    def __init__(
+        self,
+        client: Client,
+        stream: str,
+        group: str,
+        handler: Callable[[Delivery], object],
+        *,
+        name: str | None = None,
+        concurrency: int = 1,
+        max_entries: int | None = None,
+        max_bytes: int = 16 << 20,
+        grace: float = 30.0,
+    ) -> None:
+        if not callable(handler) or inspect.iscoroutinefunction(handler):
+            raise invalid("handler", "must be a blocking function; AsyncConsumer takes a coroutine function")
+
+        def handle(delivery: Delivery) -> None:
+            # The entry must not be acknowledged if the work was never started.
+            if inspect.iscoroutine(result := handler(delivery)):
+                result.close()
+                raise TypeError("the handler returned a coroutine; use AsyncConsumer")
+
+        self._loop, self._workers = client._loop, Workers()
+        self._inner = AsyncConsumer(
+            client._inner,
+            stream,
+            group,
+            lambda delivery: self._workers.run(functools.partial(handle, delivery)),
+            name=name,
+            concurrency=concurrency,
+            max_entries=max_entries,
+            max_bytes=max_bytes,
+            grace=grace,
+        )
+        self.name = self._inner.name
+
+    def run(self) -> None:
+        """Consumes until `stop`, with the errors of `AsyncConsumer.run`.
+
+        In the main thread, the first SIGINT or SIGTERM calls `stop`. A second signal has its previous effect.
+        """
+        with _on_first_signal(self.stop):
+            wait(self._loop, self._run())
+
+    async def _run(self) -> None:
+        # A second run is refused, and must not end the threads of the first.
+        is_first = not self._inner._has_run
+        try:
+            await self._inner.run()
+        finally:
+            if is_first:
+                self._workers.close()
+
+    def stop(self) -> None:
+        """Starts a shutdown: waiting entries are released, running handlers finish, and `run` returns. Any thread may call it."""
+        self._loop.call_soon_threadsafe(self._inner.stop)
+
+
+@contextmanager
+def _on_first_signal(action: Callable[[], None]) -> Iterator[None]:
+    is_main = threading.current_thread() is threading.main_thread()
+    previous = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM) if is_main}
+
+    def restore() -> None:
+        for number, handler in previous.items():
+            signal.signal(number, signal.SIG_DFL if handler is None else handler)
+
+    def handle(*_: object) -> None:
+        restore()
+        action()
+
+    for number in previous:
+        signal.signal(number, handle)
+    try:
+        yield
+    finally:
+        restore()

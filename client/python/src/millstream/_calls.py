@@ -1,0 +1,131 @@
+"""Unary calls with retries, and the sessions that make the retry of a write safe."""
+
+import asyncio
+import time
+from contextlib import suppress
+from typing import TypeVar
+
+from google.protobuf.message import Message
+
+from ._errors import ClosedError, MillstreamError, OutcomeUnknownError, Reason, RefusedError, UnavailableError, invalid
+from ._failure import Failure, pauses
+from ._transport import Transport
+from .v1 import batch_service_pb2, consumer_group_service_pb2, delivery_service_pb2, session_service_pb2, stream_service_pb2
+from .v1.common_pb2 import RequestIdentity
+
+Response = TypeVar("Response", bound=Message)
+
+# The server refuses a sequence that is this far ahead of the lowest unfinished one.
+SESSION_WINDOW = 4096
+# A server that forgets each new session must not cause endless retries.
+SESSIONS_LOST_MAX = 3
+CLOSE_SECONDS = 1.0
+
+_METHODS = {
+    method.input_type.full_name: method
+    for module in (batch_service_pb2, consumer_group_service_pb2, delivery_service_pb2, session_service_pb2, stream_service_pb2)
+    for service in module.DESCRIPTOR.services_by_name.values()
+    for method in service.methods
+    if method.name != "Consume"
+}
+
+
+async def _exchange(transport: Transport, request: Message, deadline: float, *, writes: bool) -> bytes:
+    """Repeats a request until it succeeds, is refused, or the deadline (of `time.monotonic`) passes."""
+    method = _METHODS[request.DESCRIPTOR.full_name]
+    path, body = f"/{method.containing_service.full_name}/{method.name}", request.SerializeToString()
+    if time.monotonic() >= deadline:
+        raise UnavailableError("the time limit passed before the call was sent")
+    maybe_applied, delays = False, pauses()
+    while True:
+        address = transport.address
+        try:
+            return await transport.unary(address, path, body, deadline - time.monotonic())
+        except ClosedError:
+            if maybe_applied:
+                raise OutcomeUnknownError("the client was closed during the call") from None
+            raise
+        except Failure as failure:
+            maybe_applied |= writes and not failure.no_side_effects
+            if failure.retryable and failure.reason not in (Reason.OVERLOADED, Reason.DISK_FULL):
+                transport.move_on(address, failure.metadata.get("leader_address"))
+            pause = max(next(delays), failure.retry_delay)
+            if not failure.retryable or time.monotonic() + pause >= deadline:
+                raise failure.error(maybe_applied) from None
+        await asyncio.sleep(pause)
+
+
+class _Session:
+    def __init__(self, session_id: int) -> None:
+        self.id = session_id
+        self.next_sequence = 1
+        self.unfinished: set[int] = set()
+
+    def lowest(self) -> int:
+        return min(self.unfinished, default=self.next_sequence)
+
+    def is_exhausted(self) -> bool:
+        return self.next_sequence - self.lowest() >= SESSION_WINDOW
+
+
+class Calls:
+    """Executes calls. Its writes share a session, which is opened with the first one."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._session: _Session | None = None
+        self._opening = asyncio.Lock()
+
+    async def call(self, request: Message, response_type: type[Response], timeout: float) -> Response:
+        method = _METHODS.get(request.DESCRIPTOR.full_name) if isinstance(request, Message) else None
+        if method is None:
+            raise invalid("request", "must be the request of a unary call of millstream.v1")
+        if getattr(response_type, "DESCRIPTOR", None) is not method.output_type:
+            raise invalid("response_type", f"must be {method.output_type.name}")
+        deadline = time.monotonic() + timeout
+        if "request" in method.input_type.fields_by_name:
+            return response_type.FromString(await self._write(request, deadline))
+        return response_type.FromString(await _exchange(self._transport, request, deadline, writes=False))
+
+    async def _write(self, original: Message, deadline: float) -> bytes:
+        # The caller's message stays unchanged, so that it can be sent again as a new write.
+        request = type(original)()
+        request.CopyFrom(original)
+        identity: RequestIdentity = getattr(request, "request")  # noqa: B009 (Message does not declare the field)
+        lost = 0
+        while True:
+            session = await self._usable_session(deadline)
+            sequence = session.next_sequence
+            identity.CopyFrom(RequestIdentity(session_id=session.id, sequence=sequence, completed_below=session.lowest()))
+            session.next_sequence += 1
+            session.unfinished.add(sequence)
+            try:
+                return await _exchange(self._transport, request, deadline, writes=True)
+            except MillstreamError as error:
+                if error.reason is not Reason.SESSION_NOT_FOUND:
+                    raise
+                if self._session is session:
+                    self._session = None
+                lost += 1
+                # Only a refusal proves that no attempt was applied.
+                if not isinstance(error, RefusedError) or lost == SESSIONS_LOST_MAX:
+                    raise
+            finally:
+                session.unfinished.remove(sequence)
+
+    async def _usable_session(self, deadline: float) -> _Session:
+        # An exhausted session is not closed, because calls still use it. It expires on the server.
+        if self._session is None or self._session.is_exhausted():
+            async with self._opening:
+                if self._session is None or self._session.is_exhausted():
+                    body = await _exchange(self._transport, session_service_pb2.OpenSessionRequest(), deadline, writes=False)
+                    self._session = _Session(session_service_pb2.OpenSessionResponse.FromString(body).session_id)
+        return self._session
+
+    async def close(self) -> None:
+        """Closes the session. If that fails, the session expires on the server."""
+        session, self._session = self._session, None
+        if session is not None:
+            request = session_service_pb2.CloseSessionRequest(session_id=session.id)
+            with suppress(MillstreamError):
+                await _exchange(self._transport, request, time.monotonic() + CLOSE_SECONDS, writes=False)

@@ -1,0 +1,117 @@
+"""The errors of the library."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from enum import Enum
+
+
+class Reason(Enum):
+    """Why a node refused a call. `errors.proto` explains each reason and its metadata."""
+
+    UNSPECIFIED = 0
+    INVALID_ARGUMENT = 1
+    LIMIT_EXCEEDED = 2
+    ID_ZERO = 3
+    ID_NOT_GREATER = 4
+    ID_EXHAUSTED = 5
+    STREAM_NOT_FOUND = 6
+    GROUP_NOT_FOUND = 7
+    GROUP_EXISTS = 8
+    SESSION_NOT_FOUND = 9
+    SEQUENCE_OUT_OF_WINDOW = 10
+    SEQUENCE_REUSED = 11
+    NOT_LEADER = 12
+    NO_LEADER = 13
+    COMMIT_UNKNOWN = 14
+    OVERLOADED = 15
+    NOT_READY = 16
+    NODE_STOPPED = 17
+    LAST_ID_TOO_SMALL = 18
+    ENTRIES_ADDED_TOO_SMALL = 19
+    ENTRY_NOT_FOUND = 20
+    IDEMPOTENCY_CONFLICT = 21
+    GUARD_FAILED = 22
+    DISK_FULL = 23
+    MEMBER_NOT_FOUND = 24
+    MEMBERSHIP_REFUSED = 25
+    MEMBERSHIP_NOT_READY = 26
+    DEADLINE_EXCEEDED = 27
+    UNAUTHENTICATED = 28
+    PERMISSION_DENIED = 29
+
+
+class MillstreamError(Exception):
+    """The base of all errors. `reason` is UNSPECIFIED if no node gave one."""
+
+    def __init__(self, message: str, reason: Reason = Reason.UNSPECIFIED, metadata: Mapping[str, str] | None = None) -> None:
+        super().__init__(message)
+        self.reason = reason
+        self.metadata = dict(metadata or {})
+
+
+class RefusedError(MillstreamError):
+    """The call changed nothing, and a retry would not help."""
+
+
+class InvalidArgumentError(RefusedError, ValueError):
+    """An argument is invalid or exceeds a limit."""
+
+
+class NotFoundError(RefusedError):
+    """The stream, group, entry or member does not exist."""
+
+
+class AlreadyExistsError(RefusedError):
+    """The group exists, or the idempotency key belongs to another entry."""
+
+
+class AccessDeniedError(RefusedError):
+    """The user or password is wrong, or the user lacks a permission."""
+
+
+class UnavailableError(MillstreamError):
+    """No node served the call in time. The call changed nothing."""
+
+
+class OutcomeUnknownError(MillstreamError):
+    """The write may or may not have been applied."""
+
+
+class ClosedError(MillstreamError):
+    """The client or producer is closed, or the consumer has already run."""
+
+
+_REFUSALS: dict[Reason, type[RefusedError]] = {
+    Reason.INVALID_ARGUMENT: InvalidArgumentError,
+    Reason.LIMIT_EXCEEDED: InvalidArgumentError,
+    Reason.ID_ZERO: InvalidArgumentError,
+    Reason.STREAM_NOT_FOUND: NotFoundError,
+    Reason.GROUP_NOT_FOUND: NotFoundError,
+    Reason.ENTRY_NOT_FOUND: NotFoundError,
+    Reason.MEMBER_NOT_FOUND: NotFoundError,
+    Reason.GROUP_EXISTS: AlreadyExistsError,
+    Reason.IDEMPOTENCY_CONFLICT: AlreadyExistsError,
+    Reason.UNAUTHENTICATED: AccessDeniedError,
+    Reason.PERMISSION_DENIED: AccessDeniedError,
+}
+
+
+def refusal(message: str, reason: Reason, metadata: Mapping[str, str]) -> RefusedError:
+    """Returns the most specific error for a reason."""
+    return _REFUSALS.get(reason, RefusedError)(message, reason, metadata)
+
+
+def invalid(field: str, problem: str) -> InvalidArgumentError:
+    """Returns the error that a node gives for an invalid field."""
+    return InvalidArgumentError(f"{field}: {problem}", Reason.INVALID_ARGUMENT, {"field": field, "problem": problem})
+
+
+@contextmanager
+def encoding(field: str = "request") -> Iterator[None]:
+    """Converts the errors of protobuf about types, ranges and encodings to InvalidArgumentError."""
+    try:
+        yield
+    except MillstreamError:
+        raise
+    except (TypeError, ValueError, OverflowError, AttributeError) as error:
+        raise invalid(field, str(error)) from error

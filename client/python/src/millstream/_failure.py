@@ -1,0 +1,87 @@
+"""Classifies the failure of one attempt by the annotations in errors.proto."""
+
+import random
+from collections.abc import Iterator
+from typing import Any
+
+import grpc
+from google.protobuf.message import DecodeError
+from google.rpc import error_details_pb2, status_pb2
+
+from ._errors import MillstreamError, OutcomeUnknownError, Reason, UnavailableError, refusal
+from .v1 import errors_pb2
+
+# Status codes without a reason that prove that the call was not executed.
+_NOT_EXECUTED = {
+    grpc.StatusCode.INVALID_ARGUMENT,
+    grpc.StatusCode.NOT_FOUND,
+    grpc.StatusCode.ALREADY_EXISTS,
+    grpc.StatusCode.PERMISSION_DENIED,
+    grpc.StatusCode.UNAUTHENTICATED,
+    grpc.StatusCode.FAILED_PRECONDITION,
+    grpc.StatusCode.UNIMPLEMENTED,
+}
+# A node gives these refusals without looking up the result of an earlier attempt.
+_INCONCLUSIVE = {
+    Reason.UNSPECIFIED,
+    Reason.INVALID_ARGUMENT,
+    Reason.LIMIT_EXCEEDED,
+    Reason.SESSION_NOT_FOUND,
+    Reason.SEQUENCE_OUT_OF_WINDOW,
+    Reason.SEQUENCE_REUSED,
+    Reason.UNAUTHENTICATED,
+    Reason.PERMISSION_DENIED,
+}
+
+
+class Failure(Exception):
+    """A failed attempt. It does not leave the library: `error` converts it."""
+
+    def __init__(self, address: str, call: grpc.Call) -> None:
+        code, details = call.code(), call.details() or ""
+        info, retry = _details(call)
+        self.reason = Reason.__members__.get(info.reason, Reason.UNSPECIFIED)
+        self.metadata: dict[str, str] = dict(info.metadata)
+        self.retry_delay: float = retry.retry_delay.ToMilliseconds() / 1000
+        # Only this text tells that gRPC had no connection. If it changes, more outcomes count as unknown.
+        self.not_connected = not info.reason and details.startswith("failed to connect to all addresses")
+        if self.reason is Reason.UNSPECIFIED:
+            super().__init__(f"{address}: {code.name}: {details}")
+            self.retryable = code not in _NOT_EXECUTED
+            self.no_side_effects = not self.retryable or self.not_connected
+        else:
+            super().__init__(details)
+            options: Any = (
+                errors_pb2.DESCRIPTOR.enum_types_by_name["ErrorReason"].values_by_number[self.reason.value].GetOptions()
+            )
+            traits = options.Extensions[errors_pb2.traits]
+            self.retryable, self.no_side_effects = traits.retryable, traits.no_side_effects
+
+    def error(self, maybe_applied: bool) -> MillstreamError:
+        """Returns the error of a call that ends with this attempt. `maybe_applied`: any attempt may have changed data."""
+        if maybe_applied and (self.retryable or self.reason in _INCONCLUSIVE):
+            return OutcomeUnknownError(str(self), self.reason, self.metadata)
+        if self.retryable:
+            return UnavailableError(str(self), self.reason, self.metadata)
+        return refusal(str(self), self.reason, self.metadata)
+
+
+def _details(call: grpc.Call) -> tuple[error_details_pb2.ErrorInfo, error_details_pb2.RetryInfo]:
+    """Returns the details of an error, or empty ones if it does not come from a node."""
+    info, retry = error_details_pb2.ErrorInfo(), error_details_pb2.RetryInfo()
+    trailers: Any = call.trailing_metadata() or ()
+    try:
+        for detail in status_pb2.Status.FromString(dict(trailers).get("grpc-status-details-bin", b"")).details:
+            detail.Unpack(info)
+            detail.Unpack(retry)
+    except DecodeError:
+        info.Clear()
+    return (info if info.domain == "millstream" else error_details_pb2.ErrorInfo()), retry
+
+
+def pauses() -> Iterator[float]:
+    """Yields the seconds between attempts. They are random, so that clients do not retry at the same time."""
+    limit = 0.02
+    while True:
+        yield random.uniform(limit / 2, limit)
+        limit = min(2 * limit, 0.5)

@@ -1,0 +1,86 @@
+"""How a client connects to a cluster."""
+
+import os
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from ._convert import check_seconds
+from ._errors import invalid
+
+DEFAULT_PORT = 7420
+_ADDRESS = re.compile(r"([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\])(?::([0-9]{1,5}))?")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Tls:
+    """Paths of PEM files. Without `ca`, gRPC's default roots are trusted. `cert` and `key` identify the client."""
+
+    ca: str | os.PathLike[str] | None = None
+    cert: str | os.PathLike[str] | None = None
+    key: str | os.PathLike[str] | None = None
+
+    def __post_init__(self) -> None:
+        if (self.cert is None) != (self.key is None):
+            raise invalid("tls", "cert and key must be given together")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Options:
+    """The settings of a client. Raises InvalidArgumentError for an invalid one."""
+
+    endpoints: str | Sequence[str] = f"127.0.0.1:{DEFAULT_PORT}"
+    """Nodes as `host[:port]`, in a list or separated by commas. Name all of them: the client discovers no others."""
+    user: str | None = None
+    password: str | None = field(default=None, repr=False)
+    tls: Tls | None = None
+    timeout: float = 10.0
+    """The time limit of a call with all its retries, in seconds. It should exceed the duration of a failover."""
+
+    def __post_init__(self) -> None:
+        self.addresses()
+        check_seconds("timeout", self.timeout)
+        if (self.user is None) != (self.password is None):
+            raise invalid("user", "user and password must be given together")
+        if self.user is not None and ":" in self.user:
+            raise invalid("user", "must not contain a colon")
+
+    @staticmethod
+    def from_env() -> "Options":
+        """Reads the variables of the command line: MILLSTREAM_ENDPOINTS, _USER, _PASSWORD, _PASSWORD_FILE and _TLS_*."""
+
+        def variable(name: str) -> str | None:
+            return os.environ.get(f"MILLSTREAM_{name}") or None
+
+        user, password = variable("USER"), variable("PASSWORD")
+        if user and (path := variable("PASSWORD_FILE")):
+            password = read_file("MILLSTREAM_PASSWORD_FILE", path).decode(errors="surrogateescape").rstrip("\r\n")
+        tls = Tls(ca=variable("TLS_CA"), cert=variable("TLS_CERT"), key=variable("TLS_KEY"))
+        return Options(
+            endpoints=variable("ENDPOINTS") or Options.endpoints,
+            user=user,
+            password=password if user else None,
+            tls=None if tls == Tls() else tls,
+        )
+
+    def addresses(self) -> list[str]:
+        """Returns the endpoints as `host:port`."""
+        endpoints = self.endpoints.split(",") if isinstance(self.endpoints, str) else self.endpoints
+        if not isinstance(endpoints, Sequence) or not endpoints:
+            raise invalid("endpoints", "at least one is needed, in a string or a list")
+        addresses = []
+        for number, endpoint in enumerate(endpoints, 1):
+            match = _ADDRESS.fullmatch(endpoint.strip()) if isinstance(endpoint, str) else None
+            if not match or not 0 < int(match[2] or DEFAULT_PORT) < 65536:
+                # The text is not repeated, because a URL can contain a password.
+                raise invalid("endpoints", f"number {number} is not host or host:port")
+            addresses.append(f"{match[1]}:{match[2] or DEFAULT_PORT}")
+        return list(dict.fromkeys(addresses))
+
+
+def read_file(setting: str, path: str | os.PathLike[str]) -> bytes:
+    try:
+        return Path(path).read_bytes()
+    except (OSError, TypeError, ValueError) as error:
+        raise invalid(setting, str(error)) from error

@@ -1,0 +1,157 @@
+"""The batching producer for asyncio. The blocking producer wraps it."""
+
+import asyncio
+from collections import deque
+from concurrent.futures import Future
+from dataclasses import dataclass
+
+from . import _convert as convert
+from ._calls import Calls
+from ._client import AsyncClient
+from ._errors import ClosedError, InvalidArgumentError, OutcomeUnknownError, Reason, encoding, refusal
+from ._types import EntryId, Fields
+from .v1 import batch_service_pb2 as batches
+from .v1 import stream_service_pb2 as streams
+
+BATCH_ENTRIES_MAX = 1_000
+# Well below the 4 MiB that a node accepts in a request. A larger entry is sent alone.
+BATCH_BYTES_MAX = 1 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class _Queued:
+    operation: batches.BatchOperation
+    size: int
+    result: Future[EntryId]
+
+
+class AsyncProducer:
+    """Appends entries to one stream in the order of `send`, each at most once, also across a failover.
+
+    One batch is in progress at a time, and the entries that arrive meanwhile form the next one. A failed entry does not stop the
+    later ones. The user needs the permissions `xadd` and `multi`.
+    """
+
+    def __init__(
+        self, client: AsyncClient, stream: str, *, max_entries: int = 10_000, max_bytes: int = 32 << 20, timeout: float = 60.0
+    ) -> None:
+        """`max_entries` and `max_bytes` limit the entries without a result. `timeout` limits the retries of a batch."""
+        self._stream = stream
+        self._max_entries = convert.check_count("max_entries", max_entries, 2**31)
+        self._max_bytes = convert.check_count("max_bytes", max_bytes, 2**63)
+        self._timeout = convert.check_seconds("timeout", timeout)
+        # In a session of its own, each batch declares all earlier ones complete. The server then refuses a late attempt of an
+        # abandoned batch, which would break the order.
+        self._calls = Calls(client._transport)
+        self._queue: deque[_Queued] = deque()
+        self._bytes = 0
+        self._accepted = self._finished = 0
+        self._admission = asyncio.Lock()
+        self._progress = asyncio.Event()
+        self._sender: asyncio.Task[None] | None = None
+        self._first_error: Exception | None = None
+        self._closed = False
+
+    async def __aenter__(self) -> "AsyncProducer":
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+    async def send(self, fields: Fields) -> asyncio.Future[EntryId]:
+        """Queues an entry, and waits while the queue is full. Returns the future of its id; cancelling that has no effect."""
+        result = asyncio.wrap_future(await self._enqueue(fields))
+        # `flush` reports errors, so asyncio need not log those that the caller does not retrieve.
+        result.add_done_callback(lambda done: done.cancelled() or done.exception())
+        return result
+
+    async def flush(self) -> None:
+        """Waits for the results of all entries sent before. Raises the first error of an entry since the last flush."""
+        async with self._admission:
+            accepted = self._accepted
+        while self._finished < accepted:
+            await self._wait_for_progress()
+        # Lets the futures of `send` receive their results.
+        await asyncio.sleep(0)
+        error, self._first_error = self._first_error, None
+        if error is not None:
+            raise error
+
+    async def close(self) -> None:
+        """Refuses further entries, flushes, and closes the session."""
+        self._closed = True
+        try:
+            await self.flush()
+        finally:
+            if self._finished == self._accepted:
+                await self._calls.close()
+
+    async def _enqueue(self, fields: Fields) -> Future[EntryId]:
+        if self._closed:
+            raise ClosedError("the producer is closed")
+        with encoding():
+            append = streams.AppendRequest(stream=self._stream, fields=convert.to_fields(fields))
+        operation = batches.BatchOperation(append=append)
+        queued = _Queued(operation, operation.ByteSize(), Future())
+        # A running future cannot be cancelled.
+        queued.result.set_running_or_notify_cancel()
+        # The lock is fair, so waiting entries keep their order.
+        async with self._admission:
+            while not self._has_room(queued.size):
+                await self._wait_for_progress()
+            self._queue.append(queued)
+            self._accepted += 1
+            self._bytes += queued.size
+        if self._sender is None or self._sender.done():
+            self._sender = asyncio.create_task(self._send_all())
+        return queued.result
+
+    def _has_room(self, size: int) -> bool:
+        entries = self._accepted - self._finished
+        return entries == 0 or (entries < self._max_entries and self._bytes + size <= self._max_bytes)
+
+    async def _wait_for_progress(self) -> None:
+        self._progress.clear()
+        await self._progress.wait()
+
+    async def _send_all(self) -> None:
+        while self._queue:
+            batch = [self._queue.popleft()]
+            size = batch[0].size
+            while self._queue and len(batch) < BATCH_ENTRIES_MAX and size + self._queue[0].size <= BATCH_BYTES_MAX:
+                batch.append(self._queue.popleft())
+                size += batch[-1].size
+            for queued, outcome in zip(batch, await self._append(batch), strict=True):
+                if isinstance(outcome, EntryId):
+                    queued.result.set_result(outcome)
+                else:
+                    queued.result.set_exception(outcome)
+                    self._first_error = self._first_error or outcome
+            self._finished += len(batch)
+            self._bytes -= size
+            self._progress.set()
+
+    async def _append(self, batch: list[_Queued]) -> list[EntryId | Exception]:
+        """Returns one outcome for each entry."""
+        operations = [queued.operation for queued in batch]
+        request = batches.BatchRequest(operations=operations, mode=batches.BATCH_MODE_CONTINUE_ON_ERROR)
+        try:
+            response = await self._calls.call(request, batches.BatchResponse, self._timeout)
+        except InvalidArgumentError as error:
+            if len(batch) == 1:
+                return [error]
+            # One malformed entry makes the node refuse the whole batch. Halving finds that entry.
+            half = len(batch) // 2
+            return await self._append(batch[:half]) + await self._append(batch[half:])
+        except Exception as error:
+            return [error] * len(batch)
+        if len(response.results) != len(batch):
+            return [OutcomeUnknownError("the response does not have one result for each entry")] * len(batch)
+        return [_outcome(result) for result in response.results]
+
+
+def _outcome(result: batches.BatchResult) -> EntryId | Exception:
+    if result.HasField("append"):
+        return convert.from_id(result.append.id)
+    reason = next((reason for reason in Reason if reason.value == result.error.reason), Reason.UNSPECIFIED)
+    return refusal(result.error.message, reason, result.error.metadata)

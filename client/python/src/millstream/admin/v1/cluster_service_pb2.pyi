@@ -1,0 +1,180 @@
+# mypy: ignore-errors
+from google.protobuf import duration_pb2 as _duration_pb2
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class NodeRole(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    NODE_ROLE_UNSPECIFIED: _ClassVar[NodeRole]
+    NODE_ROLE_LEADER: _ClassVar[NodeRole]
+    NODE_ROLE_FOLLOWER: _ClassVar[NodeRole]
+    NODE_ROLE_CANDIDATE: _ClassVar[NodeRole]
+    NODE_ROLE_LEARNER: _ClassVar[NodeRole]
+    NODE_ROLE_LEADER_WITHOUT_QUORUM: _ClassVar[NodeRole]
+NODE_ROLE_UNSPECIFIED: NodeRole
+NODE_ROLE_LEADER: NodeRole
+NODE_ROLE_FOLLOWER: NodeRole
+NODE_ROLE_CANDIDATE: NodeRole
+NODE_ROLE_LEARNER: NodeRole
+NODE_ROLE_LEADER_WITHOUT_QUORUM: NodeRole
+
+class GetStatusRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class Member(_message.Message):
+    __slots__ = ("node_id", "peer_address", "client_address", "voter", "matched_index", "answers")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    VOTER_FIELD_NUMBER: _ClassVar[int]
+    MATCHED_INDEX_FIELD_NUMBER: _ClassVar[int]
+    ANSWERS_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    peer_address: str
+    client_address: str
+    voter: bool
+    matched_index: int
+    answers: bool
+    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., matched_index: _Optional[int] = ..., answers: bool = ...) -> None: ...
+
+class GetStatusResponse(_message.Message):
+    __slots__ = ("cluster_id", "node_id", "role", "leader_id", "term", "last_log_index", "committed_index", "applied_index", "checkpoint_index", "state_digest", "members", "version", "feature_level", "durable_index", "first_log_index", "log_syncs", "log_entries_synced", "nodes_without_room", "states_equal_index", "states_disputed", "scrub_rounds", "scrub_last_round_ms", "removed", "members_of_other_clusters")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    ROLE_FIELD_NUMBER: _ClassVar[int]
+    LEADER_ID_FIELD_NUMBER: _ClassVar[int]
+    TERM_FIELD_NUMBER: _ClassVar[int]
+    LAST_LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    COMMITTED_INDEX_FIELD_NUMBER: _ClassVar[int]
+    APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
+    CHECKPOINT_INDEX_FIELD_NUMBER: _ClassVar[int]
+    STATE_DIGEST_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    DURABLE_INDEX_FIELD_NUMBER: _ClassVar[int]
+    FIRST_LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    LOG_SYNCS_FIELD_NUMBER: _ClassVar[int]
+    LOG_ENTRIES_SYNCED_FIELD_NUMBER: _ClassVar[int]
+    NODES_WITHOUT_ROOM_FIELD_NUMBER: _ClassVar[int]
+    STATES_EQUAL_INDEX_FIELD_NUMBER: _ClassVar[int]
+    STATES_DISPUTED_FIELD_NUMBER: _ClassVar[int]
+    SCRUB_ROUNDS_FIELD_NUMBER: _ClassVar[int]
+    SCRUB_LAST_ROUND_MS_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_OF_OTHER_CLUSTERS_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    node_id: int
+    role: NodeRole
+    leader_id: int
+    term: int
+    last_log_index: int
+    committed_index: int
+    applied_index: int
+    checkpoint_index: int
+    state_digest: str
+    members: _containers.RepeatedCompositeFieldContainer[Member]
+    version: str
+    feature_level: int
+    durable_index: int
+    first_log_index: int
+    log_syncs: int
+    log_entries_synced: int
+    nodes_without_room: _containers.RepeatedScalarFieldContainer[int]
+    states_equal_index: int
+    states_disputed: str
+    scrub_rounds: int
+    scrub_last_round_ms: int
+    removed: bool
+    members_of_other_clusters: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., role: _Optional[_Union[NodeRole, str]] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., checkpoint_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., version: _Optional[str] = ..., feature_level: _Optional[int] = ..., durable_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_syncs: _Optional[int] = ..., log_entries_synced: _Optional[int] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_equal_index: _Optional[int] = ..., states_disputed: _Optional[str] = ..., scrub_rounds: _Optional[int] = ..., scrub_last_round_ms: _Optional[int] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class AddLearnerRequest(_message.Message):
+    __slots__ = ("node_id", "peer_address")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    peer_address: str
+    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ...) -> None: ...
+
+class AddLearnerResponse(_message.Message):
+    __slots__ = ("members",)
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    members: _containers.RepeatedCompositeFieldContainer[Member]
+    def __init__(self, members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ...) -> None: ...
+
+class ChangeVotersRequest(_message.Message):
+    __slots__ = ("add_node_ids", "remove_node_ids", "wait")
+    ADD_NODE_IDS_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_NODE_IDS_FIELD_NUMBER: _ClassVar[int]
+    WAIT_FIELD_NUMBER: _ClassVar[int]
+    add_node_ids: _containers.RepeatedScalarFieldContainer[int]
+    remove_node_ids: _containers.RepeatedScalarFieldContainer[int]
+    wait: _duration_pb2.Duration
+    def __init__(self, add_node_ids: _Optional[_Iterable[int]] = ..., remove_node_ids: _Optional[_Iterable[int]] = ..., wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+
+class ChangeVotersResponse(_message.Message):
+    __slots__ = ("members",)
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    members: _containers.RepeatedCompositeFieldContainer[Member]
+    def __init__(self, members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ...) -> None: ...
+
+class TransferLeaderRequest(_message.Message):
+    __slots__ = ("node_id",)
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    def __init__(self, node_id: _Optional[int] = ...) -> None: ...
+
+class TransferLeaderResponse(_message.Message):
+    __slots__ = ("term",)
+    TERM_FIELD_NUMBER: _ClassVar[int]
+    term: int
+    def __init__(self, term: _Optional[int] = ...) -> None: ...
+
+class BackupRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class BackupResponse(_message.Message):
+    __slots__ = ("preparing", "header", "chunk", "end")
+    PREPARING_FIELD_NUMBER: _ClassVar[int]
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    CHUNK_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    preparing: bool
+    header: BackupHeader
+    chunk: BackupChunk
+    end: BackupEnd
+    def __init__(self, preparing: bool = ..., header: _Optional[_Union[BackupHeader, _Mapping]] = ..., chunk: _Optional[_Union[BackupChunk, _Mapping]] = ..., end: _Optional[_Union[BackupEnd, _Mapping]] = ...) -> None: ...
+
+class BackupHeader(_message.Message):
+    __slots__ = ("cluster_id", "log_index", "length")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    LENGTH_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    log_index: int
+    length: int
+    def __init__(self, cluster_id: _Optional[str] = ..., log_index: _Optional[int] = ..., length: _Optional[int] = ...) -> None: ...
+
+class BackupChunk(_message.Message):
+    __slots__ = ("offset", "data", "crc32c")
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    CRC32C_FIELD_NUMBER: _ClassVar[int]
+    offset: int
+    data: bytes
+    crc32c: int
+    def __init__(self, offset: _Optional[int] = ..., data: _Optional[bytes] = ..., crc32c: _Optional[int] = ...) -> None: ...
+
+class BackupEnd(_message.Message):
+    __slots__ = ("length",)
+    LENGTH_FIELD_NUMBER: _ClassVar[int]
+    length: int
+    def __init__(self, length: _Optional[int] = ...) -> None: ...

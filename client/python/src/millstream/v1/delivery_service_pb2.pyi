@@ -1,0 +1,378 @@
+# mypy: ignore-errors
+from millstream.v1 import common_pb2 as _common_pb2
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class SettleAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    SETTLE_ACTION_UNSPECIFIED: _ClassVar[SettleAction]
+    SETTLE_ACTION_ACK: _ClassVar[SettleAction]
+    SETTLE_ACTION_EXTEND: _ClassVar[SettleAction]
+    SETTLE_ACTION_RELEASE: _ClassVar[SettleAction]
+    SETTLE_ACTION_FAIL: _ClassVar[SettleAction]
+    SETTLE_ACTION_REJECT: _ClassVar[SettleAction]
+SETTLE_ACTION_UNSPECIFIED: SettleAction
+SETTLE_ACTION_ACK: SettleAction
+SETTLE_ACTION_EXTEND: SettleAction
+SETTLE_ACTION_RELEASE: SettleAction
+SETTLE_ACTION_FAIL: SettleAction
+SETTLE_ACTION_REJECT: SettleAction
+
+class Policy(_message.Message):
+    __slots__ = ("lease_ms", "backoff", "max_deliveries", "dead_letter_stream", "ordering_key", "max_in_flight", "max_in_flight_per_consumer")
+    LEASE_MS_FIELD_NUMBER: _ClassVar[int]
+    BACKOFF_FIELD_NUMBER: _ClassVar[int]
+    MAX_DELIVERIES_FIELD_NUMBER: _ClassVar[int]
+    DEAD_LETTER_STREAM_FIELD_NUMBER: _ClassVar[int]
+    ORDERING_KEY_FIELD_NUMBER: _ClassVar[int]
+    MAX_IN_FLIGHT_FIELD_NUMBER: _ClassVar[int]
+    MAX_IN_FLIGHT_PER_CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    lease_ms: int
+    backoff: Backoff
+    max_deliveries: int
+    dead_letter_stream: str
+    ordering_key: bytes
+    max_in_flight: int
+    max_in_flight_per_consumer: int
+    def __init__(self, lease_ms: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., max_deliveries: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., ordering_key: _Optional[bytes] = ..., max_in_flight: _Optional[int] = ..., max_in_flight_per_consumer: _Optional[int] = ...) -> None: ...
+
+class Backoff(_message.Message):
+    __slots__ = ("min_ms", "max_ms")
+    MIN_MS_FIELD_NUMBER: _ClassVar[int]
+    MAX_MS_FIELD_NUMBER: _ClassVar[int]
+    min_ms: int
+    max_ms: int
+    def __init__(self, min_ms: _Optional[int] = ..., max_ms: _Optional[int] = ...) -> None: ...
+
+class SetPolicyRequest(_message.Message):
+    __slots__ = ("stream", "group", "policy", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    group: str
+    policy: Policy
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class SetPolicyResponse(_message.Message):
+    __slots__ = ("header", "receipt")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ...) -> None: ...
+
+class GetPolicyRequest(_message.Message):
+    __slots__ = ("stream", "group", "options")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    group: str
+    options: _common_pb2.ReadOptions
+    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., options: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ...) -> None: ...
+
+class GetPolicyResponse(_message.Message):
+    __slots__ = ("header", "policy", "paused", "in_flight", "ready", "in_backoff", "held", "dead", "failed", "leases_expired", "dead_lettered", "redriven")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
+    IN_FLIGHT_FIELD_NUMBER: _ClassVar[int]
+    READY_FIELD_NUMBER: _ClassVar[int]
+    IN_BACKOFF_FIELD_NUMBER: _ClassVar[int]
+    HELD_FIELD_NUMBER: _ClassVar[int]
+    DEAD_FIELD_NUMBER: _ClassVar[int]
+    FAILED_FIELD_NUMBER: _ClassVar[int]
+    LEASES_EXPIRED_FIELD_NUMBER: _ClassVar[int]
+    DEAD_LETTERED_FIELD_NUMBER: _ClassVar[int]
+    REDRIVEN_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    policy: Policy
+    paused: bool
+    in_flight: int
+    ready: int
+    in_backoff: int
+    held: int
+    dead: int
+    failed: int
+    leases_expired: int
+    dead_lettered: int
+    redriven: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., paused: bool = ..., in_flight: _Optional[int] = ..., ready: _Optional[int] = ..., in_backoff: _Optional[int] = ..., held: _Optional[int] = ..., dead: _Optional[int] = ..., failed: _Optional[int] = ..., leases_expired: _Optional[int] = ..., dead_lettered: _Optional[int] = ..., redriven: _Optional[int] = ...) -> None: ...
+
+class PauseGroupRequest(_message.Message):
+    __slots__ = ("stream", "group", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    group: str
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class PauseGroupResponse(_message.Message):
+    __slots__ = ("header", "receipt", "changed")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    changed: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., changed: bool = ...) -> None: ...
+
+class ResumeGroupRequest(_message.Message):
+    __slots__ = ("stream", "group", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    group: str
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class ResumeGroupResponse(_message.Message):
+    __slots__ = ("header", "receipt", "changed")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    changed: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., changed: bool = ...) -> None: ...
+
+class Settlement(_message.Message):
+    __slots__ = ("id", "token", "action", "reason")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    ACTION_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    id: _common_pb2.EntryId
+    token: int
+    action: SettleAction
+    reason: str
+    def __init__(self, id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., token: _Optional[int] = ..., action: _Optional[_Union[SettleAction, str]] = ..., reason: _Optional[str] = ...) -> None: ...
+
+class SettlementResult(_message.Message):
+    __slots__ = ("id", "token", "action", "accepted")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    ACTION_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_FIELD_NUMBER: _ClassVar[int]
+    id: _common_pb2.EntryId
+    token: int
+    action: SettleAction
+    accepted: bool
+    def __init__(self, id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., token: _Optional[int] = ..., action: _Optional[_Union[SettleAction, str]] = ..., accepted: bool = ...) -> None: ...
+
+class SettleRequest(_message.Message):
+    __slots__ = ("stream", "group", "consumer", "settlements", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    SETTLEMENTS_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    group: str
+    consumer: str
+    settlements: _containers.RepeatedCompositeFieldContainer[Settlement]
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., consumer: _Optional[str] = ..., settlements: _Optional[_Iterable[_Union[Settlement, _Mapping]]] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class SettleResponse(_message.Message):
+    __slots__ = ("header", "receipt", "results")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    results: _containers.RepeatedCompositeFieldContainer[SettlementResult]
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., results: _Optional[_Iterable[_Union[SettlementResult, _Mapping]]] = ...) -> None: ...
+
+class RedriveRequest(_message.Message):
+    __slots__ = ("stream", "group", "dead_letter_stream", "start", "end", "count", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    DEAD_LETTER_STREAM_FIELD_NUMBER: _ClassVar[int]
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    group: str
+    dead_letter_stream: str
+    start: _common_pb2.IdBound
+    end: _common_pb2.IdBound
+    count: int
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., dead_letter_stream: _Optional[str] = ..., start: _Optional[_Union[_common_pb2.IdBound, _Mapping]] = ..., end: _Optional[_Union[_common_pb2.IdBound, _Mapping]] = ..., count: _Optional[int] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class RedriveResponse(_message.Message):
+    __slots__ = ("header", "receipt", "redriven", "skipped", "next_start")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    REDRIVEN_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    NEXT_START_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    redriven: int
+    skipped: int
+    next_start: _common_pb2.EntryId
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., redriven: _Optional[int] = ..., skipped: _Optional[int] = ..., next_start: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ...) -> None: ...
+
+class ScheduleRequest(_message.Message):
+    __slots__ = ("stream", "fields", "delay_ms", "unix_ms", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_FIELD_NUMBER: _ClassVar[int]
+    DELAY_MS_FIELD_NUMBER: _ClassVar[int]
+    UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    fields: _containers.RepeatedCompositeFieldContainer[_common_pb2.Field]
+    delay_ms: int
+    unix_ms: int
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_common_pb2.Field, _Mapping]]] = ..., delay_ms: _Optional[int] = ..., unix_ms: _Optional[int] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class ScheduleResponse(_message.Message):
+    __slots__ = ("header", "receipt", "ticket")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    TICKET_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    ticket: _common_pb2.EntryId
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., ticket: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ...) -> None: ...
+
+class ListScheduledRequest(_message.Message):
+    __slots__ = ("stream", "start", "count", "options")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    START_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    start: _common_pb2.IdBound
+    count: int
+    options: _common_pb2.ReadOptions
+    def __init__(self, stream: _Optional[str] = ..., start: _Optional[_Union[_common_pb2.IdBound, _Mapping]] = ..., count: _Optional[int] = ..., options: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ...) -> None: ...
+
+class ScheduledEntry(_message.Message):
+    __slots__ = ("ticket", "fields")
+    TICKET_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_FIELD_NUMBER: _ClassVar[int]
+    ticket: _common_pb2.EntryId
+    fields: _containers.RepeatedCompositeFieldContainer[_common_pb2.Field]
+    def __init__(self, ticket: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., fields: _Optional[_Iterable[_Union[_common_pb2.Field, _Mapping]]] = ...) -> None: ...
+
+class ListScheduledResponse(_message.Message):
+    __slots__ = ("header", "entries", "next_start", "total")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    NEXT_START_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    entries: _containers.RepeatedCompositeFieldContainer[ScheduledEntry]
+    next_start: _common_pb2.EntryId
+    total: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., entries: _Optional[_Iterable[_Union[ScheduledEntry, _Mapping]]] = ..., next_start: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., total: _Optional[int] = ...) -> None: ...
+
+class CancelScheduledRequest(_message.Message):
+    __slots__ = ("stream", "tickets", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    TICKETS_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    tickets: _containers.RepeatedCompositeFieldContainer[_common_pb2.EntryId]
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., tickets: _Optional[_Iterable[_Union[_common_pb2.EntryId, _Mapping]]] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class CancelScheduledResponse(_message.Message):
+    __slots__ = ("header", "receipt", "cancelled")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    CANCELLED_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    cancelled: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., cancelled: _Optional[int] = ...) -> None: ...
+
+class ConsumeRequest(_message.Message):
+    __slots__ = ("start", "settle", "drain")
+    START_FIELD_NUMBER: _ClassVar[int]
+    SETTLE_FIELD_NUMBER: _ClassVar[int]
+    DRAIN_FIELD_NUMBER: _ClassVar[int]
+    start: ConsumeStart
+    settle: Settlements
+    drain: bool
+    def __init__(self, start: _Optional[_Union[ConsumeStart, _Mapping]] = ..., settle: _Optional[_Union[Settlements, _Mapping]] = ..., drain: bool = ...) -> None: ...
+
+class ConsumeStart(_message.Message):
+    __slots__ = ("stream", "group", "consumer", "max_entries", "max_bytes")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    MAX_ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    group: str
+    consumer: str
+    max_entries: int
+    max_bytes: int
+    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., consumer: _Optional[str] = ..., max_entries: _Optional[int] = ..., max_bytes: _Optional[int] = ...) -> None: ...
+
+class Settlements(_message.Message):
+    __slots__ = ("settlements",)
+    SETTLEMENTS_FIELD_NUMBER: _ClassVar[int]
+    settlements: _containers.RepeatedCompositeFieldContainer[Settlement]
+    def __init__(self, settlements: _Optional[_Iterable[_Union[Settlement, _Mapping]]] = ...) -> None: ...
+
+class ConsumeResponse(_message.Message):
+    __slots__ = ("started", "entries", "settled", "drained")
+    STARTED_FIELD_NUMBER: _ClassVar[int]
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    SETTLED_FIELD_NUMBER: _ClassVar[int]
+    DRAINED_FIELD_NUMBER: _ClassVar[int]
+    started: ConsumeStarted
+    entries: LeasedEntries
+    settled: SettlementResults
+    drained: bool
+    def __init__(self, started: _Optional[_Union[ConsumeStarted, _Mapping]] = ..., entries: _Optional[_Union[LeasedEntries, _Mapping]] = ..., settled: _Optional[_Union[SettlementResults, _Mapping]] = ..., drained: bool = ...) -> None: ...
+
+class ConsumeStarted(_message.Message):
+    __slots__ = ("header", "lease_ms")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    LEASE_MS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    lease_ms: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., lease_ms: _Optional[int] = ...) -> None: ...
+
+class LeasedEntries(_message.Message):
+    __slots__ = ("entries", "lease_ms")
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    LEASE_MS_FIELD_NUMBER: _ClassVar[int]
+    entries: _containers.RepeatedCompositeFieldContainer[LeasedEntry]
+    lease_ms: int
+    def __init__(self, entries: _Optional[_Iterable[_Union[LeasedEntry, _Mapping]]] = ..., lease_ms: _Optional[int] = ...) -> None: ...
+
+class LeasedEntry(_message.Message):
+    __slots__ = ("entry", "token", "delivery_count")
+    ENTRY_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    DELIVERY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    entry: _common_pb2.Entry
+    token: int
+    delivery_count: int
+    def __init__(self, entry: _Optional[_Union[_common_pb2.Entry, _Mapping]] = ..., token: _Optional[int] = ..., delivery_count: _Optional[int] = ...) -> None: ...
+
+class SettlementResults(_message.Message):
+    __slots__ = ("results",)
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
+    results: _containers.RepeatedCompositeFieldContainer[SettlementResult]
+    def __init__(self, results: _Optional[_Iterable[_Union[SettlementResult, _Mapping]]] = ...) -> None: ...

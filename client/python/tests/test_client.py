@@ -1,0 +1,204 @@
+import asyncio
+import re
+import socket
+import subprocess
+import tempfile
+from datetime import datetime, timezone
+from importlib.metadata import version
+from pathlib import Path
+from unittest import mock
+
+import millstream as m
+from cluster import ENDPOINTS, PROGRAMS, ROOT, Case, until
+from millstream.v1 import consumer_group_service_pb2 as groups
+from millstream.v1 import errors_pb2
+from millstream.v1 import session_service_pb2 as sessions
+from millstream.v1 import stream_service_pb2 as streams
+
+
+def unused_address():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+class Package(Case):
+    def test_the_version_is_that_of_the_workspace(self):
+        expected = re.search(r'^version = "(.*)"', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)[1]
+        self.assertEqual(version("millstream-client"), expected.replace("-rc.", "rc"))
+
+    def test_the_reasons_are_those_of_errors_proto(self):
+        self.assertEqual({f"ERROR_REASON_{r.name}": r.value for r in m.Reason}, dict(errors_pb2.ErrorReason.items()))
+
+    def test_both_interfaces_have_the_same_methods(self):
+        for blocking, other in [(m.Client, m.AsyncClient), (m.Consumer, m.AsyncConsumer), (m.Producer, m.AsyncProducer)]:
+            self.assertEqual(*[{name for name in dir(kind) if name[0] != "_"} for kind in (blocking, other)])
+
+
+class Calls(Case):
+    def test_fields_keep_their_bytes_and_order(self):
+        entry_id = self.client.append(self.stream, [("ζ", "🌊"), (b"\xff\0", b""), ("ζ", b"again")])
+        [entry] = self.client.range(self.stream)
+        self.assertEqual(entry, m.Entry(entry_id, (("ζ".encode(), "🌊".encode()), (b"\xff\0", b""), ("ζ".encode(), b"again"))))
+        self.assertEqual((entry.text("ζ"), entry.get(b"\xff\0"), entry.get("other")), ("🌊", b"", None))
+        self.assertRaises(KeyError, entry.text, "other")
+        self.assertEqual(m.EntryId.parse(str(entry_id)), entry_id)
+
+    @mock.patch("millstream._client.PAGE_ENTRIES_MAX", 2)
+    def test_range_continues_across_pages(self):
+        ids = self.fill(7)
+        for arguments, expected in [
+            ({}, ids),
+            ({"reverse": True}, ids[::-1]),
+            ({"start": ids[1], "end": ids[5]}, ids[1:6]),
+            ({"count": 3, "end": ids[5], "reverse": True}, ids[5:2:-1]),
+        ]:
+            self.assertEqual([entry.id for entry in self.client.range(self.stream, **arguments)], expected)
+        self.client.append(self.stream, {"n": "7"}, max_length=2)
+        self.assertEqual(self.numbers(), [6, 7])
+
+    def test_groups_and_streams_are_created_and_deleted(self):
+        self.assertRaises(m.AlreadyExistsError, self.client.create_group, self.stream, "g")
+        self.assertFalse(self.client.create_group(self.stream, "g", exist_ok=True))
+        self.assertEqual([self.client.delete_group(self.stream, "g") for _ in range(2)], [True, False])
+        with self.assertRaises(m.NotFoundError) as raised:
+            self.info()
+        self.assertEqual((raised.exception.reason, raised.exception.metadata["group"]), (m.Reason.GROUP_NOT_FOUND, "g"))
+        self.assertEqual([self.client.delete_stream(self.stream) for _ in range(2)], [True, False])
+
+    def test_a_policy_is_set_paused_and_removed(self):
+        policy = m.Policy(
+            lease=1.1,
+            backoff=m.Backoff(0.1, 2),
+            max_deliveries=3,
+            dead_letter_stream=self.dead,
+            ordering_key="k",
+            max_in_flight=5,
+            max_in_flight_per_consumer=4,
+        )
+        self.client.set_policy(self.stream, "g", policy)
+        self.assertEqual([self.client.pause_group(self.stream, "g") for _ in range(2)], [True, False])
+        self.assertEqual((self.info().policy, self.info().paused), (policy, True))
+        self.assertTrue(self.client.resume_group(self.stream, "g"))
+        self.client.set_policy(self.stream, "g", None)
+        self.assertEqual((self.info().policy, self.info().paused), (None, False))
+
+    def test_settle_accepts_only_the_deliveries_of_the_consumer(self):
+        self.set_policy()
+        first, second = self.fill(2)
+        position = groups.GroupReadPosition(stream=self.stream, new_entries=True)
+        self.client.call(groups.ReadGroupRequest(group="g", consumer="c", streams=[position]), groups.ReadGroupResponse)
+        settlements = [m.Settlement(first, m.Action.ACK), m.Settlement(second, m.Action.FAIL, reason="why")]
+        self.assertEqual(self.client.settle(self.stream, "g", "other", settlements), [False, False])
+        self.assertEqual(self.client.settle(self.stream, "g", "c", settlements), [True, True])
+        self.assertEqual((self.info().in_flight, self.info().failed), (0, 1))
+
+    @mock.patch("millstream._client.PAGE_ENTRIES_MAX", 1)
+    def test_scheduled_entries_are_listed_cancelled_and_appended(self):
+        later = [self.client.schedule(self.stream, {"n": "1"}, delay=hours * 3600) for hours in (1, 2)]
+        self.assertEqual(self.client.list_scheduled(self.stream), [m.Entry(ticket, ((b"n", b"1"),)) for ticket in later])
+        self.assertEqual(self.client.cancel_scheduled(self.stream, later), 2)
+        self.client.schedule(self.stream, {"n": "2"}, at=datetime.now(timezone.utc))
+        self.assertEqual(until(self.numbers), [2])
+
+    async def test_concurrent_writes_are_applied_once_when_sessions_are_exhausted(self):
+        client = self.connect_async()
+        with mock.patch("millstream._calls.SESSION_WINDOW", 40):
+            await asyncio.gather(*(client.append(self.stream, {"n": str(number)}) for number in range(100)))
+        self.assertEqual(sorted(self.numbers()), list(range(100)))
+
+    def test_an_expired_session_is_replaced(self):
+        session_id = self.client._inner._calls._session.id
+        self.assertTrue(
+            self.client.call(sessions.CloseSessionRequest(session_id=session_id), sessions.CloseSessionResponse).closed
+        )
+        self.fill(1)
+        self.assertEqual(self.numbers(), [0])
+
+    def test_an_unreachable_node_is_skipped_or_reported(self):
+        with m.Client([unused_address(), ENDPOINTS[0]]) as client:
+            client.append(self.stream, {"n": "0"})
+        self.assertRaises(m.ClosedError, client.range, self.stream)
+        with m.Client(m.Options(endpoints=unused_address(), timeout=0.1)) as client:
+            self.assertRaises(m.UnavailableError, client.append, self.stream, {"n": "1"})
+            self.assertRaises(m.UnavailableError, m.Consumer(client, self.stream, "g", print).run)
+        self.assertEqual(self.numbers(), [0])
+
+    def test_invalid_input_is_refused_and_changes_nothing(self):
+        client, stream = self.client, self.stream
+        bad_fields = [{}, None, "ab", ["ab"], {"n": 1}, {"n": "\ud800"}, [("a", "b", "c")], {"n": bytes(5 << 20)}]
+        bad_endpoints = ["", [], "host:0", "host:65536", "a,,b", "https://user:secret@host", 7, [7]]
+        calls = [
+            *(lambda fields=fields: client.append(stream, fields) for fields in bad_fields),
+            *(lambda name=name: client.append(name, {"n": "0"}) for name in ["", "s" * 1025, 7, None, "\ud800"]),
+            *(lambda endpoints=endpoints: m.Options(endpoints=endpoints) for endpoints in bad_endpoints),
+            *(lambda lease=lease: self.set_policy(lease) for lease in [0, -1, float("nan"), float("inf"), "1"]),
+            *(lambda text=text: m.EntryId.parse(text) for text in ["", "1", "1-x", f"{2**64}-0", "١-١"]),
+            lambda: self.set_policy(max_deliveries=3),
+            lambda: self.set_policy(max_in_flight=-1),
+            lambda: client.range(stream, "0-1"),
+            lambda: client.range(stream, count=0),
+            lambda: client.schedule(stream, {"n": "0"}),
+            lambda: client.cancel_scheduled(stream, [m.EntryId(-1)]),
+            lambda: client.settle(stream, "g", "c", []),
+            lambda: client.call(streams.RangeRequest(stream=stream), streams.AppendResponse),
+            lambda: client.call(streams.RangeResponse(), streams.RangeResponse),
+            lambda: m.Options(user="name"),
+            lambda: m.Options(timeout=0),
+            lambda: m.Client(m.Options(tls=m.Tls(ca=ROOT / "missing.pem"))),
+            lambda: m.Client(m.Options(tls=m.Tls(ca=ROOT / "Cargo.toml"))),
+            lambda: m.Producer(client, stream, max_entries=0),
+            lambda: m.Consumer(client, stream, "g", print, concurrency=0),
+            lambda: m.Consumer(client, stream, "g", asyncio.sleep),
+            # The group has no lease.
+            lambda: m.Consumer(client, stream, "g", print).run(),
+        ]
+        for number, call in enumerate(calls):
+            with self.subTest(number), self.assertRaises(m.InvalidArgumentError) as raised:
+                call()
+            self.assertNotIn("secret", str(raised.exception))
+        self.assertEqual((self.numbers(), self.info().policy, client.list_scheduled(stream)), ([], None, []))
+
+
+class Security(Case):
+    def test_tls_with_a_user(self):
+        temporary = tempfile.TemporaryDirectory()
+        self.addCleanup(temporary.cleanup)
+        folder, address, password = Path(temporary.name), unused_address(), "0123456789:pässword"
+        for name in ("certs", "other"):
+            subprocess.run(
+                [PROGRAMS / "millstream", "certs", folder / name, "--hosts", "127.0.0.1"], check=True, capture_output=True
+            )
+        (folder / "admin").touch(0o600)
+        (folder / "admin").write_text(f"admin:{password}\n", encoding="utf-8")
+        (folder / "password").write_text(f"{password}\n", encoding="utf-8")
+        ca = folder / "certs/ca.pem"
+        self.start(
+            *(PROGRAMS / "millstream-node", "--data-dir", folder / "data", "--listen", address, "--admin-file", folder / "admin"),
+            *("--peer-listen", unused_address(), "--resp-listen", unused_address(), "--http-listen", "none", "--tls-ca", ca),
+            *("--tls-cert", folder / "certs/127.0.0.1.pem", "--tls-key", folder / "certs/127.0.0.1-key.pem"),
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+        )
+        options = m.Options(endpoints=address, user="admin", password=password, tls=m.Tls(ca=ca), timeout=30)
+        self.assertNotIn(password, repr(options))
+        with m.Client(options) as client:
+            client.create_group("s", "g")
+            client.set_policy("s", "g", m.Policy(lease=60))
+            with m.Producer(client, "s") as producer:
+                sent = producer.send({"n": "0"})
+
+        variables = {"ENDPOINTS": address, "USER": "admin", "PASSWORD_FILE": folder / "password", "TLS_CA": ca}
+        with (
+            mock.patch.dict("os.environ", {f"MILLSTREAM_{key}": str(value) for key, value in variables.items()}),
+            m.Client() as client,
+        ):
+            seen = []
+            consumer = m.Consumer(client, "s", "g", lambda delivery: (seen.append(delivery.id), consumer.stop()))
+            consumer.run()
+            self.assertEqual(seen, [sent.result()])
+
+        with m.Client(m.Options(endpoints=address, user="admin", password="wrong", tls=m.Tls(ca=ca))) as client:
+            self.assertRaises(m.AccessDeniedError, client.append, "s", {"n": "1"})
+            self.assertRaises(m.AccessDeniedError, m.Consumer(client, "s", "g", print).run)
+        with m.Client(m.Options(endpoints=address, tls=m.Tls(ca=folder / "other/ca.pem"), timeout=0.3)) as client:
+            self.assertRaises(m.UnavailableError, client.range, "s")

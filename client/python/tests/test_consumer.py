@@ -1,0 +1,147 @@
+import asyncio
+import signal
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import millstream as m
+from cluster import PATIENCE, Case, eventually, until
+from millstream.v1 import consumer_group_service_pb2 as groups
+
+
+class Consumer(Case):
+    def test_failures_become_dead_letters_with_their_reasons_and_are_redriven(self):
+        self.set_policy(max_deliveries=2, dead_letter_stream=self.dead)
+        errors = [ValueError("x" + "é" * 1000), m.Reject("malformed"), KeyError(), SystemExit(3), ValueError("\ud800")]
+        self.fill(len(errors) + 1)
+        processed = []
+
+        def handle(delivery):
+            number = int(delivery.text("n"))
+            if number < len(errors):
+                raise errors[number]
+            processed.append(number)
+
+        consumer = m.Consumer(self.client, self.stream, "g", handle, concurrency=2)
+        with ThreadPoolExecutor() as threads:
+            running = threads.submit(consumer.run)
+            try:
+                until(lambda: self.info().dead_lettered == 5 and processed)
+                letters = sorted(self.client.range(self.dead), key=lambda letter: letter.text("n"))
+                self.assertEqual(
+                    [(letter.text("dead-letter-reason"), letter.text("dead-letter-deliveries")) for letter in letters],
+                    [("x" + "é" * 511, "2"), ("malformed", "1"), ("KeyError", "2"), ("SystemExit(3)", "2"), ("?", "2")],
+                )
+                self.assertRaises(m.ClosedError, consumer.run)
+                errors.clear()
+                self.assertEqual(self.client.redrive(self.stream, "g", self.dead), m.Redriven(5, 0))
+                until(lambda: len(processed) == 6)
+            finally:
+                consumer.stop()
+            running.result()
+        self.assertEqual((sorted(processed), self.info().in_flight), (list(range(6)), 0))
+
+    def test_blocking_handlers_run_concurrently_and_can_use_the_client(self):
+        self.set_policy()
+        self.fill(4)
+        together = threading.Barrier(4, lambda: consumer.stop(), PATIENCE)
+
+        def handle(delivery):
+            together.wait()
+            self.client.append(self.dead, delivery.fields)
+
+        consumer = m.Consumer(self.client, self.stream, "g", handle, concurrency=4)
+        consumer.run()
+        self.assertEqual((len(self.client.range(self.dead)), self.info().in_flight, self.info().failed), (4, 0, 0))
+
+    async def test_the_leases_of_running_and_waiting_entries_are_extended(self):
+        self.set_policy(lease=1.5)
+        self.fill(2)
+        counts = []
+
+        async def handle(delivery):
+            counts.append(delivery.delivery_count)
+            if len(counts) == 1:
+                await asyncio.sleep(2.5)
+            else:
+                consumer.stop()
+
+        consumer = m.AsyncConsumer(self.connect_async(), self.stream, "g", handle)
+        await consumer.run()
+        self.assertEqual((counts, self.info().leases_expired, self.info().in_flight), ([1, 1], 0, 0))
+
+    async def test_a_waiting_entry_whose_lease_is_lost_is_not_processed(self):
+        self.set_policy(lease=1.5)
+        _, lost, _ = self.fill(3)
+        client, processed = self.connect_async(), []
+
+        async def handle(delivery):
+            processed.append(delivery.text("n"))
+            if len(processed) == 1:
+                request = groups.AckRequest(stream=self.stream, group="g", ids=[{"ms": lost.ms, "seq": lost.seq}])
+                await client.call(request, groups.AckResponse)
+                await eventually(lambda: any(f"{lost} is lost" in line for line in logs.output))
+            else:
+                consumer.stop()
+
+        consumer = m.AsyncConsumer(client, self.stream, "g", handle)
+        with self.assertLogs("millstream", "WARNING") as logs:
+            await consumer.run()
+        self.assertEqual((processed, self.info().in_flight, self.info().failed), (["0", "2"], 0, 0))
+
+    async def test_stop_finishes_running_entries_and_releases_waiting_ones(self):
+        self.set_policy()
+        self.fill(9)
+        started, proceed = [], asyncio.Event()
+
+        async def handle(delivery):
+            started.append(delivery.text("n"))
+            await proceed.wait()
+
+        consumer = m.AsyncConsumer(self.connect_async(), self.stream, "g", handle, concurrency=2, max_entries=5)
+        running = asyncio.create_task(consumer.run())
+        await eventually(lambda: len(started) == 2 and self.info().in_flight == 5)
+        consumer.stop()
+        await eventually(lambda: self.info().ready == 3)
+        self.assertFalse(running.done())
+        proceed.set()
+        await running
+        self.assertEqual((started, self.info().in_flight, self.info().ready), (["0", "1"], 0, 3))
+
+    async def test_a_handler_is_cancelled_after_the_grace_period(self):
+        self.set_policy()
+        self.fill(1)
+        never = asyncio.Future()
+
+        async def handle(delivery):
+            consumer.stop()
+            await never
+
+        consumer = m.AsyncConsumer(self.connect_async(), self.stream, "g", handle, grace=0.05)
+        await consumer.run()
+        self.assertEqual((never.cancelled(), self.info().in_flight, self.info().failed), (True, 1, 0))
+
+    def test_a_signal_stops_a_blocking_consumer(self):
+        self.set_policy()
+        for number in (signal.SIGINT, signal.SIGTERM):
+            self.fill(1)
+            before = signal.getsignal(number)
+            main = threading.get_ident()
+            m.Consumer(self.client, self.stream, "g", lambda _, main=main, number=number: signal.pthread_kill(main, number)).run()
+            self.assertEqual((self.info().in_flight, self.info().ready, signal.getsignal(number)), (0, 0, before))
+
+    def test_a_stuck_handler_does_not_prevent_the_exit(self):
+        self.set_policy()
+        self.fill(1)
+        program = (
+            "import millstream as m, sys, time\n"
+            "consumer = m.Consumer(m.Client(), sys.argv[1], 'g', lambda _: (consumer.stop(), time.sleep(600)), grace=0)\n"
+            "consumer.run()"
+        )
+        self.assertEqual(self.start(sys.executable, "-c", program, self.stream).wait(PATIENCE), 0)
+
+    def test_the_deletion_of_the_group_ends_the_run(self):
+        self.set_policy()
+        self.fill(1)
+        consumer = m.Consumer(self.client, self.stream, "g", lambda _: self.client.delete_group(self.stream, "g"))
+        self.assertRaises(m.NotFoundError, consumer.run)

@@ -1,0 +1,45 @@
+import asyncio
+from concurrent.futures import ThreadPoolExecutor
+
+import millstream as m
+from cluster import Case
+
+
+class Producer(Case):
+    def test_entries_keep_their_order_and_each_gets_its_id(self):
+        with m.Producer(self.client, self.stream) as producer:
+            results = [producer.send({"n": str(number)}) for number in range(300)]
+        self.assertEqual([result.result(0) for result in results], [entry.id for entry in self.client.range(self.stream)])
+        self.assertEqual(self.numbers(), list(range(300)))
+        self.assertRaises(m.ClosedError, producer.send, {"n": "late"})
+
+    def test_threads_share_a_producer(self):
+        with m.Producer(self.client, self.stream, max_entries=8) as producer, ThreadPoolExecutor(4) as threads:
+            list(threads.map(lambda number: producer.send({"n": str(number)}), range(100)))
+        self.assertEqual(sorted(self.numbers()), list(range(100)))
+
+    async def test_send_waits_at_the_limits(self):
+        for limit in [{"max_entries": 3}, {"max_bytes": 3500}]:
+            async with m.AsyncProducer(self.connect_async(), self.stream, **limit) as producer:
+                results = [await producer.send({"n": bytes(1000)}) for _ in range(3)]
+                self.assertEqual(self.client.range(self.stream), [])
+                await producer.send({"n": bytes(1000)})
+                self.assertTrue(all(result.done() for result in results))
+            self.client.delete_stream(self.stream)
+
+    async def test_an_invalid_entry_fails_alone(self):
+        producer = m.AsyncProducer(self.connect_async(), self.stream)
+        entries = [{"n": "0"}, [("a", "")] * 20_000, {"n": "1"}, {"n": bytes(2 << 20)}, {"n": "2"}]
+        results = [await producer.send(fields) for fields in entries]
+        with self.assertRaises(m.InvalidArgumentError):
+            await producer.flush()
+        await producer.close()
+        outcomes = await asyncio.gather(*results, return_exceptions=True)
+        self.assertEqual([type(outcome) for outcome in outcomes], [m.EntryId, m.InvalidArgumentError] * 2 + [m.EntryId])
+        self.assertEqual(self.numbers(), [0, 1, 2])
+
+    async def test_large_entries_are_split_into_batches(self):
+        async with m.AsyncProducer(self.connect_async(), self.stream) as producer:
+            for number in range(12):
+                (await producer.send({"n": str(number), "filler": bytes(400_000)})).cancel()
+        self.assertEqual(self.numbers(), list(range(12)))
