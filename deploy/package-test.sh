@@ -2,7 +2,7 @@
 # Builds the packages and installs each on a clean Debian, which systemd-nspawn starts with a network of its own. Prints the
 # time from the start of the installation to the first acknowledged append.
 #
-# Needs root and apt-get; otherwise it tests only the wheel, in a new virtual environment. debootstrap and systemd-container
+# Needs root and apt-get; otherwise it tests only the wheels, in a new virtual environment. debootstrap and systemd-container
 # are installed if they are missing. The Debian remains in the user's cache folder; what the tests change in it is discarded.
 set -euo pipefail
 
@@ -49,6 +49,14 @@ install_test() {
 "$here/package.sh" "$work"
 (cd "$work" && sha256sum --check --quiet SHA256SUMS)
 cp "$here/package/install-test.sh" "$work"
+# The clean Debian has no network, so the dependencies of the client library are downloaded here.
+# shellcheck source=SCRIPTDIR/../client/python/tools.sh
+source "$here/../client/python/tools.sh"
+use_python requirements-build.txt
+download_dependencies() {
+  "$python" -m pip download --quiet --disable-pip-version-check --only-binary=:all: --python-version "$1" \
+    --constraint "$python_package/requirements.txt" --dest "$work/dependencies" "$work"/millstream_client-*.whl
+}
 
 has_debian() {
   if ((EUID != 0)); then
@@ -59,9 +67,11 @@ has_debian() {
 }
 
 if has_debian </dev/null >"$work/system.log" 2>&1; then
+  download_dependencies "$(basename "$(readlink "$debian/usr/bin/python3")" | tr -dc 0-9.)"
   for package in deb tarball wheel; do install_test "$package" run_in_debian /packages/install-test.sh; done
 else
   cluster_say "skipped: the Debian package and the tarball, as no clean Debian can be started: $(tail -n 1 "$work/system.log")"
+  download_dependencies "$(python3 -c 'import platform; print(platform.python_version())')"
   CLUSTER_NODES=(1)
   cluster_pick_base_port 29420
   install_test wheel env "MILLSTREAM_LISTEN=$(cluster_endpoints)" "MILLSTREAM_ENDPOINTS=$(cluster_endpoints)" \

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds packages of both programs for the architecture of this machine: a tarball, a Debian package, a Python wheel, and
-# their checksums. Needs binutils, cargo, dpkg-deb and python3.
+# their checksums; also the wheel of the Python client library. Needs binutils, cargo, dpkg-deb, and python3 with venv. The
+# build tool of the library is installed from PyPI into the user's cache folder.
 #
 # Usage: deploy/package.sh [DIRECTORY]    [default: target/packages]
 set -euo pipefail
@@ -8,6 +9,8 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=SCRIPTDIR/local/cluster.sh
 source "$here/local/cluster.sh"
+# shellcheck source=SCRIPTDIR/../client/python/tools.sh
+source "$here/../client/python/tools.sh"
 
 if (($# > 1)) || [[ ${1:-} == -* ]]; then
   cluster_fail "usage: deploy/package.sh [DIRECTORY]" || exit 2
@@ -53,6 +56,7 @@ tar --create --directory="$work" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --own
   gzip -n >"$work/packages/$name.tar.gz"
 
 python3 "$here/package/wheel.py" "$tree" "$version" "manylinux_${glibc/./_}_$machine" "$work/packages"
+build_python_wheel "$work/packages"
 
 deb=$work/deb
 mkdir -p "$deb/DEBIAN" "$deb/etc/millstream"

@@ -69,6 +69,9 @@ test_wheel() {
     MILLSTREAM_DATA_DIR=data venv/bin/millstream-node &
     trap 'kill $!; wait $!' EXIT
     first_append "Python wheel" venv/bin/millstream
+
+    venv/bin/pip install --no-index --no-compile --find-links dependencies millstream_client-*.whl
+    venv/bin/python -c 'import millstream; print(millstream.Client().range("orders")[0].text("customer"))' | grep '^Ada$'
 }
 
 began=$(now_ms)
