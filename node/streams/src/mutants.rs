@@ -207,7 +207,7 @@ table! {
     /// The backoff stays at its minimum.
     BackoffDoesNotGrow: "outcomes are the model's", ["leader_fails_with_leases_and_dead_letters"];
     /// An entry gets one delivery more than the maximum.
-    OneDeliveryTooMany: "the policy is kept", ["leader_fails_with_leases_and_dead_letters"];
+    OneDeliveryTooMany: "outcomes are the model's", ["leader_fails_with_leases_and_dead_letters"];
     /// A dead letter is acknowledged without its append.
     DeadLetterLost: "the policy is kept", ["leader_fails_with_leases_and_dead_letters"];
     /// An entry without a consumer does not hold back new entries with its key.

@@ -21,7 +21,7 @@ fn jobs(setup: &mut Setup) {
 /// Jobs arrive faster than the workers finish them.
 fn backlog(setup: &mut Setup) {
     jobs(setup);
-    setup.load.job_pause_max_ms = 10;
+    (setup.load.job_producers, setup.load.job_pause_max_ms) = (4, 10);
     setup.nodes.reserve_bytes = 4 << 20;
 }
 
@@ -55,12 +55,13 @@ fn leader_fails(cluster: &mut Cluster) -> Result<(), Failure> {
 /// Dead letters and scheduled jobs need space, so they wait. Leases and retries do not.
 fn full_disks(cluster: &mut Cluster) -> Result<(), Failure> {
     boot(cluster)?;
-    cluster.run_for(secs(5))?;
+    cluster.run_for(secs(3))?;
     cluster.phase("the disks are full except for a reserve");
     let nodes = cluster.nodes();
     nodes.iter().for_each(|node| cluster.disk(node).inject(DiskFault::Full { bytes_left: 3 << 20 }));
     until_marked(cluster, "writes are refused", "disk_full_refused")?;
-    cluster.run_for(secs(1))?;
+    // Appends that were admitted before are completed.
+    cluster.run_for(ms(300))?;
     let appended = |cluster: &Cluster| marks(cluster, "dead_letter_appended") + marks(cluster, "scheduled_appended");
     let (appended_before, rejected_before) = (appended(cluster), rejected(cluster));
     cluster.run_until("a job is rejected", secs(30), |cluster| rejected_before < rejected(cluster))?;

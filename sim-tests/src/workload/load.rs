@@ -42,7 +42,9 @@ pub struct Load {
     pub pipeliners: u64,
     /// Workers that use Consume on a group with a policy. 0: there is no such group.
     pub job_workers: u64,
-    /// Longest pause between two entries for that group, in milliseconds.
+    /// Clients that append and schedule entries for that group.
+    pub job_producers: u64,
+    /// Longest pause between two entries of such a client, in milliseconds.
     pub job_pause_max_ms: u64,
     /// Longest pause between two calls of a client, in milliseconds.
     pub pause_max_ms: u64,
@@ -84,6 +86,7 @@ impl Default for Load {
             changers: 1,
             pipeliners: 0,
             job_workers: 0,
+            job_producers: 1,
             job_pause_max_ms: 500,
             pause_max_ms: 100,
             idle_min_ms: 1_500,
@@ -127,6 +130,7 @@ impl Load {
             changers,
             pipeliners: 0,
             job_workers: 0,
+            job_producers: 1,
             job_pause_max_ms: 500,
             // All clients together make 100 to 400 calls a second.
             pause_max_ms: clients * (4 + rng.below(10)),

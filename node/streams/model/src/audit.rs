@@ -159,12 +159,13 @@ impl Audit {
 
     /// An entry is in flight only after all earlier ones with its key have finished, and alone.
     fn check_order(&self, policy: &Policy, all: &[Entry], pending: &[PendingEntry]) -> Result<(), String> {
+        let delivered: BTreeSet<_> = pending.iter().filter(|it| it.consumer.is_some()).map(|it| it.id).collect();
         let (mut first_unfinished, mut in_flight) = (BTreeMap::new(), BTreeMap::new());
         for Entry { id, fields } in all {
             let Some((_, key)) = fields.iter().find(|(name, _)| Some(*name) == policy.ordering_key.as_deref()) else {
                 continue;
             };
-            if pending.iter().any(|pending| pending.id == *id && pending.consumer.is_some())
+            if delivered.contains(id)
                 && let Some(earlier) = in_flight.insert(key, id).or(first_unfinished.get(key).copied())
             {
                 return Err(format!("{id} is in flight before {earlier}, which has the same key, has finished"));

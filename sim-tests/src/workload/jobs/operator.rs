@@ -17,14 +17,14 @@ const KEYS: u64 = 8;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Appends and schedules jobs, and cancels some. Most jobs have an ordering key.
-pub(super) async fn produce(workload: &Workload) -> Result<(), Error> {
-    let mut rng = Rng::stream(workload.seed, "job producer");
+pub(super) async fn produce(workload: &Workload, number: u64) -> Result<(), Error> {
+    let mut rng = Rng::stream(workload.seed, &format!("job producer {number}"));
     let client = worker::connect(&workload.net, workload.endpoints.clone(), rng.fork("client"), true)?;
     let mut scheduler = connect(workload, &mut rng);
     let mut serial = 0;
     while workload.stage() == Stage::Work {
         serial += 1;
-        let content = format!("job/{serial}");
+        let content = format!("job/{number}/{serial}");
         let mut fields = vec![("content", content.clone())];
         fields.extend((!rng.one_in(4)).then(|| ("key", rng.below(KEYS).to_string())));
         let must_arrive = if rng.one_in(4) {

@@ -364,10 +364,19 @@ fn policies_are_set_shown_and_removed() {
         ),
         ("XGROUP POLICY s g LEASE 0", "(ERR LEASE must be a positive integer)"),
         ("XGROUP POLICY s g LEASE 1 lease 2", "(ERR LEASE specified multiple times)"),
-        ("XGROUP POLICY s g BACKOFF 5", "?"),
-        ("XGROUP POLICY s g NONE LEASE 5", "?"),
-        ("XGROUP POLICY s g MAXDELIVERIES 3", "?"),
-        ("XGROUP POLICY s g DEADLETTER s", "?"),
+        (
+            "XGROUP POLICY s g BACKOFF 5",
+            "(ERR unknown subcommand or wrong number of arguments for 'POLICY'. Try XGROUP HELP.)",
+        ),
+        (
+            "XGROUP POLICY s g NONE LEASE 5",
+            "(ERR unknown subcommand or wrong number of arguments for 'POLICY'. Try XGROUP HELP.)",
+        ),
+        (
+            "XGROUP POLICY s g MAXDELIVERIES 3",
+            "(ERR policy.max_deliveries: needs a dead-letter stream, so that no entry is lost)",
+        ),
+        ("XGROUP POLICY s g DEADLETTER s", "(ERR policy.dead_letter_stream: must not be the stream of the group)"),
         ("XGROUP POLICY s other LEASE 5", "(NOGROUP No such consumer group 'other' for key name 's')"),
         ("XINFO POLICY s g", &all),
         ("XINFO POLICY s other", "(NOGROUP No such consumer group 'other' for key name 's')"),
@@ -404,10 +413,10 @@ fn failed_entries_are_retried_moved_and_redriven() {
         ("XEXTEND s g c 1-0", "1"),
         ("XEXTEND s g other 1-0", "0"),
         ("XEXTEND s g c x", "(ERR Invalid stream ID specified as stream command argument)"),
-        ("XEXTEND s other c 1-0", "?"),
+        ("XEXTEND s other c 1-0", "(NOGROUP No such key 's' or consumer group 'other')"),
         ("XREDRIVE d s g COUNT 0", "(ERR COUNT must be a positive integer)"),
         ("XREDRIVE d s g NOW", "(ERR syntax error)"),
-        ("XREDRIVE d s other", "?"),
+        ("XREDRIVE d s other", "(NOGROUP No such key 's' or consumer group 'other')"),
     ]);
 }
 
