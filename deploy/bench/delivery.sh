@@ -83,7 +83,7 @@ for ((round = 0; round < rounds; round++)); do
   measure redis group-filled "$redis" 1 "$redis_pid"
   measure plain group-filled "$leader" 16 "${SERVERS_NODE_PIDS[@]}"
   measure policy group-policy "$leader" 16 "${SERVERS_NODE_PIDS[@]}"
-  rates[consume]+=" $(millstream bench consume --seconds "$seconds" | number entries_per_second)"
+  rates[consume]+=" $(millstream bench consume --fill 500000 --seconds "$seconds" | number entries_per_second)"
 done
 for name in "${!rates[@]}"; do
   read -ra values <<<"${rates[$name]}" && rates[$name]=$(median "${values[@]}")

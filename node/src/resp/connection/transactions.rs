@@ -172,7 +172,7 @@ impl Connection {
     /// Whether the user may still execute all queued commands.
     pub(super) fn permits_queued(&self) -> bool {
         let mut queued = self.multi.iter().flat_map(|multi| &multi.queued);
-        queued.all(|(found, request)| self.permit(*found, request).is_ok())
+        queued.all(|(found, request)| self.permit(found, request).is_ok())
     }
 
     /// Checks and parses the queued commands. The error is the reply to EXEC.
