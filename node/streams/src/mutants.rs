@@ -109,7 +109,7 @@ table! {
     /// The pointer to an installed generation is not durable when Raft is notified.
     InstallNotDurable: "a node does not start on its own state", ["snapshot_install_interrupted_at_each_step"];
     /// Backpressure never ends.
-    GateStaysShut: "liveness", [];
+    GateStaysShut: "liveness", ["backpressure_ends_after_each_checkpoint"];
     /// Garbage collection also deletes the bodies of existing streams.
     SweepDeletesLiveRows: "a node stops; the stream is read at the end", [];
 

@@ -33,6 +33,8 @@ pub(super) const BITS_FLIPPED_ON_A_FOLLOWER: Scenario =
     Scenario { name: "bits_flipped_on_a_follower", setup: short_log, run: bits_flipped };
 pub(super) const POWER_CUTS_UNDER_REDB: Scenario =
     Scenario { name: "power_cuts_under_redb", setup: redb, run: power_cuts_under_redb };
+pub(super) const BACKPRESSURE_ENDS: Scenario =
+    Scenario { name: "backpressure_ends_after_each_checkpoint", setup: little_memory, run: backpressure_ends };
 
 fn with_reserve(setup: &mut Setup) {
     coarse(setup);
@@ -53,6 +55,19 @@ fn many_checkpoints(setup: &mut Setup) {
     short_log(setup);
     setup.load.trimmers = 4;
     setup.load.deleters = 2;
+}
+
+/// Each checkpoint is as large as the limit on changed state, so it causes backpressure until it is stored.
+fn little_memory(setup: &mut Setup) {
+    coarse(setup);
+    (setup.nodes.dirty_bytes, setup.nodes.dirty_bytes_max) = (32 << 10, 32 << 10);
+}
+
+fn backpressure_ends(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    cluster.run_for(secs(5))?;
+    require("backpressure", 0 < marks(cluster, "writes_throttled"), cluster)?;
+    repair_and_verify(cluster)
 }
 
 fn redb(setup: &mut Setup) {
