@@ -317,13 +317,12 @@ mod tests {
         for (name, ms) in [("a", 5), ("b", 3), ("c", 4)] {
             producers.record(&producer(name), &key("k"), id(ms), 10);
         }
-        assert!(producers.oldest_ms().is_none_or(|oldest| 2 < oldest));
-        assert!(producers.oldest_ms().is_some_and(|oldest| oldest <= 3));
+        assert_eq!(producers.oldest_ms(), Some(3));
         assert_eq!((producers.expire(2, 9), producers.expire(4, 1), producers.expire(4, 9)), (0, 1, 1));
         assert_eq!((producers.len(), producers.find(&producer("a"), &key("k"))), (1, Some(id(5))));
         producers.clear();
         assert_eq!((producers.len(), producers.keys(), producers.counters().added), (0, 0, 3));
-        assert!(!producers.oldest_ms().is_some_and(|oldest| oldest <= u64::MAX));
+        assert_eq!(producers.oldest_ms(), None);
     }
 
     #[test]
