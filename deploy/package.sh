@@ -76,7 +76,7 @@ Version: ${version/-/\~}
 Architecture: $(dpkg --print-architecture)
 Maintainer: The Millstream authors
 Installed-Size: $(du -sk --apparent-size "$deb/usr" | cut -f 1)
-Depends: libc6 (>= $glibc), libgcc-s1, passwd
+Depends: libc6 (>= $glibc), libgcc-s1, libstdc++6, passwd
 Section: database
 Priority: optional
 Description: Replicated stream store: Redis Streams on Raft

@@ -20,6 +20,9 @@ def libraries() -> list[list[str]]:
     command = ["cargo", "tree", "--locked", "--package", "millstream-node", "--package", "millstream-cli"]
     command += ["--edges", "normal,no-proc-macro", "--prefix", "none", "--no-dedupe", "--format", "{p}|{l}"]
     lines = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.splitlines()
+    # This one runs during the build, but its C++ sources become a part of the node.
+    command = ["cargo", "tree", "--locked", "--package", "luau0-src", "--depth", "0", "--format", "{p}|{l}"]
+    lines += subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.splitlines()
     # The crates of the workspace are followed by their path.
     return [line.replace(" v", "-").split("|") for line in sorted(set(lines)) if line and " (" not in line]
 

@@ -44,6 +44,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space"
           description: "Appends are refused below the reserve, which is 256 MiB by default. Trim streams, or enlarge the disk."
+      - alert: MillstreamValueMemory
+        expr: millstream_value_memory_bytes / (millstream_value_memory_limit_bytes > 0) > 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Values on {{ $labels.instance }} take {{ $value | humanizePercentage }} of their limit on memory"
+          description: "At the limit, commands that add values are refused. Delete keys, or raise the limit with CONFIG SET maxmemory."
       - alert: MillstreamGroupBehind
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_lag_entries) > 100000
         for: 10m

@@ -190,6 +190,12 @@ pub(crate) struct Arguments {
         default_value_t = 1 << 20, value_parser = entry_bytes
     )]
     entry_bytes_max: usize,
+    /// Refuses EVAL, FCALL and the other commands on scripts and functions
+    #[arg(long, help_heading = CLIENTS, env = "MILLSTREAM_NO_SCRIPTS")]
+    no_scripts: bool,
+    /// Milliseconds after which a script is stopped without effect. Other writes wait while it runs
+    #[arg(long, help_heading = CLIENTS, env = "MILLSTREAM_SCRIPT_TIME_MS", default_value_t = 1_000, value_parser = units::milliseconds)]
+    script_time_ms: u64,
     /// Milliseconds between heartbeats
     #[arg(
         long,
@@ -442,7 +448,12 @@ impl Arguments {
             http_listen: self.http_listen.0,
             traces: self.traces_to.map(|collector| TraceOptions { collector, every: self.trace_every }),
             tcp_keepalive: (0 < self.tcp_keepalive).then(|| Duration::from_secs(self.tcp_keepalive)),
-            limits: Limits { entry_bytes_max: self.entry_bytes_max, ..Limits::default() },
+            limits: Limits {
+                entry_bytes_max: self.entry_bytes_max,
+                allows_scripts: !self.no_scripts,
+                script_time_max: Duration::from_millis(self.script_time_ms),
+                ..Limits::default()
+            },
             raft: RaftTimes {
                 heartbeat_ms: self.heartbeat_ms,
                 election_ms_min: self.election_ms.0,

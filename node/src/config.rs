@@ -93,6 +93,10 @@ pub struct Limits {
     pub proposal_bytes_max: usize,
     /// Timeout of a call whose client sets no deadline: 30 s, plus the time that a blocking read asks to wait.
     pub call_time_max: Duration,
+    /// Whether clients may run scripts and functions.
+    pub allows_scripts: bool,
+    /// The time of a script, or of all scripts of a transaction: 1 s. Other writes wait meanwhile.
+    pub script_time_max: Duration,
 }
 
 impl Default for Limits {
@@ -104,6 +108,8 @@ impl Default for Limits {
             proposals_max: 8_192,
             proposal_bytes_max: 64 << 20,
             call_time_max: Duration::from_secs(30),
+            allows_scripts: true,
+            script_time_max: Duration::from_secs(1),
         }
     }
 }

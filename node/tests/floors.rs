@@ -23,7 +23,7 @@ const CORE_LAYERS: [&[&str]; 10] = [
     &["limits", "levels", "mutants"],
     &["types"],
     &["encoding", "timers"],
-    &["stream", "cluster"],
+    &["stream", "value", "cluster"],
     &["keyspace"],
     &["state"],
     &["queries"],

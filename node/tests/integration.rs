@@ -13,4 +13,5 @@ mod resp;
 mod security;
 mod storage;
 mod support;
+mod values;
 mod wal;

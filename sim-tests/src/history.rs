@@ -7,6 +7,7 @@ mod action;
 mod jobs;
 mod line;
 mod outcome;
+pub mod values;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,6 +22,7 @@ pub use outcome::{Outcome, Pending, Placed, Removed};
 
 use crate::trace::Trace;
 use line::Short;
+use values::ValueHistory;
 
 /// The requests of a pipeline have a client name of their own: that of the client, this sign, and a number.
 pub const PIPELINE_SIGN: char = '|';
@@ -116,6 +118,7 @@ impl Call {
 #[derive(Clone)]
 pub struct History {
     records: Arc<Mutex<Records>>,
+    values: ValueHistory,
     trace: Trace,
 }
 
@@ -156,7 +159,12 @@ pub struct Outstanding(usize);
 impl History {
     /// Events of the history are also traced.
     pub fn new(trace: Trace) -> Self {
-        Self { records: Arc::default(), trace }
+        Self { records: Arc::default(), values: ValueHistory::new(trace.clone()), trace }
+    }
+
+    /// The calls on values, which [`History::calls`] does not return.
+    pub fn values(&self) -> &ValueHistory {
+        &self.values
     }
 
     /// Records a call.

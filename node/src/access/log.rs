@@ -21,6 +21,15 @@ pub(crate) enum RefusedBecause {
     Auth,
     Command,
     Key,
+    Channel,
+}
+
+/// Where something was refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RefusedIn {
+    Request,
+    Transaction,
+    Script,
 }
 
 #[derive(Debug, Clone)]
@@ -29,9 +38,8 @@ pub(crate) struct Refused {
     pub(crate) number: u64,
     pub(crate) count: u64,
     pub(crate) because: RefusedBecause,
-    /// Whether it was part of a transaction.
-    pub(crate) in_multi: bool,
-    /// The command or the stream.
+    pub(crate) context: RefusedIn,
+    /// The command, the key or the channel.
     pub(crate) object: String,
     pub(crate) user: String,
     /// The connection, as CLIENT LIST shows it.
@@ -59,18 +67,19 @@ fn shortened(name: &str) -> &str {
 
 impl Log {
     /// Adds a refusal. `user`: the name that the client has or has given. `command`: its command, for a wrong password.
-    pub(crate) fn add(&self, denied: &Denied, user: &str, command: &str, in_multi: bool, client: String) {
+    pub(crate) fn add(&self, denied: &Denied, user: &str, command: &str, context: RefusedIn, client: String) {
         let (because, object) = match denied {
             Denied::NotAuthenticated | Denied::NoUsersYet | Denied::Malformed => return,
             Denied::WrongPassword | Denied::TooManyAttempts => (RefusedBecause::Auth, command),
             Denied::Action { action, .. } => (RefusedBecause::Command, *action),
             Denied::Stream { stream, .. } => (RefusedBecause::Key, &**stream),
+            Denied::Channel { channel, .. } => (RefusedBecause::Channel, &**channel),
         };
         let (object, user) = (shortened(object), shortened(user));
         let (now, mut log) = (Instant::now(), self.entries());
         log.denied_calls += u64::from(because != RefusedBecause::Auth);
         let is_same = |entry: &&mut Refused| {
-            (entry.because, entry.in_multi, &*entry.object, &*entry.user) == (because, in_multi, object, user)
+            (entry.because, entry.context, &*entry.object, &*entry.user) == (because, context, object, user)
                 && now.duration_since(entry.created) < GROUPED
         };
         if let Some(entry) = log.entries.iter_mut().find(is_same) {
@@ -80,7 +89,7 @@ impl Log {
         log.last_number += 1;
         let number = log.last_number;
         let (object, user) = (object.to_owned(), user.to_owned());
-        let entry = Refused { number, count: 1, because, in_multi, object, user, client, created: now, updated: now };
+        let entry = Refused { number, count: 1, because, context, object, user, client, created: now, updated: now };
         log.entries.push_front(entry);
         log.entries.truncate(ENTRIES_MAX);
     }
@@ -112,7 +121,7 @@ mod tests {
     async fn equal_refusals_are_counted_for_a_minute() {
         let log = Log::default();
         let denied = Denied::Action { user: "alice".into(), action: "xdel" };
-        let add = |denied: &Denied| log.add(denied, "alice", "auth", false, "id=1".into());
+        let add = |denied: &Denied| log.add(denied, "alice", "auth", RefusedIn::Request, "id=1".into());
         add(&denied);
         add(&denied);
         add(&Denied::WrongPassword);
@@ -122,7 +131,7 @@ mod tests {
         let entries: Vec<_> =
             log.newest(9).into_iter().map(|entry| (entry.number, entry.count, entry.object)).collect();
         assert_eq!(entries, [(3, 1, "xdel".into()), (2, 1, "auth".into()), (1, 2, "xdel".into())]);
-        (0..500).for_each(|n| log.add(&denied, &n.to_string(), "", false, String::new()));
+        (0..500).for_each(|n| log.add(&denied, &n.to_string(), "", RefusedIn::Request, String::new()));
         assert_eq!(log.newest(usize::MAX).len(), ENTRIES_MAX);
         log.clear();
         assert_eq!(log.newest(1).len(), 0);

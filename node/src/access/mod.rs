@@ -21,7 +21,7 @@ mod rules;
 mod updates;
 mod users;
 
-pub(crate) use log::{Refused, RefusedBecause};
+pub(crate) use log::{Refused, RefusedBecause, RefusedIn};
 pub(crate) use node::Access;
-pub(crate) use rules::{hash, hex, patterns_text, unrestricted, user_text};
+pub(crate) use rules::{channels_text, hash, hex, patterns_text, unrestricted, user_text};
 pub(crate) use users::{Account, Caller, Denied, Users};

@@ -39,7 +39,11 @@ impl Access {
             // Clients repeat a call that was answered with `NoUsersYet`.
             Denied::Malformed | Denied::NoUsersYet => false,
             Denied::NotAuthenticated => !self.must_authenticate,
-            Denied::WrongPassword | Denied::TooManyAttempts | Denied::Action { .. } | Denied::Stream { .. } => true,
+            Denied::WrongPassword
+            | Denied::TooManyAttempts
+            | Denied::Action { .. }
+            | Denied::Stream { .. }
+            | Denied::Channel { .. } => true,
         }
     }
 

@@ -1,12 +1,13 @@
 //! The rules of ACL SETUSER.
 //!
-//! There are no channels and payloads are always checked, so the rules about these are accepted and have no effect. The same
-//! holds for rules about commands that only Redis has.
+//! Payloads are always checked, so the rules about them are accepted and have no effect. The same holds for rules about commands
+//! that only Redis has.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use millstream_streams::redis::{CATEGORIES, CommandSpec, table};
-use millstream_streams::{PasswordHash, StreamPattern, User};
+use millstream_streams::{DEFAULT_USER, PasswordHash, StreamPattern, User};
 
 use super::action_set::ActionSet;
 use super::redis_commands;
@@ -34,6 +35,12 @@ const BAD_HASH: &str =
 const PATTERN_AFTER_ALL: &str = "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not \
                                  have any effect. Try 'resetkeys' to start with an empty list of patterns";
 
+const CHANNEL_AFTER_ALL: &str = "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not \
+                                 have any effect. Try 'resetchannels' to start with an empty list of channels";
+
+/// The pattern that permits all channels, and all patterns of PSUBSCRIBE.
+pub(super) const ALL_CHANNELS: &str = "*";
+
 /// A new user, which may do nothing.
 pub(crate) fn created(name: &str) -> User {
     User {
@@ -43,12 +50,29 @@ pub(crate) fn created(name: &str) -> User {
         passwords: Vec::new(),
         commands: "-@all".to_owned(),
         patterns: Vec::new(),
+        channels: stored_channels(name, Vec::new()),
     }
 }
 
 /// A user that may do everything once it is enabled and has a password.
 pub(crate) fn unrestricted(name: &str) -> User {
-    User { commands: "+@all".to_owned(), patterns: vec![all_streams()], ..created(name) }
+    let channels = stored_channels(name, vec![ALL_CHANNELS.to_owned()]);
+    User { commands: "+@all".to_owned(), patterns: vec![all_streams()], channels, ..created(name) }
+}
+
+/// The channels of a user that has no rules about them, as in Redis.
+fn initial_channels(name: &str) -> Vec<String> {
+    if name == DEFAULT_USER { vec![ALL_CHANNELS.to_owned()] } else { Vec::new() }
+}
+
+/// The value of [`User::channels`]. It is `None` if possible, because members of earlier versions can store only that.
+fn stored_channels(name: &str, channels: Vec<String>) -> Option<Vec<String>> {
+    (channels != initial_channels(name)).then_some(channels)
+}
+
+/// The patterns of the channels that a user may access.
+pub(super) fn channels(user: &User) -> Cow<'_, [String]> {
+    user.channels.as_deref().map_or_else(|| initial_channels(&user.name).into(), Cow::Borrowed)
 }
 
 fn all_streams() -> StreamPattern {
@@ -77,7 +101,9 @@ fn apply(user: &mut User, rule: &str) -> Result<(), &'static str> {
         "allcommands" => user.commands = "+@all".to_owned(),
         "nocommands" => user.commands = "-@all".to_owned(),
         "reset" => *user = created(&user.name),
-        "" | "allchannels" | "resetchannels" | "sanitize-payload" | "skip-sanitize-payload" | "clearselectors" => {}
+        "allchannels" => add_channel(user, ALL_CHANNELS)?,
+        "resetchannels" => user.channels = stored_channels(&user.name, Vec::new()),
+        "" | "sanitize-payload" | "skip-sanitize-payload" | "clearselectors" => {}
         _ => return apply_with_value(user, rule),
     }
     Ok(())
@@ -100,7 +126,7 @@ fn apply_with_value(user: &mut User, rule: &str) -> Result<(), &'static str> {
             }
             add_pattern(user, pattern, access.contains('R'), access.contains('W'))?;
         }
-        '&' => check_one_word(value)?,
+        '&' => add_channel(user, value)?,
         '+' | '-' => change_commands(&mut user.commands, kind, value)?,
         '(' => return Err("Selectors are not supported in Millstream"),
         _ => return Err(SYNTAX),
@@ -159,6 +185,19 @@ fn add_pattern(user: &mut User, pattern: &str, read: bool, write: bool) -> Resul
         Some(known) => (known.read, known.write) = (known.read || read, known.write || write),
         None => user.patterns.push(StreamPattern { pattern: pattern.to_owned(), read, write }),
     }
+    Ok(())
+}
+
+fn add_channel(user: &mut User, pattern: &str) -> Result<(), &'static str> {
+    check_one_word(pattern)?;
+    let mut patterns = if pattern == ALL_CHANNELS { Vec::new() } else { channels(user).into_owned() };
+    if patterns == [ALL_CHANNELS] {
+        return Err(CHANNEL_AFTER_ALL);
+    }
+    if patterns.iter().all(|known| known != pattern) {
+        patterns.push(pattern.to_owned());
+    }
+    user.channels = stored_channels(&user.name, patterns);
     Ok(())
 }
 
@@ -249,12 +288,22 @@ pub(crate) fn patterns_text(user: &User) -> String {
     user.patterns.iter().map(text).collect::<Vec<_>>().join(" ")
 }
 
-/// The user as rules, as ACL LIST shows it. Contains the hashes of its passwords.
+/// The channels of a user, as ACL GETUSER shows them: `&news:* &log`.
+pub(crate) fn channels_text(user: &User) -> String {
+    channels(user).iter().map(|pattern| format!("&{pattern}")).collect::<Vec<_>>().join(" ")
+}
+
+/// The user as rules, as ACL LIST shows it. Contains the hashes of its passwords, and its channels unless they are the initial
+/// ones.
 pub(crate) fn user_text(user: &User) -> String {
     let mut words = vec!["user".to_owned(), user.name.clone(), if user.enabled { "on" } else { "off" }.to_owned()];
     words.extend(user.no_password.then(|| "nopass".to_owned()));
     words.extend(user.passwords.iter().map(|hash| format!("#{}", hex(hash))));
     words.push(patterns_text(user));
+    if let Some(channels) = &user.channels {
+        words.extend((*channels != [ALL_CHANNELS]).then(|| "resetchannels".to_owned()));
+        words.push(channels_text(user));
+    }
     words.push(user.commands.clone());
     words.retain(|word| !word.is_empty());
     words.join(" ")
@@ -321,7 +370,10 @@ mod tests {
             (&format!("#{secret} !{secret} nopass"), "user u off nopass -@all".into()),
             ("nopass >secret resetpass", "user u off -@all".into()),
             ("on nopass +@all ~* reset", "user u off -@all".into()),
-            ("&chan allchannels sanitize-payload", "user u off -@all".into()),
+            ("&chan allchannels sanitize-payload", "user u off &* -@all".into()),
+            ("&a* &b &a*", "user u off resetchannels &a* &b -@all".into()),
+            ("allchannels &* &a", error("&a", CHANNEL_AFTER_ALL)),
+            ("allchannels resetchannels", "user u off -@all".into()),
             ("(+xadd", error("(+xadd", "Selectors are not supported in Millstream")),
         ] {
             assert_eq!(after(rules), expected, "{rules}");
@@ -341,9 +393,9 @@ mod tests {
     #[test]
     fn a_later_rule_about_a_command_replaces_its_first_arguments() {
         let select = table::named("select").index;
-        assert_eq!(first_arguments("-@all +select|0 +get|a +config|get -@write"), [(select, "0".to_owned())]);
+        assert_eq!(first_arguments("-@all +select|0 +getbit|a +config|get -@write"), [(select, "0".to_owned())]);
         assert_eq!(first_arguments("-@all +select|0 -@connection"), []);
-        assert_eq!(actions("-@all +select|0 +get +cluster|info"), ActionSet::default());
+        assert_eq!(actions("-@all +select|0 +getbit +cluster|info"), ActionSet::default());
     }
 
     #[test]

@@ -4,8 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use millstream_streams::redis::{CommandSpec, KeyAccess, glob, permissions, table};
-use millstream_streams::{Command, DEFAULT_USER, State, StreamPattern, User, UserRecord};
+use bytes::Bytes;
+use millstream_streams::redis::arguments::is_word;
+use millstream_streams::redis::describe;
+use millstream_streams::redis::local::Local;
+use millstream_streams::redis::{CommandSpec, Execution, Flag, KeyAccess, glob, permissions, table};
+use millstream_streams::{Command, DEFAULT_USER, State, StreamPattern, SubscriptionKind, User, UserRecord};
 use subtle::ConstantTimeEq;
 
 use super::action_set::ActionSet;
@@ -20,7 +24,9 @@ pub(crate) struct Account {
     actions: ActionSet,
     /// Actions that are permitted to Redis clients with this first argument.
     first_arguments: Vec<(usize, String)>,
-    /// Everything on all streams.
+    /// The patterns of the permitted channels.
+    channels: Vec<String>,
+    /// Everything on all streams. It says nothing about channels.
     is_unrestricted: bool,
 }
 
@@ -30,7 +36,8 @@ impl Account {
         let all_actions = table::permissions().all(|action| actions.has(action));
         let is_all = |pattern: &StreamPattern| pattern.pattern == "*" && pattern.read && pattern.write;
         let is_unrestricted = all_actions && user.patterns.iter().any(is_all);
-        Self { created_at, actions, first_arguments: rules::first_arguments(&user.commands), is_unrestricted, user }
+        let (first_arguments, channels) = (rules::first_arguments(&user.commands), rules::channels(&user).into_owned());
+        Self { created_at, actions, first_arguments, channels, is_unrestricted, user }
     }
 
     fn may_access(&self, stream: &[u8], access: KeyAccess) -> bool {
@@ -61,6 +68,44 @@ impl Account {
         }
         self.check_action(action)?;
         self.check_streams(action, streams)
+    }
+
+    /// Checks the words of a request of a Redis client or of a script.
+    pub(crate) fn check_words(&self, found: &'static CommandSpec, request: &[Bytes]) -> Result<(), Denied> {
+        if found.has(Flag::PubSub) {
+            return self.check_pubsub(found, request.get(1..).unwrap_or_default());
+        }
+        if self.is_unrestricted {
+            return Ok(());
+        }
+        // The command itself reports keys that it cannot find.
+        let keys = describe::keys_of(found, request).unwrap_or_default();
+        let keys = || keys.iter().map(|key| &key[..]);
+        self.check_request(found, request.get(1).map(|first| &**first), keys())?;
+        let also_reads = found.name == "set" && request.iter().skip(3).any(|option| is_word(option, "GET"));
+        if also_reads { self.check_streams(const { table::named("get") }, keys()) } else { Ok(()) }
+    }
+
+    /// Checks a command of pub/sub. As in Redis, only publishing and subscribing need permissions for channels.
+    fn check_pubsub(&self, found: &CommandSpec, arguments: &[Bytes]) -> Result<(), Denied> {
+        self.check_request(found, arguments.first().map(|first| &**first), std::iter::empty())?;
+        let (kind, count) = match found.execution {
+            Execution::Node(Local::Subscribe(kind)) => (kind, arguments.len()),
+            _ => (SubscriptionKind::Channel, found.publishes().into()),
+        };
+        arguments.iter().take(count).try_for_each(|name| self.check_channel(kind, name))
+    }
+
+    /// Checks the access to a channel. A pattern of PSUBSCRIBE must be equal to a permitted one, as in Redis.
+    pub(crate) fn check_channel(&self, kind: SubscriptionKind, name: &[u8]) -> Result<(), Denied> {
+        let permits = |pattern: &String| match kind {
+            SubscriptionKind::Pattern => pattern == rules::ALL_CHANNELS || pattern.as_bytes() == name,
+            SubscriptionKind::Channel | SubscriptionKind::ShardChannel => glob::matches(pattern.as_bytes(), name),
+        };
+        if self.channels.iter().any(permits) {
+            return Ok(());
+        }
+        Err(Denied::Channel { user: self.user.name.clone(), channel: String::from_utf8_lossy(name).into_owned() })
     }
 
     /// Checks a request of a Redis client, which a rule may permit by its first argument.
@@ -123,6 +168,10 @@ pub(crate) enum Denied {
         user: String,
         stream: String,
     },
+    Channel {
+        user: String,
+        channel: String,
+    },
 }
 
 impl fmt::Display for Denied {
@@ -137,6 +186,7 @@ impl fmt::Display for Denied {
             Self::TooManyAttempts => f.write_str("too many wrong passwords from this address, try again later"),
             Self::Action { user, action } => write!(f, "user {user} has no permission for '{action}'"),
             Self::Stream { user, stream } => write!(f, "user {user} has no permission to access stream {stream:?}"),
+            Self::Channel { user, channel } => write!(f, "user {user} has no permission to access channel {channel:?}"),
         }
     }
 }
@@ -233,6 +283,7 @@ impl Caller {
                 created_at: *created_at,
                 actions: ActionSet::default(),
                 first_arguments: Vec::new(),
+                channels: Vec::new(),
                 is_unrestricted: false,
             };
             Self { account: Arc::new(account), is_anonymous: false, users_at: users.changed_at }
@@ -279,11 +330,16 @@ impl Caller {
 
     /// Checks a command of the state machine.
     pub(crate) fn check_command(&self, command: &Command) -> Result<(), Denied> {
+        for operation in command.operations() {
+            if let Command::Publish(publish) = operation {
+                self.account.check_channel(SubscriptionKind::of_channel(publish.is_sharded), &publish.channel)?;
+            }
+        }
         if self.is_unrestricted() {
             return Ok(());
         }
         permissions::check(command, &mut |action, streams| {
-            self.check(action, streams.iter().map(|stream| stream.as_str().as_bytes()))
+            self.check(action, streams.iter().map(|stream| stream.as_bytes()))
         })
     }
 
@@ -292,7 +348,7 @@ impl Caller {
         let caller = self.current(users)?;
         // A change of its password, say, makes no difference.
         let rules = |Self { account, .. }: &Self| {
-            (account.actions, account.first_arguments.clone(), account.user.patterns.clone())
+            (account.actions, account.first_arguments.clone(), account.user.patterns.clone(), account.channels.clone())
         };
         if rules(&caller) != rules(self) && !millstream_streams::mutant!(PermissionNotRenewed) {
             caller.check_command(command)?;

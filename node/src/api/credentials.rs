@@ -10,7 +10,7 @@ use millstream_streams::redis::{CommandSpec, table};
 use tonic::Status;
 
 use super::errors::ApiError;
-use crate::access::{Caller, Denied};
+use crate::access::{Caller, Denied, RefusedIn};
 use crate::service::Service;
 use crate::world::Connection;
 
@@ -68,7 +68,9 @@ pub(super) async fn permit_again(
 ) -> Result<Caller, Denied> {
     service.update_users().await;
     let caller = caller.current(&service.replica.users())?;
-    check(&caller).inspect_err(|denied| service.access.log.add(denied, caller.name(), action, false, String::new()))?;
+    check(&caller).inspect_err(|denied| {
+        service.access.log.add(denied, caller.name(), action, RefusedIn::Request, String::new())
+    })?;
     Ok(caller)
 }
 
@@ -97,7 +99,7 @@ async fn log_in(service: &Service, header: &HeaderValue, address: Option<IpAddr>
         return Err(Denied::Malformed);
     };
     let caller = service.log_in(address, &user, &password).await;
-    caller.inspect_err(|denied| service.access.log.add(denied, &user, "grpc", false, String::new()))
+    caller.inspect_err(|denied| service.access.log.add(denied, &user, "grpc", RefusedIn::Request, String::new()))
 }
 
 /// Checks credentials. A connection remembers the last ones that were right, until the users change.

@@ -181,6 +181,9 @@ impl From<Refusal> for ApiError {
             Refusal::OperationRefused { operation, refusal } => Self::from(*refusal).with("operation", operation),
             // No public call registers nodes.
             Refusal::NodeIncarnationMismatch { .. } => Self::invalid("node_id", message),
+            Refusal::WrongType { .. } => Self::invalid("stream", message),
+            // Only commands of Redis clients get these.
+            Refusal::OutOfMemory | Refusal::Value(_) | Refusal::Outdated => Self::invalid("message", message),
             // The service checks the permission again.
             Refusal::UsersChanged { .. } => Self::new(ErrorReason::PermissionDenied, message),
         }
@@ -209,6 +212,7 @@ impl From<Denied> for ApiError {
             Denied::Stream { user, stream } => {
                 Self::new(ErrorReason::PermissionDenied, message).with("user", user).with("stream", stream)
             }
+            Denied::Channel { user, .. } => Self::new(ErrorReason::PermissionDenied, message).with("user", user),
             Denied::NoUsersYet => Self::new(ErrorReason::NotReady, message),
             Denied::NotAuthenticated | Denied::WrongPassword | Denied::Malformed | Denied::TooManyAttempts => {
                 Self::new(ErrorReason::Unauthenticated, message)

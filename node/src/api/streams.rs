@@ -375,7 +375,7 @@ impl Call for pb::DeleteAllRequest {
     write_call!("delete_all", pb::DeleteAllResponse);
 
     fn command(self, _: &Limits) -> Result<Command> {
-        Ok(DeleteAll {}.into())
+        Ok(DeleteAll { db: None }.into())
     }
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::DeleteAllResponse> {
@@ -411,13 +411,15 @@ impl Api {
             return Err(ApiError::too_large("prefix", NAME_BYTES_MAX as u64, "bytes").into());
         }
         let count = count("page_size", page_size, PAGE_DEFAULT)? as usize;
-        let after = page_token(&token, &prefix)?;
+        let prefix = (!prefix.is_empty()).then(|| stream_in("prefix", &prefix)).transpose()?;
+        let after = page_token(&token, prefix.as_ref())?;
         self.service.barrier(freshness).await.map_err(ApiError::from)?;
         // The state may be newer than the permission.
         let caller = caller.current(&self.service.replica.users()).map_err(ApiError::from)?;
         caller.check(const { table::named("scan") }, [].into_iter()).map_err(ApiError::from)?;
         // One more than asked for shows whether there is a next page.
-        let mut found = self.service.replica.with_state(|state| state.list_streams(&prefix, after.as_ref(), count + 1));
+        let mut found =
+            self.service.replica.with_state(|state| state.list_streams(prefix.as_ref(), after.as_ref(), count + 1));
         let more = count < found.len();
         found.truncate(count);
         // At least one, or the next page would be this one again.

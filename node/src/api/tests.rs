@@ -270,9 +270,13 @@ fn invalid_requests_are_refused_with_the_field_path() {
         ("groups: another version", refused(groups_after(b"\x02g")), Some((InvalidArgument, "page_token"))),
         ("groups: no text", refused(groups_after(b"\x01\xff")), Some((InvalidArgument, "page_token"))),
         ("groups: a long name", refused(groups_after(&token_after(&long))), Some((InvalidArgument, "page_token"))),
-        ("page token: empty", failed(page_token("", "or")), None),
-        ("page token: another prefix", failed(page_token("mail", "or")), Some((InvalidArgument, "page_token"))),
-        ("page token: too long", failed(page_token(&long, "n")), Some((InvalidArgument, "page_token"))),
+        ("page token: empty", failed(page_token("", stream("or").ok().as_ref())), None),
+        (
+            "page token: another prefix",
+            failed(page_token("mail", stream("or").ok().as_ref())),
+            Some((InvalidArgument, "page_token")),
+        ),
+        ("page token: too long", failed(page_token(&long, None)), Some((InvalidArgument, "page_token"))),
     ];
     for (case, failure, expected) in cases {
         let expected = expected.map(|(reason, field)| (reason, Some(field)));
@@ -290,7 +294,7 @@ fn absent_fields_have_their_documented_defaults() {
     assert_eq!(freshness(None).unwrap(), Freshness::Linearizable);
     assert_eq!(request_id(None).unwrap(), None);
     assert_eq!(delivery_time(None), DeliveryTime::Now);
-    assert_eq!(page_token("", "").unwrap(), None);
+    assert_eq!(page_token("", None).unwrap(), None);
     assert_eq!(references("references", 0).unwrap(), References::Keep);
     assert_eq!(
         (counts(0, 0, 9).unwrap(), counts(0, 4, 9).unwrap(), counts(0, 40, 9).unwrap()),

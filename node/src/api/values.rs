@@ -256,12 +256,12 @@ pub(super) fn group_position(position: Option<pb::GroupPosition>) -> Result<Grou
 }
 
 /// The token of a page is the last name of the page before. Empty: from the start.
-pub(super) fn page_token(token: &str, prefix: &str) -> Result<Option<StreamName>> {
+pub(super) fn page_token(token: &str, prefix: Option<&StreamName>) -> Result<Option<StreamName>> {
     if token.is_empty() {
         return Ok(None);
     }
     match StreamName::new(token) {
-        Ok(name) if token.starts_with(prefix) => Ok(Some(name)),
+        Ok(name) if prefix.is_none_or(|prefix| name.starts_with(prefix)) => Ok(Some(name)),
         _ => Err(foreign_token()),
     }
 }

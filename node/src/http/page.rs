@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use millstream_streams::limits::DATABASES;
 use millstream_streams::{Answer, EntryId, PendingQuery, PolicyCounters, PolicyInfo, Query, StreamName};
 
 use super::text::{Family, Value};
@@ -9,6 +10,7 @@ use crate::access::Access;
 use crate::metrics::Metrics;
 use crate::replica::{Leadership, Role, Status};
 use crate::service::{Answered, Service};
+use crate::watch::Channels;
 use crate::world::MARKS;
 
 /// Streams with metrics of their own, and groups: Prometheus keeps a time series for each.
@@ -25,6 +27,7 @@ pub(super) async fn read(service: &Service) -> Vec<Family> {
         all.extend(work(metrics));
     }
     all.extend(access(&service.access));
+    all.extend(subscriptions(service.replica.watch().channels()));
     all.extend(data(service).await);
     all
 }
@@ -119,12 +122,22 @@ fn access(access: &Access) -> Vec<Family> {
     ]
 }
 
+/// Pub/sub on this node.
+fn subscriptions(channels: &Channels) -> Vec<Family> {
+    vec![
+        Family::gauge("subscriptions", "Subscriptions of the clients of this node to channels and patterns")
+            .value(channels.subscriptions() as f64),
+        Family::counter("slow_subscribers", "Subscribers that were disconnected because they read too slowly")
+            .count(channels.slow_subscribers.load(Ordering::Relaxed)),
+    ]
+}
+
 /// The streams and groups.
 async fn data(service: &Service) -> Vec<Family> {
     let (count, streams) = service.replica.with_state(|state| {
-        let listed = state.list_streams("", None, STREAMS_MAX).into_iter();
+        let listed = state.list_streams(None, None, STREAMS_MAX).into_iter();
         let info = listed.filter_map(|found| Some((state.stream_info(&found.stream).ok()?, found.stream)));
-        (state.key_count(millstream_streams::DEFAULT_DB), info.collect::<Vec<_>>())
+        (state.stream_count(), info.collect::<Vec<_>>())
     });
     let of_stream = |stream: &StreamName| [("stream", stream.to_string())];
     let (mut lag, mut pending, mut oldest, mut deliveries) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
@@ -177,7 +190,15 @@ async fn data(service: &Service) -> Vec<Family> {
         let counts = streams.iter().map(|(_, stream)| (stream, state.scheduled_count(stream)));
         counts.filter(|(_, count)| 0 < *count).map(|(stream, count)| (of_stream(stream), count as f64)).collect()
     });
+    let (keys, (value_bytes, value_bytes_max)) = service
+        .replica
+        .with_state(|state| ((0..DATABASES).map(|db| state.key_count(db)).sum::<usize>(), state.value_memory()));
     let mut families = vec![
+        Family::gauge("keys", "Number of keys of all types").value(keys as f64),
+        Family::gauge("value_memory_bytes", "Approximate memory of the values that are not streams")
+            .value(value_bytes as f64),
+        Family::gauge("value_memory_limit_bytes", "The limit on that memory; 0 means none")
+            .value(value_bytes_max as f64),
         Family::gauge("streams", "Number of streams").value(count as f64),
         Family::gauge("stream_entries", "Entries of a stream").rows(entries),
         Family::gauge("stream_bytes", "Bytes of the entries of a stream").rows(bytes),

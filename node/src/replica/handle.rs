@@ -10,7 +10,7 @@ use millstream_streams::limits::COMMAND_BYTES_MAX;
 use millstream_streams::{Applied, BlockKey, Blocks, Command, Refusal, RequestId, State, encode_proposal};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::RaftError;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{RwLock, RwLockWriteGuard, Semaphore, watch};
 
 use super::checkpoint::blocks::Cached;
 use super::disk::pressure;
@@ -23,6 +23,7 @@ use super::state_machine::Raft;
 use super::subsystems::Subsystems;
 use super::write::admission::Admitted;
 use super::write::proposer::Proposer;
+use super::write::sandbox::Sandbox;
 use super::write::time::Stamper;
 use crate::access::Users;
 use crate::config::Config;
@@ -52,6 +53,8 @@ pub(super) struct Inner {
     pub(super) peers: Arc<Peers>,
     pub(super) stamper: Stamper,
     pub(super) proposer: Proposer,
+    /// Each proposal holds it for reading until it is applied. See [`Replica::stop_proposals`].
+    pub(super) turns: RwLock<()>,
     pub(super) read_index: ReadIndex,
     /// One permit for each query that reads from the store.
     pub(super) disk_reads: Arc<Semaphore>,
@@ -61,6 +64,9 @@ pub(super) struct Inner {
     /// Becomes false when the node begins to stop.
     pub(super) ready: watch::Sender<bool>,
 }
+
+/// The right to make the next proposal.
+pub(crate) struct Turn<'a>(RwLockWriteGuard<'a, ()>);
 
 impl Replica {
     /// Reports an event to the [`Probe`](crate::world::Probe) of this node.
@@ -88,6 +94,30 @@ impl Replica {
         users_at: u64,
         timeout: Option<Duration>,
     ) -> Result<Committed, Unavailable> {
+        let _shared = self.inner.turns.read().await;
+        self.propose_now(request, command, users_at, timeout, || {}).await
+    }
+
+    /// Makes new proposals wait, and returns when the earlier ones are applied or given up.
+    pub(crate) async fn stop_proposals(&self) -> Turn<'_> {
+        Turn(self.inner.turns.write().await)
+    }
+
+    /// Proposes a command that needs no permission, and then lets the other proposals continue.
+    pub(crate) async fn propose_in_turn(&self, turn: Turn<'_>, command: &Command) -> Result<Committed, Unavailable> {
+        let mut shared = None;
+        self.propose_now(None, command, 0, None, || shared = Some(turn.0.downgrade())).await
+    }
+
+    /// Calls `on_queued` when the place of the command in the log is certain.
+    async fn propose_now(
+        &self,
+        request: Option<RequestId>,
+        command: &Command,
+        users_at: u64,
+        timeout: Option<Duration>,
+        on_queued: impl FnOnce(),
+    ) -> Result<Committed, Unavailable> {
         let inner = &*self.inner;
         if !*inner.ready.borrow() {
             return Err(Unavailable::NotReady);
@@ -105,7 +135,7 @@ impl Replica {
         // Other proposals may get an earlier place in the log with a later time. The state's clock never goes back.
         let at_ms = self.stamp_ms();
         let bytes_max = inner.shared.config.limits.response_bytes_max as u64;
-        if let Err(refusal) = check_level(command, || self.feature_level()) {
+        if let Err(refusal) = self.check_supported(command) {
             return Ok(Committed::refused(refusal));
         }
         let older = without_newer_fields(command, || self.feature_level());
@@ -115,7 +145,9 @@ impl Replica {
             let limit = COMMAND_BYTES_MAX as u64;
             return Ok(Committed::refused(Refusal::LimitExceeded { field: "command".to_owned(), limit }));
         }
-        let response = match inner.proposer.propose(proposal).await {
+        let written = inner.proposer.propose(proposal);
+        on_queued();
+        let response = match written.await {
             Ok(Ok(response)) => response,
             // The node stops cleanly.
             Ok(Err(RaftError::Fatal(_))) if !self.is_ready() => {
@@ -152,6 +184,11 @@ impl Replica {
             timeout = deadline.saturating_duration_since(tokio::time::Instant::now());
         }
         shared.admission.admit(bytes, timeout).await
+    }
+
+    /// Refuses a command that a member could not decode. Only the leader knows that.
+    pub(crate) fn check_supported(&self, command: &Command) -> Result<(), Refusal> {
+        check_level(command, || self.feature_level())
     }
 
     /// Refuses to send a command to a leader that could not decode it.
@@ -241,6 +278,15 @@ impl Replica {
             Ok(read(&replica, &*replica.inner.shared.blocks))
         };
         self.inner.shared.world.blocking(job).await
+    }
+
+    /// Runs `work` in a sandbox with the current users, on a thread that may wait. Fails if it panics.
+    pub(crate) async fn in_sandbox<R: Send + 'static>(
+        &self,
+        work: impl FnOnce(Sandbox<'_>, &Users) -> R + Send + 'static,
+    ) -> io::Result<R> {
+        let (shared, now_ms) = (self.inner.shared.data.clone(), self.stamp_ms());
+        self.inner.shared.world.blocking(move || Ok(work(Sandbox::new(&shared, now_ms), &shared.users()))).await
     }
 
     /// Reports a block that the state names and the store repeatedly did not have. Stops this node if the store is

@@ -99,7 +99,9 @@ impl Replica {
         let proposer = Proposer::start(raft.clone(), shared.config.limits.call_time_max);
         let disk_reads = Arc::new(Semaphore::new(DISK_READS_MAX));
         let membership = tokio::sync::Mutex::default();
-        let inner = Inner { shared, raft, peers, stamper, proposer, read_index, disk_reads, view, membership, ready };
+        let turns = tokio::sync::RwLock::default();
+        let inner =
+            Inner { shared, raft, peers, stamper, proposer, turns, read_index, disk_reads, view, membership, ready };
         let replica = Self { inner: Arc::new(inner) };
         formation::form_cluster(&replica).await?;
         replica.start_tasks();

@@ -37,6 +37,7 @@ mod users;
 mod write;
 
 pub use handle::Replica;
+pub(crate) use handle::Turn;
 pub use health::Unhealthy;
 pub use integrity::digests::Comparison;
 pub(crate) use integrity::inspect;
@@ -51,3 +52,4 @@ pub(crate) use snapshot::replay::replay_to_file;
 pub use start_error::StartError;
 pub use status::{MemberStatus, Position, Role, Status};
 pub(crate) use write::admission::SMALL_BYTES_MAX;
+pub(crate) use write::sandbox::{Interrupted, Sandbox};

@@ -155,9 +155,11 @@ impl Shared {
         self.readers_until_ms.store(self.monotonic_ms() + READERS_MS, Ordering::Relaxed);
     }
 
-    /// Whether a client has read from this node recently, or waits for entries here.
+    /// Whether a client has read from this node recently, or waits for entries or messages here.
     pub(crate) fn has_readers(&self) -> bool {
-        self.monotonic_ms() < self.readers_until_ms.load(Ordering::Relaxed) || 0 < self.watch.places_taken()
+        self.monotonic_ms() < self.readers_until_ms.load(Ordering::Relaxed)
+            || 0 < self.watch.places_taken()
+            || 0 < self.watch.channels().subscriptions()
     }
 
     fn monotonic_ms(&self) -> u64 {

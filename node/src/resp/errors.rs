@@ -1,6 +1,7 @@
-//! The error replies for failures of the node and the cluster. [`encode`](millstream_streams::redis::encode) has those for refusals.
+//! The error replies for failures of the node and the cluster. [`encode`] has those for refusals.
 
-use millstream_streams::redis::Resp;
+use millstream_streams::Refusal;
+use millstream_streams::redis::{Resp, encode};
 
 use crate::access::Denied;
 use crate::metrics;
@@ -19,6 +20,7 @@ pub(crate) fn denied(denied: &Denied) -> String {
             format!("NOPERM User {user} has no permissions to run the '{action}' command")
         }
         Denied::Stream { .. } => "NOPERM No permissions to access a key".into(),
+        Denied::Channel { .. } => "NOPERM No permissions to access a channel".into(),
     }
 }
 
@@ -35,6 +37,9 @@ pub(crate) fn outcome_of(reply: &Resp) -> metrics::Outcome {
 /// The error for a command that failed. The code shows whether it may have been executed: only after UNKNOWN.
 pub(crate) fn failed(error: &Error) -> Resp {
     Resp::Error(match error {
+        Error::Refused(refusal @ (Refusal::WrongType { .. } | Refusal::OutOfMemory)) => {
+            return encode::refused(refusal);
+        }
         Error::Refused(refusal) => format!("ERR {refusal}"),
         Error::Denied(denied) => self::denied(denied),
         Error::Unavailable(unavailable) => match unavailable {

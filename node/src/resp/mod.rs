@@ -7,8 +7,6 @@
 //! - [`connection`] executes the requests of one client through [`crate::service`].
 //! - [`local`] executes the commands about the connection, the node and the users.
 //! - [`server`] has what all connections share.
-//!
-//! There are no types other than streams, no scripts and no subscriptions.
 
 mod connection;
 mod errors;
@@ -16,6 +14,7 @@ mod local;
 mod protocol;
 mod server;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -27,35 +26,49 @@ use crate::service::Service;
 use crate::world::{Incoming, World, spawn};
 use server::Server;
 
+/// How long a node that stops waits until the cluster no longer counts its subscribers.
+const LAST_REPORT_TIME_MAX: Duration = Duration::from_millis(250);
+
 /// Serves clients until `stop` is set. `keepalive` is that of the `incoming` connections.
 pub(crate) fn serve(
     service: Service,
     world: World,
     options: RespOptions,
     keepalive: Option<Duration>,
-    mut incoming: Incoming,
+    incoming: Incoming,
     stop: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
     let server = Server::new(service, world, options, keepalive);
     spawn(async move {
-        let mut stopping = stop.clone();
-        let mut connections = JoinSet::new();
-        loop {
-            tokio::select! {
-                biased;
-                // The sender is gone only when the whole node is.
-                _ = stopping.wait_for(|stop| *stop) => break,
-                accepted = incoming.next() => match accepted {
-                    Some(Ok(io)) => drop(connections.spawn(connection::serve(server.clone(), io, stop.clone()))),
-                    Some(Err(error)) => tracing::debug!(%error, "the connection of a Redis client could not be accepted"),
-                    None => break,
-                },
-                Some(_) = connections.join_next() => {}
-            }
+        tokio::select! {
+            biased;
+            () = accept(&server, incoming, stop) => {}
+            () = server.subscriber_reports.run() => {}
         }
-        drop(incoming);
-        // Each connection ends by itself after the reply to its current request.
-        server.clients.stop();
-        while connections.join_next().await.is_some() {}
     })
+}
+
+/// Accepts connections until `stop` is set, and waits for their end.
+async fn accept(server: &Arc<Server>, mut incoming: Incoming, stop: watch::Receiver<bool>) {
+    let mut stopping = stop.clone();
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            biased;
+            // The sender is gone only when the whole node is.
+            _ = stopping.wait_for(|stop| *stop) => break,
+            accepted = incoming.next() => match accepted {
+                Some(Ok(io)) => drop(connections.spawn(connection::serve(server.clone(), io, stop.clone()))),
+                Some(Err(error)) => tracing::debug!(%error, "the connection of a Redis client could not be accepted"),
+                None => break,
+            },
+            Some(_) = connections.join_next() => {}
+        }
+    }
+    drop(incoming);
+    // Each connection ends by itself after the reply to its current request.
+    server.clients.stop();
+    while connections.join_next().await.is_some() {}
+    // After a failure, the cluster counts the former subscribers until their numbers expire.
+    let _ = server.subscriber_reports.flush(LAST_REPORT_TIME_MAX).await;
 }

@@ -37,7 +37,7 @@ impl CommandCalls for LeaderCalls {
 }
 
 impl Service {
-    /// Executes a command that has been checked, if this node leads. Calls `on_blocked` when a group read begins to wait.
+    /// Executes a command that has been checked, if this node leads. Calls `on_blocked` when a group read or a pop begins to wait.
     pub(super) async fn execute_here(&self, call: Execute<'_>, on_blocked: &(dyn Fn() + Sync)) -> Executed {
         let Execute { request, command, users_at, wait, queue_timeout } = call;
         let executed = match command {
@@ -46,6 +46,11 @@ impl Service {
                 Box::pin(self.read_group_here(request, read, users_at, Instant::now() + wait, on_blocked)).await
             }
             Command::Query(query) => Box::pin(self.query_as_leader(query)).await.map(Some),
+            Command::WriteValues(write) if let Some((kind, keys)) = write.awaited() => {
+                Box::pin(self.pop_here(request, (command, kind, keys), users_at, Instant::now() + wait, on_blocked))
+                    .await
+            }
+            _ if command.has_scripts() => Box::pin(self.run_scripts(request, command, users_at)).await.map(Some),
             _ => self.propose(request, command, users_at, queue_timeout).await.map(Some),
         };
         match executed {

@@ -6,6 +6,7 @@
 //! - [`Service::query`], [`Service::scan`] and [`Service::read`] answer from the state of this node, after a read barrier.
 //! - [`leader`] executes commands that followers send, and [`read_group`] is its part for group reads: a read that finds
 //!   nothing is not written to the log.
+//! - [`pop`] does the same for blocking pops, and [`scripts`] runs scripts on the leader.
 //! - [`pipeline`] executes independent commands as one log entry, and [`batching`] collects those of concurrent Redis clients.
 //! - [`users`] authenticates callers and changes the users.
 //! - [`membership`] changes the members, on the leader or through it.
@@ -19,10 +20,13 @@ mod leader;
 mod measure;
 mod membership;
 mod pipeline;
+mod pop;
 mod query;
 mod read;
 mod read_group;
 mod routing;
+mod script_queue;
+mod scripts;
 mod sessions;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
@@ -45,6 +49,8 @@ use batch_queue::BatchQueue;
 pub(crate) use leader::LeaderCalls;
 pub(crate) use measure::operations;
 pub(crate) use query::Answered;
+use script_queue::Scripts;
+pub(crate) use scripts::SCRIPTS_DISABLED;
 use sessions::Sessions;
 
 /// Pause before a read barrier is tried again.
@@ -124,6 +130,7 @@ pub(crate) struct Service {
     batch_queue: Arc<BatchQueue<Result<Committed>>>,
     /// One permit for each command that waits for another node.
     remote_calls: Arc<Semaphore>,
+    scripts: Arc<Scripts<Result<Committed>>>,
 }
 
 impl Service {
@@ -137,7 +144,8 @@ impl Service {
         let blocked = replica.config().resp.wait.max(outcome);
         let timeouts = Timeouts { leader: Duration::ZERO, answer: limits.call_time_max, outcome, blocked };
         let (access, batch_queue) = (Arc::new(access), Arc::new(BatchQueue::new()));
-        Self { replica, limits, access, metrics: None, timeouts, sessions: None, batch_queue, remote_calls }
+        let scripts = Arc::new(Scripts::new());
+        Self { replica, limits, access, metrics: None, timeouts, sessions: None, batch_queue, remote_calls, scripts }
     }
 
     /// Counts calls from now on.

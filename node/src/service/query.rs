@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 
+use millstream_streams::commands::values::ValueRead;
 use millstream_streams::limits::COUNT_MAX;
 use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, RangeQuery};
 
@@ -90,11 +91,16 @@ impl Service {
 }
 
 fn run(replica: &Replica, blocks: &dyn Blocks, query: &Query, bytes_max: usize) -> Result<Answered> {
-    // The clock takes longer to read than a length.
-    let now_ms = if matches!(query, Query::Length(_)) { 0 } else { replica.now_ms() };
+    // The clock takes longer to read than a length or a string.
+    let needs_time = match query {
+        Query::Values(read) => matches!(read.operation, ValueRead::Key(_)),
+        query => !matches!(query, Query::Length(_)),
+    };
+    let now_ms = if needs_time { replica.now_ms() } else { 0 };
     let bytes_max = bytes_max as u64;
     // The lock is released before blocks are read: a read from disk must not delay the log.
-    let plan = replica.with_state(|state| state.plan_query(query, now_ms, bytes_max))?;
+    let mut plan = replica.with_state(|state| state.plan_query(query, now_ms, bytes_max))?;
+    plan.read_values()?;
     let (answer, entries) = plan.run(blocks, bytes_max)?;
     Ok(Answered { answer, entries })
 }

@@ -169,7 +169,7 @@ impl Service {
         }
     }
 
-    fn require_leader(&self) -> Result<()> {
+    pub(super) fn require_leader(&self) -> Result<()> {
         if !self.replica.is_ready() {
             return Err(Unavailable::NotReady.into());
         }
@@ -234,7 +234,8 @@ fn look(
     Ok(found)
 }
 
-async fn recorded(attempt: &mut Option<Attempt>) {
+/// Resolves when another call for the same request has recorded its outcome.
+pub(super) async fn recorded(attempt: &mut Option<Attempt>) {
     match attempt {
         Some(attempt) => attempt.recorded().await,
         None => std::future::pending().await,

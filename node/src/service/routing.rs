@@ -6,7 +6,7 @@
 //!
 //! A command passes through four steps: `route` chooses the request id, `send_with_retries` repeats attempts under that id,
 //! `attempt` limits the time of one attempt, and `send_to_leader` executes the command here or forwards it. For a group read,
-//! `wait_for_entries` and `send_group_read` come between the first two steps.
+//! `wait_for_entries` and `send_group_read` come between the first two steps. A blocking pop takes the same way.
 
 use std::borrow::Cow;
 use std::ops::ControlFlow;
@@ -14,7 +14,8 @@ use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use millstream_streams::{Command, CreateConsumer, OpenSession, ReadGroup, Refusal, Reply, RequestId};
+use millstream_streams::commands::values::KeyWrite;
+use millstream_streams::{Command, CreateConsumer, OpenSession, ReadGroup, Refusal, Reply, RequestId, WriteValues};
 use tokio::time::Instant;
 
 use super::sessions::{BORROW_TIME_MAX, BorrowedSession, Sessions};
@@ -102,6 +103,12 @@ impl Service {
         self.route(request, caller, command, wait).await?.ok_or(NO_OUTCOME)
     }
 
+    /// Executes a command of this node that needs no permission. It has no request id, so its outcome may remain unknown.
+    pub(crate) async fn execute_for_node(&self, command: &Command) -> Result<Committed> {
+        command.check()?;
+        self.send_with_retries(&mut Routed::new(None, command, 0), Instant::now()).await?.ok_or(NO_OUTCOME)
+    }
+
     /// Delivers entries of a group, and waits for the first until `deadline` or until `cancel` resolves; calls `on_blocked`
     /// when it begins to wait. `None`: there were none.
     pub(crate) async fn read_group(
@@ -113,19 +120,32 @@ impl Service {
         cancel: impl Future<Output = ()>,
         on_blocked: &(dyn Fn() + Sync),
     ) -> Result<Option<Committed>> {
-        let measured = self.measure("read_group");
+        self.execute_waiting(request, caller, &read.into(), deadline, cancel, on_blocked).await
+    }
+
+    /// Executes a group read or a blocking pop, as [`Service::read_group`] describes.
+    pub(crate) async fn execute_waiting(
+        &self,
+        request: Option<RequestId>,
+        caller: &Caller,
+        command: &Command,
+        deadline: Instant,
+        cancel: impl Future<Output = ()>,
+        on_blocked: &(dyn Fn() + Sync),
+    ) -> Result<Option<Committed>> {
+        let measured = self.measure(command.name());
         let on_blocked = || {
             measured.waits();
             on_blocked();
         };
         let cancel = pin!(cancel);
         let wait = Wait::new(deadline, cancel, &on_blocked);
-        let result = self.route(request, caller, &read.into(), Some(wait)).await;
+        let result = self.route(request, caller, command, Some(wait)).await;
         measured.end(result)
     }
 
     /// Gives a command a request id if it has none, and executes it. The command starts again, with a new id if it was given
-    /// one here, after an outcome that had no effect and that the client need not see. Only group reads have a `wait`.
+    /// one here, after an outcome that had no effect and that the client need not see. Only group reads and pops have a `wait`.
     async fn route(
         &self,
         request: Option<RequestId>,
@@ -441,9 +461,12 @@ fn delivers_nothing(committed: &Option<Committed>) -> bool {
     }
 }
 
-/// A command that uses up the request id of a group read, as its outcome is always recorded. A group read creates its consumer
-/// itself.
+/// A command that uses up the request id of a group read or a pop, as its outcome is always recorded. A group read creates its
+/// consumer itself.
 fn replacement(command: &Command) -> Option<Command> {
+    if let Command::WriteValues(_) = command {
+        return Some(WriteValues::internal(Vec::new(), KeyWrite::Nothing).into());
+    }
     let Command::ReadGroup(ReadGroup { group, consumer, streams, .. }) = command else { return None };
     let stream = streams.first()?.stream.clone();
     Some(CreateConsumer { stream, group: group.clone(), consumer: consumer.clone() }.into())

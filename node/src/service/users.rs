@@ -132,6 +132,7 @@ impl Service {
                 passwords = user.passwords.len(),
                 commands = user.commands,
                 streams = access::patterns_text(user),
+                channels = access::channels_text(user),
                 "a user was created or changed"
             );
         }

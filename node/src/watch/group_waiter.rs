@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use millstream_streams::{GroupName, StreamName};
+use millstream_streams::{GroupName, Key, StreamName, ValueType};
 use tokio::sync::Notify;
 
 use super::places::Full;
@@ -28,6 +28,11 @@ pub struct GroupWaiter {
 }
 
 impl Watch {
+    /// Registers a waiter for the elements of lists or of sorted sets. It ignores what [`GroupWaiter::begin_check`] returns.
+    pub fn element_waiter(self: &Arc<Self>, kind: ValueType, keys: &[Key]) -> Result<GroupWaiter, Full> {
+        self.group_waiter(&GroupName::of_type(kind), keys, false)
+    }
+
     /// Registers a waiter of this group on these streams, at the end of their queues. `claims`: it wants released pending
     /// entries as well as new ones.
     pub fn group_waiter<'a>(

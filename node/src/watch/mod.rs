@@ -3,17 +3,21 @@
 //! - A [`Reader`] waits for new entries in any of its streams. A new entry wakes every reader of its stream.
 //! - A [`GroupWaiter`] waits for entries that its consumer group can deliver. Each group of a stream has a queue (FIFO); as
 //!   many waiters are woken as there are new entries. Released pending entries wake only waiters that claim,
-//!   unless the group has a policy.
+//!   unless the group has a policy. Blocking pops use the same queues.
 //!
 //! Both register *before* they read the state, so a change between the read and the wait is not missed.
 //!
 //! A woken group waiter has to read the state. If it is dropped before it has done so (its client disconnected, its
 //! proposal failed), the next one in the queue is woken instead. A waiter that reads and finds nothing keeps its place.
 //!
+//! A subscriber of pub/sub registers in `channels`, and gets its messages through a `mailbox`.
+//!
 //! This module starts no task, reads no clock and does not know Raft. To cancel a wait, drop the waiter.
 
 mod attempts;
+mod channels;
 mod group_waiter;
+mod mailbox;
 mod places;
 mod queues;
 mod reader;
@@ -22,7 +26,9 @@ mod registry;
 mod tests;
 
 pub use attempts::Attempt;
+pub(crate) use channels::{Channels, Subscriber};
 pub use group_waiter::GroupWaiter;
+pub(crate) use mailbox::{Closed, Delivery, Mailbox, UNREAD_BYTES_MAX};
 pub use places::Full;
 pub use reader::Reader;
 pub use registry::Watch;

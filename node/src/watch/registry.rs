@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use millstream_streams::{Change, StreamName};
+use millstream_streams::{Change, GroupName, StreamName};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
+use super::channels::Channels;
 use super::places::Places;
 use super::queues::Queues;
 
@@ -16,6 +17,7 @@ pub struct Watch {
     pub(super) places_max: usize,
     // A std mutex: it is held for map operations only, never across an await.
     waiting: Mutex<Waiting>,
+    channels: Arc<Channels>,
 }
 
 #[derive(Debug, Default)]
@@ -31,7 +33,12 @@ pub(super) struct Waiting {
 impl Watch {
     /// `places_max` bounds the waiters: each takes one place for each of its streams.
     pub fn new(places_max: usize) -> Arc<Self> {
-        Arc::new(Self { places_max, waiting: Mutex::default() })
+        Arc::new(Self { places_max, waiting: Mutex::default(), channels: Arc::default() })
+    }
+
+    /// The subscriptions of this node.
+    pub(crate) fn channels(&self) -> &Arc<Channels> {
+        &self.channels
     }
 
     /// Wakes the waiters that these changes concern. To be called after the changes were applied, in log order.
@@ -39,6 +46,7 @@ impl Watch {
         if changes.is_empty() || millstream_streams::mutant!(ReadersNotWoken) {
             return;
         }
+        self.channels.publish(changes);
         let mut waiting = self.waiting();
         if waiting.places.taken == 0 {
             return;
@@ -48,16 +56,22 @@ impl Watch {
                 Change::Appended { stream, entries } => waiting.appended(stream, *entries),
                 Change::Released { stream, group, entries } => waiting.queues.released(stream, group, *entries),
                 Change::Available { stream, group, entries } => waiting.queues.available(stream, group, *entries),
+                Change::Filled { key, kind, elements } => {
+                    waiting.queues.available(key, &GroupName::of_type(*kind), *elements)
+                }
                 Change::StreamDeleted { stream } => waiting.queues.deleted(stream, None),
                 Change::GroupDeleted { stream, group } => waiting.queues.deleted(stream, Some(group)),
                 Change::GroupMovedBack { stream, group } => waiting.queues.moved_back(stream, group),
                 Change::AllDeleted => waiting.queues.all_deleted(),
+                Change::Published(_) => {}
             }
         }
     }
 
-    /// Wakes all waiters, because a snapshot was installed and anything may have changed.
+    /// Wakes all waiters, because a snapshot was installed and anything may have changed. Subscribers are disconnected: a snapshot
+    /// does not contain the messages of the entries that it replaces.
     pub fn notify_all(&self) {
+        self.channels.close_all();
         let mut waiting = self.waiting();
         for notify in waiting.readers.values().flat_map(BTreeMap::values) {
             notify.notify_one();

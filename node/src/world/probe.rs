@@ -69,7 +69,7 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 40] = [
+pub const MARKS: [(&str, &str); 41] = [
     ("asked_again", "a command with an unknown outcome was sent again, and answered"),
     ("back_pressure", "apply waited for a checkpoint"),
     ("blocks_read_ahead", "blocks were loaded on another thread before a group read or a claim was applied"),
@@ -103,6 +103,7 @@ pub const MARKS: [(&str, &str); 40] = [
     ("removal_noticed", "a node learned that it was removed from its cluster"),
     ("replication_paused", "the leader collected entries for a follower that commits did not wait for"),
     ("retention_due", "the leader proposed to fire timers"),
+    ("scripts_outdated", "the effects of scripts were discarded, because another entry was applied before them"),
     ("segment_recycled", "an old segment's file became a new one"),
     ("snapshot_installed", "a snapshot was installed"),
     ("snapshot_resumed", "a snapshot transfer continued where it was interrupted"),

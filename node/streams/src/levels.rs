@@ -19,5 +19,7 @@ pub const WITH_PACKS: u32 = 5;
 pub const WITH_TIMERS: u32 = 6;
 /// Policies of consumer groups, and scheduled entries.
 pub const WITH_POLICIES: u32 = 7;
+/// Values of other types than streams, expiry, databases, binary names, scripts and pub/sub.
+pub const WITH_VALUES: u32 = 8;
 /// The level of this version.
-pub const FEATURE_LEVEL: u32 = WITH_POLICIES;
+pub const FEATURE_LEVEL: u32 = WITH_VALUES;

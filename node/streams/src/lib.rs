@@ -8,7 +8,7 @@
 //!
 //! 1. [`limits`], [`levels`] and `types`: constants, ids, names, keys, refusals.
 //! 2. `encoding`: the bytes of rows and [`Block`]s, and what a checkpoint writes ([`Frozen`]). `timers`: the index of deadlines.
-//! 3. `stream` and `cluster`: the data structures. Each encodes, freezes and restores its own rows.
+//! 3. `stream`, `value` and `cluster`: the data structures. Each encodes, freezes and restores its own rows.
 //! 4. `keyspace`: maps keys to values.
 //! 5. `state`: the whole [`State`]. It keeps the index of the blocks and the newest entries in memory, and reads older entries
 //!    through [`Blocks`].
@@ -34,6 +34,7 @@ mod state;
 mod stream;
 mod timers;
 mod types;
+mod value;
 
 pub use cluster::nodes::NodeRecord;
 pub use cluster::sessions::RequestId;
@@ -55,12 +56,17 @@ pub use stream::node_size::NodeSize;
 pub use stream::references::{References, Removal};
 pub use stream::trim::{TrimPolicy, TrimThreshold};
 pub use timers::Timer;
+pub use types::blob::Blob;
 pub use types::change::Change;
+pub use types::channel::{ByKind, Message, SubscriptionKind};
+pub use types::datum::Datum;
 pub use types::entry::{Entry, Fields, FieldsError};
 pub use types::entry_id::{EntryId, ParseEntryIdError};
-pub use types::key::{DEFAULT_DB, Key, KeyInfo, KeyName};
-pub use types::names::{ConsumerName, GroupName, NameError, StreamName};
-pub use types::refusal::{LastIdBound, Refusal};
+pub use types::key_info::KeyInfo;
+pub use types::names::{ConsumerName, DEFAULT_DB, GroupName, Key, NameError, SCRIPTS_DB, SUBSCRIBERS_DB, StreamName};
+pub use types::number::{Score, format_float, parse_float, parse_integer};
+pub use types::refusal::{LastIdBound, Refusal, ValueError};
+pub use types::value_type::ValueType;
 
 /// Whether a planted bug is on: `mutant!(DedupOff)`. Always `false` unless this crate is built with its feature
 /// `mutants`. Also used by the node and the client.

@@ -131,8 +131,15 @@ pub const USERS_MAX: usize = 10_000;
 pub const USER_PASSWORDS_MAX: usize = 100;
 /// Bytes of the rules that say which commands a user may execute.
 pub const USER_COMMANDS_BYTES_MAX: usize = 16 * 1024;
-/// Patterns of the streams that a user may access. Each access may compare all of them.
+/// Patterns of the streams that a user may access, and patterns of its channels. Each access may compare all of them.
 pub const USER_PATTERNS_MAX: usize = 1_000;
+
+/// Bytes of a published message: 8 MiB.
+pub const MESSAGE_BYTES_MAX: usize = 8 << 20;
+/// Channels and patterns in one report of the subscribers of a node.
+pub const SUBSCRIBER_COUNTS_MAX: usize = 1_000;
+/// Milliseconds after the last report of a node for which its subscribers are counted.
+pub const SUBSCRIBER_LEASE_MS: u64 = 10_000;
 
 /// The default maximum number of entries that an approximate trim deletes.
 pub const TRIM_APPROX_LIMIT_DEFAULT: u64 = 10_000;
@@ -148,3 +155,34 @@ const _: () =
 const _: () = assert!(PIPELINE_LARGE_LOOKS <= PLAN_BLOCKS_MAX as u64 && PIPELINE_LARGE_LOOKS <= COUNT_MAX as u64);
 const _: () = assert!(BLOCK_ENTRIES <= u128::BITS as usize, "deleted entries of a block are bits of a u128");
 const _: () = assert!(SESSION_WINDOW.is_multiple_of(SESSION_PAGE_REPLIES), "a window is a whole number of pages");
+
+/// Databases that clients can select.
+pub const DATABASES: u8 = 16;
+/// Bytes of a string: 8 MiB. A change of a string copies it.
+pub const STRING_BYTES_MAX: usize = 8 << 20;
+/// The memory of all values other than streams, until an operator sets another limit: 1 GiB.
+pub const VALUE_MEMORY_BYTES_DEFAULT: u64 = 1 << 30;
+/// A transaction or a script that has begun below that limit may add this many bytes in spite of it: 256 MiB.
+pub const VALUE_GROWTH_BYTES_MAX: u64 = 256 << 20;
+/// Bytes of the result of one command on values: 16 MiB. A session may keep it, and it must fit into one message between nodes.
+pub const REPLY_BYTES_MAX: u64 = 16 << 20;
+/// What each item counts in that limit besides its bytes.
+pub const REPLY_ITEM_BYTES: u64 = 8;
+/// Items of a page of a collection. A lookup examines a page item by item, and a change copies it.
+pub const PAGE_ITEMS_MAX: usize = 64;
+/// Bytes of such a page, unless it has only one item.
+pub const PAGE_BYTES_MAX: usize = 2_048;
+/// A hash, set or sorted set with more items has an index by their hashes. Smaller ones keep the order of insertion, as in Redis.
+pub const LINEAR_ITEMS_MAX: usize = 128;
+/// A set of at most this many integers is returned in ascending order, as in Redis.
+pub const INTEGER_SET_MEMBERS_MAX: usize = 512;
+/// Bits of the hash that a cursor contains. A cursor then has at most 14 digits, so Lua can convert it to a number and back.
+pub const CURSOR_BITS: u32 = 44;
+/// Expired values are deleted at multiples of this time, in milliseconds. Commands do not see them meanwhile.
+pub const EXPIRY_INTERVAL_MS: u64 = 100;
+/// Values that one firing of timers deletes.
+pub const EXPIRIES_MAX: u64 = 1_000;
+/// Entries and pending entries of a stream that COPY accepts: limits the time for which it blocks the log.
+pub const COPIED_ENTRIES_MAX: u64 = 100_000;
+/// Bytes of the entries of such a stream: 16 MiB.
+pub const COPIED_STREAM_BYTES_MAX: u64 = 16 << 20;

@@ -225,6 +225,26 @@ table! {
     /// Blocked readers are not woken for retries and for entries that their key has held back.
     RetriesWakeNoReader: "everything is consumed and read", ["leader_fails_with_leases_and_dead_letters"];
 
+    // Values, expiry, blocking pops and scripts.
+    /// The effects of scripts are applied after another state than the one on which the scripts ran.
+    OutdatedScriptsCommitted: "outcomes are the model's", ["scripts_after_late_commits"];
+    /// The outcome of a script is not recorded, so a repeated request runs it again.
+    ScriptOutcomeNotRecorded: "transfers are atomic; keys are linearizable", ["pops_and_scripts_without_answer"];
+    /// The leader keeps the values that a script has changed in its trial.
+    TrialNotUndone: "all apply the same; replicas are the same", ["leaders_fail_under_values"];
+    /// A read finds no key if the key has expired by the clock of the reading node.
+    ReadsExpireLocally: "keys are linearizable", ["keys_expire_while_clocks_differ"];
+    /// WATCH takes a key for missing if it has expired by the clock of the client's node.
+    WatchExpiresLocally: "keys are linearizable", ["keys_expire_while_clocks_differ"];
+    /// EXPIRE reports a new expiry, but the key keeps the old one.
+    NewExpiryIgnored: "a lock has one holder", ["leaders_fail_under_values"];
+    /// The leader proposes a blocking pop without its request id, so a repeat takes another element.
+    PopWithoutRequestId: "pops are the log's; elements are popped once", ["pops_and_scripts_without_answer"];
+    /// Blocking pops are not woken for new elements.
+    PopsNotWoken: "pops find elements", ["leaders_fail_under_values"];
+    /// A checkpoint stores the new pages of a collection, but not the changed ones.
+    ChangedPageNotStored: "replicas are the same", ["leaders_fail_under_values"];
+
     // Members and damage.
     /// A node whose disk was wiped is accepted under its old id.
     WipedNodeAccepted: "election safety; acknowledged appends stay", ["wiped_node_does_not_vote"];

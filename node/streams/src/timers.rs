@@ -15,15 +15,18 @@ use std::collections::BTreeSet;
 use minicbor::{Decode, Encode};
 
 use crate::levels;
-use crate::types::key::Key;
-use crate::types::names::{GroupName, StreamName};
+use crate::types::names::{GroupName, Key, StreamName};
 
 /// Something in the state that has a deadline.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Timer {
     /// The expiry of a key, or the deadline of its value: the retention and the idempotency keys of a stream.
     #[n(0)]
-    Key(#[n(0)] Key),
+    Key(
+        #[n(0)]
+        #[cbor(encode_with = "Key::encode_parts")]
+        Key,
+    ),
     /// The expiry of the session that has been idle longest.
     #[n(1)]
     Sessions,
@@ -46,6 +49,9 @@ pub enum Timer {
     /// The first scheduled entry of a stream.
     #[n(4)]
     Schedule(#[n(0)] StreamName),
+    /// The first expiry of a value that is not a stream.
+    #[n(5)]
+    Values,
 }
 
 impl Timer {
@@ -59,6 +65,7 @@ impl Timer {
         match self {
             Timer::Key(_) | Timer::Sessions => levels::WITH_TIMERS,
             Timer::Retries { .. } | Timer::DeadLetters { .. } | Timer::Schedule(_) => levels::WITH_POLICIES,
+            Timer::Values => levels::WITH_VALUES,
         }
     }
 }
@@ -79,9 +86,9 @@ impl Timers {
         self.0.extend(new.map(|deadline_ms| (deadline_ms, timer())));
     }
 
-    /// Removes the timers of all keys and their values.
+    /// Removes the timers of all streams.
     pub(crate) fn remove_keys(&mut self) {
-        self.0.retain(|(_, timer)| *timer == Timer::Sessions);
+        self.0.retain(|(_, timer)| matches!(timer, Timer::Sessions | Timer::Values));
     }
 
     /// The timers with their deadlines, the earliest first.

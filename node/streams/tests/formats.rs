@@ -17,7 +17,7 @@ use bytes::Bytes;
 use millstream_streams::rows::Garbage;
 use millstream_streams::*;
 use minicbor::Decoder;
-use support::Store;
+use support::{Store, redis_command};
 
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Fixture {
@@ -218,6 +218,82 @@ fn version_7_stays_readable() {
     assert_eq!((info.paused, info.in_flight, info.ready, info.in_backoff, info.held, info.dead), (true, 2, 2, 1, 1, 1));
 }
 
+/// This version has other types than streams, databases, binary names, scripts and pub/sub.
+#[test]
+fn version_8_stays_readable() {
+    let now = || Fixture::of(&story_of_values());
+    let fixture = fixture("version-8", now);
+    check(&fixture, &story_of_values());
+    assert_eq!(fixture, now());
+    let state = fixture.store().restore();
+    assert_eq!((state.key_count(3), state.value_memory().1, state.feature_level()), (2, 1, 8));
+}
+
+/// Every operation on values, with each of its options.
+const REQUESTS_ON_VALUES: &str = "\
+    SET s 1 NX PX 9000; SET s 2 XX GET KEEPTTL; MSET t 1 u 2; MSETNX t 1 v 3; GETEX t EXAT 99; GETEX t PERSIST; GETDEL u; INCRBY s 5; \
+    INCRBYFLOAT s 0.1; APPEND t x; SETRANGE t 4 y; GET s; MGET s none; STRLEN t; GETRANGE t 1 -1; INCR t; LLEN t; \
+    HSET h a 1 b 2; HSETNX h c 3; HDEL h b; HINCRBY h a 2; HINCRBYFLOAT h c 0.5; HGET h a; HMGET h a b; HGETALL h; HKEYS h; HVALS h; \
+    HLEN h; HEXISTS h a; HSTRLEN h c; HRANDFIELD h -3 WITHVALUES; HSCAN h 0 MATCH a* COUNT 5; \
+    RPUSH l a b c d e f g h; LPUSHX l z; LPOP l 1; BRPOP none l 0; LMPOP 1 l LEFT COUNT 1; LMOVE l m LEFT RIGHT; LSET l 0 x; \
+    LINSERT l BEFORE x y; LREM l -1 e; LTRIM l 0 3; LLEN l; LRANGE l 0 -1; LINDEX l 1; LPOS l x RANK -1 COUNT 2 MAXLEN 9; LPOP none 1; \
+    SADD a 1 2 3 x y z; SREM a 1; SPOP a 1; SMOVE a b 2; SUNIONSTORE c a b; SINTERSTORE d a c; SDIFFSTORE e c b; SCARD a; \
+    SISMEMBER a x; SMISMEMBER a x w; SMEMBERS c; SINTERCARD 2 a c LIMIT 2; SRANDMEMBER c 2; SSCAN c 0; \
+    ZADD z NX 1 a 2.5 b 3 c 4 d 5 e 6 f inf g; ZADD z XX GT CH INCR 1 c; ZADD z LT 0 a; ZREM z f; ZREMRANGEBYSCORE z (4 5; ZPOPMAX z; \
+    ZMPOP 1 z MIN COUNT 1; ZRANGESTORE y z + [b BYLEX REV LIMIT 0 5; ZUNIONSTORE x 2 z y WEIGHTS 1 2 AGGREGATE MAX; \
+    ZINTERSTORE w 2 z y AGGREGATE MIN; ZLEXCOUNT z - (z; ZSCORE z b; ZMSCORE z b a; ZREVRANK z b WITHSCORE; ZRANGE z 0 -1 WITHSCORES; \
+    ZINTER 2 z y WITHSCORES; ZRANDMEMBER z 2 WITHSCORES; ZINTERCARD 2 z y; ZSCAN z 0; \
+    PEXPIRE h 5 NX; EXPIREAT l 99 GT; PERSIST l; RENAME m n; COPY n o DB 3; PTTL s; OBJECT ENCODING z; MEMORY USAGE z; RANDOMKEY; \
+    SCAN 0 TYPE set; XADD stream 1 f v; EXPIRE stream 99; MOVE stream 3; PUBLISH news hello; SPUBLISH news hello";
+
+fn story_of_values() -> Vec<Proposal> {
+    let mut commands = vec![OpenSession::default().into(), redis_command(4, "SET k v"), redis_command(4, "FLUSHDB")];
+    commands.extend(REQUESTS_ON_VALUES.split("; ").map(|request| redis_command(0, request)));
+    let members: String = (0..130).map(|number| format!(" {} m{number}", number % 7)).collect();
+    commands.extend([format!("ZADD large{members}"), format!("SADD many{members}")].map(|it| redis_command(0, &it)));
+    let create = CreateGroup {
+        stream: stream("millstream://0/%FF"),
+        group: group("millstream://0/%FE"),
+        position: GroupPosition::End,
+        create_stream: true,
+        entries_read: None,
+        defaults: None,
+    };
+    let count = |kind| SubscriberCount { kind, name: "news".into(), subscribers: 2 };
+    let report =
+        ReportSubscribers { node_id: 1, version: 1, base: None, counts: SubscriptionKind::ALL.map(count).into() };
+    let user = User {
+        name: "ada".to_owned(),
+        enabled: true,
+        no_password: true,
+        passwords: Vec::new(),
+        commands: String::new(),
+        patterns: Vec::new(),
+        channels: Some(vec!["news".to_owned()]),
+    };
+    commands.extend([create.into(), report.into(), FireTimers { timers: vec![Timer::Values] }.into()]);
+
+    // The outcome of a script is in the log only for its retries.
+    let run = RunScript { request: vec!["EVAL".into()], db: 0, user: "ada".to_owned(), is_resp3: true };
+    let (run, request) = (Command::from(run), RequestId { session: 1, sequence: 1, completed_below: 0 });
+    let outcome = (&encode_outcome(&Ok(ScriptRun { reply: "+OK\r\n".into() }.into()))).into();
+    let commit = CommitScripts {
+        after: commands.len() as u64,
+        now_ms: 1_000 + commands.len() as u64,
+        bytes_max: 0,
+        effects: vec![redis_command(0, "INCR counter")],
+        outcomes: vec![ScriptOutcome { request, fingerprint: run.fingerprint(), outcome }],
+    };
+    let limit = WriteValues::internal(Vec::new(), values::KeyWrite::SetMemoryLimit(1));
+    commands.extend([commit.clone().into(), commit.into(), run.clone(), limit.into(), redis_command(0, "SET k v")]);
+    commands.push(ChangeUsers { set: vec![user], delete: Vec::new() }.into());
+    let proposal = |(command, at_ms)| {
+        let request = (command == run).then_some(request);
+        Proposal { at_ms, request, command, bytes_max: 0, users_at: 0 }
+    };
+    commands.into_iter().zip(1_000..).map(proposal).collect()
+}
+
 /// Every setting of a policy, every settlement and every timer. It leaves entries in each stage, and a scheduled one.
 fn story_of_policies() -> Vec<Proposal> {
     let (jobs, workers, failed) = (|| stream("jobs"), || group("workers"), || stream("failed"));
@@ -314,8 +390,8 @@ fn story_of_timers() -> Vec<Proposal> {
         idempotency_keys_max: None,
         retention: Some(Retention { max_age_ms: Some(5), ..Retention::default() }),
     };
-    let binary = Key { db: 7, name: KeyName::new(b"\xff") };
-    let timers = vec![Timer::Key((&stream("orders")).into()), Timer::Key(binary), Timer::Sessions];
+    let binary = Key::from_bytes(7, b"\xff").unwrap();
+    let timers = vec![Timer::Key(stream("orders")), Timer::Key(binary), Timer::Sessions];
     let commands: [(u64, Command); 4] = [
         (1_000, OpenSession::default().into()),
         (1_000, append("orders", NewId::Auto).into()),
@@ -387,13 +463,15 @@ fn story_of_settings() -> Vec<Proposal> {
 fn the_stories_are_complete() {
     let (story, of_users, later) =
         (story(), story_of_users(), [story_of_pipelines(), story_of_timers(), story_of_policies()].concat());
+    let of_values = story_of_values();
     let commands: BTreeSet<_> =
-        story.iter().chain(&of_users).chain(&later).map(|proposal| proposal.command.name()).collect();
+        story.iter().chain(&of_users).chain(&later).chain(&of_values).map(|proposal| proposal.command.name()).collect();
     assert_eq!(commands, Command::NAMES.iter().copied().collect());
 
     let (fixture, of_users) = (Fixture::of(&story), Fixture::of(&of_users));
     let (mut replies, mut refusals) = (BTreeSet::new(), BTreeSet::new());
-    for bytes in fixture.outcomes.iter().chain(&of_users.outcomes).chain(&Fixture::of(&later).outcomes) {
+    let (later, of_values) = (Fixture::of(&later), Fixture::of(&of_values));
+    for bytes in [&fixture, &of_users, &later, &of_values].into_iter().flat_map(|fixture| &fixture.outcomes) {
         // After the version byte: [0, [number, ..]] or [1, [number, ..]].
         let mut d = Decoder::new(&bytes[1..]);
         d.array().unwrap();
@@ -407,11 +485,12 @@ fn the_stories_are_complete() {
         };
     }
     assert_eq!(replies, (0..Command::NAMES.len() as u32).collect());
-    assert_eq!(refusals, (0..=18).collect());
+    assert_eq!(refusals, (0..=22).collect());
     let kinds = |fixture: &Fixture| fixture.rows.iter().map(|(key, _)| key[0]).collect::<BTreeSet<u8>>();
     assert_eq!(kinds(&fixture), (1..=10).chain([240]).collect());
     assert_eq!(kinds(&of_users), [1, 13].into());
     assert!(kinds(&Fixture::of(&story_of_policies())).is_superset(&[14, 15, 16].into()));
+    assert!(kinds(&of_values).contains(&17));
     let stored = Fixture::stored(&story, 7);
     assert_eq!(kinds(&stored), (1..=12).chain([240]).collect());
     let parts = stored.rows.iter().filter_map(|(key, _)| RowKey::from_bytes(key.clone()).body_part());
@@ -455,6 +534,7 @@ fn story_of_users() -> Vec<Proposal> {
             StreamPattern { pattern: "orders:*".to_owned(), read: true, write: true },
             StreamPattern { pattern: "log".to_owned(), read: false, write: true },
         ],
+        channels: None,
     };
     let change = |set: Vec<User>, delete: &[&str]| {
         let delete = delete.iter().map(|name| (*name).to_owned()).collect();
@@ -462,8 +542,8 @@ fn story_of_users() -> Vec<Proposal> {
     };
     let commands = [
         (change(vec![user("alice", false), user("bob", true), user("default", false)], &[]), 0),
-        (Command::from(DeleteAll {}), 0),
-        (Command::from(DeleteAll {}), 1),
+        (Command::from(DeleteAll { db: None }), 0),
+        (Command::from(DeleteAll { db: None }), 1),
         (change(vec![user("alice", true)], &["bob", "carol"]), 1),
         (change(vec![], &["default"]), 4),
     ];
@@ -678,9 +758,9 @@ fn story() -> Vec<Proposal> {
     let guards = vec![Guard::Unchanged { stream: orders.clone(), last_change_index: 1 }];
     say(None, Batch { guards, ..batch.clone() }.into());
     // A batch that deletes all streams is refused, so that rows remain; then all are deleted without a batch.
-    let operations = vec![DeleteAll {}.into(), Query::Stream(orders.clone()).into()];
+    let operations = vec![DeleteAll { db: None }.into(), Query::Stream(orders.clone()).into()];
     say(None, Batch { operations, ..batch }.into());
-    say(None, DeleteAll {}.into());
+    say(None, DeleteAll { db: None }.into());
     rest(&mut say);
     log
 }

@@ -329,7 +329,7 @@ fn command() -> impl Strategy<Value = Command> {
         5 => (stream(), group()).prop_map(|(stream, group)| fire_deliveries(stream, group)),
         2 => query(),
         1 => prop::collection::vec(stream(), 0..3).prop_map(|streams| EnforceRetention { streams }.into()),
-        1 => stream().prop_map(|name| FireTimers { timers: vec![Timer::Key((&name).into()), Timer::Sessions] }.into()),
+        1 => stream().prop_map(|name| FireTimers { timers: vec![Timer::Key(name), Timer::Sessions] }.into()),
         1 => Just(OpenSession { owner: Some("ada".to_owned()) }.into()),
         1 => (1u64..20).prop_map(|session| CloseSession { session }.into()),
         1 => select(vec!["blue", "green"])
@@ -370,7 +370,7 @@ fn rows_without(state: &State, prefixes: &[u8]) -> Vec<(RowKey, Bytes)> {
 
 /// The results of different queries must be consistent.
 fn check_queries(state: &State, blocks: &dyn Blocks) {
-    for StreamSummary { stream, length, .. } in state.list_streams("", None, 10) {
+    for StreamSummary { stream, length, .. } in state.list_streams(None, None, 10) {
         let all =
             RangeQuery { stream: stream.clone(), start: EntryId::MIN, end: EntryId::MAX, reverse: false, count: 9999 };
         let entries = state.range(&all).run(blocks, usize::MAX).unwrap().entries;

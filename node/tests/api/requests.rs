@@ -1064,6 +1064,7 @@ async fn health_and_reflection_are_served() {
         "millstream.admin.v1.UserService",
         "millstream.v1.BatchService",
         "millstream.v1.ConsumerGroupService",
+        "millstream.v1.DeliveryService",
         "millstream.v1.SessionService",
         "millstream.v1.StreamService",
     ];

@@ -92,8 +92,8 @@ fn a_protocol_error_closes_the_connection_and_changes_nothing() {
         client.send(&request(&["XADD", "s", "*", "a", &large])).await;
         assert_eq!(client.reply().await, "-ERR an entry may have 1048576 bytes at most");
         assert_eq!(client.ask("DBSIZE").await, ":0");
-        client.send(&request(&[&b"XADD"[..], b"\xff", b"*", b"a", b"b"])).await;
-        assert!(client.reply().await.starts_with("-ERR the name of a stream must be UTF-8"));
+        client.send(&request(&[&b"XADD"[..], &[0xff; 1_025], b"*", b"a", b"b"])).await;
+        assert!(client.reply().await.contains("1024"));
     });
 }
 
@@ -354,7 +354,7 @@ fn an_idempotency_id_may_have_64_kib() {
 }
 
 #[test]
-fn keys_are_streams() {
+fn commands_on_keys_and_on_the_server_apply_to_streams() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
@@ -368,18 +368,18 @@ fn keys_are_streams() {
             ("OBJECT ENCODING a", r#""stream""#),
             ("OBJECT ENCODING none", "nil"),
             ("KEYS a*", r#"["a" "ab"]"#),
-            ("SCAN 0 COUNT 2", r#"["1" ["a" "ab"]]"#),
-            ("SCAN 1 COUNT 2", r#"["0" ["b"]]"#),
+            ("SCAN 0 COUNT 2", r#"["3" ["a" "b"]]"#),
+            ("SCAN 3 COUNT 2", r#"["0" ["ab"]]"#),
             ("SCAN 0 TYPE hash", r#"["0" []]"#),
             ("DBSIZE", ":3"),
             ("DEL a a none", ":1"),
             ("UNLINK none", ":0"),
-            ("RENAME b c", "-ERR a stream keeps its name in Millstream"),
+            ("RENAME b c", "OK"),
             ("FLUSHALL ASYNC", "OK"),
             ("FLUSHDB NOW", "-ERR syntax error"),
             ("DBSIZE", ":0"),
             ("SELECT 0", "OK"),
-            ("SELECT 1", "-ERR DB index is out of range"),
+            ("SELECT 16", "-ERR DB index is out of range"),
             ("CONFIG GET appendfsync", r#"["appendfsync" "always"]"#),
             (
                 "CONFIG SET appendfsync no",
@@ -391,11 +391,10 @@ fn keys_are_streams() {
             ("COMMAND GETKEYS XREAD STREAMS a b 0 0", r#"["a" "b"]"#),
             ("WAIT 0 100", ":0"),
             ("WAITAOF 1 0 100", "[:1 :0]"),
-            ("GET a", "-ERR unknown command 'GET', with args beginning with: 'a' "),
+            ("SORT a", "-ERR unknown command 'SORT', with args beginning with: 'a' "),
         ] {
             assert_eq!(client.ask(line).await, expected, "{line}");
         }
-        assert!(client.ask("EXPIRE a 10").await.starts_with("-ERR streams do not expire in Millstream"));
         assert!(client.ask("INFO server").await.contains("redis_version:"));
         assert!(!client.ask("INFO clients").await.contains("redis_version:"));
         // Without replies, the commands are executed all the same.

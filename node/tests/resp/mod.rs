@@ -6,5 +6,6 @@ mod connection;
 mod fuzz;
 mod multi;
 mod pipelines;
+mod pubsub;
 pub(crate) mod support;
 mod waits;

@@ -119,7 +119,7 @@ fn a_transaction_with_too_many_commands_is_refused_when_they_are_queued() {
         let replies = client.ask_all(&lines).await;
         let is_error = |reply: &&String| reply.starts_with('-');
         let errors: Vec<&String> = replies.iter().filter(is_error).collect();
-        let refusal = "-ERR a transaction may have 10000 commands on streams at most in Millstream";
+        let refusal = "-ERR a transaction may have 10000 commands on keys at most in Millstream";
         assert_eq!(replies[10_001], refusal);
         assert_eq!(errors, [refusal, "-EXECABORT Transaction discarded because of previous errors."]);
         // The number in the error is the number of executed commands.

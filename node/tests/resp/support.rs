@@ -103,7 +103,8 @@ pub(crate) fn request(words: &[impl AsRef<[u8]>]) -> Vec<u8> {
     bytes
 }
 
-/// Removes the first reply and formats it: `OK`, `:1`, `-ERR ...`, `"bulk"`, `nil` and `nil[]`, `[a b]`, `{a: b}`, `~[a]`.
+/// Removes the first reply and formats it: `OK`, `:1`, `-ERR ...`, `"bulk"`, `nil` and `nil[]`, `[a b]`, `{a: b}`, `~[a]`,
+/// `>[a]`.
 fn show(input: &mut &[u8]) -> Option<String> {
     let end = input.windows(2).position(|pair| pair == b"\r\n")?;
     let line = String::from_utf8_lossy(&input[1..end]).into_owned();
@@ -127,6 +128,7 @@ fn show(input: &mut &[u8]) -> Option<String> {
         b'*' if count() < 0 => "nil[]".into(),
         b'*' => format!("[{}]", items(input, count())?.join(" ")),
         b'~' => format!("~[{}]", items(input, count())?.join(" ")),
+        b'>' => format!(">[{}]", items(input, count())?.join(" ")),
         b'%' => {
             let items = items(input, 2 * count())?;
             let pairs: Vec<_> = items.chunks(2).map(|pair| format!("{}: {}", pair[0], pair[1])).collect();

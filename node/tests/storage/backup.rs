@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use crate::resp::support::{Redis, with_resp};
 use crate::support::{Cluster, peer, run};
 use futures::TryStreamExt;
 use millstream_client::{Append, Client, CreateGroup, EntryId, ErrorReason, GroupPosition, Range, ReadGroup};
@@ -135,6 +136,26 @@ fn a_backup_under_load_becomes_a_new_cluster() {
     let other = Cluster::prepare(1, |_| ());
     let restored = restore_to(&from_follower, other.data_dir(1)).expect("restored");
     assert!(restored.log_index < index);
+}
+
+#[test]
+fn a_backup_contains_values_and_scripts() {
+    let (cluster, new) = (Cluster::start(1, with_resp), &mut Cluster::prepare(1, with_resp));
+    cluster.leader();
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("backup");
+    let members: String = (0..1_000).map(|number| format!(" {number} m{number}")).collect();
+    let hash = run(async {
+        let writes = ["SCRIPT LOAD return(7)", "SELECT 5", &format!("ZADD z{members}"), "EXPIREAT z 4000000000"];
+        let replies = Redis::connect(&cluster, 1).ask_all(&writes).await;
+        back_up(&cluster.client([1]), &file).await;
+        replies[0].replace('"', "")
+    });
+    restore_to(&file, new.data_dir(1)).expect("restored");
+    new.boot(1).expect("it starts");
+    new.leader();
+    let reads = [&format!("EVALSHA {hash} 0"), "SELECT 5", "ZRANK z m999", "EXPIRETIME z"];
+    assert_eq!(run(async { Redis::connect(new, 1).ask_all(&reads).await }), [":7", "OK", ":999", ":4000000000"]);
 }
 
 #[test]

@@ -274,6 +274,7 @@ fn leases_expire_while_dead_letters_wait_for_space() {
         disk.set_free(RESERVE - 1);
         until_refused(&client).await;
         assert!(redis.ask("XSCHEDULE ADD q DELAY 0 f v").await.starts_with("-OOM"));
+        assert_eq!(redis.ask("PUBLISH c x").await, ":0", "a message takes no space in the state");
         let read = "XREADGROUP GROUP g ada BLOCK 0 STREAMS q >";
         assert_eq!(redis.ask_all(&[read, "XNACK q g FATAL IDS 1 1"]).await[1], ":1");
         for _ in 0..3 {

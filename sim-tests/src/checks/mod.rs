@@ -31,10 +31,12 @@ mod replicas_agree;
 mod search;
 #[cfg(test)]
 mod testing;
+mod values;
 mod waiting_reads_wake;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::history::values::ValueCall;
 use crate::history::{Call, Entry, GroupName, Id, JobReceipts};
 use ledger::{Ledger, NEVER};
 
@@ -43,6 +45,7 @@ use ledger::{Ledger, NEVER};
 pub struct Evidence {
     pub calls: Vec<Call>,
     pub jobs: JobReceipts,
+    pub values: Vec<ValueCall>,
     /// Streams and groups after the drain.
     pub end: Ending,
     /// Further reads of everything, including one after a power loss of all nodes.
@@ -99,7 +102,7 @@ impl std::fmt::Display for Violation {
 
 type Check = fn(&Evidence, &Ledger<'_>) -> Result<(), String>;
 
-const CHECKS: [(&str, Check); 22] = [
+const CHECKS: [(&str, Check); 28] = [
     ("acknowledged appends stay", acknowledged_appends_stay::check),
     ("nothing is invented", nothing_is_invented::check),
     ("errors tell the truth", errors_tell_the_truth::check),
@@ -122,6 +125,12 @@ const CHECKS: [(&str, Check); 22] = [
     ("deliveries are complete", deliveries_are_complete::check),
     ("endings agree", endings_agree::check),
     ("replicas agree", replicas_agree::check),
+    ("replies on values are valid", |evidence, _| values::replies_are_valid(evidence)),
+    ("a lock has one holder", |evidence, _| values::locks::check(evidence)),
+    ("keys are linearizable", |evidence, _| values::keys::check(evidence)),
+    ("elements are popped once", |evidence, _| values::queues::popped_once(evidence)),
+    ("pops find elements", |evidence, _| values::queues::pops_find_elements(evidence)),
+    ("transfers are atomic", |evidence, _| values::transfers::check(evidence)),
 ];
 
 /// Checks all properties. Returns at most one violation for each.

@@ -7,15 +7,17 @@ use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use millstream_node::config::{
     CheckOptions, CheckpointOptions, Config, Engine, Limits, LogOptions, RaftTimes, RespOptions, Security,
 };
 use millstream_node::replica::{self, Restore};
 use millstream_node::server::Server;
+use millstream_node::storage::SnapshotFile;
 use millstream_node::world::{
     Abort, FixedLogging, FlushTask, Fs, NoProbe, NoTap, OpenMode, Probe, Random, Spawn, StateAccess, World,
 };
-use millstream_streams::{Blocks, Outcome, State};
+use millstream_streams::{Blocks, Outcome, RowKey, State};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::RngSeed;
 use tokio::sync::Notify;
@@ -35,6 +37,8 @@ const CLIENT_PORT: u16 = 7420;
 const PEER_PORT: u16 = 7421;
 /// Mount point of a node's disk.
 const MOUNT: &str = "/data";
+/// The byte before the key of a row of the state in a backup.
+const STATE_ROW: u8 = 1;
 
 /// What a node keeps across restarts of its process. Cheap to clone.
 #[derive(Clone)]
@@ -115,8 +119,8 @@ pub(super) fn config(setup: &SetupPlan, node_id: u64, name: &str, names: &[Strin
     }
 }
 
-/// Restores a backup on a separate machine. Returns its log index.
-pub(super) fn restore(backup: &[u8], time: Time) -> Result<u64, String> {
+/// Restores a backup on a separate machine. Returns its log index, and its rows of the state.
+pub(super) fn restore(backup: &[u8], time: Time) -> Result<(u64, Vec<(RowKey, Bytes)>), String> {
     let words = |error: io::Error| error.to_string();
     let disk = Disk::new("scratch", Rng::stream(0, "scratch disk"), None);
     prepare(&disk).map_err(words)?;
@@ -142,7 +146,10 @@ pub(super) fn restore(backup: &[u8], time: Time) -> Result<u64, String> {
     let seed = RngSeed::from_bytes(b"restore");
     let runtime = runtime.enable_time().start_paused(true).rng_seed(seed).build().map_err(words)?;
     let restored = runtime.block_on(replica::restore(&world, &asked));
-    restored.map(|restored| restored.log_index).map_err(|error| error.to_string())
+    let log_index = restored.map_err(|error| error.to_string())?.log_index;
+    let rows: Vec<_> = SnapshotFile::open(&world, &asked.file).and_then(Iterator::collect).map_err(words)?;
+    let of_state = |(key, value): (Vec<u8>, _)| Some((RowKey::from_bytes(key.strip_prefix(&[STATE_ROW])?), value));
+    Ok((log_index, rows.into_iter().filter_map(of_state).collect()))
 }
 
 impl Host {

@@ -18,7 +18,8 @@ impl Cluster {
     /// restored.
     pub fn check_backup(&self, log_index: u64, backup: &[u8], acknowledged: u64) -> Result<(), Failure> {
         let wrong = |problem| failure("a backup holds what was acknowledged", problem);
-        let restored = host::restore(backup, self.time.clone()).map_err(wrong)?;
+        let (restored, rows) = host::restore(backup, self.time.clone()).map_err(wrong)?;
+        self.witness.note_backup(restored, &rows);
         if log_index < acknowledged || restored != log_index {
             return Err(wrong(format!(
                 "its index is {log_index}, {restored} after a restore; {acknowledged} was acknowledged"

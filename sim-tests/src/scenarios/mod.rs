@@ -21,6 +21,7 @@ mod snapshots;
 mod tails;
 mod tools;
 mod users;
+mod values;
 
 use crate::cluster::{Cluster, Failure, Setup};
 
@@ -86,6 +87,10 @@ pub const SCENARIOS: &[Scenario] = &[
     users::PERMISSIONS_CHANGE_UNDER_LOAD,
     policies::LEADER_FAILS_WITH_LEASES,
     policies::FULL_DISKS,
+    values::LEADERS_FAIL,
+    values::WITHOUT_ANSWER,
+    values::CLOCKS_DIFFER,
+    values::LATE_COMMITS,
     planted::VOTES_WAIT_FOR_SLOW_DISKS,
     planted::DAMAGED_LOG_DOES_NOT_VOTE,
     planted::WIPED_NODE_DOES_NOT_VOTE,

@@ -6,7 +6,7 @@
 use std::fmt::Write as _;
 
 use millstream_streams::{
-    Ack, AckAndDelete, Append, AutoClaim, Batch, BatchMode, Claim, Command, ConfigureStream, CreateGroup,
+    Ack, AckAndDelete, Append, AutoClaim, Batch, BatchMode, Claim, Command, ConfigureStream, CreateGroup, DEFAULT_DB,
     DeleteEntries, DeleteGroup, EntryId, GroupPosition, GroupReadFrom, Guard as CoreGuard, Nack, NewId, ReadGroup,
     SetGroupPosition, StreamName, TrimPolicy, TrimThreshold,
 };
@@ -94,6 +94,13 @@ pub(super) fn is_about_jobs(command: &Command) -> bool {
         && command.keys().iter().any(|key| key.as_str() == JOBS.0)
 }
 
+/// Returns true for a command of the clients of values, which use another database. They have a history of their own.
+pub(super) fn is_about_values(command: &Command) -> bool {
+    let is_other = |command: &Command| command.keys().iter().any(|key| key.db() != DEFAULT_DB);
+    let is_own = |it: &Command| matches!(it, Command::WriteValues(_) | Command::Publish(_)) || is_other(it);
+    !matches!(command, Command::Pipeline(_)) && command.operations().all(is_own)
+}
+
 /// `None` for commands that the cluster or its operator creates. This includes CreateConsumer: clients of the simulation do not
 /// send it, but a node does, to use up the sequence number of a group read that found nothing.
 pub(super) fn of_command(command: &Command) -> Option<String> {
@@ -101,7 +108,7 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         format!("{what} {}/{}", stream.as_str(), group.as_str())
     };
     Some(match command {
-        _ if is_about_jobs(command) => return None,
+        _ if is_about_jobs(command) || is_about_values(command) => return None,
         Command::OpenSession(_)
         | Command::CloseSession(_)
         | Command::CreateCluster(_)
@@ -109,8 +116,10 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         | Command::CreateConsumer(_)
         | Command::ChangeUsers(_)
         | Command::FireTimers(_)
+        | Command::ReportSubscribers(_)
         | Command::EnforceRetention(_) => return None,
         Command::Append(append) => of_append(append),
+        Command::CommitScripts(_) => "effects of scripts".into(),
         Command::Batch(Batch { operations, guards, mode }) => {
             let mode = match mode {
                 BatchMode::AllOrNothing => Mode::AllOrNothing,

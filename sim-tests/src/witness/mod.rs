@@ -6,7 +6,8 @@
 //! must give the same outcomes. Then the clients' calls are checked: responses agree with the log, each command was
 //! sent by a client and took effect at most once, and calls reported to have had no effect had none ([`responses`]);
 //! the log keeps the order in real time ([`order`]); queries were answered as by the model ([`queries`]); the state's
-//! clock advances ([`time`]); the group with a policy keeps its guarantees ([`jobs`]).
+//! clock advances ([`time`]); the group with a policy keeps its guarantees ([`jobs`]); blocking pops have returned
+//! the elements that they took ([`pops`]); subscribers have received the messages of the log ([`messages`]).
 //!
 //! Entries that no node has applied are not checked here. The [`invariants`](crate::invariants) check logs on disks.
 
@@ -14,8 +15,10 @@ mod canonical;
 mod coverage;
 mod jobs;
 mod log;
+mod messages;
 mod order;
 mod permissions;
+mod pops;
 mod probe;
 mod queries;
 mod replay;
@@ -28,7 +31,9 @@ mod time;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
+use bytes::Bytes;
 use millstream_node::world::StateAccess;
+use millstream_streams::RowKey;
 use parking_lot::{Mutex, MutexGuard};
 
 use self::coverage::AFTER_RESTART;
@@ -122,6 +127,11 @@ impl Witness {
                 inner.note("replicas are the same", seen);
             });
         }
+    }
+
+    /// Records the rows of a backup up to `index`. [`Witness::check`] compares its values with those of the replay.
+    pub fn note_backup(&self, index: u64, rows: &[(RowKey, Bytes)]) {
+        self.lock().states.note_backup(index, rows);
     }
 
     /// Number of queries that [`Witness::check`] has compared with the model.
@@ -219,6 +229,8 @@ fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(
     found("commands were permitted", replay.permissions.take());
     found("no entry is appended twice", responses::once(&replay.commands).err());
     found("jobs are as confirmed", audit.and_then(|it| jobs::check(&evidence.jobs, &replay.commands, &it).err()));
+    found("pops are the log's", pops::check(&evidence.values, &replay.commands).err());
+    found("messages are the log's", messages::check(&evidence.values, &replay.commands).err());
     found("time passes", time::check(calls, log).err());
     match &requests {
         Ok(requests) => {

@@ -23,6 +23,16 @@ pub struct Replayed {
     /// The entries for the ids in the outcome, in the same order; `None`: deleted since. Empty for a repeated batch,
     /// where they are unknown.
     pub payloads: Vec<Option<Entry>>,
+    /// The outcomes of the effects of scripts, which the reply does not contain.
+    pub effects: Vec<Outcome>,
+}
+
+impl Replayed {
+    /// The effects of scripts with their outcomes.
+    pub(super) fn effects(&self) -> impl Iterator<Item = (&Command, &Outcome)> {
+        let effects = if let Command::CommitScripts(commit) = &self.command { &commit.effects[..] } else { &[] };
+        effects.iter().zip(&self.effects)
+    }
 }
 
 /// The commands of a log, by index.
@@ -50,7 +60,7 @@ pub(super) struct Replay {
     pub queries: u64,
 }
 
-/// The commands of a log without a replay. Payloads are unknown.
+/// The commands of a log without the model. Payloads are unknown.
 pub(super) fn commands(log: &Committed) -> Commands {
     let command = |(index, applied): (u64, &super::log::Applied)| {
         let Proposal { request, command, .. } = Proposal::decode(&applied.proposal).ok()?;
@@ -67,14 +77,39 @@ pub(super) fn commands(log: &Committed) -> Commands {
             false if refused => Done::NotTaken,
             false => Done::Now,
         };
-        Some((index, Replayed { command, request, outcome, done, payloads: Vec::new() }))
+        Some((index, Replayed { command, request, outcome, done, payloads: Vec::new(), effects: Vec::new() }))
     };
-    log.entries().filter_map(command).collect()
+    let mut commands: Commands = log.entries().filter_map(command).collect();
+    let last_scripts = commands.iter().rfind(|(_, it)| matches!(it.command, Command::CommitScripts(_)));
+    let Some((&last_scripts, _)) = last_scripts else { return commands };
+    let mut state = State::new();
+    for (index, replayed) in commands.range_mut(..=last_scripts) {
+        replayed.effects = effects(&mut state, &replayed.command);
+        // The replay reports an entry that cannot be applied.
+        if log.entry(*index).is_none_or(|entry| state.apply(*index, &entry.proposal, &NoBlocks, false).is_err()) {
+            break;
+        }
+    }
+    commands
+}
+
+/// The outcomes that the effects of scripts have in a state. Empty if the scripts ran on another state.
+fn effects(state: &mut State, command: &Command) -> Vec<Outcome> {
+    let commit = match command {
+        Command::CommitScripts(commit) if commit.after == state.applied_index() => commit,
+        _ => return Vec::new(),
+    };
+    let trial = state.begin_trial(commit.now_ms, commit.bytes_max);
+    let tried = commit.effects.iter().map_while(|effect| state.try_operation(&trial, effect, &NoBlocks).ok());
+    let outcomes = tried.map(|tried| tried.outcome).collect();
+    state.end_trial(trial);
+    outcomes
 }
 
 pub(super) fn replay(log: &Committed, states: &States, mut audit: Option<&mut Audit>, ask: &mut Ask<'_>) -> Replay {
     let mut replay = Replay::default();
     let (mut fresh, mut cluster) = (State::new(), Cluster::default());
+    cluster.model.ignores_other_databases = true;
     let mut seen = states.indexes().peekable();
     for (index, applied) in log.entries() {
         if !applied.proposal.is_empty() {
@@ -120,16 +155,20 @@ fn step(
 ) -> Result<Replayed, String> {
     let Some(observed) = &applied.outcome else { return Err("a command without an outcome".into()) };
     let proposal = Proposal::decode(&applied.proposal).map_err(|error| format!("it does not decode: {error}"))?;
+    let effects = effects(fresh, &proposal.command);
     let again = fresh.apply(index, &applied.proposal, &NoBlocks, false);
     let again = again.map_err(|error| format!("a new state cannot apply it: {error}"))?;
     if (&again.outcome, again.repeated) != (observed, applied.repeated) {
         return Err(format!("a new state returns {:?}\nobserved: {observed:?}", again.outcome));
     }
     // The model panics if it contradicts itself.
-    let judged = catch_unwind(AssertUnwindSafe(|| cluster.step(index, &proposal, observed, applied.repeated)));
+    let judged = catch_unwind(AssertUnwindSafe(|| match proposal.command {
+        Command::CommitScripts(_) => cluster.step_scripts(index, &proposal, observed, &effects).map(|()| Done::Now),
+        _ => cluster.step(index, &proposal, observed, applied.repeated),
+    }));
     let judged = judged.unwrap_or_else(|_| Err("the model panicked".into()));
     let Proposal { request, command, .. } = proposal;
     let done = judged.map_err(|problem| format!("{command:?}: the model does not agree.\n{problem}"))?;
     let payloads = std::mem::take(&mut cluster.model.payloads);
-    Ok(Replayed { command, request, outcome: observed.clone(), done, payloads })
+    Ok(Replayed { command, request, outcome: observed.clone(), done, payloads, effects })
 }

@@ -55,15 +55,15 @@ pub(super) fn parts<'a>(command: &'a Command, outcome: &'a Came) -> impl Iterato
     commands.iter().zip(results)
 }
 
-/// The command at a position of a batch or a pipeline, with its outcome. Without a position, the whole command.
+/// The command at a position of a batch, a pipeline or the effects of scripts, with its outcome. Without a position, the whole command.
 fn part(replayed: &Replayed, position: Option<usize>) -> Option<Cow<'_, Replayed>> {
     let Some(position) = position else { return Some(Cow::Borrowed(replayed)) };
     let (command, outcome) = match &replayed.outcome {
-        Ok(_) => parts(&replayed.command, &replayed.outcome).nth(position)?,
+        Ok(_) => parts(&replayed.command, &replayed.outcome).chain(replayed.effects()).nth(position)?,
         refused => (replayed.command.operations().nth(position)?, refused),
     };
     let (command, outcome) = (command.clone(), outcome.clone());
-    Some(Cow::Owned(Replayed { command, outcome, payloads: Vec::new(), ..*replayed }))
+    Some(Cow::Owned(Replayed { command, outcome, payloads: Vec::new(), effects: Vec::new(), ..*replayed }))
 }
 
 impl Requests {
@@ -102,11 +102,19 @@ impl Requests {
                     .filter(|(_, (request, _))| !matches!(request, Command::Query(_)))
                     .map(|(position, _)| Some(position))
                     .collect(),
+                // Commands that a node has batched with scripts. The operations of a transaction are separate effects here,
+                // which match no call.
+                Command::CommitScripts(_) => replayed
+                    .effects()
+                    .enumerate()
+                    .filter(|(_, (effect, _))| canonical::of_command(effect).is_some_and(|it| sent.contains(&it)))
+                    .map(|(position, _)| Some(position))
+                    .collect(),
                 _ => vec![None],
             };
             for position in positions {
                 let part = part(replayed, position).ok_or_else(|| format!("entry {index} lacks an outcome"))?;
-                if canonical::is_about_jobs(&part.command) {
+                if canonical::is_about_jobs(&part.command) || canonical::is_about_values(&part.command) {
                     continue;
                 }
                 let description = canonical::of_command(&part.command).unwrap_or_else(|| description.clone());
@@ -318,7 +326,7 @@ pub(super) fn once(commands: &Commands) -> Result<(), String> {
         let (Command::Append(append), Ok(Reply::Appended(appended))) = (command, outcome) else {
             return Ok(());
         };
-        if appended.duplicate {
+        if appended.duplicate || canonical::is_about_values(command) {
             return Ok(());
         }
         let print = crate::trace::fingerprint(&content(&append.fields));
@@ -328,7 +336,7 @@ pub(super) fn once(commands: &Commands) -> Result<(), String> {
         }
     };
     for (index, replayed) in commands.iter().filter(|(_, replayed)| replayed.done == Done::Now) {
-        let mut left = vec![(&replayed.command, &replayed.outcome)];
+        let mut left = replayed.effects().chain([(&replayed.command, &replayed.outcome)]).collect::<Vec<_>>();
         while let Some((command, outcome)) = left.pop() {
             place(*index, command, outcome)?;
             left.extend(parts(command, outcome));

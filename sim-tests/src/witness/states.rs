@@ -4,7 +4,7 @@
 //! A comparison reads the whole state. States are compared when they were restored or installed and at the end. At
 //! checkpoints, they are compared only while the cost is proportional to the size of the log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use millstream_streams::{BlockError, Blocks, RowKey, State};
@@ -15,6 +15,9 @@ const BYTES_PER_LOG_BYTE: u64 = 8;
 /// Bytes of state that may be read in addition.
 const BYTES_FREE: u64 = 1 << 20;
 
+/// The first byte of the key of a row that belongs to a value.
+const VALUE_KIND: u8 = 17;
+
 /// A row's key, and the hash of its value.
 type Print = (RowKey, u64);
 
@@ -22,6 +25,8 @@ type Print = (RowKey, u64);
 #[derive(Debug, Clone, Default)]
 pub(super) struct States {
     seen: BTreeMap<u64, Seen>,
+    /// The rows of the values in backups.
+    backups: BTreeMap<u64, Vec<Print>>,
     bytes_looked_at: u64,
     log_bytes: u64,
     /// Number of observed states.
@@ -72,16 +77,23 @@ impl States {
         }
     }
 
-    /// The indexes of the observed states.
-    pub(super) fn indexes(&self) -> impl Iterator<Item = u64> + '_ {
-        self.seen.keys().copied()
+    pub(super) fn note_backup(&mut self, index: u64, rows: &[(RowKey, Bytes)]) {
+        self.backups.insert(index, value_prints(rows));
     }
 
-    /// Compares the state observed at `index` with the replayed one.
+    /// The indexes of the observed states and of the backups, in ascending order.
+    pub(super) fn indexes(&self) -> impl Iterator<Item = u64> + '_ {
+        self.seen.keys().chain(self.backups.keys()).copied().collect::<BTreeSet<_>>().into_iter()
+    }
+
+    /// Compares the state and the backup observed at `index` with the replayed one.
     pub(super) fn compare(&self, index: u64, fresh: &State, blocks: &dyn Blocks) -> Result<(), String> {
-        let Some(seen) = self.seen.get(&index) else { return Ok(()) };
         let rows =
             fresh.all_rows(blocks).map_err(|error| format!("a block is missing in the replayed state: {error}"))?;
+        if let Some(key) = self.backups.get(&index).and_then(|backup| difference(backup, &value_prints(&rows))) {
+            return Err(differs(index, "a backup", "the replay", &key, &rows));
+        }
+        let Some(seen) = self.seen.get(&index) else { return Ok(()) };
         match difference(&seen.rows, &prints(&rows)) {
             None => Ok(()),
             Some(key) => Err(differs(index, &seen.by, "the replay", &key, &rows)),
@@ -91,6 +103,10 @@ impl States {
 
 fn prints(rows: &[(RowKey, Bytes)]) -> Vec<Print> {
     rows.iter().map(|(key, value)| (key.clone(), xxh3_64(value))).collect()
+}
+
+fn value_prints(rows: &[(RowKey, Bytes)]) -> Vec<Print> {
+    prints(rows).into_iter().filter(|(key, _)| key.as_bytes().first() == Some(&VALUE_KIND)).collect()
 }
 
 /// The first row that is different, or that only one side has.

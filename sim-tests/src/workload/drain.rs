@@ -9,7 +9,7 @@ use millstream_client::{Client, Error, Range};
 
 use super::perform::{id, seen};
 use super::worker::{Worker, connect, retry_until_ok};
-use super::{HOT, KEYED, Workload};
+use super::{HOT, KEYED, Workload, values};
 use crate::checks::{Ending, GroupEnd};
 use crate::entropy::Rng;
 use crate::history::{Action, After, Entry, GroupName, Id, Outcome};
@@ -70,6 +70,10 @@ pub(super) async fn read_on_request(workload: &Workload) -> Result<(), Error> {
             }
             for group in workload.groups() {
                 ending.groups.insert(group.clone(), group_end(&client, &group).await);
+            }
+            if 0 < workload.load.value_clients {
+                workload.wait_for("the values".into());
+                values::read_all(workload).await;
             }
             workload.wait_for("each node to serve".into());
             ending.serving = serving(workload).await?;

@@ -46,6 +46,10 @@ pub struct Load {
     pub job_producers: u64,
     /// Longest pause between two entries of such a client, in milliseconds.
     pub job_pause_max_ms: u64,
+    /// RESP clients of each kind that uses values and scripts. They need `resp_one_in`.
+    pub value_clients: u64,
+    /// Longest pause between two calls of such a client, in milliseconds.
+    pub value_pause_max_ms: u64,
     /// Longest pause between two calls of a client, in milliseconds.
     pub pause_max_ms: u64,
     /// Minimum idle time of claims, in milliseconds.
@@ -88,6 +92,8 @@ impl Default for Load {
             job_workers: 0,
             job_producers: 1,
             job_pause_max_ms: 500,
+            value_clients: 0,
+            value_pause_max_ms: 250,
             pause_max_ms: 100,
             idle_min_ms: 1_500,
             large_one_in: 60,
@@ -132,6 +138,8 @@ impl Load {
             job_workers: 0,
             job_producers: 1,
             job_pause_max_ms: 500,
+            value_clients: 0,
+            value_pause_max_ms: 250,
             // All clients together make 100 to 400 calls a second.
             pause_max_ms: clients * (4 + rng.below(10)),
             idle_min_ms: [300, 1_000, 1_500, 3_000][rng.below(4) as usize],
@@ -144,11 +152,12 @@ impl Load {
         }
     }
 
-    /// In half of the plans, between a quarter and all of the clients use RESP, and up to two more send pipelines.
-    /// `rng` is a separate stream, so that other draws do not change.
+    /// In half of the plans, between a quarter and all of the clients use RESP, and up to two more send pipelines. Two
+    /// thirds of these plans also use values and scripts. `rng` is a separate stream, so that other draws do not change.
     pub fn draw_resp(&mut self, rng: &mut Rng) {
         self.resp_one_in = if rng.one_in(2) { 0 } else { 1 + rng.below(4) };
         self.pipeliners = if self.resp_one_in == 0 { 0 } else { rng.fork("pipeliners").below(3) };
+        self.value_clients = if self.resp_one_in == 0 { 0 } else { [2, 3, 0][rng.fork("values").below(3) as usize] };
     }
 
     /// Half of the plans have a group with a policy. `rng` is a separate stream, so that other draws do not change.

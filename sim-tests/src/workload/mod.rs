@@ -22,6 +22,7 @@ pub(crate) mod resp;
 mod start;
 mod tailers;
 mod trimmers;
+mod values;
 mod worker;
 
 use std::sync::Arc;
@@ -158,6 +159,7 @@ impl Workload {
         Evidence {
             calls: self.history.calls(),
             jobs: self.jobs.lock().clone(),
+            values: self.history.values().with_calls(<[_]>::to_vec),
             end,
             later: endings.collect(),
             ..Evidence::default()

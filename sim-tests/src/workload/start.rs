@@ -1,12 +1,13 @@
 //! Starts the clients of each kind, and waits for them to finish.
 
+use futures::FutureExt;
 use millstream_client::Error;
 use tokio::task::JoinSet;
 
 use super::worker::Worker;
 use super::{
     Stage, Workload, changers, consumers, deleters, drain, guarded, impatient, jobs, keyed, pipeliners, producers,
-    readers, tailers, trimmers,
+    readers, tailers, trimmers, values,
 };
 
 /// Smallest number of initial nodes.
@@ -57,6 +58,9 @@ impl Workload {
         }
         if 0 < self.load.job_workers {
             workers.spawn(jobs::run(self.clone()));
+        }
+        if 0 < self.load.value_clients {
+            workers.spawn(values::run(self.clone()).map(Ok));
         }
         for group in 1..=self.load.groups {
             for number in 1..=self.load.consumers {

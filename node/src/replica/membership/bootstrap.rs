@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use millstream_streams::{ChangeUsers, Command, CreateCluster, DEFAULT_USER, RegisterNode, User};
+use millstream_streams::{ChangeUsers, Command, CreateCluster, DEFAULT_USER, RegisterNode, User, levels};
 use openraft::async_runtime::WatchReceiver;
 
 use super::change;
@@ -135,11 +135,16 @@ pub(crate) fn create_administrator(replica: &Replica) {
         if set.iter().all(|user| user.name != DEFAULT_USER) {
             set.push(access::unrestricted(DEFAULT_USER));
         }
-        let command = Command::from(ChangeUsers { set, delete: Vec::new() });
         let mut last_problem = String::new();
         while replica.is_ready() && replica.users_changed_at() == 0 {
+            let mut set = set.clone();
+            // Members of earlier versions cannot store permissions for channels.
+            if (levels::WITH_USERS..levels::WITH_VALUES).contains(&replica.feature_level()) {
+                set.iter_mut().for_each(|user| user.channels = None);
+            }
             if let Leadership::Leader { .. } = replica.leadership()
-                && let Ok(committed) = replica.propose(None, command.clone()).await
+                && let Ok(committed) =
+                    replica.propose(None, Command::from(ChangeUsers { set, delete: Vec::new() })).await
                 && let Err(refusal) = committed.outcome
             {
                 let problem = refusal.to_string();

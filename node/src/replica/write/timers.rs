@@ -80,8 +80,10 @@ async fn fire_due(replica: &Replica, appends_wait_until: &mut Instant) -> Option
 /// The command that every version can apply. Sessions then expire when the next one is opened.
 fn retention_only(timers: &[Timer]) -> Command {
     let stream = |timer: &Timer| match timer {
-        Timer::Key(key) => key.name.as_stream_name().cloned(),
-        Timer::Sessions | Timer::Retries { .. } | Timer::DeadLetters { .. } | Timer::Schedule(_) => None,
+        Timer::Key(key) => Some(key.clone()),
+        Timer::Sessions | Timer::Values | Timer::Retries { .. } | Timer::DeadLetters { .. } | Timer::Schedule(_) => {
+            None
+        }
     };
     EnforceRetention { streams: timers.iter().filter_map(stream).collect() }.into()
 }

@@ -37,6 +37,8 @@ impl Connection {
                 Box::pin(self.wait_and_read(read, count, wait)).await
             }
             Work::Call(Call::ReadGroup { read, count, wait }) => Box::pin(self.read_group(read, count, wait)).await,
+            Work::Call(Call::Pop { write, wait }) => Box::pin(self.wait_and_pop(write, wait)).await,
+            Work::Call(Call::Keys { db, pattern }) => Some(Box::pin(self.keys(db, pattern)).await),
             Work::Call(Call::Local(local)) => Box::pin(self.execute_local(local, found, &arguments, true)).await,
             Work::Transaction(transaction) => Some(Box::pin(self.execute_transaction(transaction)).await),
         };
@@ -45,10 +47,11 @@ impl Connection {
             Ok(()) => reply,
             Err(why) => reply.map(|_| Resp::Error(self.refuse(&why, found, None))),
         };
-        match reply {
-            Some(reply) => self.send(&reply).await,
-            None => Ok(()),
+        if let Some(reply) = reply {
+            self.send(&reply).await?;
         }
+        self.end_request();
+        Ok(())
     }
 
     /// The reply to a request that was applied in a shared entry. If the request needs further commands, the entry has ended
@@ -83,6 +86,7 @@ impl Connection {
 fn may_block(found: &'static CommandSpec, work: &Work) -> bool {
     match work {
         Work::Call(Call::Read { wait, .. } | Call::ReadGroup { wait, .. }) => wait.is_some(),
+        Work::Call(Call::Pop { .. }) => true,
         Work::Call(Call::Local(_)) => found.has(Flag::Blocking),
         _ => false,
     }

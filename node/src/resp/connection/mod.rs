@@ -6,16 +6,20 @@
 //! - [`pipeline`] decides which of them share a log entry.
 //! - [`execute`] executes a request; [`writes`] and [`queries`] do the work on the log and on the state of this node.
 //! - [`transactions`]: MULTI and WATCH.
-//! - [`waiting`]: XREAD and XREADGROUP, which may wait.
+//! - [`waiting`]: XREAD, XREADGROUP and pops, which may wait.
 //! - [`parts`]: requests that need several commands of the state machine.
+//! - [`subscriptions`] and [`messages`]: pub/sub, with the data in [`subscription_state`].
 //! - [`deadline`]: how long the requests of a pipeline wait for the cluster.
 
 mod deadline;
 mod execute;
+mod messages;
 mod parts;
 mod pipeline;
 mod queries;
 mod requests;
+mod subscription_state;
+mod subscriptions;
 mod transactions;
 mod waiting;
 mod writes;
@@ -23,18 +27,18 @@ mod writes;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use millstream_streams::Guard;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::{Resp, Version};
+use millstream_streams::{DEFAULT_DB, Guard};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::deadline::Deadline;
+use self::subscription_state::{Subscriptions, mailbox_changed};
 use crate::access::{Caller, Denied};
 use crate::config::RespOptions;
 use crate::replica::Unavailable;
@@ -92,10 +96,14 @@ pub(crate) struct Connection {
     _connected: Connected,
     pub(crate) wire: Wire,
     pub(crate) version: Version,
+    /// The selected database.
+    pub(crate) db: u8,
     pub(crate) replies: Replies,
     pub(crate) multi: Option<Multi>,
-    /// The streams that WATCH names.
+    /// The keys that WATCH names.
     pub(crate) watched: Vec<Guard>,
+    /// `None` without subscriptions.
+    subscriptions: Option<Box<Subscriptions>>,
     /// The user; or why there is none yet.
     pub(crate) caller: Result<Caller, Denied>,
     /// The last change of the users that `caller` takes into account.
@@ -128,9 +136,11 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         _connected: connected,
         wire,
         version: Version::Two,
+        db: DEFAULT_DB,
         replies: Replies::On,
         multi: None,
         watched: Vec::new(),
+        subscriptions: None,
         users_at: server.service.replica.users_changed_at(),
         caller: server.service.anonymous(),
         last_write: 0,
@@ -200,23 +210,30 @@ impl Connection {
                     self.deadline = Deadline::default();
                 }
             }
+            self.deliver_messages().await;
             self.wire.send_some().await?;
             self.report_memory();
             if self.closing || !self.more().await? {
+                self.subscriptions = None;
                 return self.wire.finish().await;
             }
             self.report_memory();
         }
     }
 
-    /// Waits for more input; false: the client has closed the connection, or the server stops.
+    /// Waits for more input or a message; false: the client has closed the connection, or the server stops.
     async fn more(&mut self) -> io::Result<bool> {
         let clients = self.server.clients.clone();
+        let mailbox = self.mailbox();
         let mut exchange = pin!(self.wire.exchange(true));
+        let mut message = pin!(mailbox_changed(mailbox.as_deref()));
         // [`Clients::stop`] wakes this task.
         std::future::poll_fn(|cx| match clients.is_stopping() {
             true => Poll::Ready(Ok(false)),
-            false => exchange.as_mut().poll(cx),
+            false => match exchange.as_mut().poll(cx) {
+                Poll::Pending => message.as_mut().poll(cx).map(|()| Ok(true)),
+                ready => ready,
+            },
         })
         .await
     }
@@ -234,7 +251,7 @@ impl Connection {
 
     /// Replies, unless CLIENT REPLY says otherwise.
     fn reply(&mut self, reply: &Resp) {
-        if matches!(reply, Resp::Error(_)) {
+        if reply.is_error() {
             self.server.count(&self.server.errors);
         }
         match self.replies {
@@ -256,14 +273,10 @@ impl Connection {
         self.wire.held() + self.multi.as_ref().map_or(0, |multi| multi.bytes) + self.current_bytes
     }
 
-    /// Replies, and sends the replies if they have many bytes.
+    /// Replies after the waiting messages, and sends the replies if they have many bytes.
     async fn send(&mut self, reply: &Resp) -> io::Result<()> {
+        self.deliver_messages().await;
         self.reply(reply);
         self.wire.send_much().await
-    }
-
-    /// The number of connections that were refused.
-    pub(crate) fn refused_connections(&self) -> u64 {
-        self.server.refused_connections.load(Ordering::Relaxed)
     }
 }

@@ -125,7 +125,7 @@ impl Connection {
             }
             if !written.is_empty() {
                 (held_before, len_before) = (held_before + written.held(), len_before + written.len());
-                streams.push((Resp::text(stream.as_str()), Resp::Written(written)));
+                streams.push((encode::bulk(stream.as_bytes()), Resp::Written(written)));
             }
         }
         if streams.is_empty() { Resp::NullArray } else { Resp::Pairs(streams) }

@@ -202,6 +202,7 @@ impl Connection {
                     let reply = self.reply_to_shared(request, committed).await;
                     self.send(&reply).await?;
                 }
+                self.end_request();
                 Ok(count_max)
             }
             // Nothing was applied, and the cause may concern only some of the requests. A full disk must not stop those that

@@ -5,16 +5,18 @@
 
 use std::ops::ControlFlow;
 
-use millstream_streams::redis::call::{Executed, Operation};
-use millstream_streams::redis::{Resp, Written};
+use millstream_streams::redis::call::{self, Executed, Operation};
+use millstream_streams::redis::{Resp, Written, to_resp};
 use millstream_streams::redis::{encode, pages};
-use millstream_streams::{Command, Entry, Query, RangeQuery, ReadStreams, Reply, State};
+use millstream_streams::{Answer, Blob, Command, Datum, Entry, Query, RangeQuery, ReadStreams, Reply, State};
 
 use super::{Barrier, Connection};
 use crate::replica::Freshness;
 use crate::resp::errors;
 use crate::service::{self, Answered, Error};
 
+/// Keys that KEYS examines under one lock of the state.
+const KEYS_STEP: u32 = 1_000;
 /// The usual bytes of an entry in a reply, beside its fields.
 const ENTRY_BYTES: usize = 48;
 
@@ -45,6 +47,10 @@ impl Connection {
     pub(super) async fn query(&mut self, operation: Operation) -> Resp {
         let measured = self.server.service.measure(operation.commands.first().map_or("", name_of));
         let reply = match self.barrier().await {
+            Ok(()) if millstream_streams::mutant!(ReadsExpireLocally) && self.names_expired_key(&operation) => {
+                Resp::Null
+            }
+            Ok(()) if self.names_expired_key(&operation) => Box::pin(self.answer_in_log(operation)).await,
             Ok(()) => self.answer_all(operation).await,
             Err(error) => errors::failed(&error),
         };
@@ -82,11 +88,65 @@ impl Connection {
         reply
     }
 
+    /// KEYS.
+    pub(super) async fn keys(&mut self, db: u8, pattern: Blob) -> Resp {
+        if let Err(error) = self.barrier().await {
+            return errors::failed(&error);
+        }
+        let (bytes_max, mut bytes) = (self.server.options.reply_bytes_max, 0);
+        let (mut names, mut cursor) = (Vec::new(), 0);
+        loop {
+            let step =
+                match self.server.service.answer(&call::keys_step(db, pattern.clone(), cursor, KEYS_STEP), 0).await {
+                    Ok(Answered { answer: Answer::Values(Datum::Array(step)), .. }) => step,
+                    Ok(_) => return encode::mismatched(),
+                    Err(error) => return errors::failed(&error),
+                };
+            let [Datum::Bytes(next), Datum::Array(found)] = &step[..] else { return encode::mismatched() };
+            names.extend(found.iter().map(to_resp).inspect(|name| bytes += name.bytes()));
+            if bytes_max < bytes {
+                return Resp::Error(format!("ERR the reply would have more than {bytes_max} bytes; use SCAN"));
+            }
+            match millstream_streams::parse_integer(next) {
+                Some(next @ 1..) => cursor = next.cast_unsigned(),
+                _ => return Resp::Array(names),
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Returns true if a key has expired by the clock of this node, but is still in the state.
+    fn names_expired_key(&self, operation: &Operation) -> bool {
+        self.server.service.replica.with_state(|state| {
+            // The clock takes longer to read than this check.
+            if !state.may_have_expired(u64::MAX) {
+                return false;
+            }
+            let now_ms = self.server.world.clock.wall_ms().max(state.clock_ms());
+            let mut keys = operation.commands.iter().flat_map(Command::keys);
+            state.may_have_expired(now_ms) && keys.any(|key| state.has_expired(key, now_ms))
+        })
+    }
+
+    /// Answers queries as a log entry. Only the leader's clock decides that a key has expired, so all nodes agree on it.
+    async fn answer_in_log(&mut self, operation: Operation) -> Resp {
+        match self.write(&call::batch(operation.commands.iter(), Vec::new())).await {
+            Ok((Ok(Reply::Batched(batched)), entries)) => {
+                let results = call::split_batch(operation.commands.iter(), batched.results, entries);
+                operation.reply_in_transaction(results)
+            }
+            Ok((outcome, _)) => outcome.map_or_else(|refusal| encode::refused(&refusal), |_| encode::mismatched()),
+            Err(error) => errors::failed(&error),
+        }
+    }
+
     async fn answer_all(&mut self, operation: Operation) -> Resp {
-        if operation.is_about_presence() {
-            let exists = |state: &State| operation.commands.iter().map(|command| exists(state, command)).collect();
-            let exists = self.server.service.replica.with_state(exists);
-            return operation.reply_to_presence(exists);
+        // Several queries ask whether keys or groups exist, and must see the same state.
+        if 1 < operation.commands.len() {
+            let answer_each =
+                |state: &State| operation.commands.iter().map(|command| presence(state, command)).collect();
+            let results = self.server.service.replica.with_state(answer_each);
+            return operation.reply(results);
         }
         let mut results = Vec::with_capacity(operation.commands.len());
         for command in &operation.commands {
@@ -158,11 +218,8 @@ fn name_of(command: &Command) -> &'static str {
     }
 }
 
-/// Whether the stream, or the group, of a query exists.
-fn exists(state: &State, command: &Command) -> bool {
-    match command {
-        Command::Query(Query::Length(stream)) => state.last_change_index(stream).is_some(),
-        Command::Query(Query::PendingSummary { stream, group }) => state.group_has_new(stream, group).is_ok(),
-        _ => false,
-    }
+/// Checks that what a query names exists. The reply stands for any answer.
+fn presence(state: &State, command: &Command) -> Executed {
+    let found = if let Command::Query(query) = command { state.plan_query(query, 0, 0).map(drop) } else { Ok(()) };
+    (found.map(|()| Answer::Length(0).into()), Vec::new())
 }

@@ -3,19 +3,20 @@
 use std::io;
 
 use bytes::Bytes;
+use millstream_streams::Command;
 use millstream_streams::redis::CommandSpec;
-use millstream_streams::redis::Resp;
 use millstream_streams::redis::arguments::{ErrorReply, is_word};
 use millstream_streams::redis::call::Call;
 use millstream_streams::redis::dispatch;
 use millstream_streams::redis::local::Local;
-use millstream_streams::{Append, Command, ScheduleEntry};
+use millstream_streams::redis::{Resp, Version};
 use tokio::time::Instant;
 
 use super::pipeline::{Pipeline, Request, Work};
 use super::{Connection, bounds};
 use crate::resp::errors;
 use crate::resp::protocol::request::ProtocolError;
+use crate::service::SCRIPTS_DISABLED;
 
 /// What remains to be done for a request.
 enum Next {
@@ -114,10 +115,13 @@ impl Connection {
             let text = self.refuse(&why, found, None);
             return Next::Reply(Resp::Error(self.not_a_request(&arguments, text)));
         }
+        if let Err(ErrorReply(text)) = self.check_subscriber_mode(found) {
+            return Next::Reply(Resp::Error(self.not_a_request(&arguments, text)));
+        }
         if self.multi.is_some() && found.is_queued_by_multi() {
             return Next::Reply(self.queue(found, arguments));
         }
-        let work = match self.parse(found, &arguments) {
+        let work = match self.parse(found, &arguments, self.db) {
             Err(ErrorReply(text)) => return Next::Reply(Resp::Error(text)),
             Ok(Call::Reply(reply)) => return Next::Reply(reply),
             Ok(Call::Local(Local::Exec)) if self.permits_queued() => match self.end_multi() {
@@ -133,20 +137,22 @@ impl Connection {
         Next::Execute(Request { found, arguments, work })
     }
 
-    /// Parses a request and applies the settings of this node.
-    pub(super) fn parse(&self, found: &'static CommandSpec, request: &[Bytes]) -> Result<Call, ErrorReply> {
-        let mut call = dispatch::parse(found, request)?;
-        if let Call::Execute(operation) = &mut call {
-            let settings = self.server.settings.of_streams();
-            operation.commands.iter_mut().for_each(|command| settings.copy_into(command));
-        }
-        let bytes_max = self.server.service.limits.entry_bytes_max;
-        if let Call::Execute(operation) = &call
-            && let Some(Command::Append(Append { fields, .. }) | Command::ScheduleEntry(ScheduleEntry { fields, .. })) =
-                operation.commands.first()
-            && bytes_max < fields.byte_len()
-        {
-            return Err(ErrorReply::err(format!("an entry may have {bytes_max} bytes at most")));
+    /// Parses a request with keys in the database `db`, and adds to its commands what they need of this node and this connection.
+    pub(super) fn parse(&self, found: &'static CommandSpec, request: &[Bytes], db: u8) -> Result<Call, ErrorReply> {
+        let (mut call, limits) = (dispatch::parse(found, request, db)?, &self.server.service.limits);
+        call.check_entry_size(limits.entry_bytes_max)?;
+        let Call::Execute(operation) = &mut call else { return Ok(call) };
+        let settings = self.server.settings.of_streams();
+        for command in &mut operation.commands {
+            settings.copy_into(command);
+            command.set_seed(|| self.server.world.random.next_u64());
+            if let Command::RunScript(run) = command {
+                if !limits.allows_scripts {
+                    return Err(ErrorReply(SCRIPTS_DISABLED.to_owned()));
+                }
+                run.user = self.caller.as_ref().map_err(|why| ErrorReply(errors::denied(why)))?.name().to_owned();
+                run.is_resp3 = self.version == Version::Three;
+            }
         }
         Ok(call)
     }

@@ -1,22 +1,25 @@
 //! MULTI, EXEC, DISCARD, WATCH, UNWATCH: the queued commands become one log entry, which is applied only if the watched
-//! streams have not changed.
+//! keys have not changed.
 //!
 //! Commands that the node answers by itself, such as PING, are not part of the entry; their replies stand in order.
 
 use bytes::Bytes;
+use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::limits::{BATCH_GUARDS_MAX, BATCH_OPERATIONS_MAX};
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::Resp;
-use millstream_streams::redis::arguments::{ErrorReply, is_word};
+use millstream_streams::redis::arguments::{Arguments, ErrorReply, is_word};
 use millstream_streams::redis::call::{self, Access, Call, Executed, Operation};
 use millstream_streams::redis::encode;
 use millstream_streams::redis::keys;
 use millstream_streams::redis::local::Local;
-use millstream_streams::redis::{Execution, dispatch};
-use millstream_streams::{Command, Guard, Refusal, Reply, State};
+use millstream_streams::redis::{Execution, Flag, dispatch};
+use millstream_streams::{Command, Guard, Key, Refusal, Reply, State, SubscriptionKind, WriteValues};
 
 use super::{ARGUMENT_BYTES, Connection, Multi};
+use crate::access::RefusedIn;
 use crate::resp::errors;
+use crate::service;
 
 /// The maximum size of the queued commands, in bytes.
 const QUEUED_BYTES_MAX: usize = 8 << 20;
@@ -38,6 +41,12 @@ pub(super) struct Transaction {
     guards: Vec<Guard>,
     /// Approximate memory of the commands.
     pub(super) bytes: usize,
+}
+
+fn key_of(guard: &Guard) -> &Key {
+    match guard {
+        Guard::Unchanged { stream, .. } | Guard::Absent { stream } => stream,
+    }
 }
 
 impl Transaction {
@@ -77,13 +86,18 @@ impl Connection {
             // reply.
             return Resp::Simple("QUEUED");
         }
+        let adds_values = found.has(Flag::DenyOom) && found.group != "stream";
+        if adds_values && self.server.service.replica.with_state(State::is_out_of_memory) {
+            multi.is_broken = true;
+            return encode::refused(&Refusal::OutOfMemory);
+        }
         let bytes = QUEUED_BYTES + request.iter().map(|argument| argument.len() + ARGUMENT_BYTES).sum::<usize>();
-        // Each command on streams is at least one operation of the batch.
+        // Each command on keys is at least one operation of the batch.
         let operations = multi.operations + usize::from(matches!(found.execution, Execution::Parse(..)));
         if BATCH_OPERATIONS_MAX < operations {
             multi.is_broken = true;
             let text =
-                format!("ERR a transaction may have {BATCH_OPERATIONS_MAX} commands on streams at most in Millstream");
+                format!("ERR a transaction may have {BATCH_OPERATIONS_MAX} commands on keys at most in Millstream");
             return Resp::Error(text);
         }
         if QUEUED_BYTES_MAX < multi.bytes + bytes {
@@ -130,29 +144,31 @@ impl Connection {
         Resp::OK
     }
 
-    /// WATCH: notes the last change of each of these streams.
-    pub(crate) async fn watch(&mut self, names: &[Bytes]) -> Resp {
+    /// WATCH: notes the last change of each of these keys.
+    pub(crate) async fn watch(&mut self, names: &Arguments<'_>) -> Resp {
         if self.multi.is_some() {
             return Resp::Error("ERR WATCH inside MULTI is not allowed".into());
         }
         if BATCH_GUARDS_MAX < self.watched.len() + names.len() {
             return Resp::Error(format!("ERR at most {BATCH_GUARDS_MAX} keys can be watched in Millstream"));
         }
-        if let Err(error) = self.barrier().await {
+        let names = keys::names(names);
+        if let Err(error) = self.barrier_with_expiry(names.clone()).await {
             return errors::failed(&error);
         }
-        let watched = &mut self.watched;
-        self.server.service.replica.with_state(|state| {
-            for stream in keys::names(names) {
-                let of = |guard: &Guard| match guard {
-                    Guard::Unchanged { stream, .. } | Guard::Absent { stream } => stream.clone(),
-                };
-                // A stream that is watched already keeps its first index.
-                if watched.iter().all(|guard| of(guard) != stream) {
-                    watched.push(match state.last_change_index(&stream) {
-                        Some(last_change_index) => Guard::Unchanged { stream, last_change_index },
-                        None => Guard::Absent { stream },
-                    });
+        let (watched, replica) = (&mut self.watched, &self.server.service.replica);
+        let local_ms = millstream_streams::mutant!(WatchExpiresLocally).then(|| replica.now_ms());
+        replica.with_state(|state| {
+            let now_ms = local_ms.unwrap_or(state.clock_ms());
+            for stream in names {
+                // A key that is watched already keeps its first index.
+                if watched.iter().all(|guard| *key_of(guard) != stream) {
+                    watched.push(
+                        match state.last_change_index(&stream).filter(|_| !state.has_expired(&stream, now_ms)) {
+                            Some(last_change_index) => Guard::Unchanged { stream, last_change_index },
+                            None => Guard::Absent { stream },
+                        },
+                    );
                 }
             }
         });
@@ -183,12 +199,25 @@ impl Connection {
         if multi.is_broken {
             return Err(Resp::Error("EXECABORT Transaction discarded because of previous errors.".into()));
         }
-        let slots = multi.queued.into_iter().map(|(found, request)| self.slot(found, request)).collect();
+        let mut db = self.db;
+        let slots = multi.queued.into_iter().map(|(found, request)| self.slot(found, request, &mut db)).collect();
         Ok(Transaction { slots, guards, bytes: multi.bytes })
     }
 
     /// Executes a transaction if its guards hold, and returns the reply to EXEC.
     pub(super) async fn execute_transaction(&mut self, transaction: Transaction) -> Resp {
+        // Subscriptions begin before the entry, so that no message is lost between a read of the transaction and its SUBSCRIBE.
+        for slot in &transaction.slots {
+            if let Slot::Local(
+                Local::Subscribe(kind @ (SubscriptionKind::Channel | SubscriptionKind::Pattern)),
+                _,
+                request,
+            ) = slot
+            {
+                // The command tries again in its turn, and reports the error.
+                let _ = self.begin_subscriptions(*kind, request.get(1..).unwrap_or_default()).await;
+            }
+        }
         if transaction.commands().next().is_some() {
             return match self.write(&transaction.to_command()).await {
                 Ok(executed) => self.reply_to_transaction(transaction, executed).await,
@@ -210,6 +239,9 @@ impl Connection {
                 self.reply_to_slots(transaction.slots, results).await
             }
             (Err(Refusal::GuardFailed { .. }), _) => Resp::NullArray,
+            (Err(Refusal::OutOfMemory), _) => {
+                Resp::Error(format!("EXECABORT Transaction discarded because of: {}", encode::OUT_OF_MEMORY))
+            }
             (Err(refusal), _) => Resp::Error(format!("EXECABORT Transaction discarded: {refusal}")),
             (Ok(_), _) => encode::mismatched(),
         }
@@ -243,18 +275,27 @@ impl Connection {
         Resp::Array(replies)
     }
 
-    fn slot(&self, found: &'static CommandSpec, request: Vec<Bytes>) -> Slot {
+    /// `db` is the database after the commands before this one.
+    fn slot(&self, found: &'static CommandSpec, request: Vec<Bytes>, db: &mut u8) -> Slot {
         if let Err(why) = self.permit(found, &request) {
+            self.log_refusal(&why, found, None, RefusedIn::Transaction);
             return Slot::Ready(Resp::Error(format!(
                 "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is \
                  no longer allowed for the following reason: {why}"
             )));
         }
-        match self.parse(found, &request).map(|call| dispatch::without_waiting(found, call)) {
+        match self.parse(found, &request, *db).map(|call| dispatch::without_waiting(found, call)) {
             Ok(Call::Reply(reply)) => Slot::Ready(reply),
             Ok(Call::Execute(operation)) => Slot::Execute(operation),
-            Ok(Call::Local(local)) => Slot::Local(local, found, request),
-            Ok(Call::Range { .. } | Call::Read { .. } | Call::ReadGroup { .. }) => Slot::Ready(encode::mismatched()),
+            Ok(Call::Local(local)) => {
+                if local == Local::Select {
+                    *db = dispatch::arguments(found, &request, *db).database().unwrap_or(*db);
+                }
+                Slot::Local(local, found, request)
+            }
+            Ok(
+                Call::Range { .. } | Call::Read { .. } | Call::ReadGroup { .. } | Call::Pop { .. } | Call::Keys { .. },
+            ) => Slot::Ready(encode::mismatched()),
             Err(ErrorReply(text)) => Slot::Ready(Resp::Error(text)),
         }
     }
@@ -263,20 +304,30 @@ impl Connection {
         if guards.is_empty() {
             return Ok(true);
         }
-        self.barrier().await.map_err(|error| errors::failed(&error))?;
-        let holds = |state: &State, guard: &Guard| match guard {
-            Guard::Unchanged { stream, last_change_index } => {
-                state.last_change_index(stream) == Some(*last_change_index)
-            }
-            Guard::Absent { stream } => state.last_change_index(stream).is_none(),
-        };
-        Ok(self.server.service.replica.with_state(|state| guards.iter().all(|guard| holds(state, guard))))
+        let keys = guards.iter().map(key_of).cloned().collect();
+        self.barrier_with_expiry(keys).await.map_err(|error| errors::failed(&error))?;
+        Ok(self.server.service.replica.with_state(|state| state.check_guards(guards, state.clock_ms())).is_ok())
+    }
+
+    /// Passes a read barrier, after which the state's clock tells whether these keys have expired. The clock of this node may
+    /// be ahead, so it only decides whether the leader is asked.
+    async fn barrier_with_expiry(&mut self, mut keys: Vec<Key>) -> service::Result<()> {
+        self.barrier().await?;
+        let (replica, now_ms) = (&self.server.service.replica, self.server.service.replica.now_ms());
+        replica.with_state(|state| keys.retain(|key| state.has_expired(key, now_ms)));
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let (outcome, _) = Box::pin(self.write(&WriteValues::internal(keys, KeyWrite::Nothing).into())).await?;
+        outcome?;
+        self.barrier().await
     }
 
     /// Updates what CLIENT LIST shows of this connection.
     pub(crate) fn publish_info(&self) {
         let queued = self.multi.as_ref().map(|multi| multi.queued.len());
-        let (watching, version) = (self.watched.len(), self.version);
-        self.client.with_info(|info| (info.queued, info.watching, info.version) = (queued, watching, version));
+        let (watching, version, db) = (self.watched.len(), self.version, self.db);
+        self.client
+            .with_info(|info| (info.queued, info.watching, info.version, info.db) = (queued, watching, version, db));
     }
 }

@@ -1,20 +1,21 @@
-//! XREAD and XREADGROUP, which may wait: for entries, the timeout, CLIENT UNBLOCK, or the end of the connection.
+//! XREAD, XREADGROUP and pops, which may wait: for entries or elements, the timeout, CLIENT UNBLOCK, or the end of the connection.
 
 use std::future::Future;
 use std::sync::OnceLock;
 use std::task::Poll;
 use std::time::Duration;
 
-use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::Wait;
-use millstream_streams::{ReadGroup, ReadStreams};
+use millstream_streams::redis::{Resp, encode, to_resp};
+use millstream_streams::{ReadGroup, ReadStreams, Reply, ValuesWritten, WriteValues};
 use tokio::time::Instant;
 
 use super::Connection;
 use super::parts;
-use crate::replica::Freshness;
+use super::subscription_state::mailbox_changed;
+use crate::replica::{Committed, Freshness};
 use crate::resp::errors;
-use crate::resp::server::clients::{Blocked, Unblock};
+use crate::resp::server::clients::{Blocked, Client, Unblock};
 use crate::service::Error;
 
 /// BLOCK 0: ten years.
@@ -32,6 +33,17 @@ fn deadline(wait: Wait) -> Instant {
 /// The reply after CLIENT UNBLOCK ERROR.
 fn unblocked() -> Resp {
     Resp::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".into())
+}
+
+/// Resolves when CLIENT UNBLOCK ends the current wait.
+async fn until_unblocked(client: &Client, blocked: &OnceLock<Blocked<'_>>) -> Unblock {
+    loop {
+        client.unblocked.notified().await;
+        // Not if it was meant for an earlier wait.
+        if let Some(how) = blocked.get().and_then(Blocked::ended) {
+            return how;
+        }
+    }
 }
 
 impl Connection {
@@ -55,15 +67,7 @@ impl Connection {
         };
         let bytes_max = service.limits.response_bytes_max;
         let reading = service.read(Freshness::Linearizable, read.clone(), bytes_max, deadline, on_blocked);
-        let cancel = async {
-            loop {
-                client.unblocked.notified().await;
-                // Not if it was meant for an earlier wait.
-                if let Some(how) = blocked.get().and_then(Blocked::ended) {
-                    return how;
-                }
-            }
-        };
+        let cancel = until_unblocked(&client, &blocked);
         let found = tokio::select! {
             biased;
             found = self.while_there(reading) => found?,
@@ -93,13 +97,7 @@ impl Connection {
             blocked.get_or_init(|| Blocked::new(&server.clients, &client));
         };
         let cancel = async {
-            loop {
-                client.unblocked.notified().await;
-                // Not if it was meant for an earlier wait.
-                if blocked.get().and_then(Blocked::ended).is_some() {
-                    return;
-                }
-            }
+            until_unblocked(&client, &blocked).await;
         };
         let deadline = wait.map_or_else(Instant::now, deadline);
         let mut last_write = self.last_write;
@@ -124,8 +122,38 @@ impl Connection {
         })
     }
 
+    /// BLPOP and its relatives. `None`: the client has disconnected; the element of a pop in progress is lost, as in Redis.
+    pub(super) async fn wait_and_pop(&mut self, write: WriteValues, wait: Wait) -> Option<Resp> {
+        let (began, caller) = match (self.begin_write().await, &self.caller) {
+            (Ok(began), Ok(caller)) => (began, caller.clone()),
+            (Err(error), _) => return Some(errors::failed(&error)),
+            (_, Err(why)) => return Some(errors::failed(&Error::Denied(why.clone()))),
+        };
+        let (server, client, command) = (self.server.clone(), self.client.clone(), write.into());
+        let blocked: OnceLock<Blocked<'_>> = OnceLock::new();
+        let on_blocked = || {
+            blocked.get_or_init(|| Blocked::new(&server.clients, &client));
+        };
+        let cancel = async {
+            until_unblocked(&client, &blocked).await;
+        };
+        let popping = server.service.execute_waiting(None, &caller, &command, deadline(wait), cancel, &on_blocked);
+        let done = self.while_there(popping).await?;
+        self.deadline.note(&done, began, server.options.wait);
+        Some(match done {
+            Ok(Some(Committed { outcome: Ok(Reply::ValuesWritten(ValuesWritten(popped))), log_index, .. })) => {
+                self.last_write = self.last_write.max(log_index);
+                to_resp(&popped)
+            }
+            Ok(Some(_)) => encode::mismatched(),
+            Ok(None) if blocked.get().and_then(Blocked::ended) == Some(Unblock::Error) => unblocked(),
+            Ok(None) => Resp::NullArray,
+            Err(error) => errors::failed(&error),
+        })
+    }
+
     /// Runs `work`, and drops it if the client disconnects while it waits. Meanwhile the connection sends earlier replies and
-    /// keeps what the client sends, up to a limit. A client that has only closed its sending side still gets its reply.
+    /// messages, and keeps what the client sends, up to a limit. A client that has only closed its sending side still gets its reply.
     pub(crate) async fn while_there<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
         let client = self.client.clone();
         let is_blocked = || client.with_info(|info| info.blocked);
@@ -145,6 +173,7 @@ impl Connection {
                 Poll::Pending if (input_ended || !has_room) && is_blocked() => Poll::Ready(None),
                 Poll::Pending => Poll::Pending,
             });
+            let mailbox = self.mailbox();
             tokio::select! {
                 biased;
                 done = working => match done {
@@ -153,6 +182,12 @@ impl Connection {
                     None => {}
                 },
                 more = self.wire.exchange(has_room && !input_ended) => input_ended |= !more.unwrap_or(false),
+                () = mailbox_changed(mailbox.as_deref()) => {}
+            }
+            if mailbox.is_some() {
+                Box::pin(self.deliver_waiting_messages()).await;
+                // The subscriber was disconnected. Work that is not blocked still gets its reply.
+                input_ended |= self.subscriptions.is_none();
             }
             self.report_memory();
         }

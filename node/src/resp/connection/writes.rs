@@ -27,7 +27,7 @@ impl Connection {
     }
 
     /// Executes a command. A refusal is an outcome.
-    pub(super) async fn write(&mut self, command: &Command) -> service::Result<Executed> {
+    pub(crate) async fn write(&mut self, command: &Command) -> service::Result<Executed> {
         let (began, arrivals) = (self.begin_write().await?, self.wire.arrivals());
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
         let result = self.server.service.execute_batched(caller, command).await;
@@ -64,6 +64,7 @@ impl Connection {
     /// that input arrived, so it serves as a barrier.
     fn end_write(&mut self, arrivals: u64, log_index: u64) {
         self.last_write = self.last_write.max(log_index);
+        self.hold_messages_from(log_index);
         self.barrier = (0 < log_index).then_some(Barrier { arrivals, unapplied: Some(log_index) });
     }
 }

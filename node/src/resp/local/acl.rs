@@ -4,14 +4,13 @@ use bytes::Bytes;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed, is_word};
-use millstream_streams::redis::describe;
 use millstream_streams::redis::dispatch;
 use millstream_streams::redis::encode;
 use millstream_streams::redis::local::AclCommand;
 use millstream_streams::redis::{CATEGORIES, Flag, table};
 use millstream_streams::{ChangeUsers, DEFAULT_USER, User};
 
-use crate::access::{self, Account, Caller, Denied, RefusedBecause, Users};
+use crate::access::{self, Caller, Denied, RefusedBecause, RefusedIn, Users};
 use crate::resp::connection::Connection;
 use crate::resp::errors;
 use crate::service;
@@ -21,13 +20,6 @@ const PASSWORD_BITS_MAX: i64 = 4_096;
 const PASSWORD_BITS: i64 = 256;
 /// Entries that ACL LOG returns by default.
 const LOG_COUNT: i64 = 10;
-
-/// Checks that a user may execute a request.
-fn check(account: &Account, found: &'static CommandSpec, request: &[Bytes]) -> Result<(), Denied> {
-    // The command itself reports keys that it cannot find.
-    let keys = describe::keys_of(found, request).unwrap_or_default();
-    account.check_request(found, request.get(1).map(|first| &**first), keys.into_iter().map(|key| &**key))
-}
 
 impl Connection {
     /// Takes changes of the users into account.
@@ -65,11 +57,12 @@ impl Connection {
 
     /// Checks that the user may execute a request.
     pub(crate) fn permit(&self, found: &'static CommandSpec, request: &[Bytes]) -> Result<(), Denied> {
-        if self.caller.as_ref().is_ok_and(Caller::is_unrestricted) || found.has(Flag::NoAuth) {
+        let needs_no_check = self.caller.as_ref().is_ok_and(Caller::is_unrestricted) && !found.has(Flag::PubSub);
+        if needs_no_check || found.has(Flag::NoAuth) {
             return Ok(());
         }
         let caller = self.caller.as_ref().map_err(Clone::clone)?;
-        check(&caller.account, found, request)
+        caller.account.check_words(found, request)
     }
 
     /// Checks the permission of a read again, because the state that was read may be newer than the permission.
@@ -78,15 +71,24 @@ impl Connection {
             return Ok(());
         }
         // The connection keeps its caller: the writes that wait in its pipeline were checked with that.
-        check(&self.caller_among(&self.server.service.replica.users())?.account, found, request)
+        self.caller_among(&self.server.service.replica.users())?.account.check_words(found, request)
     }
 
     /// Adds a refusal to the log, and returns the error for it.
     pub(crate) fn refuse(&self, why: &Denied, found: &'static CommandSpec, user: Option<&str>) -> String {
-        let own = self.caller.as_ref().map_or(DEFAULT_USER, |caller| caller.name());
-        let in_multi = self.multi.is_some();
-        self.server.service.access.log.add(why, user.unwrap_or(own), found.command, in_multi, self.client.line());
+        self.log_refusal(
+            why,
+            found,
+            user,
+            if self.multi.is_some() { RefusedIn::Transaction } else { RefusedIn::Request },
+        );
         errors::denied(why)
+    }
+
+    /// Adds a refusal to the log. `user`: the name that the client has given, if it is not the user of the connection.
+    pub(crate) fn log_refusal(&self, why: &Denied, found: &CommandSpec, user: Option<&str>, context: RefusedIn) {
+        let own = self.caller.as_ref().map_or(DEFAULT_USER, |caller| caller.name());
+        self.server.service.access.log.add(why, user.unwrap_or(own), found.command, context, self.client.line());
     }
 
     /// AUTH: `[user] password`.
@@ -243,9 +245,17 @@ impl Connection {
                         RefusedBecause::Auth => "auth",
                         RefusedBecause::Command => "command",
                         RefusedBecause::Key => "key",
+                        RefusedBecause::Channel => "channel",
                     }),
                 ),
-                ("context", encode::text(if entry.in_multi { "multi" } else { "toplevel" })),
+                (
+                    "context",
+                    encode::text(match entry.context {
+                        RefusedIn::Request => "toplevel",
+                        RefusedIn::Transaction => "multi",
+                        RefusedIn::Script => "lua",
+                    }),
+                ),
                 ("object", Resp::text(entry.object)),
                 ("username", Resp::text(entry.user)),
                 ("age-seconds", Resp::text(format!("{:.3}", entry.created.elapsed().as_secs_f64()))),
@@ -284,7 +294,7 @@ fn described(user: &User) -> Resp {
         ("passwords", Resp::Array(passwords.collect())),
         ("commands", encode::text(&user.commands)),
         ("keys", Resp::text(access::patterns_text(user))),
-        ("channels", encode::text("")),
+        ("channels", Resp::text(access::channels_text(user))),
         ("selectors", Resp::Array(Vec::new())),
     ])
 }
@@ -314,10 +324,13 @@ fn dry_run(users: &Users, left: &mut Arguments<'_>) -> Parsed<Resp> {
         true => ErrorReply::err(format!("Command '{command}' not found")),
         false => ErrorReply(text),
     })?;
-    Ok(match check(account, found, request) {
+    Ok(match account.check_words(found, request) {
         Ok(()) => Resp::OK,
         Err(Denied::Stream { stream, .. }) => {
             Resp::text(format!("User {name} has no permissions to access the '{stream}' key"))
+        }
+        Err(Denied::Channel { channel, .. }) => {
+            Resp::text(format!("User {name} has no permissions to access the '{channel}' channel"))
         }
         Err(why) => Resp::text(errors::denied(&why).trim_start_matches("NOPERM ")),
     })

@@ -1,5 +1,6 @@
 //! CLIENT.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -93,9 +94,7 @@ impl Connection {
         let mut clients = self.server.clients.all();
         while !left.is_empty() {
             if left.take_option("TYPE", 1) {
-                if !is_normal(left.next()?)? {
-                    clients.clear();
-                }
+                keep_type(&mut clients, left.next()?)?;
             } else if left.take_option("ID", 1) {
                 let ids: Vec<i64> = left.rest().iter().map(client_id).collect::<Parsed<_>>()?;
                 clients.retain(|client| ids.contains(&i64::try_from(client.id).unwrap_or(i64::MAX)));
@@ -128,9 +127,7 @@ impl Connection {
                 let address = left.next()?;
                 clients.retain(|client| client.local_address().as_bytes() == &**address);
             } else if left.take_option("TYPE", 1) {
-                if !is_normal(left.next()?)? {
-                    clients.clear();
-                }
+                keep_type(&mut clients, left.next()?)?;
             } else if left.take_option("USER", 1) {
                 let user = String::from_utf8_lossy(left.next()?);
                 if self.server.service.replica.users().get(&user).is_none() {
@@ -188,12 +185,17 @@ impl Connection {
     }
 }
 
-/// Whether TYPE names normal clients: there are no others.
-fn is_normal(kind: &Bytes) -> Parsed<bool> {
-    match ["NORMAL", "MASTER", "REPLICA", "SLAVE", "PUBSUB"].iter().position(|known| is_word(kind, known)) {
-        Some(known) => Ok(known == 0),
-        None => Err(ErrorReply::err(format!("Unknown client type '{}'", String::from_utf8_lossy(kind)))),
+/// Keeps the clients of the type that TYPE names. Other nodes are not clients.
+fn keep_type(clients: &mut Vec<Arc<Client>>, kind: &Bytes) -> Parsed<()> {
+    let wants_subscribers = is_word(kind, "PUBSUB");
+    if wants_subscribers || is_word(kind, "NORMAL") {
+        clients.retain(|client| client.with_info(|info| info.is_subscriber()) == wants_subscribers);
+    } else if ["MASTER", "REPLICA", "SLAVE"].iter().any(|known| is_word(kind, known)) {
+        clients.clear();
+    } else {
+        return Err(ErrorReply::err(format!("Unknown client type '{}'", String::from_utf8_lossy(kind))));
     }
+    Ok(())
 }
 
 fn client_id(argument: &Bytes) -> Parsed<i64> {

@@ -6,6 +6,9 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use millstream_streams::redis::arguments::is_word;
 
+use millstream_streams::limits::DATABASES;
+use millstream_streams::{State, SubscriptionKind};
+
 use crate::metrics::resident_bytes;
 use crate::replica::{Leadership, Role};
 use crate::resp::server::Server;
@@ -27,7 +30,7 @@ const SECTIONS: [Section; 8] = [
 ];
 
 /// The requested sections; by default all.
-pub(crate) fn info(server: &Server, asked: &[Bytes], refused_connections: u64) -> String {
+pub(crate) fn info(server: &Server, asked: &[Bytes]) -> String {
     let all = ["ALL", "EVERYTHING", "DEFAULT"];
     let wants_all = asked.is_empty() || asked.iter().any(|name| all.iter().any(|word| is_word(name, word)));
     let mut text = String::new();
@@ -37,9 +40,6 @@ pub(crate) fn info(server: &Server, asked: &[Bytes], refused_connections: u64) -
                 text.push_str("\r\n");
             }
             let _ = write!(text, "# {name}\r\n{}", section(server));
-            if name == "Stats" {
-                let _ = write!(text, "rejected_connections:{refused_connections}\r\n");
-            }
         }
     }
     text
@@ -71,16 +71,18 @@ fn clients(server: &Server) -> String {
         ("connected_clients", server.clients.count().to_string()),
         ("maxclients", server.options.connections_max.to_string()),
         ("blocked_clients", server.clients.blocked().to_string()),
+        ("pubsub_clients", server.service.replica.watch().channels().subscribers().to_string()),
     ])
 }
 
 fn memory(server: &Server) -> String {
-    let used = resident_bytes();
+    let (used, (of_values, limit)) = (resident_bytes(), server.service.replica.with_state(State::value_memory));
     lines(&[
         ("used_memory", used.to_string()),
         ("used_memory_rss", used.to_string()),
         ("mem_clients_normal", server.clients.held().to_string()),
-        ("maxmemory", "0".into()),
+        ("used_memory_dataset", of_values.to_string()),
+        ("maxmemory", limit.to_string()),
         ("maxmemory_policy", "noeviction".into()),
     ])
 }
@@ -99,10 +101,16 @@ fn persistence(server: &Server) -> String {
 }
 
 fn stats(server: &Server) -> String {
+    let channels = server.service.replica.watch().channels();
     lines(&[
         ("total_connections_received", server.connections_received().to_string()),
         ("total_commands_processed", server.commands.load(Ordering::Relaxed).to_string()),
         ("total_error_replies", server.errors.load(Ordering::Relaxed).to_string()),
+        ("rejected_connections", server.refused_connections.load(Ordering::Relaxed).to_string()),
+        ("pubsub_channels", channels.names(SubscriptionKind::Channel).to_string()),
+        ("pubsub_patterns", channels.names(SubscriptionKind::Pattern).to_string()),
+        ("pubsubshard_channels", channels.names(SubscriptionKind::ShardChannel).to_string()),
+        ("client_output_buffer_limit_disconnections", channels.slow_subscribers.load(Ordering::Relaxed).to_string()),
     ])
 }
 
@@ -147,8 +155,9 @@ fn cluster(_: &Server) -> String {
 }
 
 fn keyspace(server: &Server) -> String {
-    match server.service.replica.with_state(|state| state.key_count(millstream_streams::DEFAULT_DB)) {
-        0 => String::new(),
-        streams => lines(&[("db0", format!("keys={streams},expires=0,avg_ttl=0"))]),
-    }
+    let line = |state: &State, db| {
+        let (keys, expires) = (state.key_count(db), state.expiring_count(db));
+        (0 < keys).then(|| format!("db{db}:keys={keys},expires={expires},avg_ttl=0\r\n"))
+    };
+    server.service.replica.with_state(|state| (0..DATABASES).filter_map(|db| line(state, db)).collect())
 }

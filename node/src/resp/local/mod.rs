@@ -8,22 +8,26 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
+use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::redis::CommandSpec;
-use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed};
+use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed, is_word};
 use millstream_streams::redis::describe;
 use millstream_streams::redis::dispatch;
 use millstream_streams::redis::encode;
-use millstream_streams::redis::local::{ConfigCommand, Local};
+use millstream_streams::redis::glob;
+use millstream_streams::redis::local::{self, ConfigCommand, Local};
 use millstream_streams::redis::{Resp, Version};
-use millstream_streams::{DEFAULT_DB, KeyName};
+use millstream_streams::{DEFAULT_DB, State, WriteValues};
 use tokio::time::Instant;
 
 use self::client::client_name;
-use crate::replica::Replica;
 use crate::resp::connection::{Connection, Replies};
 use crate::resp::errors;
 use crate::resp::server::clients::Blocked;
-use crate::resp::server::scans;
+use crate::resp::server::settings;
+
+/// The only parameter that belongs to the cluster.
+const MAX_MEMORY: &str = "maxmemory";
 
 /// The shortest and the longest pause between two checks of WAIT.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
@@ -38,9 +42,13 @@ impl Connection {
             Local::Multi => Ok(self.begin_multi()),
             Local::Discard => Ok(self.discard()),
             Local::Unwatch => Ok(self.unwatch()),
-            Local::Ping => ping(arguments),
+            Local::Ping if !self.is_in_subscriber_mode() => local::ping(arguments),
             Local::Echo => left.next().map(|text| Resp::Bulk(text.clone())),
-            Local::Select => select(&mut left),
+            Local::Select => left.database().map(|db| {
+                self.db = db;
+                self.publish_info();
+                Resp::OK
+            }),
             _ => return None,
         };
         Some(answered.unwrap_or_else(|ErrorReply(text)| Resp::Error(text)))
@@ -54,14 +62,19 @@ impl Connection {
         request: &[Bytes],
         may_wait: bool,
     ) -> Option<Resp> {
-        let mut left = dispatch::arguments(found, request);
+        let mut left = dispatch::arguments(found, request, self.db);
         let arguments = left.rest();
         let answered = match local {
+            Local::Ping if self.is_in_subscriber_mode() => {
+                Box::pin(self.deliver_acknowledged_messages()).await;
+                let text = Resp::Bulk(arguments.first().cloned().unwrap_or_default());
+                local::ping(arguments).map(|_| Resp::Array(vec![encode::text("pong"), text]))
+            }
             Local::Multi | Local::Discard | Local::Unwatch | Local::Ping | Local::Echo | Local::Select => {
                 return self.answer_at_once(local, request);
             }
             Local::Exec => Ok(self.exec().await),
-            Local::Watch => Ok(self.watch(arguments).await),
+            Local::Watch => Ok(self.watch(&left).await),
             Local::Hello => Box::pin(self.hello(found, &mut left)).await,
             Local::Auth => Box::pin(self.auth(found, arguments)).await,
             Local::Acl(subcommand) => Box::pin(self.acl(subcommand, found, &mut left)).await,
@@ -69,16 +82,18 @@ impl Connection {
                 self.closing = true;
                 Ok(Resp::OK)
             }
-            Local::Reset => Ok(self.reset()),
-            Local::Time => Ok(self.time()),
+            Local::Reset => {
+                Box::pin(self.unsubscribe_all()).await;
+                Ok(self.reset())
+            }
+            Local::Subscribe(kind) => Box::pin(self.subscribe(kind, arguments, !may_wait)).await.transpose()?,
+            Local::Unsubscribe(kind) => return Box::pin(self.unsubscribe(kind, arguments, !may_wait)).await,
+            Local::Time => Ok(local::time(self.server.world.clock.wall_ms())),
             Local::Wait => self.wait(&mut left, may_wait).await,
             Local::WaitAof => self.wait_aof(&mut left, may_wait).await,
-            Local::Info => Ok(Resp::Verbatim(info::info(&self.server, arguments, self.refused_connections()))),
-            Local::DbSize => self.dbsize().await,
-            Local::Keys => self.keys(&mut left).await,
-            Local::Scan => self.scan(&mut left).await,
+            Local::Info => Ok(Resp::Verbatim(info::info(&self.server, arguments))),
             Local::Config(ConfigCommand::Get) => Ok(self.config_get(arguments)),
-            Local::Config(ConfigCommand::Set) => self.config_set(arguments),
+            Local::Config(ConfigCommand::Set) => self.config_set(found, arguments).await,
             Local::Config(ConfigCommand::ResetStat) => {
                 self.server.reset_statistics();
                 Ok(Resp::OK)
@@ -140,7 +155,7 @@ impl Connection {
 
     /// Resets the connection to its initial state.
     fn reset(&mut self) -> Resp {
-        (self.multi, self.version, self.replies) = (None, Version::Two, Replies::On);
+        (self.multi, self.version, self.replies, self.db) = (None, Version::Two, Replies::On, DEFAULT_DB);
         self.watched.clear();
         self.caller = self.server.service.anonymous();
         self.publish_user();
@@ -150,12 +165,6 @@ impl Connection {
         });
         self.publish_info();
         Resp::Simple("RESET")
-    }
-
-    fn time(&self) -> Resp {
-        let ms = self.server.world.clock.wall_ms();
-        let text = |number: u64| Resp::text(number.to_string());
-        Resp::Array(vec![text(ms / 1_000), text(ms % 1_000 * 1_000)])
     }
 
     /// WAIT: the number of followers that have the last write of this connection on stable storage, once there are enough or
@@ -211,68 +220,46 @@ impl Connection {
         found
     }
 
-    async fn dbsize(&mut self) -> Parsed<Resp> {
-        if let Err(error) = self.barrier().await {
-            return Ok(errors::failed(&error));
-        }
-        let count = self.server.service.replica.with_state(|state| state.key_count(DEFAULT_DB));
-        Ok(encode::integer(count as u64))
-    }
-
-    async fn keys(&mut self, left: &mut Arguments<'_>) -> Parsed<Resp> {
-        let pattern = left.next()?;
-        if let Err(error) = self.barrier().await {
-            return Ok(errors::failed(&error));
-        }
-        let bytes_max = self.server.options.reply_bytes_max;
-        let replica = self.server.service.replica.clone();
-        match scans::matching(pattern, bytes_max, |after, count| page(&replica, after, count)).await {
-            Some(names) => Ok(Resp::Array(names.iter().map(scans::bulk).collect())),
-            None => Err(ErrorReply::err(format!("the reply would have more than {bytes_max} bytes; use SCAN"))),
-        }
-    }
-
-    async fn scan(&mut self, left: &mut Arguments<'_>) -> Parsed<Resp> {
-        let scan = scans::scan(left)?;
-        if let Err(error) = self.barrier().await {
-            return Ok(errors::failed(&error));
-        }
-        let replica = &self.server.service.replica;
-        self.server.scans.step(&scan, |after, count| page(replica, after, count))
-    }
-
     fn config_get(&self, patterns: &[Bytes]) -> Resp {
-        let found = self.server.settings.get(patterns.iter().map(|pattern| &**pattern));
+        let mut found = self.server.settings.get(patterns.iter().map(|pattern| &**pattern));
+        if patterns.iter().any(|pattern| glob::matches(&pattern.to_ascii_lowercase(), MAX_MEMORY.as_bytes())) {
+            found.push((
+                MAX_MEMORY.to_owned(),
+                self.server.service.replica.with_state(State::value_memory).1.to_string(),
+            ));
+            found.sort_unstable();
+        }
         Resp::Map(found.into_iter().map(|(name, value)| (Resp::text(name), Resp::text(value))).collect())
     }
 
-    fn config_set(&self, arguments: &[Bytes]) -> Parsed<Resp> {
-        if !arguments.len().is_multiple_of(2) {
-            return Err(ErrorReply::arity("config|set"));
-        }
-        let pairs: Vec<(&[u8], &[u8])> = arguments.chunks_exact(2).map(|pair| (&*pair[0], &*pair[1])).collect();
-        self.server.settings.set(&pairs).map(|()| Resp::OK).map_err(ErrorReply::err)
-    }
-}
-
-/// The names of at most `count` keys after a given one.
-fn page(replica: &Replica, after: Option<&KeyName>, count: usize) -> Vec<KeyName> {
-    replica.with_state(|state| state.key_names(DEFAULT_DB, after, count))
-}
-
-fn ping(arguments: &[Bytes]) -> Parsed<Resp> {
-    match arguments {
-        [] => Ok(Resp::Simple("PONG")),
-        [text] => Ok(Resp::Bulk(text.clone())),
-        _ => Err(ErrorReply::arity("ping")),
-    }
-}
-
-fn select(left: &mut Arguments<'_>) -> Parsed<Resp> {
-    match i32::try_from(left.integer()?) {
-        Ok(0) => Ok(Resp::OK),
-        Ok(_) => Err(ErrorReply::err("DB index is out of range")),
-        Err(_) => Err(ErrorReply::err("value is out of range, value must between -2147483648 and 2147483647")),
+    async fn config_set(&mut self, found: &'static CommandSpec, arguments: &[Bytes]) -> Parsed<Resp> {
+        let (pairs, []) = arguments.as_chunks::<2>() else { return Err(ErrorReply::arity(found.name)) };
+        let (limits, others): (Vec<_>, Vec<_>) =
+            pairs.iter().map(|[name, value]| (&**name, &**value)).partition(|(name, _)| is_word(name, MAX_MEMORY));
+        let invalid = || {
+            ErrorReply::err(
+                "CONFIG SET failed (possibly related to argument 'maxmemory') - argument must be a memory value",
+            )
+        };
+        let limit = limits
+            .last()
+            .map(|(_, value)| settings::memory(&String::from_utf8_lossy(value)).ok_or_else(invalid))
+            .transpose()?;
+        self.server.settings.set(&others).map_err(ErrorReply::err)?;
+        let Some(limit) = limit else { return Ok(Resp::OK) };
+        let set = WriteValues {
+            name: found.name.into(),
+            ..WriteValues::internal(Vec::new(), KeyWrite::SetMemoryLimit(limit))
+        };
+        Ok(match self.write(&set.into()).await {
+            Ok((Err(refusal), _)) => encode::refused(&refusal),
+            Ok(_) => {
+                // CONFIG GET reads the state of this node. The change is done even if this fails.
+                let _ = self.barrier().await;
+                Resp::OK
+            }
+            Err(error) => errors::failed(&error),
+        })
     }
 }
 

@@ -170,6 +170,11 @@ impl Wire {
         0 < self.unsent
     }
 
+    /// Bytes of the replies that have not been sent.
+    pub(crate) fn unsent(&self) -> usize {
+        self.unsent
+    }
+
     /// Whether more input may be read before the requests in the buffer have been executed.
     pub(crate) fn has_room(&self) -> bool {
         self.input.len() < AHEAD_MAX
@@ -194,13 +199,25 @@ impl Wire {
         self.unsent += self.output.len() - before;
     }
 
+    /// Adds a message to the output, which may never become empty. The parts that have been sent are freed meanwhile.
+    pub(crate) fn push(&mut self, message: &Resp, version: Version) {
+        self.put(message, version);
+        if WRITE <= self.output.len() {
+            self.begin_piece();
+        }
+    }
+
+    fn begin_piece(&mut self) {
+        self.waiting_held += self.output.capacity();
+        self.waiting.push_back(std::mem::take(&mut self.output));
+    }
+
     /// Sends the replies if they have many bytes. Waits for the client only while it reads.
     pub(crate) async fn send_much(&mut self) -> io::Result<()> {
         if self.output.len() < WRITE {
             return Ok(());
         }
-        self.waiting_held += self.output.capacity();
-        self.waiting.push_back(std::mem::take(&mut self.output));
+        self.begin_piece();
         self.send_some().await?;
         while UNSENT_MAX < self.unsent && !self.is_stalled {
             match timeout(STALL, self.exchange(false)).await {

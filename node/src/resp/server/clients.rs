@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::task::Context;
 
 use futures::task::AtomicWaker;
-use millstream_streams::DEFAULT_USER;
 use millstream_streams::redis::Version;
+use millstream_streams::{ByKind, DEFAULT_USER};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -65,6 +65,9 @@ pub(crate) struct ClientInfo {
     /// Commands queued by MULTI; `None`: no transaction.
     pub(crate) queued: Option<usize>,
     pub(crate) watching: usize,
+    pub(crate) subscriptions: ByKind<usize>,
+    /// The selected database.
+    pub(crate) db: u8,
     /// CLIENT NO-EVICT: other connections are closed first if all together hold too much.
     pub(crate) no_evict: bool,
     /// CLIENT NO-TOUCH. It has no effect, as no key is evicted.
@@ -75,6 +78,10 @@ pub(crate) struct ClientInfo {
 }
 
 impl ClientInfo {
+    pub(crate) fn is_subscriber(&self) -> bool {
+        self.subscriptions != ByKind::default()
+    }
+
     /// The name of the user.
     pub(crate) fn user(&self) -> &str {
         self.caller.as_ref().map_or(DEFAULT_USER, Caller::name)
@@ -244,7 +251,13 @@ impl Client {
         let idle = info.last_used.map_or(0, |at| at.elapsed().as_secs());
         let age = self.since.elapsed().as_secs();
         let (address, local_address) = (self.address(), self.local_address());
-        let flags = [('b', info.blocked), ('x', info.queued.is_some()), ('e', info.no_evict), ('T', info.no_touch)];
+        let flags = [
+            ('P', info.is_subscriber()),
+            ('b', info.blocked),
+            ('x', info.queued.is_some()),
+            ('e', info.no_evict),
+            ('T', info.no_touch),
+        ];
         let mut flags: String = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag).collect();
         if flags.is_empty() {
             flags.push('N');
@@ -253,15 +266,17 @@ impl Client {
         let multi = info.queued.map_or(-1, |queued| i64::try_from(queued).unwrap_or(i64::MAX));
         let resp = if info.version == Version::Three { 3 } else { 2 };
         let user = info.user().to_owned();
-        let ClientInfo { name, library, library_version, command, watching, .. } = info;
+        let ClientInfo { name, library, library_version, command, watching, db, subscriptions, .. } = info;
+        let ByKind([sub, psub, ssub]) = subscriptions;
         let command = match command {
             ("", _) => "NULL".to_owned(),
             (command, None) => command.to_owned(),
             (command, Some(subcommand)) => format!("{command}|{subcommand}"),
         };
         format!(
-            "id={} addr={address} laddr={local_address} fd=-1 name={name} age={age} idle={idle} flags={flags} db=0 sub=0 psub=0 ssub=0 \
-             multi={multi} watch={watching} qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 \
+            "id={} addr={address} laddr={local_address} fd=-1 name={name} age={age} idle={idle} flags={flags} db={db} \
+             sub={sub} psub={psub} ssub={ssub} multi={multi} watch={watching} \
+             qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 \
              tot-mem={held} events=r cmd={command} user={user} redir=-1 resp={resp} lib-name={library} lib-ver={library_version}",
             self.id
         )

@@ -1,10 +1,10 @@
 //! What all connections of the RESP server share.
 
 pub(super) mod clients;
-pub(super) mod scans;
-mod settings;
+pub(super) mod settings;
 mod slow_log;
 mod stream_settings;
+mod subscriber_reports;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,9 +13,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use self::clients::{Client, Clients};
-use self::scans::Scans;
 use self::settings::Settings;
 use self::slow_log::SlowLog;
+use self::subscriber_reports::SubscriberReports;
 use crate::config::RespOptions;
 use crate::service::Service;
 use crate::world::{World, spawn};
@@ -27,7 +27,6 @@ pub(crate) struct Server {
     pub(crate) service: Service,
     pub(crate) clients: Arc<Clients>,
     pub(crate) settings: Settings,
-    pub(crate) scans: Scans,
     pub(crate) since: Instant,
     /// Identifies this run of the node: 40 hexadecimal digits, as in Redis.
     pub(crate) run_id: String,
@@ -37,6 +36,7 @@ pub(crate) struct Server {
     /// The number of connections up to the last reset of the statistics.
     connections_before: AtomicU64,
     pub(crate) slow_log: SlowLog,
+    pub(crate) subscriber_reports: SubscriberReports,
 }
 
 impl Server {
@@ -48,12 +48,15 @@ impl Server {
             part.iter_mut().zip(drawn).for_each(|(to, from)| *to = from);
         });
         let clients = Arc::new(Clients::of(service.replica.position().node_id, options.clients_bytes_max));
-        close_deleted_users(&service, clients.clone());
+        follow_users(&service, clients.clone());
         Arc::new(Self {
             settings: Settings::new(&options, world.logging.clone()).with("tcp-keepalive", keepalive.to_string()),
             clients,
+            subscriber_reports: SubscriberReports::new(
+                service.clone(),
+                id.first_chunk().map_or(0, |id| u64::from_le_bytes(*id)),
+            ),
             service,
-            scans: Scans::default(),
             since: Instant::now(),
             run_id: id.iter().map(|byte| format!("{byte:02x}")).collect(),
             commands: AtomicU64::new(0),
@@ -93,13 +96,16 @@ impl Server {
     }
 }
 
-/// Closes the connections of each user that is deleted, until the replica is dropped.
-fn close_deleted_users(service: &Service, clients: Arc<Clients>) {
+/// Closes the connections of each user that is deleted, and makes subscribers check their permissions, until the replica is
+/// dropped.
+fn follow_users(service: &Service, clients: Arc<Clients>) {
     let mut changes = service.replica.watch_users();
+    let channels = service.replica.watch().channels().clone();
     spawn(async move {
         while changes.changed().await.is_ok() {
             let users = changes.borrow_and_update().clone();
             clients.close_deleted(&users);
+            channels.wake_all();
         }
     });
 }

@@ -17,19 +17,38 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::stream_settings::StreamSettings;
 use crate::config::RespOptions;
+use crate::watch::UNREAD_BYTES_MAX;
 use crate::world::{LOG_FILTER, Logging};
 
-/// Parameters that can be set without effect. Their values are those of Redis without events, evictions, timeouts,
-/// dumps and scripts.
-const WITHOUT_EFFECT: [&str; 8] = [
-    "hash-max-listpack-entries",
-    "hz",
-    "latency-monitor-threshold",
-    "lua-time-limit",
-    "maxmemory",
-    "maxmemory-policy",
-    "notify-keyspace-events",
-    "save",
+/// Parameters that can be set without effect, with their initial values. They concern Redis's encodings, events, evictions,
+/// dumps and background work.
+const WITHOUT_EFFECT: &[(&str, &str)] = &[
+    ("busy-reply-threshold", "5000"),
+    ("hash-max-listpack-entries", "512"),
+    ("hash-max-listpack-value", "64"),
+    ("hash-max-ziplist-entries", "512"),
+    ("hash-max-ziplist-value", "64"),
+    ("hz", "10"),
+    ("latency-monitor-threshold", "0"),
+    ("lazyfree-lazy-eviction", "no"),
+    ("lazyfree-lazy-expire", "no"),
+    ("lazyfree-lazy-server-del", "no"),
+    ("lazyfree-lazy-user-del", "no"),
+    ("lazyfree-lazy-user-flush", "no"),
+    ("list-compress-depth", "0"),
+    ("list-max-listpack-size", "-2"),
+    ("list-max-ziplist-size", "-2"),
+    ("lua-time-limit", "5000"),
+    ("maxmemory-policy", "noeviction"),
+    ("notify-keyspace-events", ""),
+    ("save", ""),
+    ("set-max-intset-entries", "512"),
+    ("set-max-listpack-entries", "128"),
+    ("set-max-listpack-value", "64"),
+    ("zset-max-listpack-entries", "128"),
+    ("zset-max-listpack-value", "64"),
+    ("zset-max-ziplist-entries", "128"),
+    ("zset-max-ziplist-value", "64"),
 ];
 
 const NODE_BYTES: &str = "stream-node-max-bytes";
@@ -65,6 +84,7 @@ impl Settings {
         let port = options.listen.as_deref().and_then(|address| address.rsplit(':').next()).unwrap_or("0");
         let owned = [
             ("port", port.to_owned()),
+            ("client-output-buffer-limit", format!("normal 0 0 0 slave 0 0 0 pubsub {UNREAD_BYTES_MAX} 0 0")),
             ("maxclients", options.connections_max.to_string()),
             ("maxmemory-clients", options.clients_bytes_max.to_string()),
             ("proto-max-bulk-len", options.argument_bytes_max.to_string()),
@@ -76,22 +96,15 @@ impl Settings {
             (NODE_ENTRIES, NodeSize::BLOCK.entries.to_string()),
         ];
         let fixed = [
+            ("acl-pubsub-default", "resetchannels"),
             ("appendfsync", "always"),
             ("appendonly", "yes"),
             ("cluster-enabled", "no"),
-            ("databases", "1"),
-            ("hash-max-listpack-entries", "128"),
-            ("hz", "10"),
-            ("latency-monitor-threshold", "0"),
-            ("lua-time-limit", "5000"),
-            ("maxmemory", "0"),
-            ("maxmemory-policy", "noeviction"),
-            ("notify-keyspace-events", ""),
+            ("databases", "16"),
             ("requirepass", ""),
-            ("save", ""),
             ("timeout", "0"),
         ];
-        let fixed = fixed.into_iter().map(|(name, value)| (name, value.to_owned()));
+        let fixed = fixed.iter().chain(WITHOUT_EFFECT).map(|(name, value)| (*name, (*value).to_owned()));
         Self {
             values: Mutex::new(fixed.chain(owned).collect()),
             streams_changed: AtomicBool::new(false),
@@ -151,7 +164,7 @@ impl Settings {
                     None => return failed("argument must be a memory value"),
                     Some(bytes) => value = bytes.to_string(),
                 }
-            } else if *current != value && !WITHOUT_EFFECT.contains(known) {
+            } else if *current != value && !WITHOUT_EFFECT.iter().any(|(name, _)| name == known) {
                 return failed("can't set immutable config");
             }
             changes.push((*known, value));
@@ -227,7 +240,7 @@ fn level_name(filter: String) -> String {
 }
 
 /// Bytes, in Redis's notation: `4096`, `4kb` (4096), `4k` (4000).
-fn memory(value: &str) -> Option<u64> {
+pub(crate) fn memory(value: &str) -> Option<u64> {
     let value = value.to_lowercase();
     let digits = value.trim_end_matches(|last: char| last.is_ascii_lowercase());
     let unit = match &value[digits.len()..] {
@@ -253,13 +266,14 @@ mod tests {
         let settings = Settings::new(&RespOptions::default(), Arc::new(FixedLogging));
         let get = |pattern: &str| settings.get([pattern.as_bytes()].into_iter());
         assert_eq!(get("appendfsync"), [("appendfsync".into(), "always".into())]);
-        assert_eq!(get("MAXM*").len(), 3);
+        assert_eq!(get("MAXM*").len(), 2);
         assert_eq!(get("no-such"), []);
         assert!(settings.set(&[(b"hz", b"20"), (b"appendfsync", b"no")]).is_err());
         assert_eq!(get("hz"), [("hz".into(), "10".into())], "all or none");
         assert_eq!(settings.set(&[(b"hz", b"20"), (b"appendfsync", b"always")]), Ok(()));
         assert_eq!(get("hz"), [("hz".into(), "20".into())]);
         assert!(settings.set(&[(b"no-such", b"1")]).is_err());
+        assert_eq!(settings.set(&[(b"list-max-ziplist-size", b"4")]), Ok(()));
         assert_eq!(get("stream-idmp-*"), [("stream-idmp-duration", "100"), ("stream-idmp-maxsize", "100")].map(owned));
     }
 

@@ -145,7 +145,11 @@ fn count_of(query: &Query) -> u32 {
         | Query::Groups { count, .. }
         | Query::Scheduled { count, .. }
         | Query::Consumers { count, .. } => *count,
-        Query::Stream(_) | Query::Length(_) | Query::PendingSummary { .. } | Query::Policy { .. } => 0,
+        Query::Stream(_)
+        | Query::Length(_)
+        | Query::PendingSummary { .. }
+        | Query::Policy { .. }
+        | Query::Values(_) => 0,
     }
 }
 

@@ -27,6 +27,8 @@ pub struct Cluster {
     pub users: BTreeMap<String, User>,
     /// The log index of the last change of the users; 0: there was none.
     pub users_changed_at: u64,
+    /// The log index of the last command.
+    pub applied: u64,
 }
 
 #[derive(Debug, Clone)]
@@ -63,6 +65,7 @@ impl Cluster {
         repeated: bool,
     ) -> Result<Done, String> {
         self.model.begin(proposal);
+        self.applied = index;
         let done = match proposal.request.and_then(|request| self.admit(request, &proposal.command)) {
             Some(Ok(recorded)) => {
                 if recorded != *observed {
@@ -99,7 +102,7 @@ impl Cluster {
     }
 
     /// The session's decision on the request; `None`: apply it.
-    fn admit(&mut self, request: RequestId, command: &Command) -> Option<Result<Outcome, Refusal>> {
+    pub(crate) fn admit(&mut self, request: RequestId, command: &Command) -> Option<Result<Outcome, Refusal>> {
         let RequestId { session: id, sequence, completed_below } = request;
         let now_ms = self.model.clock_ms;
         let Some(session) = self.sessions.iter_mut().find(|session| session.id == id) else {
@@ -116,12 +119,14 @@ impl Cluster {
         Some(if asked == command { Ok(answer.clone()) } else { Err(Refusal::SequenceReused { sequence }) })
     }
 
-    /// Records an outcome, if the session is still open. An empty delivery is not recorded, since the reader continues
-    /// to wait.
+    /// Records an outcome, if the session is still open. An empty delivery and a blocking pop without an element are not
+    /// recorded, since the caller continues to wait.
     fn record(&mut self, Proposal { request, command, .. }: &Proposal, outcome: &Outcome) {
         let Some(RequestId { session: id, sequence, .. }) = request else { return };
         let is_nothing = matches!(outcome, Ok(Reply::Delivered(delivered)) if delivered.streams.iter().all(|one| one.ids.is_empty()));
-        if is_nothing {
+        let waits = matches!(command, Command::WriteValues(WriteValues { waits: true, .. }));
+        let is_null = matches!(outcome, Ok(Reply::ValuesWritten(ValuesWritten(Datum::Null | Datum::NullArray))));
+        if is_nothing || waits && is_null {
             return;
         }
         if let Some(session) = self.sessions.iter_mut().find(|session| session.id == *id) {
@@ -266,7 +271,7 @@ mod tests {
         assert_eq!(pair.outcome, Some(Ok(SessionOpened { session: 2 }.into())));
         assert_eq!(pair.apply(3, Some((2, 1, 1)), append()), Done::Now);
         assert_eq!(pair.apply(4, Some((2, 1, 1)), append()), Done::Before);
-        assert_eq!(pair.apply(5, Some((2, 1, 1)), DeleteAll {}), Done::NotTaken, "another command");
+        assert_eq!(pair.apply(5, Some((2, 1, 1)), DeleteAll { db: None }), Done::NotTaken, "another command");
         assert_eq!(pair.apply(6, Some((2, 9, 4)), append()), Done::Now);
         assert_eq!(pair.apply(7, Some((2, 3, 1)), append()), Done::NotTaken, "finished");
         assert_eq!(pair.apply(8, Some((2, 4 + SESSION_WINDOW, 1)), append()), Done::NotTaken, "too far ahead");
@@ -295,6 +300,7 @@ mod tests {
             passwords: vec![PasswordHash([7; 32])],
             commands: "-@all +xadd".to_owned(),
             patterns: vec![StreamPattern { pattern: "a*".to_owned(), read: false, write: true }],
+            channels: None,
         };
         pair.apply(1, None, OpenSession::default());
         let change = |set: &[&str], delete: &[&str]| ChangeUsers {

@@ -12,6 +12,9 @@
 //! The model does not implement the limits on what a command examines (`LOOKS_MAX`, `TRIM_SCAN_MAX` and others), nor
 //! those on held, redriven and scheduled entries: its users must stay below them.
 //!
+//! Nor does it implement values and the expiry of keys. A log that has them must keep them outside database 0; see
+//! [`Model::ignores_other_databases`].
+//!
 //! [`Audit`] checks the guarantees of a group with a policy without the model.
 
 #![allow(clippy::unwrap_used, reason = "a model that contradicts itself must not go on")]
@@ -29,6 +32,7 @@ mod pipeline;
 mod policy;
 mod queries;
 mod schedule;
+mod scripts;
 mod state;
 mod step;
 mod streams;

@@ -76,6 +76,7 @@ impl Model {
                 let more = is_cut || has_next;
                 Answer::Consumers { consumers, more }
             }
+            Query::Values(_) => panic!("not of the model"),
         })
     }
 

@@ -59,13 +59,13 @@ impl Model {
         let (mut retention, mut fired) = (RetentionEnforced { trimmed: 0, expired: 0 }, DeliveriesFired::default());
         for timer in timers {
             match timer {
-                Timer::Key(key) if key.db == DEFAULT_DB => {
-                    let streams = key.name.as_stream_name().into_iter().cloned().collect();
+                Timer::Key(key) => {
+                    let streams = vec![key.clone()];
                     let enforced = self.enforce_retention(index, &EnforceRetention { streams })?;
                     retention.trimmed += enforced.trimmed;
                     retention.expired += enforced.expired;
                 }
-                Timer::Key(_) | Timer::Sessions => {}
+                Timer::Values | Timer::Sessions => {}
                 Timer::Retries { stream, group } => self.fire_retries(index, stream, group, &mut fired),
                 Timer::DeadLetters { stream, group } => self.fire_dead_letters(index, stream, group, &mut fired),
                 Timer::Schedule(stream) => self.fire_schedule(index, stream, &mut fired),

@@ -11,6 +11,8 @@ pub struct Model {
     /// The greatest time of all proposals.
     pub clock_ms: u64,
     pub streams: BTreeMap<StreamName, Stream>,
+    /// Commands on keys outside database 0 are not modelled: each observed outcome is accepted.
+    pub ignores_other_databases: bool,
     pub corners: Corners,
     /// The expected events for waiting readers after the last command, added up. Without [`Change::Available`], which
     /// is an estimate.

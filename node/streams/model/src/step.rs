@@ -40,6 +40,10 @@ impl Model {
 
     /// `observed` is `None` if the outcome is unknown: for an operation of a refused batch.
     pub(crate) fn run(&mut self, index: u64, command: &Command, observed: Option<&Outcome>) -> Step<Reply> {
+        if self.ignores(command) {
+            let observed = observed.ok_or_else(|| format!("the outcome of {} is unknown", command.name()))?;
+            return Ok(observed.clone()?);
+        }
         let wrong = check(command);
         if !wrong.is_empty() {
             return Err(Stop::Refused(wrong));
@@ -54,7 +58,13 @@ impl Model {
             Command::RecordIdempotency(command) => self.record_idempotency(index, command)?.into(),
             Command::DeleteAll(command) => self.delete_all(command)?.into(),
             Command::EnforceRetention(command) => self.enforce_retention(index, command)?.into(),
-            Command::FireTimers(command) => self.fire_timers(index, command)?.into(),
+            Command::FireTimers(command) => {
+                let keys = match observed {
+                    Some(Ok(Reply::TimersFired(fired))) if self.ignores_other_databases => fired.keys,
+                    _ => 0,
+                };
+                TimersFired { keys, ..self.fire_timers(index, command)? }.into()
+            }
             Command::CreateGroup(command) => self.create_group(index, command)?.into(),
             Command::SetGroupPosition(command) => self.set_group_position(index, command)?.into(),
             Command::DeleteGroup(command) => self.delete_group(index, command)?.into(),
@@ -79,10 +89,27 @@ impl Model {
             | Command::CloseSession(_)
             | Command::CreateCluster(_)
             | Command::RegisterNode(_)
+            | Command::WriteValues(_)
+            | Command::RunScript(_)
+            | Command::CommitScripts(_)
+            | Command::Publish(_)
+            | Command::ReportSubscribers(_)
             | Command::ChangeUsers(_) => panic!("not of the model"),
         };
         self.collect(command, &reply);
         Ok(reply)
+    }
+
+    /// See [`Model::ignores_other_databases`]. Values and channels are taken to be outside database 0.
+    fn ignores(&self, command: &Command) -> bool {
+        let is_on_values = matches!(
+            command,
+            Command::WriteValues(_)
+                | Command::Query(Query::Values(_))
+                | Command::Publish(_)
+                | Command::ReportSubscribers(_)
+        );
+        self.ignores_other_databases && (is_on_values || command.keys().iter().any(|key| key.db() != DEFAULT_DB))
     }
 
     /// Collects the payloads of one reply, since later operations of a batch can delete the entries.

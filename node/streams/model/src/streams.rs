@@ -102,9 +102,10 @@ impl Model {
         Ok(StreamDeleted { existed })
     }
 
-    pub(crate) fn delete_all(&mut self, DeleteAll {}: &DeleteAll) -> Step<AllDeleted> {
-        let streams = self.streams.len() as u64;
-        self.streams.clear();
+    pub(crate) fn delete_all(&mut self, DeleteAll { db }: &DeleteAll) -> Step<AllDeleted> {
+        let before = self.streams.len();
+        self.streams.retain(|name, _| db.is_some_and(|db| db != name.db()));
+        let streams = (before - self.streams.len()) as u64;
         if streams > 0 {
             self.changes.push(Change::AllDeleted);
         }

@@ -214,15 +214,16 @@ impl Sessions {
         }
         session.head.active_ms = now_ms;
         session.raise_floor(completed_below);
-        let floor = session.head.floor;
-        if sequence < floor || sequence - floor >= SESSION_WINDOW {
-            return Admission::Refused(Refusal::SequenceOutOfWindow { sequence, floor });
-        }
-        match session.get(sequence) {
-            None => Admission::New,
-            _ if crate::mutant!(DedupOff) => Admission::New,
-            Some(record) if record.fingerprint == fingerprint => Admission::Repeated(record.outcome.clone()),
-            Some(_) => Admission::Refused(Refusal::SequenceReused { sequence }),
+        session.admission(sequence, session.head.floor, fingerprint)
+    }
+
+    /// What [`Sessions::admit`] would return. It changes nothing.
+    pub(crate) fn peek(&self, request: RequestId, fingerprint: u64) -> Admission {
+        match self.sessions.get(&request.session) {
+            Some(session) => {
+                session.admission(request.sequence, session.head.floor.max(request.completed_below), fingerprint)
+            }
+            None => Admission::Refused(Refusal::SessionNotFound { session: request.session }),
         }
     }
 
@@ -240,6 +241,18 @@ fn page_of(sequence: u64) -> u64 {
 }
 
 impl Session {
+    fn admission(&self, sequence: u64, floor: u64, fingerprint: u64) -> Admission {
+        if sequence < floor || sequence - floor >= SESSION_WINDOW {
+            return Admission::Refused(Refusal::SequenceOutOfWindow { sequence, floor });
+        }
+        match self.get(sequence) {
+            None => Admission::New,
+            _ if crate::mutant!(DedupOff) => Admission::New,
+            Some(record) if record.fingerprint == fingerprint => Admission::Repeated(record.outcome.clone()),
+            Some(_) => Admission::Refused(Refusal::SequenceReused { sequence }),
+        }
+    }
+
     fn new(head: SessionHead) -> Self {
         let (replies, dirty_pages) = Default::default();
         Self { noted_ms: head.active_ms, head, replies, queued: false, dirty_pages, last_dirty: None }

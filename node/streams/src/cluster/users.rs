@@ -38,6 +38,10 @@ pub struct User {
     /// The streams that the user may access.
     #[n(5)]
     pub patterns: Vec<StreamPattern>,
+    /// The patterns of the channels that the user may access. `None`: all for the default user, and none for other users. Anything
+    /// else needs [`WITH_VALUES`](crate::levels::WITH_VALUES).
+    #[n(6)]
+    pub channels: Option<Vec<String>>,
 }
 
 /// The SHA-256 of a password. Its `Debug` output does not contain it.
@@ -78,16 +82,20 @@ pub struct UserRecord {
 
 row_kind! {
     13 "User" UserKey { name: String } => UserRecord,
-    ["user", "user.name", "user.enabled", "user.no_password", "user.passwords", "user.commands", "user.patterns", "created_at"]
+    ["user", "user.name", "user.enabled", "user.no_password", "user.passwords", "user.commands", "user.patterns", "user.channels", "created_at"]
 }
 
 impl User {
     pub(crate) fn check(&self) -> Result<(), Refusal> {
-        let User { name, passwords, commands, patterns, .. } = self;
+        let User { name, passwords, commands, patterns, channels, .. } = self;
         check_name(name)?;
         Refusal::check_limit("users.passwords", passwords.len() as u64, USER_PASSWORDS_MAX as u64)?;
         Refusal::check_limit("users.commands", commands.len() as u64, USER_COMMANDS_BYTES_MAX as u64)?;
         Refusal::check_limit("users.patterns", patterns.len() as u64, USER_PATTERNS_MAX as u64)?;
+        let channels = channels.as_deref().unwrap_or_default();
+        Refusal::check_limit("users.channels", channels.len() as u64, USER_PATTERNS_MAX as u64)?;
+        let longest = channels.iter().map(String::len).max().unwrap_or_default();
+        Refusal::check_limit("users.channels.pattern", longest as u64, NAME_BYTES_MAX as u64)?;
         let longest = patterns.iter().map(|pattern| pattern.pattern.len()).max().unwrap_or_default();
         Refusal::check_limit("users.patterns.pattern", longest as u64, NAME_BYTES_MAX as u64)
     }

@@ -61,6 +61,8 @@ pub(crate) struct Context<'a> {
     pub(crate) budget: Budget,
     /// Receives the payloads of the reply; `None` if no client waits for them.
     pub(crate) payloads: Option<&'a mut Vec<Option<Entry>>>,
+    /// Set for the effects of a script, which must not fail halfway because of that limit.
+    pub(crate) ignores_memory_limit: bool,
 }
 
 /// Why a command was not applied.

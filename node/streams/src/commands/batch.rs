@@ -6,7 +6,8 @@ use super::apply::{Apply, Context, Stop};
 use super::nesting::{decode_operation_results, decode_operations};
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
-use crate::limits::{BATCH_GUARDS_MAX, BATCH_IDS_MAX, BATCH_OPERATIONS_MAX};
+use crate::limits::{BATCH_GUARDS_MAX, BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, VALUE_GROWTH_BYTES_MAX};
+use crate::state::State;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
@@ -113,15 +114,10 @@ impl Apply for Batch {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
-        for (guard, n) in self.guards.iter().zip(0..) {
-            guard.hold(context).map_err(|last_change_index| Refusal::GuardFailed { guard: n, last_change_index })?;
-        }
+        context.state.check_guards(&self.guards, context.now_ms)?;
         match self.mode {
             BatchMode::AllOrNothing => self.all_or_nothing(context),
-            BatchMode::ContinueOnError => {
-                let results: Result<_, BlockError> = self.operations.iter().map(|each| each.run(context)).collect();
-                Ok(Batched { results: results? })
-            }
+            BatchMode::ContinueOnError => self.continue_on_error(context),
         }
     }
 
@@ -137,6 +133,26 @@ pub(super) fn delivered<'a>(commands: &'a [Command], results: &'a [Outcome]) -> 
 }
 
 impl Batch {
+    /// As in Redis, the limit on the memory of values refuses the whole transaction, and does not stop one halfway.
+    fn continue_on_error(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
+        let may_grow = |each: &Command| matches!(each, Command::WriteValues(write) if write.may_grow);
+        let ignored_before = context.ignores_memory_limit;
+        let checks_memory = !ignored_before && self.operations.iter().any(may_grow);
+        if checks_memory && context.state.is_out_of_memory() {
+            return Err(Refusal::OutOfMemory.into());
+        }
+        let used_max = checks_memory.then(|| context.state.value_memory().0 + VALUE_GROWTH_BYTES_MAX);
+        let run = |each: &Command| {
+            if let Some(used_max) = used_max {
+                context.ignores_memory_limit = context.state.value_memory().0 <= used_max;
+            }
+            each.run(context)
+        };
+        let results: Result<_, BlockError> = self.operations.iter().map(run).collect();
+        context.ignores_memory_limit = ignored_before;
+        Ok(Batched { results: results? })
+    }
+
     fn all_or_nothing(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
         let changes = context.changes.len();
         let payloads = context.payloads.as_ref().map_or(0, |payloads| payloads.len());
@@ -163,14 +179,19 @@ impl Batch {
     }
 }
 
-impl Guard {
-    /// If the guard does not hold, the error is the stream's last-change index, or `None` if the stream does not exist.
-    fn hold(&self, context: &Context<'_>) -> Result<(), Option<u64>> {
-        let (stream, expected) = match self {
-            Guard::Unchanged { stream, last_change_index } => (stream, Some(*last_change_index)),
-            Guard::Absent { stream } => (stream, None),
-        };
-        let found = context.state.last_change_index(stream);
-        if found == expected { Ok(()) } else { Err(found) }
+impl State {
+    /// Refuses with `GuardFailed` for the first guard that does not hold. A key that has expired at `now_ms` counts as missing.
+    pub fn check_guards(&self, guards: &[Guard], now_ms: u64) -> Result<(), Refusal> {
+        for (guard, n) in guards.iter().zip(0..) {
+            let (key, expected) = match guard {
+                Guard::Unchanged { stream, last_change_index } => (stream, Some(*last_change_index)),
+                Guard::Absent { stream } => (stream, None),
+            };
+            let last_change_index = self.last_change_index(key).filter(|_| !self.has_expired(key, now_ms));
+            if last_change_index != expected {
+                return Err(Refusal::GuardFailed { guard: n, last_change_index });
+            }
+        }
+        Ok(())
     }
 }

@@ -4,6 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
 use super::command_table;
+use super::values::ReadValues;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
 use crate::levels;
@@ -23,6 +24,8 @@ pub type Outcome = Result<Reply, Refusal>;
 pub enum Scope {
     /// Keys. The user needs the permission for the Redis command of this name.
     Keys(&'static str),
+    /// Keys. The command itself names the Redis command whose permission the user needs.
+    Named,
     /// Keys, which it only reads. The row of the query names the permission.
     Query,
     /// Other commands, each of which needs its own permission.
@@ -159,6 +162,9 @@ impl Command {
         if let Err(refusal) = self.check() {
             return Ok(Err(refusal));
         }
+        if let Err(refusal) = self.prepare_keys(context) {
+            return Ok(Err(refusal));
+        }
         let reply = match self.apply(context) {
             Ok(reply) => reply,
             Err(Stop::Refused(refusal)) => return Ok(Err(refusal)),
@@ -171,6 +177,43 @@ impl Command {
             self.collect_payloads(&reply, context.state, context.blocks, payloads)?;
         }
         Ok(Ok(reply))
+    }
+
+    /// Deletes the command's keys that have expired, and refuses a command on streams whose key has another type.
+    #[inline]
+    fn prepare_keys(&self, context: &mut Context<'_>) -> Result<(), Refusal> {
+        let keyspace = &mut context.state.keyspace;
+        if keyspace.may_have_expired(context.now_ms) {
+            for key in self.keys() {
+                keyspace.delete_if_expired(key, context.now_ms, context.changes);
+            }
+        }
+        // A query checks the type itself, because a node also answers it without the log.
+        if keyspace.values.is_unused()
+            || !matches!(self.scope(), Scope::Keys(_))
+            || matches!(self, Command::DeleteStream(_))
+        {
+            return Ok(());
+        }
+        self.keys().into_iter().try_for_each(|key| keyspace.check_stream(key))
+    }
+
+    /// Gives a query that chooses at random its seed.
+    pub fn set_seed(&mut self, random: impl FnOnce() -> u64) {
+        if let Command::Query(Query::Values(ReadValues { seed: Some(seed), .. })) = self {
+            *seed = random();
+        }
+    }
+
+    /// Returns true for a command that may wait, if it has found nothing: no entries to deliver, or no element to pop.
+    pub fn found_nothing(&self, outcome: &Outcome) -> bool {
+        match (self, outcome) {
+            (_, Ok(Reply::Delivered(delivered))) => delivered.is_empty(),
+            (Command::WriteValues(write), Ok(Reply::ValuesWritten(ValuesWritten(result)))) => {
+                write.waits && result.is_null()
+            }
+            _ => false,
+        }
     }
 
     /// Adds the current payloads of the ids in a reply, in the same order.
@@ -235,6 +278,8 @@ impl Command {
         match self {
             Command::ConfigureStream(configure) if configure.create_stream => Growth::Unbounded,
             Command::FireTimers(fire) if fire.timers.iter().any(Timer::appends) => Growth::Unbounded,
+            Command::WriteValues(write) if write.may_grow => Growth::Unbounded,
+            Command::CommitScripts(commit) => commit.effects.iter().map(Command::growth).max().unwrap_or_default(),
             Command::Batch(_) | Command::Pipeline(_) => {
                 self.operations().map(Command::growth).max().unwrap_or_default()
             }
@@ -247,9 +292,11 @@ impl Command {
         let of_operation = |operation: &Command| match operation {
             Command::Query(query) => query.feature_level(),
             Command::FireTimers(fire) => fire.timers.iter().map(Timer::feature_level).max().unwrap_or_default(),
+            Command::ChangeUsers(change) if change.set.iter().any(|it| it.channels.is_some()) => levels::WITH_VALUES,
             operation => operation.level_in_table(),
         };
-        self.operations().map(of_operation).fold(self.level_in_table(), u32::max)
+        let level = self.operations().map(of_operation).fold(self.level_in_table(), u32::max);
+        if self.has_extended_names() { level.max(levels::WITH_VALUES) } else { level }
     }
 
     /// Returns true if a user needs a permission for the command.
@@ -259,7 +306,7 @@ impl Command {
 
     /// Returns true if a batch may contain the command.
     pub fn is_operation(&self) -> bool {
-        matches!(self.scope(), Scope::Keys(_) | Scope::Query)
+        matches!(self.scope(), Scope::Keys(_) | Scope::Named | Scope::Query)
     }
 
     /// The operations of a batch or of all requests of a pipeline. For other commands, the command itself.

@@ -2,16 +2,22 @@ use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
-use crate::types::change::Change;
+use crate::limits::DATABASES;
 use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
 
-/// Deletes all streams with their entries and groups (FLUSHALL, FLUSHDB). Sessions and nodes are kept.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct DeleteAll {}
+/// Deletes all keys (FLUSHALL, FLUSHDB). Sessions, nodes, users and scripts are kept.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct DeleteAll {
+    /// The only database to empty. Earlier versions ignore it, which is right while they are members: all keys are in the default
+    /// database then.
+    #[n(0)]
+    pub db: Option<u8>,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AllDeleted {
-    /// Number of deleted streams.
+    /// Number of deleted keys.
     #[n(0)]
     pub streams: u64,
 }
@@ -27,15 +33,15 @@ impl Apply for DeleteAll {
         0
     }
 
+    fn check(&self) -> Result<(), Refusal> {
+        Refusal::check_limit("db", self.db.unwrap_or_default().into(), u64::from(DATABASES) - 1)
+    }
+
     fn summarize(&self, reply: &AllDeleted, summary: &mut Summary) {
         summary.number(reply.streams);
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<AllDeleted, Stop> {
-        let streams = context.state.keyspace.delete_all();
-        if streams > 0 {
-            context.changes.push(Change::AllDeleted);
-        }
-        Ok(AllDeleted { streams })
+        Ok(AllDeleted { streams: context.state.keyspace.flush(self.db, context.changes) })
     }
 }

@@ -1,11 +1,9 @@
 use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
-use crate::types::change::Change;
-use crate::types::key::DEFAULT_DB;
 use crate::types::names::StreamName;
 
-/// Deletes a stream with its entries and groups (DEL).
+/// Deletes a key of any type (DEL): a stream with its entries and groups.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteStream {
     #[n(0)]
@@ -30,10 +28,6 @@ impl Apply for DeleteStream {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<StreamDeleted, Stop> {
-        let existed = context.state.keyspace.delete(DEFAULT_DB, self.stream.as_bytes());
-        if existed {
-            context.changes.push(Change::StreamDeleted { stream: self.stream.clone() });
-        }
-        Ok(StreamDeleted { existed })
+        Ok(StreamDeleted { existed: context.state.keyspace.delete(&self.stream, context.changes) })
     }
 }

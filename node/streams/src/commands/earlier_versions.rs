@@ -1,8 +1,50 @@
-//! Removes fields from commands while a member of the cluster runs a version that would ignore them.
+//! Finds the parts of commands that earlier versions cannot decode, and removes the fields that they would ignore.
 
-use super::{Batch, Command, Nack, OpenSession};
+use super::{
+    Ack, AckAndDelete, AutoClaim, Batch, Claim, Command, CreateConsumer, CreateGroup, DeleteConsumer, DeleteGroup,
+    Nack, OpenSession, PauseGroup, Pipeline, Query, ReadGroup, Redrive, SetGroupPosition, SetPolicy, Settle,
+};
+use crate::queries::PendingQuery;
+use crate::types::names::{ConsumerName, DEFAULT_DB, GroupName, Key};
 
 impl Command {
+    /// Returns true if the command has a name that is not text or not in the default database, or empties such a database.
+    pub(super) fn has_extended_names(&self) -> bool {
+        let (group, consumer) = match self {
+            Command::Batch(Batch { operations: commands, .. }) | Command::Pipeline(Pipeline { requests: commands })
+                if commands.iter().any(Command::has_extended_names) =>
+            {
+                return true;
+            }
+            Command::DeleteAll(flush) => return flush.db.is_some_and(|db| db != DEFAULT_DB),
+            Command::Append(append) => return append.stream.is_extended(),
+            Command::CreateGroup(CreateGroup { group, .. })
+            | Command::SetGroupPosition(SetGroupPosition { group, .. })
+            | Command::DeleteGroup(DeleteGroup { group, .. })
+            | Command::Ack(Ack { group, .. })
+            | Command::AckAndDelete(AckAndDelete { group, .. })
+            | Command::Nack(Nack { group, .. })
+            | Command::SetPolicy(SetPolicy { group, .. })
+            | Command::PauseGroup(PauseGroup { group, .. })
+            | Command::Redrive(Redrive { group, .. })
+            | Command::Query(Query::PendingSummary { group, .. } | Query::Policy { group, .. }) => (Some(group), None),
+            Command::CreateConsumer(CreateConsumer { group, consumer, .. })
+            | Command::DeleteConsumer(DeleteConsumer { group, consumer, .. })
+            | Command::ReadGroup(ReadGroup { group, consumer, .. })
+            | Command::Claim(Claim { group, consumer, .. })
+            | Command::AutoClaim(AutoClaim { group, consumer, .. })
+            | Command::Settle(Settle { group, consumer, .. }) => (Some(group), Some(consumer)),
+            Command::Query(Query::Groups { after, .. }) => (after.as_ref(), None),
+            Command::Query(
+                Query::Consumers { group, after: consumer, .. } | Query::Pending(PendingQuery { group, consumer, .. }),
+            ) => (Some(group), consumer.as_ref()),
+            _ => (None, None),
+        };
+        group.is_some_and(GroupName::is_extended)
+            || consumer.is_some_and(ConsumerName::is_extended)
+            || self.keys().into_iter().any(Key::is_extended)
+    }
+
     /// Returns true if the command has fields that the first release ignores.
     pub fn is_newer_than_first_release(&self) -> bool {
         match self {

@@ -85,7 +85,7 @@ pub(super) fn enforce(
     }
     // If the command has reached its limit, the timer stays due, and the next command continues at once.
     if removed < limit {
-        keyspace.restart_timer(&name.into(), timers, now_ms, removed > 0);
+        keyspace.restart_timer(name, timers, now_ms, removed > 0);
     }
     Ok(())
 }

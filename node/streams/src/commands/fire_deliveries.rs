@@ -75,6 +75,9 @@ impl Firing {
                 None => source.entries.cursor(context.blocks).get(id)?.map(|entry| entry.to_entry().fields),
             };
             let letter = dead_letter::encode((stream, group, id), fields.as_ref(), note.failure.as_deref());
+            // RENAME can give a stream the name of its own dead-letter stream.
+            let letter = letter.filter(|_| target != *stream);
+            context.state.keyspace.delete_if_expired(&target, context.now_ms, context.changes);
             if !letter.is_some_and(|letter| crate::mutant!(DeadLetterLost) || self.append(&target, &letter, context)) {
                 context.state.keyspace.postpone(stream, timer, &mut context.state.timers, context.now_ms);
                 break;
@@ -105,8 +108,12 @@ impl Firing {
         }
     }
 
-    /// Appends an entry, and creates a missing stream. Returns false if the stream has used its last id.
+    /// Appends an entry, and creates a missing stream. Returns false if the stream has used its last id, or if the key has
+    /// another type.
     fn append(&mut self, name: &StreamName, fields: &Fields, context: &mut Context<'_>) -> bool {
+        if context.state.keyspace.check_stream(name).is_err() {
+            return false;
+        }
         let last_id = context.state.keyspace.stream(name).map_or(EntryId::MIN, |it| it.entries.counters().last_id);
         let Ok(id) = NewId::Auto.resolve(last_id, context.now_ms) else { return false };
         let mut stream = context.state.keyspace.stream_or_create(name, None);

@@ -4,11 +4,9 @@ use super::apply::{Apply, Context, Stop};
 use super::enforce_retention::{RetentionEnforced, enforce};
 use super::fire_deliveries::{DeliveriesFired, Firing};
 use crate::encoding::digest::Summary;
-use crate::limits::{SESSION_EXPIRIES_MAX, TIMERS_MAX};
+use crate::limits::{EXPIRIES_MAX, SESSION_EXPIRIES_MAX, TIMERS_MAX};
 use crate::timers::Timer;
-use crate::types::change::Change;
-use crate::types::key::{DEFAULT_DB, Key};
-use crate::types::names::StreamName;
+use crate::types::names::{Key, StreamName};
 use crate::types::refusal::Refusal;
 
 /// Acts on deadlines that have passed by the state's clock. The leader proposes it for the [timers](crate::State::timers)
@@ -77,6 +75,10 @@ impl Apply for FireTimers {
                 Timer::Retries { stream, group } => deliveries.retry(stream, group, context),
                 Timer::DeadLetters { stream, group } => deliveries.move_dead_letters(timer, stream, group, context)?,
                 Timer::Schedule(stream) => deliveries.append_scheduled(timer, stream, context),
+                Timer::Values => {
+                    fired.keys +=
+                        context.state.keyspace.values.expire(context.now_ms, EXPIRIES_MAX.saturating_sub(fired.keys))
+                }
                 Timer::Sessions => {
                     let state = &mut *context.state;
                     fired.sessions += state.sessions.expire(context.now_ms, SESSION_EXPIRIES_MAX - fired.sessions);
@@ -90,14 +92,10 @@ impl Apply for FireTimers {
     }
 }
 
-fn fire_key(Key { db, name }: &Key, context: &mut Context<'_>, fired: &mut TimersFired) -> Result<(), Stop> {
-    let stream = name.as_stream_name().filter(|_| *db == DEFAULT_DB);
-    let expires_at_ms = context.state.key_info(*db, name.as_bytes()).and_then(|info| info.expires_at_ms);
-    if expires_at_ms.is_some_and(|expires_at_ms| expires_at_ms <= context.now_ms) {
-        fired.keys += u64::from(context.state.keyspace.delete(*db, name.as_bytes()));
-        context.changes.extend(stream.map(|stream| Change::StreamDeleted { stream: stream.clone() }));
-    } else if let Some(stream) = stream {
-        enforce(stream, context, &mut fired.retention)?;
+fn fire_key(key: &Key, context: &mut Context<'_>, fired: &mut TimersFired) -> Result<(), Stop> {
+    match context.state.keyspace.delete_if_expired(key, context.now_ms, context.changes) {
+        true => fired.keys += 1,
+        false => enforce(key, context, &mut fired.retention)?,
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::apply::Context;
 use super::proposal::{Proposal, decode_outcome, decode_proposal, encode_outcome};
-use super::{Outcome, Reply};
+use super::{Command, Outcome, Reply};
 use crate::cluster::sessions::Admission;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::codec::DecodeError;
@@ -68,10 +68,11 @@ pub enum ApplyError {
     Block(#[from] BlockError),
 }
 
-/// Returns true if a repeated request is applied again instead of returning this outcome. An empty delivery has changed
-/// nothing, and a reader that continues to wait with the same request must not get it.
-fn is_empty_delivery(outcome: &Outcome) -> bool {
-    matches!(outcome, Ok(Reply::Delivered(delivered)) if delivered.is_empty() || crate::mutant!(DeliveriesNotRecorded))
+/// Returns true if a repeated request is applied again instead of returning this outcome. A command that has found nothing has
+/// changed nothing, and a caller that continues to wait with the same request must not get that outcome.
+fn is_recorded_later(command: &Command, outcome: &Outcome) -> bool {
+    command.found_nothing(outcome)
+        || matches!(outcome, Ok(Reply::Delivered(_))) && crate::mutant!(DeliveriesNotRecorded)
 }
 
 impl State {
@@ -117,14 +118,24 @@ impl State {
                 let payloads = serve.then_some(&mut entries);
                 let (now_ms, budget) = (self.meta.clock_ms, Budget::shared(bytes_max));
                 let changes = &mut changes;
-                let mut context = Context { state: self, index, now_ms, blocks, changes, budget, payloads };
+                let mut context = Context {
+                    state: self,
+                    index,
+                    now_ms,
+                    blocks,
+                    changes,
+                    budget,
+                    payloads,
+                    ignores_memory_limit: false,
+                };
                 let outcome = command.run(&mut context)?;
                 self.keyspace.update_timers(&mut self.timers, now_ms, changes);
                 if outcome.is_err() {
-                    changes.clear();
+                    // A stream that has expired is deleted even so.
+                    changes.retain(|change| matches!(change, Change::StreamDeleted { .. }));
                 }
                 if let Some(request) = request
-                    && !is_empty_delivery(&outcome)
+                    && !is_recorded_later(&command, &outcome)
                 {
                     let encoded = encode_outcome(&outcome);
                     self.command_bytes += encoded.len() as u64;

@@ -43,6 +43,7 @@ mod nesting;
 mod open_session;
 mod pipeline;
 mod proposal;
+mod publish;
 mod query;
 mod read_ahead;
 mod read_group;
@@ -50,11 +51,14 @@ mod record_idempotency;
 mod redrive;
 mod register_node;
 mod schedule;
+mod scripts;
 mod set_group_position;
 mod set_last_id;
 mod set_policy;
 mod settle;
+mod subscribers;
 mod trim;
+pub mod values;
 
 pub use append::NewId;
 pub use batch::{BatchMode, Guard};
@@ -71,7 +75,10 @@ pub use query::{Found, QueryPlan, ReadFrom, ReadStreams, StreamRead};
 pub use read_ahead::ReadAhead;
 pub use read_group::{Delivery, GroupRead, GroupReadFrom, Redelivery};
 pub use schedule::Due;
+pub use scripts::{ScriptOutcome, Trial, Tried};
 pub use settle::{SettleAction, Settlement};
+pub use subscribers::SubscriberCount;
+pub use values::ReadValues;
 
 macro_rules! command_table {
     ($expand:ident) => { $expand! {
@@ -103,14 +110,14 @@ macro_rules! command_table {
                         "key trim(strategy(MAXLEN|MINID) [operator(=|~)] threshold [LIMIT count:integer]) \
                          [references(KEEPREF|DELREF|ACKED)]"),
             ]
-            /// Deletes a stream.
+            /// Deletes a key.
             3 "delete_stream" delete_stream::DeleteStream => StreamDeleted, Keys("del"), None, FIRST_RELEASE [
                 spec("del", -2, "write @keyspace", Parse(keys::del, encode::number_or_zero))
                     .keys(ALL, WRITE).rpcs(&["StreamService/DeleteStream"])
-                    .docs("generic", "1.0.0", "Deletes streams.", "key ..."),
+                    .docs("generic", "1.0.0", "Deletes keys.", "key ..."),
                 spec("unlink", -2, "write fast @keyspace", Parse(keys::del, encode::number_or_zero))
                     .keys(ALL, WRITE)
-                    .docs("generic", "4.0.0", "Deletes streams.", "key ..."),
+                    .docs("generic", "4.0.0", "Deletes keys.", "key ..."),
             ]
             /// Creates a group.
             4 "create_group" create_group::CreateGroup => GroupCreated,
@@ -229,11 +236,11 @@ macro_rules! command_table {
             ]
             /// Deletes all keys.
             22 "delete_all" delete_all::DeleteAll => AllDeleted, Keys("flushall"), None, FIRST_RELEASE [
-                spec("flushall", -1, "write @keyspace @dangerous", Parse(keys::flush, encode::ok))
+                spec("flushall", -1, "write @keyspace @dangerous", Parse(keys::flush_all, encode::ok))
                     .rpcs(&["StreamService/DeleteAll"])
-                    .docs("server", "1.0.0", "Deletes all streams.", "[flush-type(ASYNC|SYNC)]"),
-                spec("flushdb", -1, "write @keyspace @dangerous", Parse(keys::flush, encode::ok))
-                    .docs("server", "1.0.0", "Deletes all streams.", "[flush-type(ASYNC|SYNC)]"),
+                    .docs("server", "1.0.0", "Deletes the keys of all databases.", "[flush-type(ASYNC|SYNC)]"),
+                spec("flushdb", -1, "write @keyspace @dangerous", Parse(keys::flush_db, encode::ok))
+                    .docs("server", "1.0.0", "Deletes the keys of the current database.", "[flush-type(ASYNC|SYNC)]"),
             ]
             /// Trims streams by their retention, and removes expired idempotency keys.
             23 "enforce_retention" enforce_retention::EnforceRetention => RetentionEnforced,
@@ -249,7 +256,7 @@ macro_rules! command_table {
                     .docs("transactions", "2.0.0", "Discards a transaction.", ""),
                 spec("watch", -2, "noscript loading stale fast allow_busy @transaction", Node(Local::Watch))
                     .keys(ALL, ANY)
-                    .docs("transactions", "2.2.0", "Makes the next transaction fail if a stream changes.", "key ..."),
+                    .docs("transactions", "2.2.0", "Makes the next transaction fail if a key changes.", "key ..."),
                 spec("unwatch", 1, "noscript loading stale fast allow_busy @transaction", Node(Local::Unwatch))
                     .docs("transactions", "2.2.0", "Stops watching all keys.", ""),
             ]
@@ -319,6 +326,16 @@ macro_rules! command_table {
                     .keys(SECOND, WRITE).rpcs(&["DeliveryService/CancelScheduled"])
                     .docs("stream", "0.3.0", "Millstream only: deletes scheduled entries.", "key ticket ..."),
             ]
+            /// Changes values or keys. `redis/values` has the rows of its Redis commands.
+            35 "write_values" values::WriteValues => ValuesWritten, Named, Bounded, WITH_VALUES []
+            /// Asks the leader to run a script. `redis/scripts.rs` has the rows of its Redis commands.
+            36 "run_script" scripts::RunScript => ScriptRun, Named, None, WITH_VALUES []
+            /// Applies the effects of scripts.
+            37 "commit_scripts" scripts::CommitScripts => ScriptsCommitted, Node, None, WITH_VALUES []
+            /// Publishes a message. It takes space only in the log. `redis/pubsub.rs` has the rows of its Redis commands.
+            38 "publish" publish::Publish => Published, Named, Bounded, WITH_VALUES []
+            /// Records the numbers of the subscribers of a node.
+            39 "report_subscribers" subscribers::ReportSubscribers => SubscribersReported, Node, None, WITH_VALUES []
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].
@@ -386,13 +403,13 @@ macro_rules! command_table {
                     .docs("stream", "5.0.0", "Returns the number of entries.", "key"),
                 spec("exists", -2, "readonly fast @keyspace", Parse(keys::exists, encode::ok))
                     .keys(ALL, ANY)
-                    .docs("generic", "1.0.0", "Counts the streams that exist.", "key ..."),
-                spec("type", 2, "readonly fast @keyspace", Parse(keys::key_type, encode::ok))
+                    .docs("generic", "1.0.0", "Counts the keys that exist.", "key ..."),
+                spec("touch", -2, "readonly fast @keyspace", Parse(keys::exists, encode::ok))
+                    .keys(ALL, ANY)
+                    .docs("generic", "3.2.1", "Counts the keys that exist. Keys have no access times.", "key ..."),
+                spec("type", 2, "readonly fast @keyspace", Parse(keys::key_type, keys::type_reply))
                     .keys(FIRST, ANY)
-                    .docs("generic", "1.0.0", "Returns the type of a key: stream or none.", "key"),
-                spec("object|encoding", 3, "readonly @keyspace", Parse(keys::encoding, encode::ok))
-                    .keys(SECOND, ANY)
-                    .docs("generic", "2.2.3", "Returns the encoding of a key: stream.", "key"),
+                    .docs("generic", "1.0.0", "Returns the type of a key.", "key"),
             ]
             /// The policy of a group, and its entries by stage. Answered with [`Answer::Policy`].
             9 "get_policy" Policy { #[n(0)] stream: StreamName, #[n(1)] group: GroupName },
@@ -410,6 +427,9 @@ macro_rules! command_table {
                     .docs("stream", "0.3.0", "Millstream only: returns scheduled entries, the first due first.",
                         "key [START ticket] [COUNT count:integer]"),
             ]
+            /// Values or keys. Answered with [`Answer::Values`]. The query itself names its permission, and `redis/values` has
+            /// the rows of its Redis commands.
+            11 "read_values" Values(#[n(0)] ReadValues), "get", WITH_VALUES []
         }
         others [
             spec("xschedule", -2, "", Container)
@@ -509,70 +529,21 @@ macro_rules! command_table {
                 .docs("server", "2.0.0", "Resets the statistics of INFO.", ""),
             spec("config|set", -4, "admin noscript loading stale", Node(Local::Config(ConfigCommand::Set)))
                 .docs("server", "2.0.0", "Changes settings of this node.", "data(parameter value) ..."),
-            spec("dbsize", 1, "readonly fast @keyspace", Node(Local::DbSize))
-                .docs("server", "1.0.0", "Returns the number of streams.", ""),
             spec("echo", 2, "loading stale fast @connection", Node(Local::Echo))
                 .docs("connection", "1.0.0", "Returns the given string.", "message"),
-            spec("expire", -3, "write fast @keyspace", Parse(keys::expire, encode::ok))
-                .keys(FIRST, WRITE)
-                .docs("generic", "1.0.0", "Not supported: streams have retention instead.",
-                    "key seconds:integer [condition(NX|XX|GT|LT)]"),
-            spec("expireat", -3, "write fast @keyspace", Parse(keys::expire, encode::ok))
-                .keys(FIRST, WRITE)
-                .docs("generic", "1.2.0", "Not supported: streams have retention instead.",
-                    "key unix-time-seconds:unix-time [condition(NX|XX|GT|LT)]"),
-            spec("function", -2, "", Container)
-                .docs("scripting", "7.0.0", "A container for commands on functions, which are not supported.", ""),
-            spec("function|flush", -2, "noscript write @scripting", Parse(keys::flush_nothing, encode::ok))
-                .docs("scripting", "7.0.0", "Has no effect: there are no functions.", "[flush-type(ASYNC|SYNC)]"),
-            spec("function|help", 2, "loading stale @scripting", Help)
-                .docs("scripting", "7.0.0", "Prints this help.", ""),
             spec("hello", -1, "noscript loading stale fast no_auth allow_busy @connection", Node(Local::Hello))
                 .docs("connection", "6.0.0", "Selects the protocol version, and optionally authenticates.",
                     "[arguments(protover:integer [AUTH auth(username password)] [SETNAME clientname])]"),
             spec("info", -1, "loading stale @dangerous", Node(Local::Info))
                 .docs("server", "1.0.0", "Returns information about the node.", "[section ...]"),
-            spec("keys", 2, "readonly @keyspace @dangerous", Node(Local::Keys))
-                .docs("generic", "1.0.0", "Returns the names of the streams that match a pattern.", "pattern:pattern"),
-            spec("object", -2, "", Container)
-                .docs("generic", "2.2.3", "A container for commands that inspect a key.", ""),
-            spec("object|help", 2, "loading stale @keyspace", Help)
-                .docs("generic", "6.2.0", "Prints this help.", ""),
-            spec("persist", 2, "write fast @keyspace", Parse(keys::expire, encode::ok))
-                .keys(FIRST, WRITE)
-                .docs("generic", "2.2.0", "Not supported: streams have retention instead.", "key"),
-            spec("pexpire", -3, "write fast @keyspace", Parse(keys::expire, encode::ok))
-                .keys(FIRST, WRITE)
-                .docs("generic", "2.6.0", "Not supported: streams have retention instead.",
-                    "key milliseconds:integer [condition(NX|XX|GT|LT)]"),
-            spec("pexpireat", -3, "write fast @keyspace", Parse(keys::expire, encode::ok))
-                .keys(FIRST, WRITE)
-                .docs("generic", "2.6.0", "Not supported: streams have retention instead.",
-                    "key unix-time-milliseconds:unix-time [condition(NX|XX|GT|LT)]"),
             spec("ping", -1, "fast @connection", Node(Local::Ping))
                 .docs("connection", "1.0.0", "Returns PONG, or the given string.", "[message]"),
             spec("quit", -1, "noscript loading stale fast no_auth allow_busy @connection", Node(Local::Quit))
                 .docs("connection", "1.0.0", "Closes the connection.", ""),
-            spec("rename", 3, "write @keyspace", Parse(keys::rename, encode::ok))
-                .keys(FIRST_TWO, READ_WRITE)
-                .docs("generic", "1.0.0", "Not supported: a stream keeps its name.", "key newkey:key"),
-            spec("renamenx", 3, "write fast @keyspace", Parse(keys::rename, encode::ok))
-                .keys(FIRST_TWO, READ_WRITE)
-                .docs("generic", "1.0.0", "Not supported: a stream keeps its name.", "key newkey:key"),
             spec("reset", 1, "noscript loading stale fast no_auth allow_busy @connection", Node(Local::Reset))
                 .docs("connection", "6.2.0", "Resets the connection.", ""),
-            spec("scan", -2, "readonly @keyspace", Node(Local::Scan))
-                .rpcs(&["StreamService/ListStreams"])
-                .docs("generic", "2.8.0", "Iterates over the names of streams.",
-                    "cursor:integer [MATCH pattern:pattern] [COUNT count:integer] [TYPE type]"),
-            spec("script", -2, "", Container)
-                .docs("scripting", "2.6.0", "A container for commands on scripts, which are not supported.", ""),
-            spec("script|flush", -2, "noscript @scripting", Parse(keys::flush_nothing, encode::ok))
-                .docs("scripting", "2.6.0", "Has no effect: there are no scripts.", "[flush-type(ASYNC|SYNC)]"),
-            spec("script|help", 2, "loading stale @scripting", Help)
-                .docs("scripting", "5.0.0", "Prints this help.", ""),
             spec("select", 2, "loading stale fast @connection", Node(Local::Select))
-                .docs("connection", "1.0.0", "Selects database 0, which is the only one.", "index:integer"),
+                .docs("connection", "1.0.0", "Selects one of the databases 0 to 15.", "index:integer"),
             spec("slowlog", -2, "", Container)
                 .docs("server", "2.2.12", "A container for commands on the slow log.", ""),
             spec("slowlog|get", -2, "admin loading stale", Node(Local::SlowLog(SlowLogCommand::Get)))

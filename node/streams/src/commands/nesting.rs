@@ -10,12 +10,13 @@ use super::Command;
 use super::Outcome;
 use crate::limits::BATCH_OPERATIONS_MAX;
 
-/// The numbers of a batch and of a pipeline among commands and replies.
+/// The numbers of the commands that contain others, and of their replies.
 const BATCH: u32 = 24;
 const PIPELINE: u32 = 27;
+const COMMIT_SCRIPTS: u32 = 37;
 
 pub(super) fn decode_operations<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Vec<Command>, Error> {
-    decode_list(d, context, |command| refuse_variants(command, &[BATCH, PIPELINE]))
+    decode_list(d, context, |command| refuse_variants(command, &[BATCH, PIPELINE, COMMIT_SCRIPTS]))
 }
 
 pub(super) fn decode_operation_results<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Vec<Outcome>, Error> {
@@ -23,7 +24,7 @@ pub(super) fn decode_operation_results<C>(d: &mut Decoder<'_>, context: &mut C) 
 }
 
 pub(super) fn decode_requests<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Vec<Command>, Error> {
-    decode_list(d, context, |command| refuse_variants(command, &[PIPELINE]))
+    decode_list(d, context, |command| refuse_variants(command, &[PIPELINE, COMMIT_SCRIPTS]))
 }
 
 pub(super) fn decode_request_results<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Vec<Outcome>, Error> {

@@ -7,6 +7,7 @@ use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
 use super::command_table;
+use super::values::{ReadValues, ValuePlan, encoded_len};
 use crate::encoding::block::{BlockError, Blocks, EntryRef};
 use crate::levels;
 use crate::limits::{COUNT_MAX, READ_STREAMS_MAX};
@@ -16,6 +17,7 @@ use crate::queries::{
 };
 use crate::state::State;
 use crate::types::budget::Budget;
+use crate::types::datum::Datum;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
@@ -151,6 +153,8 @@ pub enum Answer {
     Policy(#[n(0)] Box<PolicyInfo>),
     #[n(10)]
     Scheduled(#[n(0)] ScheduledPage),
+    #[n(11)]
+    Values(#[n(0)] Datum),
 }
 
 /// What a read returns of one stream.
@@ -173,6 +177,7 @@ impl Apply for Query {
     fn keys(&self) -> Vec<&StreamName> {
         match self {
             Query::Read(read) => read.streams.iter().map(|read| &read.stream).collect(),
+            Query::Values(read) => read.keys.iter().collect(),
             Query::Range(RangeQuery { stream, .. })
             | Query::Stream(stream)
             | Query::Details { stream, .. }
@@ -187,7 +192,7 @@ impl Apply for Query {
     }
 
     fn byte_len(&self) -> usize {
-        0
+        if let Query::Values(read) = self { encoded_len(read) } else { 0 }
     }
 
     fn check(&self) -> Result<(), Refusal> {
@@ -205,7 +210,8 @@ impl Apply for Query {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Answer, Stop> {
         let mut budget = self.limits().narrow(&context.budget);
-        let plan = context.state.plan_query_within(self, context.now_ms, &mut budget)?;
+        let mut plan = context.state.plan_query_within(self, context.now_ms, &mut budget)?;
+        plan.read_values_within(&mut budget)?;
         let answer = plan.run_within(context.blocks, &mut budget, |_| {})?;
         context.budget.settle(&budget);
         Ok(answer)
@@ -238,7 +244,11 @@ impl Query {
             | Query::Groups { count, .. }
             | Query::Scheduled { count, .. }
             | Query::Consumers { count, .. } => *count,
-            Query::Stream(_) | Query::Length(_) | Query::PendingSummary { .. } | Query::Policy { .. } => 1,
+            Query::Stream(_)
+            | Query::Length(_)
+            | Query::PendingSummary { .. }
+            | Query::Policy { .. }
+            | Query::Values(_) => 1,
         }
     }
 
@@ -258,6 +268,7 @@ pub struct QueryPlan {
     answer: Answer,
     /// Where these entries are, in the order of the answer.
     entries: Vec<EntryPlan>,
+    values: Option<ValuePlan>,
     limits: Limits,
 }
 
@@ -269,6 +280,18 @@ struct Limits {
 }
 
 impl QueryPlan {
+    /// Computes the answer to a query on values. Call it before [`QueryPlan::run`].
+    pub fn read_values(&mut self) -> Result<(), Refusal> {
+        self.read_values_within(&mut Budget::shared(0))
+    }
+
+    fn read_values_within(&mut self, budget: &mut Budget) -> Result<(), Refusal> {
+        if let Some(values) = self.values.take() {
+            self.answer = Answer::Values(values.run(budget)?);
+        }
+        Ok(())
+    }
+
     /// Reads the entries and returns them with the answer, in its order: at most `bytes_max` packed bytes, but at least
     /// one entry if there is any; 0: no limit. [`BlockError::Missing`]: the plan is stale, plan again.
     pub fn run(self, blocks: &dyn Blocks, bytes_max: u64) -> Result<(Answer, Vec<Entry>), BlockError> {
@@ -317,6 +340,7 @@ impl QueryPlan {
                 }
             }
             Answer::Length(_)
+            | Answer::Values(_)
             | Answer::Policy(_)
             | Answer::Scheduled(_)
             | Answer::PendingSummary(_)
@@ -362,7 +386,19 @@ impl State {
             self.range(&RangeQuery { stream: stream.clone(), start, end, reverse, count })
         };
         let ids = Vec::new();
+        if !self.keyspace.values.is_unused() && !matches!(query, Query::Values(_)) {
+            query.keys().into_iter().try_for_each(|key| self.keyspace.check_stream(key))?;
+        }
         let (answer, entries) = match query {
+            Query::Values(read) => {
+                let (result, values) = read.plan(self, now_ms, budget)?;
+                return Ok(QueryPlan {
+                    answer: Answer::Values(result),
+                    entries: Vec::new(),
+                    values,
+                    limits: Limits::default(),
+                });
+            }
             Query::Range(query) => (Answer::Entries { ids, more: false }, vec![self.range(query)]),
             Query::Read(read) => {
                 let plan = |StreamRead { stream, from }: &StreamRead| {
@@ -403,7 +439,7 @@ impl State {
                 (Answer::Consumers { consumers, more }, Vec::new())
             }
         };
-        Ok(QueryPlan { answer, entries, limits: query.limits() })
+        Ok(QueryPlan { answer, entries, values: None, limits: query.limits() })
     }
 
     /// The position of a read as an id: the read returns the entries after it.

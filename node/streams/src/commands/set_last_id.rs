@@ -121,6 +121,7 @@ mod tests {
             let mut context = Context {
                 state: &mut state,
                 index: 7,
+                ignores_memory_limit: false,
                 now_ms: 0,
                 blocks: &NoBlocks,
                 changes: &mut changes,

@@ -36,6 +36,10 @@ impl Summary {
         ids.iter().for_each(|id| self.id(*id));
     }
 
+    pub(crate) fn hash(&self) -> u64 {
+        xxhash_rust::xxh3::xxh3_64(&self.0)
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }

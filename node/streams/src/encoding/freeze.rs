@@ -38,6 +38,28 @@ pub(crate) trait Deleted: Send + Sync + 'static {
     fn delete_rows(self, rows: &mut Rows);
 }
 
+/// A change whose rows take long to find, so that it is done without the lock.
+pub(crate) trait Deferred: Send + Sync + 'static {
+    /// The number of the kind of its rows.
+    const KIND: u8;
+
+    fn write_rows(self, rows: &mut Rows);
+}
+
+impl<D: Deferred> List for Vec<D> {
+    fn order(&self) -> u8 {
+        D::KIND
+    }
+
+    fn len(&self) -> usize {
+        self.as_slice().len()
+    }
+
+    fn write(self: Box<Self>, rows: &mut Rows) {
+        self.into_iter().for_each(|change| change.write_rows(rows));
+    }
+}
+
 /// Changes of one type.
 trait List: Any + Send + Sync {
     /// The number of the kind of row, or 0 for deleted objects.
@@ -140,6 +162,10 @@ impl From<Piece> for Frozen {
 }
 
 impl Piece {
+    pub(crate) fn deferred<D: Deferred>(changes: Vec<D>) -> Piece {
+        Piece { lists: vec![(TypeId::of::<Vec<D>>(), Box::new(changes))], bodies: Vec::new() }
+    }
+
     /// Adds a row to write.
     pub(crate) fn put<K: RowKind<Value: Encode<()> + Send + Sync>>(&mut self, key: K, value: K::Value) {
         self.set(key, Some(value));

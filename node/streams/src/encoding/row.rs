@@ -6,9 +6,10 @@
 use minicbor::{Decode, Encode};
 
 use super::codec::{self, DecodeError};
+use crate::limits::DATABASES;
+use crate::types::blob::Blob;
 use crate::types::entry_id::EntryId;
-use crate::types::key::KeyName;
-use crate::types::names::GroupName;
+use crate::types::names::{ALL_DATABASES, DEFAULT_DB, GroupName, Key};
 
 /// The key of a row.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -150,6 +151,38 @@ impl KeyPart for u64 {
     }
 }
 
+/// The number of a database.
+impl KeyPart for u8 {
+    fn byte_len(&self) -> usize {
+        1
+    }
+
+    fn put(&self, key: &mut Vec<u8>) {
+        key.push(*self);
+    }
+
+    fn take(rest: &mut &[u8]) -> Option<u8> {
+        rest.split_off_first().copied().filter(|db| usize::from(*db) < ALL_DATABASES)
+    }
+}
+
+/// A name with its length, so that other parts can follow it.
+impl KeyPart for Blob {
+    fn byte_len(&self) -> usize {
+        2 + self.len()
+    }
+
+    fn put(&self, key: &mut Vec<u8>) {
+        key.extend_from_slice(&(self.len() as u16).to_be_bytes());
+        key.extend_from_slice(self);
+    }
+
+    fn take(rest: &mut &[u8]) -> Option<Blob> {
+        let length = u16::from_be_bytes(rest.split_off(..2)?.try_into().ok()?);
+        rest.split_off(..usize::from(length)).map(Blob::from)
+    }
+}
+
 impl KeyPart for EntryId {
     fn byte_len(&self) -> usize {
         16
@@ -185,5 +218,26 @@ macro_rules! name_part {
 }
 
 name_part!(String, |bytes| String::from_utf8(bytes.to_vec()).ok());
-name_part!(GroupName, |bytes| GroupName::new(std::str::from_utf8(bytes).ok()?).ok());
-name_part!(KeyName, |bytes| Some(KeyName::new(bytes)));
+name_part!(GroupName, |bytes| GroupName::from_bytes(bytes).ok());
+
+/// A name that earlier versions accept is stored as it is. Any other follows the byte 0xFF, which UTF-8 does not contain, and the
+/// number of its database.
+impl KeyPart for Key {
+    fn byte_len(&self) -> usize {
+        self.as_bytes().len() + if self.is_extended() { 2 } else { 0 }
+    }
+
+    fn put(&self, key: &mut Vec<u8>) {
+        if self.is_extended() {
+            key.extend_from_slice(&[0xff, self.db()]);
+        }
+        key.extend_from_slice(self.as_bytes());
+    }
+
+    fn take(rest: &mut &[u8]) -> Option<Key> {
+        match std::mem::take(rest) {
+            [0xff, db @ ..DATABASES, name @ ..] => Key::from_bytes(*db, name).ok().filter(Key::is_extended),
+            name => Key::from_bytes(DEFAULT_DB, name).ok().filter(|key| !key.is_extended()),
+        }
+    }
+}

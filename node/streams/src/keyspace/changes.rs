@@ -2,6 +2,7 @@
 
 use super::object::Object;
 use crate::encoding::freeze::{Frozen, Piece};
+use crate::types::names::Key;
 
 /// What a changed object adds to the dirty bytes, besides the size of the commands: for a stream, the rows of its head and of
 /// its open block.
@@ -43,6 +44,8 @@ pub(super) enum Undo {
     Created(u64),
     /// The last deletion took place.
     Deleted,
+    /// The object had this key before.
+    Renamed { incarnation: u64, from: Key },
     /// The object may have changed. It had these properties before.
     Opened { incarnation: u64, last_change_index: u64, expires_at_ms: Option<u64> },
 }
@@ -53,7 +56,7 @@ impl Changes {
         // The current freeze must get the object before this change, and before a journal records it.
         self.take(object);
         let incarnation = object.info.incarnation;
-        if self.journal.is_some() && object.begin() {
+        if self.journal.is_some() && object.stream.begin() {
             let (last_change_index, expires_at_ms) = (object.info.last_change_index, object.info.expires_at_ms);
             self.record(Undo::Opened { incarnation, last_change_index, expires_at_ms });
         }

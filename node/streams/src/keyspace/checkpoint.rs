@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::object::Value;
 use super::{Keyspace, Objects};
 use crate::encoding::block::{Block, BlockError, Blocks};
 use crate::encoding::freeze::{Deleted, Frozen, FrozenBody, Piece, Rows};
@@ -16,13 +15,14 @@ impl Deleted for Vec<Objects> {
 impl Keyspace {
     /// Dirty bytes since the last freeze, besides the size of the commands.
     pub(crate) fn dirty_bytes(&self) -> u64 {
-        self.changes.dirty_bytes
+        self.changes.dirty_bytes + self.values.dirty_bytes()
     }
 
     /// See [`crate::State::begin_freeze`].
     pub(crate) fn begin_freeze(&mut self, mut piece: Piece) {
         self.continue_freeze(usize::MAX);
         piece.delete(std::mem::take(&mut self.gone));
+        self.values.begin_freeze(&mut piece);
         self.gone_unscheduled = 0;
         self.changes.taken = piece.into();
         self.changes.freeze += 1;
@@ -43,17 +43,19 @@ impl Keyspace {
                 self.changes.take(object);
             }
         }
-        self.changes.awaiting.is_empty().then(|| std::mem::take(&mut self.changes.taken))
+        let values = self.changes.awaiting.is_empty().then(|| self.values.continue_freeze(keys_max))??;
+        self.changes.taken.pieces.push(values);
+        Some(std::mem::take(&mut self.changes.taken))
     }
 
     /// See [`crate::State::thaw`].
     pub(crate) fn thaw(&mut self, body: &FrozenBody) -> Option<Arc<Block>> {
         // This is not a change: the stream does not have to be written again.
-        let Value::Stream(stream) = &mut self.objects.get_mut(&body.key.stream)?.value;
-        stream.entries.thaw(body)
+        self.objects.get_mut(&body.key.stream)?.stream.entries.thaw(body)
     }
 
+    /// The rows of the streams.
     pub(crate) fn all_rows(&self, blocks: &dyn Blocks, frozen: &mut Piece) -> Result<(), BlockError> {
-        self.objects.values().try_for_each(|object| object.all_rows(blocks, frozen))
+        self.objects.values().try_for_each(|object| object.stream.all_rows(&object.info, blocks, frozen))
     }
 }

@@ -1,12 +1,11 @@
 //! Keeps the timers of keys up to date.
 
 use super::Keyspace;
-use super::object::{Object, Value};
+use super::object::Object;
 use crate::limits::{RETENTION_DOUBLINGS_MAX, RETENTION_INTERVAL_MS};
 use crate::timers::{Timer, Timers, next_tick, updated_tick};
 use crate::types::change::Change;
-use crate::types::key::{DEFAULT_DB, Key};
-use crate::types::names::StreamName;
+use crate::types::names::{Key, StreamName};
 
 impl Object {
     /// Sets the timer to the key's expiry, or to the tick for the deadline of its value if that is earlier.
@@ -18,18 +17,19 @@ impl Object {
     /// Updates the timers after a change at `now_ms`. `changes` gets events for waiting readers.
     pub(super) fn schedule(&mut self, timers: &mut Timers, now_ms: u64, changes: &mut Vec<Change>) {
         self.idle_firings = 0;
-        let tick_ms = self.value_deadline_ms().map(|ms| updated_tick(self.timer_ms, ms, now_ms, RETENTION_INTERVAL_MS));
+        let tick_ms =
+            self.stream.deadline_ms().map(|ms| updated_tick(self.timer_ms, ms, now_ms, RETENTION_INTERVAL_MS));
         self.set_timer(timers, tick_ms);
-        let Value::Stream(stream) = &mut self.value;
-        if let Some(name) = self.info.key.name.as_stream_name().filter(|_| stream.has_timers()) {
-            stream.update_timers(name, timers, now_ms, changes);
+        if self.stream.has_timers() {
+            self.stream.update_timers(&self.info.key, timers, now_ms, changes);
         }
     }
 
     fn remove_timers(&mut self, timers: &mut Timers) {
-        timers.set(|| Timer::Key(self.info.key.clone()), &mut self.timer_ms, None);
-        let Value::Stream(stream) = &mut self.value;
-        self.info.key.name.as_stream_name().into_iter().for_each(|name| stream.remove_timers(name, timers));
+        let earlier = self.renamed.as_mut().and_then(|earlier| earlier.in_timers.take());
+        let key = earlier.as_ref().unwrap_or(&self.info.key);
+        timers.set(|| Timer::Key(key.clone()), &mut self.timer_ms, None);
+        self.stream.remove_timers(key, timers);
     }
 }
 
@@ -41,6 +41,7 @@ impl Keyspace {
         if self.gone_unscheduled < self.gone.len() || !self.changes.unscheduled.is_empty() {
             self.reschedule(timers, now_ms, changes);
         }
+        self.values.update_timer(timers, now_ms);
     }
 
     fn reschedule(&mut self, timers: &mut Timers, now_ms: u64, changes: &mut Vec<Change>) {
@@ -52,6 +53,15 @@ impl Keyspace {
             }
         }
         self.gone_unscheduled = self.gone.len();
+        // All old timers go first, because two streams may have exchanged their keys.
+        for incarnation in &self.changes.unscheduled {
+            if let Some(object) = self.objects.get_mut(incarnation)
+                && object.renamed.as_ref().is_some_and(|earlier| earlier.in_timers.is_some())
+            {
+                object.remove_timers(timers);
+                object.stream.note_policies();
+            }
+        }
         for incarnation in self.changes.unscheduled.drain(..) {
             if let Some(object) = self.objects.get_mut(&incarnation) {
                 object.schedule(timers, now_ms, changes);
@@ -61,9 +71,9 @@ impl Keyspace {
 
     /// See [`Stream::postpone`](crate::stream::Stream::postpone).
     pub(crate) fn postpone(&mut self, stream: &StreamName, timer: &Timer, timers: &mut Timers, now_ms: u64) {
-        let incarnation = self.incarnation(DEFAULT_DB, stream.as_bytes());
+        let incarnation = self.incarnation(stream);
         if let Some(object) = incarnation.and_then(|incarnation| self.objects.get_mut(&incarnation)) {
-            object.stream_mut().postpone(timer, timers, now_ms);
+            object.stream.postpone(timer, timers, now_ms);
         }
     }
 
@@ -72,9 +82,9 @@ impl Keyspace {
     /// Retention keeps entries that a group refers to, and only the command finds out which those are. So after each firing
     /// that had no effect, the timer waits twice as long, until the stream changes.
     pub(crate) fn restart_timer(&mut self, key: &Key, timers: &mut Timers, now_ms: u64, had_effect: bool) {
-        let incarnation = self.incarnation(key.db, key.name.as_bytes());
+        let incarnation = self.incarnation(key);
         let Some(object) = incarnation.and_then(|incarnation| self.objects.get_mut(&incarnation)) else { return };
-        let mut deadline_ms = object.value_deadline_ms();
+        let mut deadline_ms = object.stream.deadline_ms();
         if !had_effect && deadline_ms.is_some_and(|deadline_ms| deadline_ms <= now_ms) {
             // Rounding up to the next tick adds the last interval.
             deadline_ms =

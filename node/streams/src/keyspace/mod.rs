@@ -1,21 +1,23 @@
-//! The key space: maps a database number and a binary name to a value, its incarnation, its expiry and its last change.
+//! The key space: maps a database number and a binary name to a value, its expiry and its last change.
 //!
-//! Everything that does not depend on the type of a value goes through it: lookups, deletion, rollback, checkpoints and timers.
-//! [`object`] dispatches to the types, and [`streams`] has the accessors for streams.
+//! A key is either that of a stream ([`object`], [`streams`]) or that of one of the [`Values`]. Streams have incarnations, and are
+//! ordered by name. Everything that does not depend on the type goes through this module: lookups, deletion and expiry
+//! ([`keys`]), rollback, checkpoints and timers.
 
 mod changes;
 mod checkpoint;
 mod deadlines;
+mod keys;
 pub(crate) mod object;
 pub(crate) mod restore;
 mod streams;
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 
 use self::changes::{Changes, Journal, Undo};
 use self::object::Object;
-use crate::types::key::{Key, KeyName};
+use crate::types::names::{ALL_DATABASES, Key};
+use crate::value::Values;
 
 /// Objects by their incarnations.
 type Objects = BTreeMap<u64, Box<Object>>;
@@ -23,8 +25,14 @@ type Objects = BTreeMap<u64, Box<Object>>;
 #[derive(Debug, Default)]
 pub(crate) struct Keyspace {
     objects: Objects,
-    /// For each database, the incarnations by name.
-    databases: Vec<BTreeMap<KeyName, u64>>,
+    /// Their incarnations by their keys.
+    names: BTreeMap<Key, u64>,
+    /// The number of streams in each database.
+    counts: [usize; ALL_DATABASES],
+    /// A stream has had an expiry.
+    streams_may_expire: bool,
+    /// A command must delete a stream before it sets a value under the same key.
+    pub(crate) values: Values,
     /// The last incarnation: the next one is greater by one.
     incarnations: u64,
     changes: Changes,
@@ -35,24 +43,23 @@ pub(crate) struct Keyspace {
 }
 
 impl Keyspace {
-    /// The number of keys in a database.
-    pub(crate) fn len(&self, db: u8) -> usize {
-        self.databases.get(usize::from(db)).map_or(0, BTreeMap::len)
+    pub(crate) fn stream_count(&self, db: u8) -> usize {
+        self.counts.get(usize::from(db)).copied().unwrap_or_default()
     }
 
     #[inline]
-    fn incarnation(&self, db: u8, name: &[u8]) -> Option<u64> {
-        self.databases.get(usize::from(db))?.get(name).copied()
+    fn incarnation(&self, key: &Key) -> Option<u64> {
+        self.names.get(key).copied()
     }
 
-    pub(crate) fn get(&self, db: u8, name: &[u8]) -> Option<&Object> {
-        self.objects.get(&self.incarnation(db, name)?).map(|object| &**object)
+    /// The stream with this key.
+    pub(crate) fn get(&self, key: &Key) -> Option<&Object> {
+        self.objects.get(&self.incarnation(key)?).map(|object| &**object)
     }
 
-    /// The objects of a database in byte order of their names, starting at `from`.
-    pub(crate) fn range<'a>(&'a self, db: u8, from: Bound<&[u8]>) -> impl Iterator<Item = &'a Object> + use<'a> {
-        let names = self.databases.get(usize::from(db)).map(|names| names.range::<[u8], _>((from, Bound::Unbounded)));
-        names.into_iter().flatten().filter_map(|(_, incarnation)| Some(&**self.objects.get(incarnation)?))
+    /// The streams of all databases from an incarnation on.
+    pub(crate) fn objects_from(&self, incarnation: u64) -> impl Iterator<Item = &Object> {
+        self.objects.range(incarnation..).map(|(_, object)| &**object)
     }
 
     /// The object with this incarnation or the next greater one, otherwise the first; `None`: there are no keys.
@@ -74,31 +81,31 @@ impl Keyspace {
 
     /// Adds the name of an object. Returns false if it replaces another one.
     fn link(&mut self, key: &Key, incarnation: u64) -> bool {
-        let db = usize::from(key.db);
-        if self.databases.len() <= db {
-            self.databases.resize_with(db + 1, BTreeMap::new);
-        }
-        self.databases[db].insert(key.name.clone(), incarnation).is_none()
+        let is_new = self.names.insert(key.clone(), incarnation).is_none();
+        self.counts[usize::from(key.db())] += usize::from(is_new);
+        is_new
     }
 
     /// Removes a name, and returns the incarnation that it had.
-    fn unlink(&mut self, db: u8, name: &[u8]) -> Option<u64> {
-        self.databases.get_mut(usize::from(db))?.remove(name)
+    fn unlink(&mut self, key: &Key) -> Option<u64> {
+        let incarnation = self.names.remove(key)?;
+        self.counts[usize::from(key.db())] -= 1;
+        Some(incarnation)
     }
 
-    /// Deletes a key. Returns false if it does not exist.
-    pub(crate) fn delete(&mut self, db: u8, name: &[u8]) -> bool {
-        let Some(incarnation) = self.unlink(db, name) else { return false };
+    /// Returns false if there is no such stream.
+    fn delete_stream(&mut self, key: &Key) -> bool {
+        let Some(incarnation) = self.unlink(key) else { return false };
         let object = self.objects.remove_entry(&incarnation);
         self.keep_deleted(object.into_iter().collect());
         true
     }
 
-    /// Deletes the keys of all databases, and returns their number.
-    pub(crate) fn delete_all(&mut self) -> u64 {
+    /// Deletes the streams of all databases, and returns their number.
+    fn delete_all_streams(&mut self) -> u64 {
         let all = std::mem::take(&mut self.objects);
         let count = all.len() as u64;
-        self.databases.clear();
+        (self.names, self.counts) = Default::default();
         if count > 0 {
             self.keep_deleted(all);
         }
@@ -115,33 +122,36 @@ impl Keyspace {
     }
 }
 
-/// Rollback, for atomic batches.
+/// Rollback, for atomic batches and for scripts.
 impl Keyspace {
     /// Starts to record how to undo changes.
     pub(crate) fn begin(&mut self) {
         self.changes.journal = Some(Journal { incarnations: self.incarnations, undo: Vec::new() });
+        self.values.begin();
     }
 
     /// Keeps the changes and stops recording.
     pub(crate) fn commit(&mut self) {
+        self.values.commit();
         for undo in self.changes.journal.take().map(|journal| journal.undo).unwrap_or_default() {
             if let Undo::Opened { incarnation, .. } = undo
                 && let Some(object) = self.objects.get_mut(&incarnation)
             {
-                object.commit();
+                object.stream.commit();
             }
         }
     }
 
     /// Undoes the changes since [`Keyspace::begin`].
     pub(crate) fn rollback(&mut self) {
+        self.values.rollback();
         let Some(Journal { incarnations, undo }) = self.changes.journal.take() else { return };
         self.incarnations = incarnations;
         for undo in undo.into_iter().rev() {
             match undo {
                 Undo::Created(incarnation) => {
                     if let Some(object) = self.objects.remove(&incarnation) {
-                        self.unlink(object.info.key.db, object.info.key.name.as_bytes());
+                        self.unlink(&object.info.key);
                     }
                 }
                 Undo::Deleted => {
@@ -150,10 +160,11 @@ impl Keyspace {
                         self.objects.insert(incarnation, object);
                     }
                 }
+                Undo::Renamed { incarnation, from } => self.move_stream(incarnation, &from),
                 Undo::Opened { incarnation, last_change_index, expires_at_ms } => {
                     if let Some(object) = self.objects.get_mut(&incarnation) {
                         (object.info.last_change_index, object.info.expires_at_ms) = (last_change_index, expires_at_ms);
-                        object.rollback();
+                        object.stream.rollback();
                     }
                 }
             }

@@ -1,94 +1,77 @@
-//! A key with its value.
+//! A stream with the properties of its key.
 
-use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::freeze::{Piece, Rows};
 use crate::stream::Stream;
-use crate::types::key::KeyInfo;
+use crate::stream::rows::StreamKey;
+use crate::types::key_info::{KeyInfo, Properties};
+use crate::types::names::Key;
+use crate::types::value_type::ValueType;
 
 #[derive(Debug)]
 pub(crate) struct Object {
     pub(crate) info: KeyInfo,
-    pub(crate) value: Value,
+    pub(crate) stream: Stream,
     /// The number of the freeze that will take its changes; `None`: there are none.
     pub(super) dirty_for: Option<u64>,
     /// The deadline of its timer; `None`: it has none.
     pub(super) timer_ms: Option<u64>,
     /// How often its timer has fired without effect since the last change.
     pub(super) idle_firings: u8,
+    pub(super) renamed: Option<Box<EarlierKeys>>,
 }
 
-/// The value of a key. The key space reaches all types through the methods of [`Object`].
-#[derive(Debug)]
-pub(crate) enum Value {
-    Stream(Stream),
+/// Where a renamed stream still has an earlier key.
+#[derive(Debug, Default)]
+pub(super) struct EarlierKeys {
+    /// Until the next freeze.
+    in_rows: Option<Key>,
+    /// Until the end of the log entry.
+    pub(super) in_timers: Option<Key>,
+}
+
+impl EarlierKeys {
+    pub(super) fn note(&mut self, key: &Key) {
+        self.in_rows.get_or_insert_with(|| key.clone());
+        self.in_timers.get_or_insert_with(|| key.clone());
+    }
 }
 
 impl Object {
-    pub(super) fn new(info: KeyInfo, value: Value) -> Box<Object> {
-        Box::new(Object { info, value, dirty_for: None, timer_ms: None, idle_firings: 0 })
+    pub(super) fn new(info: KeyInfo, stream: Stream) -> Box<Object> {
+        Box::new(Object { info, stream, dirty_for: None, timer_ms: None, idle_firings: 0, renamed: None })
+    }
+
+    pub(crate) fn properties(&self) -> Properties {
+        let KeyInfo { last_change_index, expires_at_ms, .. } = self.info;
+        Properties { kind: ValueType::Stream, last_change_index, expires_at_ms }
     }
 
     /// Returns false if the object has no deadline. It is faster than computing one.
     pub(super) fn may_have_deadline(&self) -> bool {
         self.info.expires_at_ms.is_some()
-            || match &self.value {
-                Value::Stream(stream) => stream.can_expire() || stream.has_timers(),
-            }
-    }
-
-    /// The time from which something within the value has expired.
-    pub(crate) fn value_deadline_ms(&self) -> Option<u64> {
-        match &self.value {
-            Value::Stream(stream) => stream.deadline_ms(),
-        }
+            || self.stream.can_expire()
+            || self.stream.has_timers()
+            || self.renamed.is_some()
     }
 
     /// Marks the row that contains the [`KeyInfo`] for the next freeze, and returns the dirty bytes since the last call.
     pub(super) fn mark_changed(&mut self) -> u64 {
-        match &mut self.value {
-            Value::Stream(stream) => {
-                stream.mark_head();
-                std::mem::take(&mut stream.dirty_bytes)
-            }
-        }
-    }
-
-    /// Starts to record how to undo changes of the value. Returns false if it does so already.
-    pub(super) fn begin(&mut self) -> bool {
-        match &mut self.value {
-            Value::Stream(stream) => stream.begin(),
-        }
-    }
-
-    pub(super) fn commit(&mut self) {
-        match &mut self.value {
-            Value::Stream(stream) => stream.commit(),
-        }
-    }
-
-    pub(super) fn rollback(&mut self) {
-        match &mut self.value {
-            Value::Stream(stream) => stream.rollback(),
-        }
+        self.stream.mark_head();
+        std::mem::take(&mut self.stream.dirty_bytes)
     }
 
     /// Takes the changes since the last freeze.
     pub(super) fn freeze(&mut self, frozen: &mut Piece) {
         self.dirty_for = None;
-        match &mut self.value {
-            Value::Stream(stream) => stream.freeze(&self.info, frozen),
+        if let Some(name) = self.renamed.as_mut().and_then(|earlier| earlier.in_rows.take()) {
+            frozen.delete(StreamKey { name });
         }
-    }
-
-    pub(super) fn all_rows(&self, blocks: &dyn Blocks, frozen: &mut Piece) -> Result<(), BlockError> {
-        match &self.value {
-            Value::Stream(stream) => stream.all_rows(&self.info, blocks, frozen),
-        }
+        self.renamed.take_if(|earlier| earlier.in_timers.is_none());
+        self.stream.freeze(&self.info, frozen);
     }
 
     pub(super) fn delete_rows(&self, rows: &mut Rows) {
-        match &self.value {
-            Value::Stream(stream) => stream.delete_rows(&self.info, rows),
-        }
+        let stored = self.renamed.as_ref().and_then(|earlier| earlier.in_rows.as_ref());
+        self.stream.delete_rows(stored.unwrap_or(&self.info.key), &self.info, rows);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::Keyspace;
-use super::object::{Object, Value};
+use super::object::Object;
 use crate::encoding::codec::DecodeError;
 use crate::encoding::row::{DeletedKey, RowError, RowKind};
 use crate::stream::Stream;
@@ -17,7 +17,8 @@ use crate::stream::producers::{Producers, ProducersKey};
 use crate::stream::rows::StreamKey;
 use crate::stream::schedule::ScheduledKey;
 use crate::timers::Timers;
-use crate::types::names::GroupName;
+use crate::types::names::{GroupName, Key};
+use crate::value::rows::{ValueBuilder, ValueKey};
 
 /// A key space that is being restored.
 #[derive(Default)]
@@ -31,6 +32,7 @@ pub(crate) struct KeyspaceBuilder {
     orphans: BTreeMap<u64, &'static str>,
     /// Incarnations that are marked as deleted, for the kinds of rows that come after those marks.
     deleted: BTreeSet<u64>,
+    value: ValueBuilder,
 }
 
 impl KeyspaceBuilder {
@@ -40,14 +42,12 @@ impl KeyspaceBuilder {
     }
 
     pub(crate) fn add_stream(&mut self, key: StreamKey, row: &[u8]) -> Result<(), RowError> {
-        if key.name.as_stream_name().is_none() {
-            return Err(DecodeError::malformed("the key is not the name of a stream").into());
-        }
         let (info, stream) = Stream::restore(key, StreamKey::decode_value(row)?);
         let (keyspace, incarnation) = (&mut self.keyspace, info.incarnation);
+        keyspace.streams_may_expire |= info.expires_at_ms.is_some();
         let is_new = incarnation <= keyspace.incarnations
             && keyspace.link(&info.key, incarnation)
-            && keyspace.objects.insert(incarnation, Object::new(info, Value::Stream(stream))).is_none();
+            && keyspace.objects.insert(incarnation, Object::new(info, stream)).is_none();
         match is_new {
             true => Ok(()),
             false => Err(format!("incarnation {incarnation} of a stream is a duplicate or was never given").into()),
@@ -60,7 +60,7 @@ impl KeyspaceBuilder {
         row: &[u8],
     ) -> Result<(), RowError> {
         let Some(object) = self.owner(stream, "blocks of stream") else { return Ok(()) };
-        let restored = object.stream_mut().entries.restore_block(first, BlockIndexKey::decode_value(row)?);
+        let restored = object.stream.entries.restore_block(first, BlockIndexKey::decode_value(row)?);
         Ok(restored.map_err(|error| in_stream(object, &error))?)
     }
 
@@ -68,7 +68,7 @@ impl KeyspaceBuilder {
         let Some(object) = self.owner(stream, "a group of stream") else { return Ok(()) };
         let group = Group::restore(row)?;
         let incarnation = group.incarnation();
-        object.stream_mut().groups.insert(name.clone(), Box::new(group));
+        object.stream.groups.insert(name.clone(), Box::new(group));
         match self.groups.insert(incarnation, (stream, name)) {
             Some((_, other)) => Err(format!("another group has the same incarnation as {other:?}").into()),
             None => Ok(()),
@@ -103,7 +103,7 @@ impl KeyspaceBuilder {
         if let Some((stream, name)) = self.groups.get(&group)
             && let Some(object) = self.keyspace.objects.get_mut(stream)
         {
-            object.stream_mut().note_policy(name);
+            object.stream.note_policy(name);
         }
         self.add_to_group(group, "the policy of group", |group| group.restore_policy(row))
     }
@@ -118,7 +118,7 @@ impl KeyspaceBuilder {
         row: &[u8],
     ) -> Result<(), RowError> {
         let Some(object) = self.owner(stream, "scheduled entries of stream") else { return Ok(()) };
-        let schedule = object.stream_mut().schedule_mut();
+        let schedule = object.stream.schedule_mut();
         if schedule.added() < ticket.seq {
             return Err(format!("the ticket {ticket} was never given").into());
         }
@@ -126,10 +126,20 @@ impl KeyspaceBuilder {
         Ok(())
     }
 
+    pub(crate) fn add_value(&mut self, row_key: &ValueKey, row: &[u8]) -> Result<(), RowError> {
+        let Some(record) = self.value.add(row_key, row)? else { return Ok(()) };
+        let key = Key::from_bytes(row_key.db, &row_key.name).map_err(|error| error.to_string())?;
+        if self.keyspace.get(&key).is_some() {
+            return Err(format!("the key {key:?} has a stream and another value").into());
+        }
+        self.keyspace.values.restore(&key, record);
+        Ok(())
+    }
+
     /// Notes that the rows of a stream or group are garbage.
     pub(crate) fn add_deleted(&mut self, DeletedKey { incarnation }: DeletedKey) -> Result<(), RowError> {
         if let Some(object) = self.keyspace.objects.get(&incarnation) {
-            return Err(format!("stream {:?} exists although it is marked as deleted", object.info.key.name).into());
+            return Err(format!("stream {:?} exists although it is marked as deleted", object.info.key).into());
         }
         if let Some((_, name)) = self.groups.get(&incarnation) {
             return Err(format!("group {name:?} exists although it is marked as deleted").into());
@@ -148,9 +158,11 @@ impl KeyspaceBuilder {
             return Err(format!("{what} {incarnation}, which does not exist"));
         }
         for object in self.keyspace.objects.values_mut() {
-            object.stream_mut().entries.finish_restore().map_err(|error| in_stream(object, &error))?;
+            object.stream.entries.finish_restore().map_err(|error| in_stream(object, &error))?;
             object.schedule(timers, now_ms, &mut Vec::new());
         }
+        self.value.finish().map_err(|error| error.to_string())?;
+        self.keyspace.values.update_timer(timers, now_ms);
         Ok(self.keyspace)
     }
 
@@ -171,7 +183,7 @@ impl KeyspaceBuilder {
         add: impl FnOnce(&mut Group) -> Result<(), DecodeError>,
     ) -> Result<(), RowError> {
         let found = self.groups.get(&incarnation).and_then(|(stream, name)| {
-            Some((name, self.keyspace.objects.get_mut(stream)?.stream_mut().groups.get_mut(name)?))
+            Some((name, self.keyspace.objects.get_mut(stream)?.stream.groups.get_mut(name)?))
         });
         match found {
             Some((name, group)) => add(group).map_err(|error| format!("group {name:?}: {error}"))?,
@@ -184,12 +196,12 @@ impl KeyspaceBuilder {
     fn finish_producers(&mut self) -> Result<(), String> {
         let Some((incarnation, pages)) = self.producers.take() else { return Ok(()) };
         let Some(object) = self.owner(incarnation, "idempotency keys of stream") else { return Ok(()) };
-        let restored = Producers::restore(object.stream().producers.counters(), pages);
-        object.stream_mut().producers = restored.map_err(|error| in_stream(object, &error))?;
+        let restored = Producers::restore(object.stream.producers.counters(), pages);
+        object.stream.producers = restored.map_err(|error| in_stream(object, &error))?;
         Ok(())
     }
 }
 
 fn in_stream(object: &Object, error: &DecodeError) -> String {
-    format!("stream {:?}: {error}", object.info.key.name)
+    format!("stream {:?}: {error}", object.info.key)
 }

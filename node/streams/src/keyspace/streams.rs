@@ -4,12 +4,12 @@ use std::ops::{Bound, Deref, DerefMut};
 
 use super::Keyspace;
 use super::changes::{Changes, Undo};
-use super::object::{Object, Value};
+use super::object::Object;
 use crate::stream::Stream;
 use crate::stream::config::{StreamConfig, StreamDefaults};
 use crate::stream::entries::Entries;
 use crate::stream::group::Group;
-use crate::types::key::{DEFAULT_DB, Key, KeyInfo};
+use crate::types::key_info::KeyInfo;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
@@ -30,31 +30,19 @@ impl Deref for StreamMut<'_> {
     type Target = Stream;
 
     fn deref(&self) -> &Stream {
-        self.object.stream()
+        &self.object.stream
     }
 }
 
 impl DerefMut for StreamMut<'_> {
     fn deref_mut(&mut self) -> &mut Stream {
-        self.object.stream_mut()
-    }
-}
-
-impl Object {
-    pub(crate) fn stream(&self) -> &Stream {
-        let Value::Stream(stream) = &self.value;
-        stream
-    }
-
-    pub(super) fn stream_mut(&mut self) -> &mut Stream {
-        let Value::Stream(stream) = &mut self.value;
-        stream
+        &mut self.object.stream
     }
 }
 
 impl Keyspace {
     pub(crate) fn stream(&self, name: &StreamName) -> Option<&Stream> {
-        self.get(DEFAULT_DB, name.as_bytes()).map(Object::stream)
+        self.get(name).map(|object| &object.stream)
     }
 
     /// Refuses with `StreamNotFound`.
@@ -62,17 +50,17 @@ impl Keyspace {
         self.stream(name).ok_or_else(|| Refusal::StreamNotFound { stream: name.clone() })
     }
 
-    /// The streams in byte order of their names, starting at `from`.
+    /// The streams in the order of their keys, starting at `from`.
     pub(crate) fn streams_from<'a>(
         &'a self,
-        from: &str,
+        from: Bound<&StreamName>,
     ) -> impl Iterator<Item = (&'a StreamName, &'a Stream)> + use<'a> {
-        let objects = self.range(DEFAULT_DB, Bound::Included(from.as_bytes()));
-        objects.filter_map(|object| Some((object.info.key.name.as_stream_name()?, object.stream())))
+        let names = self.names.range::<StreamName, _>((from, Bound::Unbounded));
+        names.filter_map(|(name, incarnation)| Some((name, &self.objects.get(incarnation)?.stream)))
     }
 
     pub(crate) fn stream_mut(&mut self, name: &StreamName) -> Option<StreamMut<'_>> {
-        let object = self.objects.get_mut(&self.incarnation(DEFAULT_DB, name.as_bytes())?)?;
+        let object = self.objects.get_mut(&self.incarnation(name)?)?;
         self.changes.open(object);
         Some(StreamMut { object, changes: &mut self.changes })
     }
@@ -84,16 +72,16 @@ impl Keyspace {
 
     /// Creates a missing stream with `defaults`, or with the built-in settings.
     pub(crate) fn stream_or_create(&mut self, name: &StreamName, defaults: Option<StreamDefaults>) -> StreamMut<'_> {
-        let incarnation = self.incarnation(DEFAULT_DB, name.as_bytes()).unwrap_or_else(|| {
+        let incarnation = self.incarnation(name).unwrap_or_else(|| {
             let incarnation = self.next_incarnation();
-            self.link(&Key::from(name), incarnation);
+            self.link(name, incarnation);
             self.changes.record(Undo::Created(incarnation));
             incarnation
         });
         let object = self.objects.entry(incarnation).or_insert_with(|| {
-            let info = KeyInfo { key: name.into(), incarnation, last_change_index: 0, expires_at_ms: None };
+            let info = KeyInfo { key: name.clone(), incarnation, last_change_index: 0, expires_at_ms: None };
             let config = defaults.map_or_else(StreamConfig::default, StreamConfig::from);
-            Object::new(info, Value::Stream(Stream::new(incarnation, config)))
+            Object::new(info, Stream::new(incarnation, config))
         });
         self.changes.open(object);
         StreamMut { object, changes: &mut self.changes }
@@ -113,24 +101,15 @@ impl Keyspace {
         group: &GroupName,
     ) -> Result<(&Entries, &mut Group), Refusal> {
         self.stream_mut(stream)
-            .and_then(|StreamMut { object, .. }| object.stream_mut().with_group(group))
+            .and_then(|StreamMut { object, .. }| object.stream.with_group(group))
             .ok_or_else(|| Refusal::group_not_found(stream, group))
     }
 
     /// Must be called after the command at log index `index` has changed a group from [`Keyspace::find_group_mut`].
     pub(crate) fn touch(&mut self, name: &StreamName, index: u64) {
-        let incarnation = self.incarnation(DEFAULT_DB, name.as_bytes());
+        let incarnation = self.incarnation(name);
         if let Some(object) = incarnation.and_then(|incarnation| self.objects.get_mut(&incarnation)) {
             self.changes.touch(object, index);
         }
-    }
-}
-
-/// No command sets an expiry.
-#[cfg(test)]
-impl StreamMut<'_> {
-    pub(crate) fn expire_at(&mut self, at_ms: u64, index: u64) {
-        self.object.info.expires_at_ms = Some(at_ms);
-        self.touch(index);
     }
 }

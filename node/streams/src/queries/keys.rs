@@ -1,31 +1,79 @@
 //! Queries on keys, whatever their types.
 
-use std::ops::Bound;
-
+use crate::limits::{CURSOR_BITS, DATABASES};
 use crate::state::State;
-use crate::types::key::{DEFAULT_DB, KeyInfo, KeyName};
-use crate::types::names::StreamName;
+use crate::types::key_info::Properties;
+use crate::types::names::Key;
+use crate::types::value_type::ValueType;
+use crate::value::record::KEY_OVERHEAD_BYTES;
+
+/// A scan returns the streams by their incarnations, and then, from this cursor on, the other keys by their hashes.
+const FIRST_VALUE: u64 = 1 << CURSOR_BITS;
 
 impl State {
-    /// Returns `None` if the key does not exist.
-    pub fn key_info(&self, db: u8, name: &[u8]) -> Option<&KeyInfo> {
-        self.keyspace.get(db, name).map(|object| &object.info)
+    /// The log index of the last command that changed the key, or a group of its stream; `None` if the key does not exist.
+    pub fn last_change_index(&self, key: &Key) -> Option<u64> {
+        self.keyspace.properties(key).map(|found| found.last_change_index)
     }
 
-    /// The log index of the last command that changed the stream or one of its groups; `None` if the stream does not
-    /// exist.
-    pub fn last_change_index(&self, stream: &StreamName) -> Option<u64> {
-        self.key_info(DEFAULT_DB, stream.as_bytes()).map(|info| info.last_change_index)
+    /// The type of a key's value; `None` if the key does not exist.
+    pub fn value_type(&self, key: &Key) -> Option<ValueType> {
+        self.keyspace.properties(key).map(|found| found.kind)
+    }
+
+    /// Returns true if the key is still in the state although it has expired at `now_ms`. Only a log entry can delete it.
+    pub fn has_expired(&self, key: &Key, now_ms: u64) -> bool {
+        self.keyspace.properties(key).is_some_and(|found| found.has_expired(now_ms))
+    }
+
+    /// Returns false if no key has expired at `now_ms`. It takes constant time.
+    pub fn may_have_expired(&self, now_ms: u64) -> bool {
+        self.keyspace.may_have_expired(now_ms)
     }
 
     /// The number of keys in a database.
     pub fn key_count(&self, db: u8) -> usize {
-        self.keyspace.len(db)
+        self.keyspace.stream_count(db) + self.keyspace.values.count(db).0
     }
 
-    /// At most `count` names of a database that come after `after`, in byte order.
-    pub fn key_names(&self, db: u8, after: Option<&KeyName>, count: usize) -> Vec<KeyName> {
-        let from = after.map_or(Bound::Unbounded, |after| Bound::Excluded(after.as_bytes()));
-        self.keyspace.range(db, from).take(count).map(|object| object.info.key.name.clone()).collect()
+    /// The number of keys in a database that expire and are not streams.
+    pub fn expiring_count(&self, db: u8) -> usize {
+        self.keyspace.values.count(db).1
+    }
+
+    /// The number of streams in all databases.
+    pub fn stream_count(&self) -> usize {
+        (0..DATABASES).map(|db| self.keyspace.stream_count(db)).sum()
+    }
+
+    /// The approximate memory of the values that are not streams, and its limit, in bytes. A limit of 0 means none.
+    pub fn value_memory(&self) -> (u64, u64) {
+        (self.keyspace.values.memory_bytes(), self.keyspace.values.memory_bytes_max())
+    }
+
+    /// Returns true if commands that add values are refused.
+    pub fn is_out_of_memory(&self) -> bool {
+        let (used, limit) = self.value_memory();
+        // A limit below the size of one key leaves no room even if there is none.
+        0 < limit && limit < used.max(KEY_OVERHEAD_BYTES)
+    }
+
+    /// The keys of a database from a cursor on, each with its own cursor. Streams of other databases are `None`, so that the
+    /// caller can limit its work.
+    pub(crate) fn keys_from(&self, db: u8, cursor: u64) -> impl Iterator<Item = (u64, Option<(&[u8], Properties)>)> {
+        let has_streams = 0 < self.keyspace.stream_count(db);
+        let streams = self.keyspace.objects_from(if has_streams { cursor } else { u64::MAX }).map(move |object| {
+            let key = &object.info.key;
+            (object.info.incarnation, (key.db() == db).then(|| (key.as_bytes(), object.properties())))
+        });
+        let values = self.keyspace.values.scan(db, cursor.saturating_sub(FIRST_VALUE));
+        streams.chain(values.map(|(cursor, name, record)| (FIRST_VALUE + cursor, Some((&**name, record.properties())))))
+    }
+
+    /// A cursor at about a random key of a database.
+    pub(crate) fn random_cursor(&self, db: u8, random: u64) -> u64 {
+        let is_stream = (random % self.key_count(db).max(1) as u64) < self.keyspace.stream_count(db) as u64;
+        let place = random >> (64 - CURSOR_BITS);
+        if is_stream { place % (self.keyspace.incarnations() + 1) } else { FIRST_VALUE + place }
     }
 }

@@ -79,13 +79,14 @@ impl State {
         })
     }
 
-    /// Refuses with `GroupNotFound`.
+    /// Refuses with `GroupNotFound` and `WrongType`.
     pub fn availability(
         &self,
         stream: &StreamName,
         group: &GroupName,
         consumer: &ConsumerName,
     ) -> Result<Availability, Refusal> {
+        self.keyspace.check_stream(stream)?;
         let (stream, group) = self.keyspace.find_group(stream, group)?;
         let has_capacity = group.number(consumer).is_none_or(|consumer| 0 < group.capacity_for(consumer));
         Ok(match (0 < group.available(&stream.entries), has_capacity) {

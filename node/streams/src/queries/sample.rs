@@ -13,12 +13,15 @@ use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 use super::entries::{EntryPlan, RangeQuery};
 use crate::encoding::block::{BlockError, Blocks};
-use crate::keyspace::object::{Object, Value};
+use crate::keyspace::object::Object;
+use crate::limits::CURSOR_BITS;
 use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::group::Group;
 use crate::types::entry_id::EntryId;
-use crate::types::key::KeyInfo;
+use crate::types::key_info::KeyInfo;
+use crate::types::names::ALL_DATABASES;
+use crate::value::record::Value;
 
 /// The version of the sampling method. Increase it with every change that gives the same state a different hash:
 /// samples of different versions are not compared.
@@ -30,6 +33,8 @@ const STREAMS: u64 = 4;
 const ENTRIES: u32 = 100;
 /// Maximum packed bytes of a range.
 const BYTES: usize = 256 << 10;
+/// Maximum number of items of a collection.
+const VALUE_ITEMS: usize = 16;
 /// Maximum number of pending entries of a group.
 const PENDING: usize = 100;
 
@@ -63,18 +68,40 @@ impl State {
         for nth in 0..STREAMS {
             let mut rng = Rng { index, nth, draws: 0 };
             let incarnation = rng.below(self.keyspace.incarnations());
-            match self.keyspace.nearest(incarnation) {
-                Some(Object { info, value: Value::Stream(stream), .. }) => {
-                    self.sample_stream(info, stream, &mut rng, &mut plan)
-                }
-                None => {}
+            if let Some(Object { info, stream, .. }) = self.keyspace.nearest(incarnation) {
+                self.sample_stream(info, stream, &mut rng, &mut plan);
             }
         }
+        self.sample_values(&mut Rng { index, nth: STREAMS, draws: 0 }, &mut plan.hash);
         plan
     }
 
+    /// Adds one value of each database. States of earlier versions have none, so their hash is unchanged.
+    fn sample_values(&self, rng: &mut Rng, hash: &mut Hash) {
+        let values = &self.keyspace.values;
+        for db in 0..ALL_DATABASES as u8 {
+            let Some((_, name, record)) = values.scan(db, rng.below(1 << CURSOR_BITS)).chain(values.scan(db, 0)).next()
+            else {
+                continue;
+            };
+            hash.bytes(name);
+            hash.number(record.last_change_index);
+            hash.option(record.expires_at_ms.map(u64::from));
+            if let Value::String(bytes) = &record.value {
+                hash.bytes(bytes.get(..BYTES).unwrap_or(bytes));
+            }
+            if let Some(collection) = record.value.collection() {
+                let first = rng.below(collection.len() as u64) as usize;
+                hash.number(collection.len() as u64);
+                for (name, value) in collection.items.range(first..first + VALUE_ITEMS, false) {
+                    [name, value].iter().for_each(|bytes| hash.bytes(bytes.get(..BYTES).unwrap_or(bytes)));
+                }
+            }
+        }
+    }
+
     fn sample_stream(&self, info: &KeyInfo, stream: &Stream, rng: &mut Rng, plan: &mut SamplePlan) {
-        let Some(name) = info.key.name.as_stream_name() else { return };
+        let name = &info.key;
         let hash = &mut plan.hash;
         let counters = stream.entries.counters();
         hash.bytes(name.as_bytes());

@@ -1,11 +1,13 @@
 //! XINFO STREAM, and the list of streams.
 
+use std::ops::Bound;
+
 use minicbor::{Decode, Encode};
 
 use crate::state::State;
 use crate::stream::config::StreamConfig;
 use crate::types::entry_id::EntryId;
-use crate::types::names::StreamName;
+use crate::types::names::{Key, StreamName};
 use crate::types::refusal::Refusal;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -103,12 +105,12 @@ impl State {
         })
     }
 
-    /// At most `count` streams after `after` whose names start with `prefix`, in byte order of their names.
-    pub fn list_streams(&self, prefix: &str, after: Option<&StreamName>, count: usize) -> Vec<StreamSummary> {
-        let from = after.map_or(prefix, |after| after.as_str().max(prefix));
+    /// At most `count` streams after `after`, in the order of their keys: all, or those in the database of `prefix` whose names
+    /// start with its name.
+    pub fn list_streams(&self, prefix: Option<&Key>, after: Option<&StreamName>, count: usize) -> Vec<StreamSummary> {
         self.keyspace
-            .streams_from(from)
-            .take_while(|(name, _)| name.as_str().starts_with(prefix))
+            .streams_from(after.max(prefix).map_or(Bound::Unbounded, Bound::Included))
+            .take_while(|(name, _)| prefix.is_none_or(|prefix| name.starts_with(prefix)))
             .filter(|(name, _)| after != Some(name))
             .take(count)
             .map(|(name, stream)| StreamSummary {

@@ -4,8 +4,10 @@
 
 use bytes::Bytes;
 
+use crate::limits::DATABASES;
 use crate::types::entry_id::EntryId;
-use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::names::{ConsumerName, DEFAULT_DB, GroupName, Key, NameError, StreamName};
+pub use crate::types::number::parse_integer as number;
 
 /// An error reply, with its code.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,15 +45,49 @@ pub struct Arguments<'r> {
     left: &'r [Bytes],
     /// The name of the subcommand as the client wrote it; empty if there is none.
     subcommand: &'r [u8],
+    /// The whole request, with the name of the command.
+    request: &'r [Bytes],
+    /// The name of the command in the table.
+    name: &'static str,
+    may_grow: bool,
+    /// The database of the keys.
+    db: u8,
 }
 
 impl<'r> Arguments<'r> {
     pub fn new(arguments: &'r [Bytes]) -> Self {
-        Self { left: arguments, subcommand: b"" }
+        Self { left: arguments, subcommand: b"", request: arguments, name: "", may_grow: false, db: DEFAULT_DB }
     }
 
-    pub fn of_subcommand(subcommand: &'r [u8], arguments: &'r [Bytes]) -> Self {
-        Self { left: arguments, subcommand }
+    /// The arguments of a request for the command `name`, which has one word or two. `may_grow`: it has the flag denyoom.
+    pub(super) fn of_request(
+        request: &'r [Bytes],
+        name: &'static str,
+        has_subcommand: bool,
+        may_grow: bool,
+        db: u8,
+    ) -> Self {
+        let (subcommand, left) = match request {
+            [_, subcommand, left @ ..] if has_subcommand => (&**subcommand, left),
+            _ => (&b""[..], request.get(1..).unwrap_or_default()),
+        };
+        Self { left, subcommand, request, name, may_grow, db }
+    }
+
+    pub(super) fn request(&self) -> &'r [Bytes] {
+        self.request
+    }
+
+    pub(super) fn name(&self) -> &'static str {
+        self.name
+    }
+
+    pub(super) fn may_grow(&self) -> bool {
+        self.may_grow
+    }
+
+    pub(super) fn db(&self) -> u8 {
+        self.db
     }
 
     /// The error for arguments that do not fit the subcommand of `container`.
@@ -112,8 +148,15 @@ impl<'r> Arguments<'r> {
         number(self.next()?).ok_or_else(|| ErrorReply::err(text))
     }
 
+    /// Takes a key.
     pub fn stream(&mut self) -> Parsed<StreamName> {
-        stream(self.next()?)
+        let name = self.next()?;
+        self.key_named(name)
+    }
+
+    /// The key with this name in the database of the request.
+    pub fn key_named(&self, name: &[u8]) -> Parsed<Key> {
+        Key::from_bytes(self.db, name).map_err(invalid_name)
     }
 
     pub fn group(&mut self) -> Parsed<GroupName> {
@@ -121,8 +164,14 @@ impl<'r> Arguments<'r> {
     }
 
     pub fn consumer(&mut self) -> Parsed<ConsumerName> {
-        let text = text(self.next()?, "consumer")?;
-        ConsumerName::new(text).map_err(|error| ErrorReply::err(error.to_string()))
+        ConsumerName::from_bytes(self.next()?).map_err(invalid_name)
+    }
+
+    /// Takes the number of a database.
+    pub fn database(&mut self) -> Parsed<u8> {
+        let out_of_range = |_| ErrorReply::err("value is out of range, value must between -2147483648 and 2147483647");
+        let db = u8::try_from(i32::try_from(self.integer()?).map_err(out_of_range)?).ok();
+        db.filter(|db| *db < DATABASES).ok_or_else(|| ErrorReply::err("DB index is out of range"))
     }
 
     /// An id, neither `-` nor `+`; a missing sequence is 0.
@@ -143,36 +192,16 @@ pub fn is_word(argument: &[u8], word: &str) -> bool {
     argument.eq_ignore_ascii_case(word.as_bytes())
 }
 
-/// An integer in the format of Redis: an optional `-`, no leading zeros, no spaces.
-#[inline]
-pub fn number(digits: &[u8]) -> Option<i64> {
-    let (sign, digits) = match digits {
-        [b'0'] => return Some(0),
-        [b'-', b'1'..=b'9', ..] => (-1, digits.get(1..)?),
-        [b'1'..=b'9', ..] => (1, digits),
-        _ => return None,
-    };
-    digits.iter().try_fold(0, |number: i64, digit| {
-        number.checked_mul(10)?.checked_add(sign * i64::from(char::from(*digit).to_digit(10)?))
-    })
-}
-
 pub fn integer(argument: &[u8]) -> Parsed<i64> {
     number(argument).ok_or_else(ErrorReply::not_an_integer)
 }
 
-/// Names must be UTF-8 here, although Redis accepts any bytes.
-fn text<'a>(argument: &'a [u8], what: &str) -> Parsed<&'a str> {
-    std::str::from_utf8(argument)
-        .map_err(|_| ErrorReply::err(format!("the name of a {what} must be UTF-8 in Millstream")))
-}
-
-pub fn stream(argument: &[u8]) -> Parsed<StreamName> {
-    StreamName::new(text(argument, "stream")?).map_err(|error| ErrorReply::err(error.to_string()))
+fn invalid_name(error: NameError) -> ErrorReply {
+    ErrorReply::err(error.to_string())
 }
 
 pub fn group(argument: &[u8]) -> Parsed<GroupName> {
-    GroupName::new(text(argument, "group")?).map_err(|error| ErrorReply::err(error.to_string()))
+    GroupName::from_bytes(argument).map_err(invalid_name)
 }
 
 /// `ms` or `ms-seq`.

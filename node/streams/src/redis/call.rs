@@ -2,16 +2,23 @@
 
 use std::time::Duration;
 
-use super::arguments::{Arguments, Parsed};
+use super::arguments::{Arguments, ErrorReply, Parsed};
 use super::encode::{self, Payloads};
 use super::local::Local;
 use super::pages;
 use super::resp::Resp;
-use crate::commands::{Answer, Batch, BatchMode, Command, Guard, Outcome, Query, ReadGroup, ReadStreams, Reply};
+use crate::commands::values::{KeyRead, Scan};
+use crate::commands::{
+    Answer, Append, Batch, BatchMode, Command, Guard, Outcome, Query, ReadGroup, ReadStreams, ReadValues, Reply,
+    ScheduleEntry, WriteValues,
+};
 use crate::limits::GROUP_READ_STREAMS_MAX;
 use crate::queries::RangeQuery;
+use crate::types::blob::Blob;
+use crate::types::datum::Datum;
 use crate::types::entry::Entry;
 use crate::types::names::{GroupName, StreamName};
+use crate::types::refusal::Refusal;
 
 /// Parses the arguments after the name of a command, and of its subcommand. The encoder is that of the same row of the table.
 pub type Parser = fn(&mut Arguments<'_>, Encoder) -> Parsed<Call>;
@@ -44,11 +51,21 @@ pub enum Call {
         count: Option<u64>,
         wait: Option<Wait>,
     },
+    /// A pop that may wait for an element.
+    Pop {
+        write: WriteValues,
+        wait: Wait,
+    },
+    /// KEYS. A node reads them with [`keys_step`], in many steps if it can.
+    Keys {
+        db: u8,
+        pattern: Blob,
+    },
     /// A command about the connection, or about the node that holds it.
     Local(Local),
 }
 
-/// What a request does with the streams, which determines its part in a pipeline.
+/// What a request does with the keys, which determines its part in a pipeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
     /// It needs a read barrier, or a place between the writes of a log entry.
@@ -84,6 +101,8 @@ enum Encode {
     Entries(Encoder, Option<u64>),
     /// The reply for the first query that names something missing, or `present`.
     Presence { missing: Vec<Resp>, present: Resp },
+    /// The query checks the type of a key. The reply is its refusal, `missing` if it finds nothing, or else `present`.
+    KeyChecked { missing: Resp, present: Resp },
     /// The number of queries that name something that exists.
     Existing,
 }
@@ -124,13 +143,31 @@ impl Call {
         Self::Execute(Operation { commands, encode: Encode::Presence { missing, present }, is_split: false })
     }
 
-    /// Counts the streams that exist.
+    /// For arguments that Redis checks only after the key of a value. `check` returns 0 or null for a missing key.
+    pub(super) fn key_checked(check: ReadValues, missing: Resp, present: Resp) -> Self {
+        let commands = vec![Query::Values(check).into()];
+        Self::Execute(Operation { commands, encode: Encode::KeyChecked { missing, present }, is_split: false })
+    }
+
+    /// Counts the keys that exist.
     pub fn existing(streams: Vec<StreamName>) -> Self {
         if streams.is_empty() {
             return Self::Reply(Resp::Integer(0));
         }
         let commands = streams.into_iter().map(|stream| Query::Length(stream).into()).collect();
         Self::Execute(Operation { commands, encode: Encode::Existing, is_split: false })
+    }
+
+    /// Refuses a new entry whose fields have more than `bytes_max` bytes. This limit belongs to the node.
+    pub fn check_entry_size(&self, bytes_max: usize) -> Parsed<()> {
+        if let Self::Execute(operation) = self
+            && let Some(Command::Append(Append { fields, .. }) | Command::ScheduleEntry(ScheduleEntry { fields, .. })) =
+                operation.commands.first()
+            && bytes_max < fields.byte_len()
+        {
+            return Err(ErrorReply::err(format!("an entry may have {bytes_max} bytes at most")));
+        }
+        Ok(())
     }
 
     pub fn access(&self) -> Access {
@@ -143,14 +180,14 @@ impl Call {
         }
     }
 
-    /// The command that represents the call in a shared log entry; `None` if the call does not concern the streams.
+    /// The command that represents the call in a shared log entry; `None` if the call cannot share one.
     pub fn to_command(&self) -> Option<Command> {
         match self {
             Self::Execute(operation) => Some(operation.to_command()),
             Self::Range { query, .. } => Some(Query::Range(query.clone()).into()),
             Self::Read { read, .. } => Some(Query::Read(read.clone()).into()),
             Self::ReadGroup { read, .. } => Some(read.clone().into()),
-            Self::Reply(_) | Self::Local(_) => None,
+            Self::Reply(_) | Self::Pop { .. } | Self::Keys { .. } | Self::Local(_) => None,
         }
     }
 
@@ -164,6 +201,8 @@ impl Call {
             }
             Self::Read { read, .. } => (Query::Read(read).into(), Encode::With(encode)),
             Self::ReadGroup { read, .. } => (read.into(), Encode::With(encode)),
+            Self::Pop { write, .. } => (WriteValues { waits: false, ..write }.into(), Encode::With(encode)),
+            Self::Keys { db, pattern } => (keys_step(db, pattern, 0, u32::MAX).into(), Encode::With(encode)),
             call => return call,
         };
         Self::Execute(Operation { commands: vec![command], encode, is_split: false })
@@ -200,27 +239,27 @@ impl Operation {
         self.reply(results)
     }
 
-    /// Returns true if the reply depends only on what exists.
-    pub fn is_about_presence(&self) -> bool {
-        matches!(self.encode, Encode::Existing | Encode::Presence { .. })
-    }
-
-    /// The reply, from whether the things exist that the queries name.
-    pub fn reply_to_presence(self, exists: Vec<bool>) -> Resp {
-        match self.encode {
-            Encode::Presence { missing, present } => {
-                missing.into_iter().zip(exists).find(|(_, exists)| !exists).map_or(present, |(missing, _)| missing)
-            }
-            _ => encode::integer(exists.into_iter().filter(|exists| *exists).count() as u64),
-        }
-    }
-
     /// The reply, from the outcomes of the commands in their order.
     pub fn reply(self, executed: Vec<Executed>) -> Resp {
         let encode = match self.encode {
             Encode::With(encode) | Encode::Entries(encode, _) => encode,
-            Encode::Presence { .. } | Encode::Existing => {
-                return self.reply_to_presence(executed.iter().map(|(outcome, _)| outcome.is_ok()).collect());
+            Encode::Presence { missing, present } => {
+                let reply = |(missing, (outcome, _)): (Resp, Executed)| match outcome.err()? {
+                    refusal @ Refusal::WrongType { .. } => Some(encode::refused(&refusal)),
+                    _ => Some(missing),
+                };
+                return missing.into_iter().zip(executed).find_map(reply).unwrap_or(present);
+            }
+            Encode::KeyChecked { missing, present } => {
+                return match executed.first() {
+                    Some((Err(refusal), _)) => encode::refused(refusal),
+                    Some((Ok(Reply::Answer(Answer::Values(Datum::Null | Datum::Integer(0)))), _)) => missing,
+                    _ => present,
+                };
+            }
+            Encode::Existing => {
+                let exists = |(outcome, _): &&Executed| matches!(outcome, Ok(_) | Err(Refusal::WrongType { .. }));
+                return encode::integer(executed.iter().filter(exists).count() as u64);
             }
         };
         let replies = self.commands.iter().zip(executed).map(|(command, (outcome, entries))| {
@@ -256,6 +295,12 @@ impl Operation {
             _ => matches!(command, Command::Query(query) if pages::rest(query, answer).is_some()),
         }
     }
+}
+
+/// The query for the next `count` keys of KEYS. It is answered like SCAN.
+pub fn keys_step(db: u8, pattern: Blob, cursor: u64, count: u32) -> Query {
+    let operation = KeyRead::Scan { db, scan: Scan { cursor, count, pattern: Some(pattern) }, kinds: None }.into();
+    Query::Values(ReadValues { name: "keys".into(), keys: Vec::new(), operation, seed: None })
 }
 
 /// The replies to two commands as one: numbers are added, arrays are joined, and an error is the reply to both.

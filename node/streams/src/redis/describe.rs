@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 
-use super::arguments::{ErrorReply, Parsed, is_word};
+use super::arguments::{ErrorReply, Parsed, is_word, number};
 use super::call::Call;
 use super::local::Introspection;
 use super::resp::Resp;
 use super::spec::{CommandSpec, Flag, KeyPositions};
 use super::{dispatch, glob, syntax, table};
 use crate::commands::Command;
+use crate::types::names::DEFAULT_DB;
 
 /// The maximum number of names in one request.
 const NAMES_MAX: usize = 1_000;
@@ -45,7 +46,10 @@ fn info(row: &CommandSpec) -> Resp {
     let (first, last, step) = match row.key_positions {
         KeyPositions::Range { first, last } => (first, last, 1),
         KeyPositions::Parsed { first } => (first, first, 1),
-        KeyPositions::None | KeyPositions::Streams { .. } => (0, 0, 0),
+        KeyPositions::ShardChannels { last } => (1, last, 1),
+        KeyPositions::Pairs => (1, -1, 2),
+        KeyPositions::Counted { after_key: true, .. } => (1, 1, 1),
+        KeyPositions::None | KeyPositions::Streams { .. } | KeyPositions::Counted { .. } => (0, 0, 0),
     };
     Resp::Array(vec![
         Resp::text(row.name),
@@ -74,6 +78,7 @@ fn key_specifications(row: &CommandSpec) -> Vec<Resp> {
             (text("find_keys"), Resp::Map(vec![(text("type"), text(find)), (text("spec"), range)])),
         ])
     };
+    let index = |position: i64| Resp::Map(vec![(text("index"), Resp::Integer(position))]);
     let range = |last: i64, step: i64, limit: i64| {
         Resp::Map(vec![
             (text("lastkey"), Resp::Integer(last)),
@@ -82,13 +87,19 @@ fn key_specifications(row: &CommandSpec) -> Vec<Resp> {
         ])
     };
     match row.key_positions {
-        KeyPositions::None => Vec::new(),
+        KeyPositions::None | KeyPositions::ShardChannels { .. } => Vec::new(),
         KeyPositions::Range { first, last } => {
-            let begin = Resp::Map(vec![(text("index"), Resp::Integer(first))]);
-            vec![spec("index", begin, "range", range(if last < 0 { last } else { last - first }, 1, 0))]
+            vec![spec("index", index(first), "range", range(if last < 0 { last } else { last - first }, 1, 0))]
         }
         KeyPositions::Parsed { first } => {
-            vec![spec("index", Resp::Map(vec![(text("index"), Resp::Integer(first))]), "range", range(0, 1, 0))]
+            vec![spec("index", index(first), "range", range(0, 1, 0))]
+        }
+        KeyPositions::Pairs => vec![spec("index", index(1), "range", range(-1, 2, 0))],
+        KeyPositions::Counted { at, after_key } => {
+            let counted =
+                [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)].map(|(name, n)| (text(name), Resp::Integer(n)));
+            let first = after_key.then(|| spec("index", index(1), "range", range(0, 1, 0)));
+            first.into_iter().chain([spec("index", index(at), "keynum", Resp::Map(counted.into()))]).collect()
         }
         KeyPositions::Streams { from } => {
             let begin = Resp::Map(vec![(text("keyword"), text("STREAMS")), (text("startfrom"), Resp::Integer(from))]);
@@ -155,20 +166,21 @@ fn keys(request: &[Bytes]) -> Parsed<Resp> {
     let name = request.first().ok_or_else(invalid)?;
     let subcommand = request.get(1).filter(|_| table::find(name, None).is_some_and(CommandSpec::has_subcommands));
     let found = table::find(name, subcommand.map(|subcommand| &**subcommand)).ok_or_else(invalid)?;
+    if matches!(found.key_positions, KeyPositions::None | KeyPositions::ShardChannels { .. }) {
+        return Err(ErrorReply::err("The command has no key arguments"));
+    }
     if !found.takes(request.len()) {
         return Err(ErrorReply::err("Invalid number of arguments specified for command"));
     }
-    let keys = keys_of(found, request)?;
-    if keys.is_empty() {
-        return Err(ErrorReply::err("The command has no key arguments"));
-    }
+    let keys = keys_of(found, request);
+    let keys = if found.has(Flag::NoMandatoryKeys) { keys.unwrap_or_default() } else { keys? };
     Ok(Resp::Array(keys.into_iter().map(|key| Resp::Bulk(key.clone())).collect()))
 }
 
 /// The keys of a request.
 pub fn keys_of<'r>(spec: &CommandSpec, request: &'r [Bytes]) -> Parsed<Vec<&'r Bytes>> {
     Ok(match spec.key_positions {
-        KeyPositions::Parsed { first } => match dispatch::parse(spec, request) {
+        KeyPositions::Parsed { first } => match dispatch::parse(spec, request, DEFAULT_DB) {
             Ok(Call::Execute(operation)) => {
                 let keys = operation.commands.iter().flat_map(Command::keys);
                 keys.filter_map(|key| request.iter().find(|argument| *argument == key.as_bytes())).collect()
@@ -182,7 +194,15 @@ pub fn keys_of<'r>(spec: &CommandSpec, request: &'r [Bytes]) -> Parsed<Vec<&'r B
             }
             rest.iter().take(rest.len() / 2).collect()
         }
-        KeyPositions::None => Vec::new(),
+        KeyPositions::None | KeyPositions::ShardChannels { .. } => Vec::new(),
+        KeyPositions::Pairs => request.iter().skip(1).step_by(2).collect(),
+        KeyPositions::Counted { at, after_key } => {
+            let count = request.get(at as usize).and_then(|count| usize::try_from(number(count)?).ok());
+            let counted =
+                count.filter(|count| 0 < *count).and_then(|count| request.get(at as usize + 1..)?.get(..count));
+            let counted = counted.ok_or_else(|| ErrorReply::err("Invalid arguments specified for command"))?;
+            request.get(1).filter(|_| after_key).into_iter().chain(counted).collect()
+        }
         KeyPositions::Range { first, last } => {
             let last = if last < 0 { request.len() as i64 + last } else { last };
             let (first, last) = (usize::try_from(first).unwrap_or(0), usize::try_from(last).unwrap_or(0));
@@ -225,11 +245,15 @@ mod tests {
             ("xreadgroup group STREAMS streams count 1 noack STREAMS a b > >", r#"["a", "b"]"#),
             ("xreadgroup group g c block 5 claim 9 maxcount 1 maxsize 1 streams a >", r#"["a"]"#),
             ("xread streams streams 0", r#"["streams"]"#),
+            ("zunionstore d 2 a b weights 1 2", r#"["d", "a", "b"]"#),
+            ("eval script 5 a", "[]"),
         ] {
             assert_eq!(get_keys(line).as_deref(), Ok(expected), "{line}");
         }
-        assert_eq!(get_keys("ping"), Err("ERR The command has no key arguments".into()));
-        for line in ["xread streams a b 0", "xread what streams a 0", "xread count 1 streams"] {
+        for line in ["ping", "keys", "spublish channel message"] {
+            assert_eq!(get_keys(line), Err("ERR The command has no key arguments".into()), "{line}");
+        }
+        for line in ["zunion 0 a", "xread streams a b 0", "xread what streams a 0", "xread count 1 streams"] {
             assert_eq!(get_keys(line), Err("ERR Invalid arguments specified for command".into()), "{line}");
         }
         assert_eq!(get_keys("nope"), Err("ERR Invalid command specified".into()));

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::arguments::{Arguments, ErrorReply, Parsed};
 use super::call::Call;
 use super::resp::Resp;
-use super::spec::{CommandSpec, Execution};
+use super::spec::{CommandSpec, Execution, Flag};
 use super::{syntax, table};
 
 /// Bytes of a command's name, and of its arguments, that the error for an unknown command repeats.
@@ -43,17 +43,14 @@ fn shortened(text: &[u8], bytes: usize) -> String {
 }
 
 /// The arguments after the name of the command and of its subcommand.
-pub fn arguments<'r>(spec: &CommandSpec, request: &'r [Bytes]) -> Arguments<'r> {
-    match (spec.subcommand, request) {
-        (Some(_), [_, subcommand, rest @ ..]) => Arguments::of_subcommand(subcommand, rest),
-        (_, request) => Arguments::new(request.get(1..).unwrap_or_default()),
-    }
+pub fn arguments<'r>(spec: &CommandSpec, request: &'r [Bytes], db: u8) -> Arguments<'r> {
+    Arguments::of_request(request, spec.name, spec.subcommand.is_some(), spec.has(Flag::DenyOom), db)
 }
 
-/// Parses the arguments of a request for which [`find`] has returned `spec`.
-pub fn parse(spec: &CommandSpec, request: &[Bytes]) -> Parsed<Call> {
+/// Parses the arguments of a request for which [`find`] has returned `spec`. Its keys are in the database `db`.
+pub fn parse(spec: &CommandSpec, request: &[Bytes], db: u8) -> Parsed<Call> {
     match spec.execution {
-        Execution::Parse(parse, encode) => parse(&mut arguments(spec, request), encode),
+        Execution::Parse(parse, encode) => parse(&mut arguments(spec, request, db), encode),
         Execution::Node(local) => Ok(Call::Local(local)),
         Execution::Help => {
             table::find(spec.command.as_bytes(), None).map(help).map(Call::Reply).ok_or_else(|| unknown(request))

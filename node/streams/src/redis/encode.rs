@@ -1,5 +1,9 @@
 //! Parts of replies that several commands share. The encoder of a command stands beside its parser.
 
+use std::borrow::Cow;
+
+use bytes::Bytes;
+
 use super::resp::{Resp, Written};
 use crate::commands::{Command, Outcome, Reply};
 use crate::stream::references::Removal;
@@ -7,6 +11,9 @@ use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::{LastIdBound, Refusal};
+
+/// The error for [`Refusal::OutOfMemory`].
+pub const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 
 /// The entries that an outcome names, in its order; `None`: no longer in the stream.
 pub type Payloads = std::vec::IntoIter<Option<Entry>>;
@@ -85,6 +92,15 @@ pub fn text(text: &str) -> Resp {
     Resp::text(text)
 }
 
+pub fn bulk(bytes: &[u8]) -> Resp {
+    Resp::Bulk(Bytes::copy_from_slice(bytes))
+}
+
+/// A name in the text of an error.
+pub fn lossy(name: &[u8]) -> Cow<'_, str> {
+    String::from_utf8_lossy(name)
+}
+
 pub fn integer(number: u64) -> Resp {
     Resp::Integer(i64::try_from(number).unwrap_or(i64::MAX))
 }
@@ -115,16 +131,20 @@ pub fn refused(refusal: &Refusal) -> Resp {
         Refusal::IdempotencyConflict { .. } => {
             "ERR IID already exists for this producer with a different stream ID".into()
         }
+        Refusal::WrongType { .. } => "WRONGTYPE Operation against a key holding the wrong kind of value".into(),
+        Refusal::OutOfMemory => OUT_OF_MEMORY.into(),
         other => format!("ERR {other}"),
     })
 }
 
 /// The stream does not exist, or has no such group.
 pub fn no_group(stream: &StreamName, group: &GroupName) -> Resp {
+    let (stream, group) = (lossy(stream.as_bytes()), lossy(group.as_bytes()));
     Resp::Error(format!("NOGROUP No such key '{stream}' or consumer group '{group}'"))
 }
 
 /// The stream exists, and has no such group.
 pub fn no_group_for_key(stream: &StreamName, group: &GroupName) -> Resp {
+    let (stream, group) = (lossy(stream.as_bytes()), lossy(group.as_bytes()));
     Resp::Error(format!("NOGROUP No such consumer group '{group}' for key name '{stream}'"))
 }

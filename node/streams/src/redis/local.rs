@@ -1,6 +1,26 @@
-//! The commands that a node executes itself, because they concern a connection or the node, or read the key space in pages.
+//! The commands that a node executes itself, because they concern a connection or the node.
 //!
 //! They are enums, so a node does not compile until it executes each of them.
+
+use bytes::Bytes;
+
+use super::arguments::{ErrorReply, Parsed};
+use super::resp::Resp;
+use crate::types::channel::SubscriptionKind;
+
+/// The reply to PING. Scripts can call it too.
+pub fn ping(arguments: &[Bytes]) -> Parsed<Resp> {
+    match arguments {
+        [] => Ok(Resp::Simple("PONG")),
+        [text] => Ok(Resp::Bulk(text.clone())),
+        _ => Err(ErrorReply::arity("ping")),
+    }
+}
+
+/// The reply to TIME, for milliseconds since the Unix epoch.
+pub fn time(now_ms: u64) -> Resp {
+    Resp::Array([now_ms / 1_000, now_ms % 1_000 * 1_000].map(|number| Resp::text(number.to_string())).into())
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Local {
@@ -9,21 +29,20 @@ pub enum Local {
     Client(ClientCommand),
     Command(Introspection),
     Config(ConfigCommand),
-    DbSize,
     Discard,
     Echo,
     Exec,
     Hello,
     Info,
-    Keys,
     Multi,
     Ping,
     Quit,
     Reset,
-    Scan,
     Select,
     SlowLog(SlowLogCommand),
+    Subscribe(SubscriptionKind),
     Time,
+    Unsubscribe(SubscriptionKind),
     Unwatch,
     Wait,
     WaitAof,

@@ -5,7 +5,7 @@
 //! [`Resp`].
 //!
 //! - [`table`]: the Redis commands of the command table, and their lookup.
-//! - [`streams`], [`keys`]: the parsers and encoders. They share [`arguments`], [`encode`] and [`pages`].
+//! - [`streams`], [`keys`], `values`, `scripts`, [`pubsub`]: the parsers and encoders. They share [`arguments`], [`encode`] and [`pages`].
 //! - [`local`]: the commands that a node executes itself.
 //! - [`permissions`]: which Redis commands a user must be allowed for a typed command.
 //! - [`describe`]: COMMAND, which describes the table.
@@ -15,16 +15,20 @@ pub mod call;
 pub mod describe;
 pub mod dispatch;
 pub mod encode;
-pub mod glob;
 pub mod keys;
 pub mod local;
 pub mod pages;
 pub mod permissions;
+pub mod pubsub;
 mod resp;
+mod scripts;
 mod spec;
 pub mod streams;
 mod syntax;
 pub mod table;
+mod values;
 
+pub use crate::types::glob;
 pub use resp::{Resp, Version, Written};
 pub use spec::{CATEGORIES, CommandSpec, Execution, Flag, KeyAccess, KeyPositions};
+pub use values::to_resp;

@@ -1,8 +1,8 @@
 //! The permissions that a typed command needs, expressed as Redis commands.
 
 use super::spec::CommandSpec;
-use super::table::{named, permission_of, permission_of_query};
-use crate::commands::{Command, SettleAction};
+use super::table::{find, named, permission_of, permission_of_query};
+use crate::commands::{Command, Query, ReadValues, RunScript, SettleAction, WriteValues};
 use crate::types::names::StreamName;
 
 /// Calls `check_one` with each Redis command that a user must be allowed for `command`, and with its keys. Returns the first error.
@@ -30,6 +30,17 @@ pub fn check<E>(
             });
         }
         Command::PauseGroup(pause) if !pause.paused => Some(const { named("xgroup|resume") }),
+        Command::WriteValues(WriteValues { name, .. }) | Command::Query(Query::Values(ReadValues { name, .. })) => {
+            let mut words = name.splitn(2, |byte| *byte == b'|');
+            words.next().and_then(|command| find(command, words.next()))
+        }
+        Command::RunScript(RunScript { request, .. }) => {
+            let command = request.first().and_then(|command| find(command, None));
+            let subcommand = request.get(1).filter(|_| command.is_some_and(CommandSpec::has_subcommands));
+            request.first().and_then(|command| find(command, subcommand.map(|word| &**word)))
+        }
+        Command::Publish(publish) if publish.is_sharded => Some(const { named("spublish") }),
+        Command::Publish(_) => Some(const { named("publish") }),
         Command::Query(query) => Some(permission_of_query(query)),
         Command::ChangeUsers(change) if change.set.is_empty() => Some(const { named("acl|deluser") }),
         Command::ChangeUsers(_) => Some(const { named("acl|setuser") }),

@@ -7,6 +7,8 @@
 
 use bytes::{Bytes, BytesMut};
 
+use crate::types::number::format_float;
+
 /// The protocol version of a connection: 2 until `HELLO 3`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Version {
@@ -25,6 +27,12 @@ pub enum Resp {
     /// An error: a code in capitals, a space, and a message.
     Error(String),
     Integer(i64),
+    /// In RESP2 a bulk string.
+    Double(f64),
+    /// In RESP2 the integer 0 or 1.
+    Boolean(bool),
+    /// Decimal digits; in RESP2 a bulk string.
+    BigNumber(String),
     Bulk(Bytes),
     /// Formatted text; in RESP2 a bulk string.
     Verbatim(String),
@@ -37,8 +45,14 @@ pub enum Resp {
     Map(Vec<(Resp, Resp)>),
     /// A map in RESP3 and an array of pairs in RESP2, for the streams of XREAD.
     Pairs(Vec<(Resp, Resp)>),
+    /// An array of pairs in RESP3 and a flat array in RESP2, for members with their scores.
+    Tuples(Vec<(Resp, Resp)>),
+    /// A message that no request has asked for; in RESP2 an array.
+    Push(Vec<Resp>),
     /// An array that is encoded already.
     Written(Written),
+    /// A reply that is encoded already, in the version of its connection.
+    Encoded(Bytes),
 }
 
 /// An array of stream entries that are encoded one by one, for long replies: small entries take several times their size as
@@ -94,17 +108,26 @@ impl Resp {
         Self::Bulk(text.into().into_bytes().into())
     }
 
+    pub fn is_error(&self) -> bool {
+        matches!(self, Self::Error(_)) || matches!(self, Self::Encoded(bytes) if bytes.starts_with(b"-"))
+    }
+
     /// The approximate size in memory, in bytes.
     pub fn bytes(&self) -> usize {
         let pair = |(name, value): &(Self, Self)| name.bytes() + value.bytes();
         size_of::<Self>()
             + match self {
-                Self::Line(text) | Self::Error(text) | Self::Verbatim(text) => text.len(),
-                Self::Bulk(bytes) => bytes.len(),
-                Self::Array(items) | Self::Set(items) => items.iter().map(Self::bytes).sum(),
-                Self::Map(pairs) | Self::Pairs(pairs) => pairs.iter().map(pair).sum(),
+                Self::Line(text) | Self::Error(text) | Self::Verbatim(text) | Self::BigNumber(text) => text.len(),
+                Self::Bulk(bytes) | Self::Encoded(bytes) => bytes.len(),
+                Self::Array(items) | Self::Set(items) | Self::Push(items) => items.iter().map(Self::bytes).sum(),
+                Self::Map(pairs) | Self::Pairs(pairs) | Self::Tuples(pairs) => pairs.iter().map(pair).sum(),
                 Self::Written(written) => written.len(),
-                Self::Simple(_) | Self::Integer(_) | Self::Null | Self::NullArray => 0,
+                Self::Simple(_)
+                | Self::Integer(_)
+                | Self::Double(_)
+                | Self::Boolean(_)
+                | Self::Null
+                | Self::NullArray => 0,
             }
     }
 
@@ -115,6 +138,14 @@ impl Resp {
             Self::Line(line) => put_line(out, b'+', &one_line(line)),
             Self::Error(text) => put_line(out, b'-', &one_line(text)),
             Self::Integer(number) => put_number(out, b':', *number),
+            Self::Double(number) if three => put_line(out, b',', format_float(*number).as_bytes()),
+            Self::Double(number) => put_bulk(out, b'$', format_float(*number).as_bytes()),
+            Self::Boolean(value) if three => put_line(out, b'#', if *value { b"t" } else { b"f" }),
+            Self::Boolean(value) => put_number(out, b':', (*value).into()),
+            Self::BigNumber(digits) if three => put_line(out, b'(', &one_line(digits)),
+            Self::BigNumber(digits) => put_bulk(out, b'$', &one_line(digits)),
+            Self::Encoded(bytes) => out.extend_from_slice(bytes),
+            Self::Push(items) => put_all(out, if three { b'>' } else { b'*' }, items, version),
             Self::Bulk(bytes) => put_bulk(out, b'$', bytes),
             Self::Verbatim(text) if three => {
                 let content = [b"txt:", text.as_bytes()].concat();
@@ -134,11 +165,11 @@ impl Resp {
                 put_number(out, b'%', pairs.len() as i64);
                 put_flat(out, pairs, version);
             }
-            Self::Map(pairs) => {
+            Self::Map(pairs) | Self::Tuples(pairs) if !three => {
                 put_number(out, b'*', 2 * pairs.len() as i64);
                 put_flat(out, pairs, version);
             }
-            Self::Pairs(pairs) => {
+            Self::Map(pairs) | Self::Pairs(pairs) | Self::Tuples(pairs) => {
                 put_number(out, b'*', pairs.len() as i64);
                 for (name, value) in pairs {
                     put_number(out, b'*', 2);

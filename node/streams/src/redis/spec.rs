@@ -3,7 +3,7 @@
 use super::call::{Encoder, Parser};
 use super::local::Local;
 
-/// The ACL categories of Redis, in its order. Those of other data types are empty.
+/// The ACL categories of Redis, in its order. Those of data types that Millstream lacks are empty.
 pub const CATEGORIES: [&str; 22] = [
     "keyspace",
     "read",
@@ -30,18 +30,21 @@ pub const CATEGORIES: [&str; 22] = [
 ];
 
 /// The names of the flags, in the order of [`Flag`], which is that of COMMAND INFO.
-const FLAGS: [&str; 13] = [
+const FLAGS: [&str; 16] = [
     "write",
     "readonly",
     "denyoom",
     "admin",
+    "pubsub",
     "noscript",
     "blocking",
     "loading",
     "stale",
+    "skip_monitor",
     "skip_slowlog",
     "fast",
     "no_auth",
+    "no_mandatory_keys",
     "movablekeys",
     "allow_busy",
 ];
@@ -53,13 +56,16 @@ pub enum Flag {
     ReadOnly,
     DenyOom,
     Admin,
+    PubSub,
     NoScript,
     Blocking,
     Loading,
     Stale,
+    SkipMonitor,
     SkipSlowLog,
     Fast,
     NoAuth,
+    NoMandatoryKeys,
     MovableKeys,
     AllowBusy,
 }
@@ -121,6 +127,17 @@ pub enum KeyPositions {
         first: i64,
         last: i64,
     },
+    /// No keys, but shard channels from position 1 to `last`. COMMAND INFO reports them as if they were keys.
+    ShardChannels {
+        last: i64,
+    },
+    /// Every second argument from the first on, as in MSET.
+    Pairs,
+    /// The number of keys is at position `at`, and they follow it. With `after_key`, the first argument is a key too.
+    Counted {
+        at: i64,
+        after_key: bool,
+    },
     /// The argument at position `first`, and further ones that only the parser can find.
     Parsed {
         first: i64,
@@ -146,8 +163,20 @@ impl KeyAccess {
     pub const READ_WRITE: Self = Self { read: true, write: true };
 }
 
+// The names that the rows of the table use for keys.
+pub(super) const FIRST: KeyPositions = KeyPositions::Range { first: 1, last: 1 };
+pub(super) const FIRST_TWO: KeyPositions = KeyPositions::Range { first: 1, last: 2 };
+/// The key follows the name of a subcommand.
+pub(super) const SECOND: KeyPositions = KeyPositions::Range { first: 2, last: 2 };
+pub(super) const ALL: KeyPositions = KeyPositions::Range { first: 1, last: -1 };
+pub(super) const ALL_BUT_LAST: KeyPositions = KeyPositions::Range { first: 1, last: -2 };
+pub(super) const ANY: KeyAccess = KeyAccess::ANY;
+pub(super) const READ: KeyAccess = KeyAccess::READ;
+pub(super) const WRITE: KeyAccess = KeyAccess::WRITE;
+pub(super) const READ_WRITE: KeyAccess = KeyAccess::READ_WRITE;
+
 /// Starts a row of the table. `words` has the flags, and the categories with `@`, separated by spaces. As in Redis, the flags
-/// imply the categories read, write, admin, fast, slow and blocking.
+/// imply the categories read, write, admin, pubsub, fast, slow and blocking.
 pub(super) const fn spec(name: &'static str, arity: i64, mut words: &str, execution: Execution) -> CommandSpec {
     let (command, subcommand) = split_once(name, b'|');
     let (mut flags, mut categories) = (0, 0);
@@ -164,6 +193,7 @@ pub(super) const fn spec(name: &'static str, arity: i64, mut words: &str, execut
         (Flag::ReadOnly, "read"),
         (Flag::Admin, "admin"),
         (Flag::Admin, "dangerous"),
+        (Flag::PubSub, "pubsub"),
         (Flag::Blocking, "blocking"),
     ];
     let mut n = 0;
@@ -172,6 +202,10 @@ pub(super) const fn spec(name: &'static str, arity: i64, mut words: &str, execut
             categories |= bit(&CATEGORIES, implied[n].1);
         }
         n += 1;
+    }
+    // As in Redis, a user who may only read may not run scripts.
+    if categories & bit(&CATEGORIES, "scripting") != 0 {
+        categories &= !bit(&CATEGORIES, "read");
     }
     categories |= bit(&CATEGORIES, if flags & 1 << Flag::Fast as u32 != 0 { "fast" } else { "slow" });
     CommandSpec {
@@ -196,7 +230,8 @@ pub(super) const fn spec(name: &'static str, arity: i64, mut words: &str, execut
 
 impl CommandSpec {
     pub(super) const fn keys(mut self, key_positions: KeyPositions, key_access: KeyAccess) -> Self {
-        if let KeyPositions::Streams { .. } | KeyPositions::Parsed { .. } = key_positions {
+        if let KeyPositions::Streams { .. } | KeyPositions::Parsed { .. } | KeyPositions::Counted { .. } = key_positions
+        {
             self.flags |= 1 << Flag::MovableKeys as u32;
         }
         Self { key_positions, key_access, other_key_access: key_access, ..self }
@@ -228,6 +263,16 @@ impl CommandSpec {
 
     pub fn has(&self, flag: Flag) -> bool {
         self.flags & 1 << flag as u32 != 0
+    }
+
+    /// Returns true if a script that only reads must not call the command.
+    pub fn changes_state(&self) -> bool {
+        self.has(Flag::Write) || self.publishes()
+    }
+
+    /// Returns true if the command publishes a message to the channel in its first argument.
+    pub fn publishes(&self) -> bool {
+        matches!(self.name, "publish" | "spublish")
     }
 
     /// The names of its flags.

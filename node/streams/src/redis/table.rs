@@ -5,21 +5,10 @@
 use super::local::{AclCommand, ClientCommand, ConfigCommand, Introspection, Local, SlowLogCommand};
 use super::spec::Execution::{Container, GrpcOnly, Help, Node, Parse};
 use super::spec::KeyPositions::{Parsed, Streams};
-use super::spec::{CommandSpec, KeyAccess, KeyPositions, spec, split_once};
+use super::spec::{ALL, ANY, CommandSpec, FIRST, FIRST_TWO, READ, READ_WRITE, SECOND, WRITE, spec, split_once};
 use super::streams::{append, groups, info, pending, policy, reads, removal, schedule};
-use super::{encode, keys};
+use super::{encode, keys, pubsub, scripts, values};
 use crate::commands::{Command, Query, Scope, command_table};
-
-// The names that the rows of the table use for keys.
-const FIRST: KeyPositions = KeyPositions::Range { first: 1, last: 1 };
-const FIRST_TWO: KeyPositions = KeyPositions::Range { first: 1, last: 2 };
-/// The key follows the name of a subcommand.
-const SECOND: KeyPositions = KeyPositions::Range { first: 2, last: 2 };
-const ALL: KeyPositions = KeyPositions::Range { first: 1, last: -1 };
-const ANY: KeyAccess = KeyAccess::ANY;
-const READ: KeyAccess = KeyAccess::READ;
-const WRITE: KeyAccess = KeyAccess::WRITE;
-const READ_WRITE: KeyAccess = KeyAccess::READ_WRITE;
 
 macro_rules! specs {
     (
@@ -33,7 +22,7 @@ macro_rules! specs {
         )*}
         others [$($other:expr,)*]
     ) => {
-        const ROWS: &[CommandSpec] = &[$($($write,)*)* $($($read,)*)* $($other,)*];
+        const LISTED: &[CommandSpec] = &[$($($write,)*)* $($($read,)*)* $($other,)*];
 
         /// The Redis command that the row of a command with [`Scope::Keys`] names.
         pub(super) fn permission_of(command: &Command) -> Option<&'static CommandSpec> {
@@ -54,14 +43,45 @@ macro_rules! specs {
 
 command_table!(specs);
 
+/// The rows in the command table itself, and those that stand beside their parsers.
+const PARTS: &[&[CommandSpec]] = &[
+    LISTED,
+    pubsub::ROWS,
+    scripts::ROWS,
+    values::keys::ROWS,
+    values::strings::ROWS,
+    values::hashes::ROWS,
+    values::lists::ROWS,
+    values::sets::ROWS,
+    values::sorted_sets::ROWS,
+];
+
+/// The row at a position among all parts.
+const fn row(mut index: usize) -> Option<&'static CommandSpec> {
+    let mut parts = PARTS;
+    while let [part, others @ ..] = parts {
+        if index < part.len() {
+            return Some(&part[index]);
+        }
+        (index, parts) = (index - part.len(), others);
+    }
+    None
+}
+
 /// The number of rows. [`CommandSpec::index`] is smaller.
-pub const LEN: usize = ROWS.len();
+pub const LEN: usize = {
+    let mut len = 0;
+    while row(len).is_some() {
+        len += 1;
+    }
+    len
+};
 
 static TABLE: [CommandSpec; LEN] = {
-    let mut table = [ROWS[0]; LEN];
+    let mut table = [LISTED[0]; LEN];
     let mut index = 0;
-    while index < LEN {
-        table[index] = ROWS[index];
+    while let Some(row) = row(index) {
+        table[index] = *row;
         table[index].index = index;
         index += 1;
     }
@@ -77,11 +97,11 @@ static INDEX: [u16; SLOTS] = {
     let mut slots = [u16::MAX; SLOTS];
     let mut index = 0;
     while index < LEN {
-        let row = &ROWS[index];
+        let row = &TABLE[index];
         assert!(row.name.len() <= NAME_BYTES_MAX);
         let mut slot = hash(row.command.as_bytes(), bytes_of(row.subcommand));
         while slots[slot] != u16::MAX {
-            assert!(!ROWS[slots[slot] as usize].name.eq_ignore_ascii_case(row.name), "a name occurs twice");
+            assert!(!TABLE[slots[slot] as usize].name.eq_ignore_ascii_case(row.name), "a name occurs twice");
             slot = (slot + 1) % SLOTS;
         }
         slots[slot] = index as u16;

@@ -23,6 +23,7 @@ use crate::stream::group::{ConsumerKey, GroupKey};
 use crate::stream::producers::ProducersKey;
 use crate::stream::rows::StreamKey;
 use crate::stream::schedule::ScheduledKey;
+use crate::value::rows::ValueKey;
 
 /// A state that is being restored, after its meta row.
 #[derive(Default)]
@@ -82,6 +83,7 @@ kinds! {
     PolicyKey => |builder, key, row| builder.keyspace.add_policy(key, &row);
     NoteKey => |builder, key, row| builder.keyspace.add_note(key, &row);
     ScheduledKey => |builder, key, row| builder.keyspace.add_scheduled(key, &row);
+    ValueKey => |builder, key, row| builder.keyspace.add_value(&key, &row);
     BodyKey => |_, _, _| Ok(());
 }
 

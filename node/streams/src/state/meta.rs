@@ -6,7 +6,7 @@ use crate::encoding::codec;
 use crate::encoding::row::row_kind;
 
 row_kind! {
-    1 "Meta" MetaKey {} => Meta, ["clock_ms", "digest", "applied", "cluster_id", "incarnations", "users_changed_at", "feature_level"]
+    1 "Meta" MetaKey {} => Meta, ["clock_ms", "digest", "applied", "cluster_id", "incarnations", "users_changed_at", "feature_level", "value_memory_bytes_max"]
 }
 
 #[derive(Debug, Clone, Default, Encode, Decode)]
@@ -33,4 +33,7 @@ pub(crate) struct Meta {
     /// See [`crate::State::feature_level`]. `None` below the level of policies.
     #[n(6)]
     pub(crate) feature_level: Option<u32>,
+    /// The limit on the memory of values, if an operator has set one.
+    #[n(7)]
+    pub(crate) value_memory_bytes_max: Option<u64>,
 }

@@ -3,10 +3,11 @@
 pub(crate) mod describe;
 mod garbage;
 mod kinds;
-mod meta;
+pub(crate) mod meta;
 pub(crate) mod restore;
 pub mod rows;
 
+use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -126,7 +127,7 @@ impl State {
     /// Size of all entries of all streams in bytes, as in [`StreamInfo::bytes`](crate::StreamInfo::bytes). Visits each
     /// stream.
     pub fn entry_bytes(&self) -> u64 {
-        self.keyspace.streams_from("").map(|(_, stream)| stream.entries.counters().bytes).sum()
+        self.keyspace.streams_from(Bound::Unbounded).map(|(_, stream)| stream.entries.counters().bytes).sum()
     }
 
     /// Starts to take all changes since the last freeze, as of now; later commands do not affect them. It only sorts
@@ -173,7 +174,8 @@ impl State {
         self.keyspace.all_rows(blocks, &mut all)?;
         self.sessions.all_rows(&mut all);
         self.users.all_rows(&mut all);
-        Ok(Frozen::from(all).into_rows().rows.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
+        let all = Frozen { pieces: vec![all, self.keyspace.values.all_rows()] };
+        Ok(all.into_rows().rows.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
     }
 
     /// A hash of [`State::all_rows`].
@@ -185,7 +187,12 @@ impl State {
         let users_changed_at = Some(self.users.changed_at()).filter(|index| *index != 0);
         frozen.put(
             MetaKey {},
-            Meta { incarnations: self.keyspace.incarnations(), users_changed_at, ..self.meta.clone() },
+            Meta {
+                incarnations: self.keyspace.incarnations(),
+                users_changed_at,
+                value_memory_bytes_max: self.keyspace.values.configured_bytes_max,
+                ..self.meta.clone()
+            },
         );
     }
 }

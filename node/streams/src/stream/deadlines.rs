@@ -53,14 +53,21 @@ impl Stream {
         let current = match timer {
             Timer::DeadLetters { group, .. } => own.groups.get_mut(group).map(|ticks| &mut ticks.dead_letters_ms),
             Timer::Schedule(_) => Some(&mut own.schedule_ms),
-            Timer::Key(_) | Timer::Sessions | Timer::Retries { .. } => None,
+            Timer::Key(_) | Timer::Sessions | Timer::Values | Timer::Retries { .. } => None,
         };
         current
             .into_iter()
             .for_each(|current| timers.set(|| timer.clone(), current, Some(now_ms.saturating_add(APPEND_RETRY_MS))));
     }
 
-    /// Removes the timers of a deleted stream.
+    /// Makes the next update set the timers of all groups.
+    pub(crate) fn note_policies(&mut self) {
+        for (name, _) in self.groups.iter().filter(|(_, group)| group.policy().is_some()) {
+            self.timers.get_or_insert_default().note_change(name);
+        }
+    }
+
+    /// Removes the timers of a stream that was deleted or renamed.
     pub(crate) fn remove_timers(&mut self, stream: &StreamName, timers: &mut Timers) {
         let Some(own) = self.timers.take() else { return };
         let StreamTimers { groups, mut schedule_ms, .. } = *own;

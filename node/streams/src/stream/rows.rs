@@ -12,12 +12,11 @@ use super::schedule::Schedule;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::freeze::{Deleted, Piece, Rows};
 use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
-use crate::types::key::{DEFAULT_DB, Key, KeyInfo, KeyName};
-use crate::types::names::GroupName;
+use crate::types::key_info::KeyInfo;
+use crate::types::names::{GroupName, Key};
 
 row_kind! {
-    /// The head of a stream in the default database.
-    3 "Stream" StreamKey { name: KeyName } => StreamHead,
+    3 "Stream" StreamKey { name: Key } => StreamHead,
     [
         "incarnation",
         "counters", "counters.length", "counters.last_id", "counters.max_deleted_id", "counters.entries_added", "counters.bytes",
@@ -56,6 +55,13 @@ impl Deleted for GoneGroups {
     }
 }
 
+/// The head of a stream that was renamed. Another stream may be stored under the key in the same checkpoint.
+impl Deleted for StreamKey {
+    fn delete_rows(self, rows: &mut Rows) {
+        rows.delete(self.encode());
+    }
+}
+
 impl Stream {
     /// Creates a stream from its head row. Its blocks, groups and idempotency keys are added later.
     pub(crate) fn restore(StreamKey { name }: StreamKey, head: StreamHead) -> (KeyInfo, Stream) {
@@ -68,7 +74,7 @@ impl Stream {
             stored: true,
             ..Stream::new(incarnation, config)
         };
-        (KeyInfo { key: Key { db: DEFAULT_DB, name }, incarnation, last_change_index, expires_at_ms }, stream)
+        (KeyInfo { key: name, incarnation, last_change_index, expires_at_ms }, stream)
     }
 
     fn put_head(&self, info: &KeyInfo, frozen: &mut Piece) {
@@ -81,7 +87,7 @@ impl Stream {
             expires_at_ms: info.expires_at_ms,
             scheduled: self.schedule.as_ref().map(|schedule| schedule.added()).filter(|added| 0 < *added),
         };
-        frozen.put(StreamKey { name: info.key.name.clone() }, head);
+        frozen.put(StreamKey { name: info.key.clone() }, head);
     }
 
     /// Takes the changes since the last freeze.
@@ -114,12 +120,13 @@ impl Stream {
         Ok(())
     }
 
-    /// Deletes the head of a deleted stream, and marks its other rows as garbage. These include the heads of its groups.
-    pub(crate) fn delete_rows(&self, info: &KeyInfo, rows: &mut Rows) {
+    /// Deletes the head of a deleted stream, which is stored under `key`, and marks its other rows as garbage. These include
+    /// the heads of its groups.
+    pub(crate) fn delete_rows(&self, key: &Key, info: &KeyInfo, rows: &mut Rows) {
         self.groups.values().for_each(|group| group.mark_as_garbage(rows));
         self.gone_groups.iter().for_each(|(_, group)| group.mark_as_garbage(rows));
         if self.stored {
-            rows.delete(StreamKey { name: info.key.name.clone() }.encode());
+            rows.delete(StreamKey { name: key.clone() }.encode());
             rows.put(&DeletedKey { incarnation: info.incarnation }, &DeletedRow {});
         }
     }

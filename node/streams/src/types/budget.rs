@@ -4,7 +4,7 @@
 //! The arguments of a command do not determine its cost: with a count of one, it may have to skip 100,000 entries. So
 //! the actual work is counted, in the same way on every replica.
 
-use crate::limits::LOOKS_MAX;
+use crate::limits::{LOOKS_MAX, REPLY_BYTES_MAX};
 
 /// Bytes of a row in an answer besides its name: approximately its size in a response.
 const ROW_BYTES: u64 = 64;
@@ -22,6 +22,8 @@ pub(crate) struct Budget {
     entries_left: Option<u64>,
     /// Number of objects that can still be examined.
     looks_left: u64,
+    /// The bytes that commands on values can still return. Such a command is refused instead of being cut.
+    value_bytes_left: u64,
     /// The limit in bytes or looks was reached.
     is_cut: bool,
 }
@@ -69,6 +71,7 @@ impl Budget {
             shared: Level::new(bytes_max),
             entries_left: None,
             looks_left: LOOKS_MAX,
+            value_bytes_left: REPLY_BYTES_MAX,
             is_cut: false,
         }
     }
@@ -89,17 +92,27 @@ impl Budget {
     pub(crate) fn settle(&mut self, spent: &Budget) {
         self.shared = spent.shared;
         self.looks_left = spent.looks_left;
+        self.value_bytes_left = spent.value_bytes_left;
     }
 
     /// What was used since this budget was `full`.
     pub(crate) fn used_of(&self, full: &Budget) -> Used {
         let bytes = full.bytes_left().unwrap_or(0).saturating_sub(self.bytes_left().unwrap_or(0));
+        let bytes = bytes + full.value_bytes_left.saturating_sub(self.value_bytes_left);
         Used { looks: full.looks_left.saturating_sub(self.looks_left), bytes, has_reached_bytes_max: self.shared.full }
     }
 
     /// The bytes that a command or a whole batch can still return; `None`: no limit.
     pub(crate) fn bytes_left(&self) -> Option<u64> {
         self.shared.bytes_left
+    }
+
+    pub(crate) fn value_bytes_left(&self) -> u64 {
+        self.value_bytes_left
+    }
+
+    pub(crate) fn spend_on_values(&mut self, bytes: u64) {
+        self.value_bytes_left = self.value_bytes_left.saturating_sub(bytes);
     }
 
     /// Counts a look and returns true, unless the limit is reached.

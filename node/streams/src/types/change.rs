@@ -1,6 +1,10 @@
-//! The events for which blocked readers wait.
+//! The events for which blocked readers and subscribers wait.
 
-use super::names::{GroupName, StreamName};
+use std::sync::Arc;
+
+use super::channel::Message;
+use super::names::{GroupName, Key, StreamName};
+use super::value_type::ValueType;
 
 /// A change that waiting readers may wait for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +32,14 @@ pub enum Change {
         group: GroupName,
         entries: u64,
     },
+    /// A list or a sorted set has got this many elements more.
+    Filled {
+        key: Key,
+        kind: ValueType,
+        elements: u64,
+    },
+    /// A message for the subscribers of all nodes.
+    Published(Arc<Message>),
     GroupDeleted {
         stream: StreamName,
         group: GroupName,

@@ -1,10 +1,16 @@
 //! The basic types: ids, entries, names, keys and refusals.
 
+pub(crate) mod blob;
 pub(crate) mod budget;
 pub(crate) mod change;
+pub(crate) mod channel;
+pub(crate) mod datum;
 pub(crate) mod entry;
 pub(crate) mod entry_id;
-pub(crate) mod key;
+pub mod glob;
+pub(crate) mod key_info;
 pub(crate) mod names;
+pub(crate) mod number;
 pub(crate) mod refusal;
+pub(crate) mod value_type;
 pub(crate) mod varint;

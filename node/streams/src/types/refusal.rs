@@ -4,6 +4,7 @@ use minicbor::{Decode, Decoder, Encode};
 
 use super::entry_id::EntryId;
 use super::names::{GroupName, StreamName};
+use super::value_type::ValueType;
 use crate::levels;
 
 /// Why a command was refused. A refused command changes nothing but the state's clock and the record of its session.
@@ -162,6 +163,72 @@ pub enum Refusal {
         #[n(0)]
         changed_at: u64,
     },
+    /// The key holds a value of another type than the command needs.
+    #[n(19)]
+    #[error("the key holds a value of the type {}", found.name())]
+    WrongType {
+        #[n(0)]
+        found: ValueType,
+    },
+    /// The values take more memory than the limit allows, and the command could add to them.
+    #[n(20)]
+    #[error("the values have reached the limit on memory")]
+    OutOfMemory,
+    #[n(21)]
+    #[error(transparent)]
+    Value(#[n(0)] ValueError),
+    /// The effects of scripts were computed from another state than the current one.
+    #[n(22)]
+    #[error("the state has changed since the command was prepared")]
+    Outdated,
+}
+
+/// Why a command cannot work on the value that it has found. The texts are those of Redis.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error, Encode, Decode)]
+#[cbor(index_only)]
+pub enum ValueError {
+    #[n(0)]
+    #[error("no such key")]
+    NoSuchKey,
+    #[n(1)]
+    #[error("value is not an integer or out of range")]
+    NotAnInteger,
+    #[n(2)]
+    #[error("value is not a valid float")]
+    NotAFloat,
+    #[n(3)]
+    #[error("hash value is not an integer")]
+    FieldNotAnInteger,
+    #[n(4)]
+    #[error("hash value is not a float")]
+    FieldNotAFloat,
+    #[n(5)]
+    #[error("increment or decrement would overflow")]
+    Overflow,
+    #[n(6)]
+    #[error("increment would produce NaN or Infinity")]
+    NotFinite,
+    #[n(7)]
+    #[error("resulting score is not a number (NaN)")]
+    ScoreNotANumber,
+    #[n(8)]
+    #[error("index out of range")]
+    IndexOutOfRange,
+    #[n(9)]
+    #[error("string exceeds maximum allowed size (proto-max-bulk-len)")]
+    StringTooLong,
+    #[n(10)]
+    #[error("invalid expire time")]
+    InvalidExpiry,
+    #[n(11)]
+    #[error("the reply is too large in Millstream; ask for fewer elements, or outside of a transaction")]
+    ReplyTooLarge,
+}
+
+impl From<ValueError> for Refusal {
+    fn from(error: ValueError) -> Refusal {
+        Refusal::Value(error)
+    }
 }
 
 /// What a stream's last id must not be smaller than.

@@ -72,7 +72,8 @@ pub(crate) fn look(
         }
         "timers" => {
             let name = |timer: &Timer| match timer {
-                Timer::Key(key) => format!("{:?}", key.name),
+                Timer::Key(key) => format!("{key:?}"),
+                Timer::Values => "values".to_owned(),
                 Timer::Sessions => "sessions".to_owned(),
                 Timer::Retries { stream, group } => format!("retries of {stream}/{group}"),
                 Timer::DeadLetters { stream, group } => format!("dead letters of {stream}/{group}"),
@@ -92,7 +93,11 @@ pub(crate) fn look(
         "streams" => {
             let after = args.take_key("after").map(StreamName::new).transpose()?;
             let count = key(args, "count")?.unwrap_or(1000);
-            for summary in state.list_streams(args.next_pos().unwrap_or(""), after.as_ref(), count) {
+            for summary in state.list_streams(
+                args.next_pos().filter(|it| !it.is_empty()).map(Key::new).transpose()?.as_ref(),
+                after.as_ref(),
+                count,
+            ) {
                 let StreamSummary { stream, length, last_id, groups } = summary;
                 writeln!(out, "{stream}: {length} entries, last id {last_id}, {groups} groups")?;
             }

@@ -35,7 +35,7 @@ pub(crate) fn command(
         "delete" => DeleteEntries { stream: stream(args)?, ids: ids(args)?, references }.into(),
         "trim" => Trim { stream: stream(args)?, policy: policy(args, "", flag)?.ok_or("no threshold")? }.into(),
         "delete_stream" => DeleteStream { stream: stream(args)? }.into(),
-        "delete_all" => DeleteAll {}.into(),
+        "delete_all" => DeleteAll { db: None }.into(),
         "set_last_id" => SetLastId {
             stream: stream(args)?,
             last_id: pos(args, "last id")?.parse()?,
@@ -63,9 +63,8 @@ pub(crate) fn command(
             EnforceRetention { streams: names.collect::<std::result::Result<_, _>>()? }.into()
         }
         "fire_timers" => {
-            let keys =
-                std::iter::from_fn(|| args.next_pos()).map(|name| Key { db: 0, name: KeyName::new(name.as_bytes()) });
-            let mut timers: Vec<_> = keys.map(Timer::Key).collect();
+            let keys = std::iter::from_fn(|| args.next_pos()).map(|name| Key::new(name).map(Timer::Key));
+            let mut timers = keys.collect::<std::result::Result<Vec<_>, _>>()?;
             while let Some((kind, names)) = args.next_key() {
                 let (stream, group) = names.split_once('/').unwrap_or((names, ""));
                 let (stream, group) = (StreamName::new(stream)?, GroupName::new(group)?);
@@ -100,7 +99,15 @@ pub(crate) fn command(
             let pattern = |pattern: &str| StreamPattern { pattern: pattern.to_owned(), read: true, write: true };
             let patterns = patterns.map(pattern).collect();
             let (enabled, no_password) = (!flag("off"), flag("no_password"));
-            let user = User { name, enabled, no_password, passwords: vec![PasswordHash([7; 32])], commands, patterns };
+            let user = User {
+                name,
+                enabled,
+                no_password,
+                passwords: vec![PasswordHash([7; 32])],
+                commands,
+                patterns,
+                channels: None,
+            };
             ChangeUsers { set: vec![user], delete: Vec::new() }.into()
         }
         "delete_users" => {

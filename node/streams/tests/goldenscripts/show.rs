@@ -102,6 +102,11 @@ fn reply(reply: &Reply) -> String {
         | Reply::TimersFired(TimersFired { retention: RetentionEnforced { trimmed, expired }, .. }) => {
             format!("trimmed {trimmed} entries, forgot {expired} keys")
         }
+        Reply::ValuesWritten(_)
+        | Reply::ScriptRun(_)
+        | Reply::ScriptsCommitted(_)
+        | Reply::Published(_)
+        | Reply::SubscribersReported(_) => format!("{reply:?}"),
         Reply::Batched(_) => "batch".to_owned(),
         Reply::Pipelined(_) => "pipeline".to_owned(),
         Reply::Answer(answer) => self::answer(answer),
@@ -110,6 +115,7 @@ fn reply(reply: &Reply) -> String {
 
 fn answer(answer: &Answer) -> String {
     match answer {
+        Answer::Values(result) => format!("{result:?}"),
         Answer::Entries { ids, more } => format!("entries {}{}", self::ids(ids), and_more(*more)),
         Answer::Read(found) => {
             let found = found

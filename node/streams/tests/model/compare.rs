@@ -123,7 +123,7 @@ pub(crate) fn all(model: &Model, core: &State, store: &Store) -> Result<(), Stri
             groups: stream.groups.len() as u64,
         })
         .collect();
-    let listed = core.list_streams("", None, usize::MAX);
+    let listed = core.list_streams(None, None, usize::MAX);
     if streams != listed {
         return Err(format!("streams:\n  model: {streams:?}\n  core:  {listed:?}"));
     }
@@ -140,7 +140,7 @@ pub(crate) fn all(model: &Model, core: &State, store: &Store) -> Result<(), Stri
 /// entries, the timer can fire later, or without need.
 fn retention(model: &Model, core: &State) -> Result<(), String> {
     let of_streams =
-        core.timers().filter(|(_, timer)| model.streams.keys().any(|name| **timer == Timer::Key(name.into())));
+        core.timers().filter(|(_, timer)| model.streams.keys().any(|name| **timer == Timer::Key(name.clone())));
     same(
         "timers of existing streams",
         &core.timers().filter(|(_, timer)| matches!(timer, Timer::Key(_))).count(),
@@ -152,7 +152,7 @@ fn retention(model: &Model, core: &State) -> Result<(), String> {
         let has_work = trimmed + expire(&mut after, model.clock_ms) > 0;
         let may_keep = stream.config.retention.references == References::Acked;
         let timers: Vec<_> =
-            core.timers().filter(|(_, timer)| **timer == Timer::Key(name.into())).map(|(ms, _)| ms).collect();
+            core.timers().filter(|(_, timer)| **timer == Timer::Key(name.clone())).map(|(ms, _)| ms).collect();
         let delay_ms = limits::RETENTION_INTERVAL_MS << if may_keep { limits::RETENTION_DOUBLINGS_MAX } else { 0 };
         let is_right = match timers[..] {
             [] => !has_work,

@@ -102,6 +102,7 @@ fn reply_kind(reply: &Reply) -> &'static str {
             Answer::Entries { more: false, .. } => "range",
             Answer::Entries { more: true, .. } => "range, and more",
             Answer::Read(_) => "read",
+            Answer::Values(_) => "not of the model",
             Answer::Stream { .. } => "stream",
             Answer::Length(_) => "length",
             Answer::Policy(_) => "policy",
@@ -141,6 +142,10 @@ fn kind(refusal: &Refusal) -> &'static str {
         | Refusal::SequenceOutOfWindow { .. }
         | Refusal::SequenceReused { .. }
         | Refusal::NodeIncarnationMismatch { .. }
+        | Refusal::WrongType { .. }
+        | Refusal::OutOfMemory
+        | Refusal::Value(_)
+        | Refusal::Outdated
         | Refusal::UsersChanged { .. } => "not of the model",
     }
 }

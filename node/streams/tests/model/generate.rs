@@ -278,13 +278,13 @@ impl Generator {
                 id: self.id(stream),
             }
             .into(),
-            Kind::DeleteAll => DeleteAll {}.into(),
+            Kind::DeleteAll => DeleteAll { db: None }.into(),
             Kind::EnforceRetention => {
                 let count = if self.random.once_in(20) { 0 } else { self.random.between(1, 3) };
                 let streams: Vec<_> = (0..count).map(|_| self.stream()).collect();
                 match self.random.once_in(2) {
                     true => EnforceRetention { streams }.into(),
-                    false => FireTimers { timers: streams.iter().map(|name| Timer::Key(name.into())).collect() }.into(),
+                    false => FireTimers { timers: streams.into_iter().map(Timer::Key).collect() }.into(),
                 }
             }
             Kind::Query => self.query(name, group, consumer, model).into(),

@@ -180,7 +180,7 @@ fn tell(text: &mut String, command: &Command) {
         }
         Command::Trim(Trim { stream, policy }) => Line::new("trim").word(stream).policy("", policy),
         Command::DeleteStream(DeleteStream { stream }) => Line::new("delete_stream").word(stream),
-        Command::DeleteAll(DeleteAll {}) => Line::new("delete_all"),
+        Command::DeleteAll(_) => Line::new("delete_all"),
         Command::CreateGroup(CreateGroup { stream, group, position, create_stream, entries_read, defaults }) => {
             Line::new("create_group")
                 .word(stream)
@@ -307,8 +307,8 @@ fn tell(text: &mut String, command: &Command) {
             .word(id),
         Command::FireTimers(FireTimers { timers }) => {
             timers.iter().fold(Line::new("fire_timers"), |line, timer| match timer {
-                Timer::Key(key) => line.word(key.name.as_bytes().escape_ascii()),
-                Timer::Sessions => line,
+                Timer::Key(key) => line.word(key),
+                Timer::Sessions | Timer::Values => line,
                 Timer::Retries { stream, group } => line.key("retries", format!("{stream}/{group}")),
                 Timer::DeadLetters { stream, group } => line.key("dead_letters", format!("{stream}/{group}")),
                 Timer::Schedule(stream) => line.key("schedule", stream),
@@ -390,6 +390,7 @@ fn tell(text: &mut String, command: &Command) {
 fn ask(query: &Query) -> Line {
     let line = Line::new("ask");
     match query {
+        Query::Values(_) => panic!("not of the model"),
         Query::Range(RangeQuery { stream, start, end, reverse, count }) => {
             line.word("range").word(stream).word(start).word(end).key("count", count).tag(*reverse, "reverse")
         }

@@ -1,4 +1,4 @@
-//! A store in memory: an ordered map that also provides the blocks.
+//! A store in memory, which is an ordered map that also provides the blocks, and commands from text.
 #![allow(dead_code, reason = "not every test needs all of it")]
 
 use std::collections::BTreeMap;
@@ -6,8 +6,17 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millstream_streams::redis::dispatch;
 use millstream_streams::rows::{Garbage, garbage_range};
-use millstream_streams::{Block, BlockError, BlockKey, Blocks, Frozen, FrozenBody, RowKey, State};
+use millstream_streams::{Block, BlockError, BlockKey, Blocks, Command, Frozen, FrozenBody, RowKey, State};
+
+/// The command of a Redis request whose words are separated by spaces. It does not wait.
+pub(crate) fn redis_command(db: u8, request: &str) -> Command {
+    let words: Vec<_> = request.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
+    let call =
+        dispatch::find(&words).and_then(|it| Ok(dispatch::without_waiting(it, dispatch::parse(it, &words, db)?)));
+    call.ok().and_then(|call| call.to_command()).unwrap_or_else(|| panic!("no command: {request}"))
+}
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Store {

@@ -17,7 +17,7 @@ use millstream_node::world::{BoxedIo, Net};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::Instant;
 
-use self::wire::{Reply, Request};
+pub(super) use self::wire::{Reply, Request};
 use crate::entropy::Rng;
 use crate::history::{Action, Outcome};
 use crate::marks::Marks;
@@ -57,6 +57,16 @@ enum Lost {
     Invalid(String),
 }
 
+impl From<Lost> for Outcome {
+    fn from(lost: Lost) -> Self {
+        match lost {
+            Lost::NotSent(problem) => Outcome::NothingChanged { reason: String::new(), text: problem },
+            Lost::OutcomeUnknown(problem) => Outcome::Unknown(problem),
+            Lost::Invalid(what) => commands::invalid(&what),
+        }
+    }
+}
+
 impl RespClient {
     /// `endpoints` are the gRPC endpoints of the nodes. Does not connect yet.
     pub(super) fn new(net: Arc<dyn Net>, endpoints: &[String], mut rng: Rng, timeout: Duration, marks: Marks) -> Self {
@@ -85,11 +95,7 @@ impl RespClient {
         let connection = self.connection.take();
         let deadline = Instant::now() + self.timeout;
         let (requests, mut replies) = (actions.iter().map(commands::requests).collect::<Vec<_>>(), Vec::new());
-        let lost = self.ask(connection, deadline, &requests, &mut replies).await.err().map(|lost| match lost {
-            Lost::NotSent(problem) => Outcome::NothingChanged { reason: String::new(), text: problem },
-            Lost::OutcomeUnknown(problem) => Outcome::Unknown(problem),
-            Lost::Invalid(what) => commands::invalid(&what),
-        });
+        let lost = self.ask(connection, deadline, &requests, &mut replies).await.err().map(Outcome::from);
         let answered = actions.iter().zip(replies).map(|(action, reply)| commands::outcome(action, reply));
         let outcomes: Vec<_> = answered.chain(lost.into_iter().cycle()).take(actions.len()).collect();
         let may_have_written = |(action, outcome): (&Action, &Outcome)| !action.is_query() && !outcome.had_no_effect();
@@ -101,6 +107,48 @@ impl RespClient {
             self.next_node();
         }
         outcomes
+    }
+
+    /// Sends requests at once, and returns the reply to the last one, or the first error. If they `continue` earlier requests,
+    /// they are sent only on the connection of those. The client changes the node after an error.
+    pub(super) async fn request(&mut self, requests: Vec<Request>, continues: bool) -> Result<Reply, Outcome> {
+        if !continues && self.rng.one_in(MOVE_ONE_IN) {
+            self.next_node();
+        }
+        let connection = self.connection.take().map(Connection::if_open).transpose()?.flatten();
+        if continues && connection.is_none() {
+            return Err(Lost::NotSent("the node has closed the connection".into()).into());
+        }
+        let mut replies = Vec::new();
+        let asked = self.ask(connection, Instant::now() + self.timeout, &[requests], &mut replies).await;
+        let failed = match (asked, replies.pop()) {
+            (Err(lost), _) => lost.into(),
+            (_, Some(Reply::Error(text))) => commands::failed(text),
+            (_, reply) => return reply.ok_or_else(|| commands::invalid("no reply")),
+        };
+        self.next_node();
+        Err(failed)
+    }
+
+    /// Sends a request on a new connection to the next node, and returns all replies that arrive within `time`.
+    pub(super) async fn listen(&mut self, request: Request, time: Duration) -> Vec<Reply> {
+        self.next_node();
+        let (mut output, mut input, mut replies) = (Vec::new(), Vec::new(), Vec::new());
+        request.encode(&mut output);
+        let listening = async {
+            let mut stream = self.net.connect(&self.addresses[self.at]).await?;
+            stream.write_all(&output).await?;
+            while 0 < stream.read_buf(&mut input).await? {}
+            std::io::Result::Ok(())
+        };
+        // What has arrived counts, however the connection ends.
+        let _ = tokio::time::timeout(time, listening).await;
+        let mut rest = &input[..];
+        while let Ok(Some((reply, length))) = wire::decode(rest) {
+            replies.push(reply);
+            rest = &rest[length..];
+        }
+        replies
     }
 
     /// Counts an outcome. Returns false if it says that the node cannot serve.

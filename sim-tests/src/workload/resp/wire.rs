@@ -4,22 +4,22 @@ use std::str;
 
 /// The name of a command and its arguments.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Request(Vec<Vec<u8>>);
+pub(in crate::workload) struct Request(Vec<Vec<u8>>);
 
 impl Request {
     /// Splits `line` at spaces.
-    pub(super) fn of(line: &str) -> Self {
+    pub(in crate::workload) fn of(line: &str) -> Self {
         Self(line.split_ascii_whitespace().map(|word| word.as_bytes().to_vec()).collect())
     }
 
     /// Appends one argument.
-    pub(super) fn arg(mut self, argument: impl AsRef<[u8]>) -> Self {
+    pub(in crate::workload) fn arg(mut self, argument: impl AsRef<[u8]>) -> Self {
         self.0.push(argument.as_ref().to_vec());
         self
     }
 
     /// Appends each word of `line` as an argument.
-    pub(super) fn and(mut self, line: &str) -> Self {
+    pub(in crate::workload) fn and(mut self, line: &str) -> Self {
         self.0.extend(Self::of(line).0);
         self
     }
@@ -35,7 +35,7 @@ impl Request {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Reply {
+pub(in crate::workload) enum Reply {
     Simple(String),
     Error(String),
     Integer(i64),

@@ -195,7 +195,7 @@ class StreamServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def DeleteAll(self, request, context):
-        """Deletes all streams (FLUSHALL, FLUSHDB). Sessions and cluster members are kept.
+        """Deletes all keys of all databases (FLUSHALL), also those that are not streams. Sessions and cluster members are kept.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

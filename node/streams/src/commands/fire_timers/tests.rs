@@ -1,4 +1,5 @@
 use crate::limits::{RETENTION_ENTRIES_MAX, SESSION_EXPIRIES_MAX, SESSION_IDLE_MS_MAX, TIMERS_MAX};
+use crate::values::{ExpireIf, Expiry, KeyWrite};
 use crate::*;
 
 fn stream(name: &str) -> StreamName {
@@ -154,13 +155,13 @@ fn a_deletion_removes_timers_unless_it_is_rolled_back() {
     }
     let batch = |operations: Vec<Command>| Batch { operations, guards: Vec::new(), mode: BatchMode::AllOrNothing };
     let refused = Append { no_create: true, ..append("missing") };
-    apply(&mut state, 1, None, batch(vec![DeleteAll {}.into(), refused.into()])).outcome.unwrap_err();
+    apply(&mut state, 1, None, batch(vec![DeleteAll { db: None }.into(), refused.into()])).outcome.unwrap_err();
     assert_eq!(deadlines(&state), [1_000, 1_000, 1_000, 3_660_000]);
     run(&mut state, 1, DeleteStream { stream: stream("a") });
     assert_eq!(deadlines(&state), [1_000, 1_000, 3_660_000]);
-    run(&mut state, 1, batch(vec![DeleteAll {}.into(), retain("b", at_most(0)).into(), append("b").into()]));
+    run(&mut state, 1, batch(vec![DeleteAll { db: None }.into(), retain("b", at_most(0)).into(), append("b").into()]));
     let timers: Vec<_> = state.timers().map(|(_, timer)| timer.clone()).collect();
-    assert_eq!(timers, [Timer::Key((&stream("b")).into()), Timer::Sessions]);
+    assert_eq!(timers, [Timer::Key(stream("b")), Timer::Sessions]);
 }
 
 #[test]
@@ -180,10 +181,14 @@ fn a_session_expires_an_hour_after_its_last_request() {
 fn a_key_expires_by_the_clock_of_the_state() {
     let mut state = State::new();
     run(&mut state, 1, retain("s", Retention::default()));
-    state.keyspace.stream_mut(&stream("s")).unwrap().expire_at(5_432, 1);
+    run(
+        &mut state,
+        1,
+        WriteValues::internal(vec![stream("s")], KeyWrite::Expire(Expiry::AtMs(5_432), ExpireIf::default())),
+    );
     let mut state = restored(&state);
     assert_eq!(deadlines(&state), [5_432]);
-    let command = FireTimers { timers: vec![Timer::Key((&stream("s")).into())] };
+    let command = FireTimers { timers: vec![Timer::Key(stream("s"))] };
     assert_eq!(apply(&mut state, 5_431, None, command.clone()).changes, []);
     assert_eq!((state.key_count(DEFAULT_DB), deadlines(&state)), (1, vec![5_432]));
     assert_eq!(apply(&mut state, 5_432, None, command).changes, [Change::StreamDeleted { stream: stream("s") }]);

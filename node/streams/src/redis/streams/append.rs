@@ -1,7 +1,7 @@
 //! XADD, XTRIM, XSETID, XCFGSET, XIDMPRECORD.
 
 use crate::commands::{Append, Command, ConfigureStream, NewId, Outcome, RecordIdempotency, Reply, SetLastId, Trim};
-use crate::redis::arguments::{Arguments, ErrorReply, Parsed, stream, strict_id};
+use crate::redis::arguments::{Arguments, ErrorReply, Parsed, strict_id};
 use crate::redis::call::{Call, Encoder};
 use crate::redis::encode::{self, Payloads};
 use crate::redis::resp::Resp;
@@ -128,7 +128,8 @@ pub(crate) fn xadd(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
             FieldsError::TooLarge => ErrorReply::err("Elements are too large to be stored"),
             error => ErrorReply::err(error.to_string()),
         })?;
-    let append = Append { stream: stream(name)?, id, fields, no_create, trim: policy, idempotency, defaults: None };
+    let append =
+        Append { stream: arguments.key_named(name)?, id, fields, no_create, trim: policy, idempotency, defaults: None };
     Ok(Call::command(append, encode))
 }
 
@@ -185,7 +186,7 @@ pub(crate) fn xtrim(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Ca
         }
     }
     let policy = trimming.policy(true)?.ok_or_else(ErrorReply::syntax)?;
-    Ok(Call::command(Trim { stream: stream(name)?, policy }, encode))
+    Ok(Call::command(Trim { stream: arguments.key_named(name)?, policy }, encode))
 }
 
 pub(crate) fn xsetid(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
@@ -209,12 +210,12 @@ pub(crate) fn xsetid(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
             return Err(ErrorReply::syntax());
         }
     }
-    Ok(Call::command(SetLastId { stream: stream(name)?, last_id, entries_added, max_deleted_id }, encode))
+    Ok(Call::command(SetLastId { stream: arguments.key_named(name)?, last_id, entries_added, max_deleted_id }, encode))
 }
 
 pub(crate) fn xcfgset(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let name = arguments.next()?;
-    let stream = stream(name)?;
+    let stream = arguments.key_named(name)?;
     match settings(arguments) {
         Ok((idempotency_duration_s, idempotency_keys_max)) => {
             let (create_stream, retention) = (false, None);
@@ -271,7 +272,7 @@ pub(crate) fn xidmprecord(arguments: &mut Arguments<'_>, encode: Encoder) -> Par
     if key.is_empty() {
         return Err(ErrorReply::err("idempotent ID must be non-empty"));
     }
-    let stream = stream(name)?;
+    let stream = arguments.key_named(name)?;
     let producer = ProducerId::new(producer.clone()).map_err(|error| ErrorReply::err(error.to_string()))?;
     let key = IdempotencyKey::new(key.clone()).map_err(|error| ErrorReply::err(error.to_string()))?;
     Ok(Call::command(RecordIdempotency { stream, producer, key, id }, encode))

@@ -5,7 +5,7 @@ use crate::limits::{BLOCK_ENTRIES, COUNT_MAX};
 use crate::queries::{GroupInfo, PendingDetails, StreamDetails, StreamInfo};
 use crate::redis::arguments::{Arguments, ErrorReply, Parsed};
 use crate::redis::call::{Call, Encoder};
-use crate::redis::encode::{self, Payloads, entry, id, integer, map, text};
+use crate::redis::encode::{self, Payloads, entry, id, integer, map};
 use crate::redis::resp::Resp;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
@@ -114,15 +114,20 @@ fn head(info: &StreamInfo) -> Vec<(&'static str, Resp)> {
 fn all_groups(details: &StreamDetails) -> Resp {
     let groups = details.groups.iter().map(|group| {
         let pending = |row: &PendingDetails| {
-            let consumer = row.consumer.as_ref().map_or("", |consumer| consumer.as_str());
-            Resp::Array(vec![id(row.id), text(consumer), integer(row.delivered_ms), integer(row.delivery_count)])
+            let consumer = row.consumer.as_ref().map_or(&[][..], |consumer| consumer.as_bytes());
+            Resp::Array(vec![
+                id(row.id),
+                encode::bulk(consumer),
+                integer(row.delivered_ms),
+                integer(row.delivery_count),
+            ])
         };
         let consumers = group.consumers.iter().map(|consumer| {
             let pending = |row: &PendingDetails| {
                 Resp::Array(vec![id(row.id), integer(row.delivered_ms), integer(row.delivery_count)])
             };
             map(vec![
-                ("name", text(consumer.consumer.as_str())),
+                ("name", encode::bulk(consumer.consumer.as_bytes())),
                 ("seen-time", integer(consumer.seen_ms)),
                 ("active-time", consumer.active_ms.map_or(Resp::Integer(-1), integer)),
                 ("pel-count", integer(consumer.pending_count)),
@@ -130,7 +135,7 @@ fn all_groups(details: &StreamDetails) -> Resp {
             ])
         });
         map(vec![
-            ("name", text(group.info.group.as_str())),
+            ("name", encode::bulk(group.info.group.as_bytes())),
             ("last-delivered-id", id(group.info.last_delivered_id)),
             ("entries-read", group.info.entries_read.map_or(Resp::Null, integer)),
             ("lag", group.info.lag.map_or(Resp::Null, integer)),
@@ -150,7 +155,7 @@ pub(crate) fn groups(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
 pub(crate) fn groups_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
     let group = |group: &GroupInfo| {
         map(vec![
-            ("name", text(group.group.as_str())),
+            ("name", encode::bulk(group.group.as_bytes())),
             ("consumers", integer(group.consumers)),
             ("pending", integer(group.pending)),
             ("last-delivered-id", id(group.last_delivered_id)),
@@ -175,7 +180,7 @@ pub(crate) fn consumers_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) 
         Ok(Reply::Answer(Answer::Consumers { consumers, .. })) => {
             let rows = consumers.iter().map(|consumer| {
                 map(vec![
-                    ("name", text(consumer.consumer.as_str())),
+                    ("name", encode::bulk(consumer.consumer.as_bytes())),
                     ("pending", integer(consumer.pending)),
                     ("idle", integer(consumer.idle_ms)),
                     ("inactive", consumer.inactive_ms.map_or(Resp::Integer(-1), integer)),

@@ -17,7 +17,7 @@ const AUTO_CLAIM_COUNT: u32 = 100;
 pub(crate) fn xpending(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let (name, group_name) = (arguments.next()?, arguments.next()?);
     if arguments.is_empty() {
-        let (stream, group) = named(name, group_name)?;
+        let (stream, group) = named(arguments, name, group_name)?;
         return Ok(Call::command(Query::PendingSummary { stream, group }, encode));
     }
     if arguments.len() < 3 || 6 < arguments.len() {
@@ -34,7 +34,7 @@ pub(crate) fn xpending(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed
     let count = arguments.integer()?;
     let (start, end) = (interval_start(start)?, interval_end(end)?);
     let consumer = if !arguments.is_empty() { Some(arguments.consumer()?) } else { None };
-    let (stream, group) = named(name, group_name)?;
+    let (stream, group) = named(arguments, name, group_name)?;
     if count <= 0 {
         let missing = encode::no_group(&stream, &group);
         return Ok(Call::presence(stream, Some(group), missing, Resp::Array(Vec::new())));
@@ -50,7 +50,7 @@ pub(crate) fn xpending_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -
         Ok(Reply::Answer(Answer::PendingSummary(summary))) => {
             let consumers = summary.consumers.iter().map(|row| {
                 // The count is a string, as in Redis.
-                Resp::Array(vec![encode::text(row.consumer.as_str()), Resp::text(row.count.to_string())])
+                Resp::Array(vec![encode::bulk(row.consumer.as_bytes()), Resp::text(row.count.to_string())])
             });
             let consumers: Vec<_> = consumers.collect();
             Resp::Array(vec![
@@ -62,9 +62,9 @@ pub(crate) fn xpending_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -
         }
         Ok(Reply::Answer(Answer::Pending(page))) => {
             let rows = page.entries.iter().map(|row| {
-                let consumer = row.consumer.as_ref().map_or("", |consumer| consumer.as_str());
+                let consumer = row.consumer.as_ref().map_or(&[][..], |consumer| consumer.as_bytes());
                 let idle = row.idle_ms.map_or(Resp::Integer(-1), integer);
-                Resp::Array(vec![encode::id(row.id), encode::text(consumer), idle, integer(row.delivery_count)])
+                Resp::Array(vec![encode::id(row.id), encode::bulk(consumer), idle, integer(row.delivery_count)])
             });
             Resp::Array(rows.collect())
         }
@@ -75,7 +75,7 @@ pub(crate) fn xpending_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -
 
 pub(crate) fn xclaim(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let (name, group_name) = (arguments.next()?, arguments.next()?);
-    let (stream, group) = named(name, group_name)?;
+    let (stream, group) = named(arguments, name, group_name)?;
     Ok(match claim(arguments, &stream, &group) {
         Ok(claim) => Call::command(claim, encode),
         Err(error) => if_group_exists(stream, group, error),
@@ -164,7 +164,7 @@ pub(crate) fn xautoclaim(arguments: &mut Arguments<'_>, encode: Encoder) -> Pars
             return Err(ErrorReply::syntax());
         }
     }
-    let (stream, group) = named(name, group_name)?;
+    let (stream, group) = named(arguments, name, group_name)?;
     let min_idle_ms = at_least_zero(min_idle);
     let command = AutoClaim { stream, group, consumer, min_idle_ms, start, count, ids_only };
     Ok(Call::command(command, encode))
@@ -185,7 +185,7 @@ pub(crate) fn xautoclaim_reply(command: &Command, outcome: &Outcome, payloads: &
 
 pub(crate) fn xnack(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let (name, group_name) = (arguments.next()?, arguments.next()?);
-    let (stream, group) = named(name, group_name)?;
+    let (stream, group) = named(arguments, name, group_name)?;
     Ok(match nack(arguments, &stream, &group) {
         Ok(nack) => Call::command(nack, encode),
         Err(error) => if_group_exists(stream, group, error),
@@ -235,8 +235,8 @@ fn nack(arguments: &mut Arguments<'_>, stream: &StreamName, group: &GroupName) -
     Ok(Nack { stream: stream.clone(), group: group.clone(), ids, mode, delivery_count, force, skip_released: None })
 }
 
-fn named(stream: &[u8], group: &[u8]) -> Parsed<(StreamName, GroupName)> {
-    Ok((arguments::stream(stream)?, arguments::group(group)?))
+fn named(arguments: &Arguments<'_>, stream: &[u8], group: &[u8]) -> Parsed<(StreamName, GroupName)> {
+    Ok((arguments.key_named(stream)?, arguments::group(group)?))
 }
 
 /// An error in the arguments, which Redis checks only after it has found the group.

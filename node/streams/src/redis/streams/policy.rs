@@ -83,7 +83,7 @@ pub(crate) fn info_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Re
         ("backoff-min", optional(policy.backoff.map(|backoff| backoff.min_ms))),
         ("backoff-max", optional(policy.backoff.map(|backoff| backoff.max_ms))),
         ("max-deliveries", optional(policy.max_deliveries)),
-        ("dead-letter", policy.dead_letter_stream.map_or(Resp::Null, |name| Resp::text(name.as_str()))),
+        ("dead-letter", policy.dead_letter_stream.map_or(Resp::Null, |name| encode::bulk(name.as_bytes()))),
         ("order-by", policy.ordering_key.map_or(Resp::Null, |name| Resp::Bulk(name.into()))),
         ("max-in-flight", optional(policy.max_in_flight)),
         ("consumer-in-flight", optional(policy.max_in_flight_per_consumer)),

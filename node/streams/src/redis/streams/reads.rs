@@ -10,9 +10,9 @@ use crate::commands::{
 };
 use crate::limits::COUNT_MAX;
 use crate::queries::RangeQuery;
-use crate::redis::arguments::{self, Arguments, ErrorReply, Parsed, interval_end, interval_start, strict_id};
+use crate::redis::arguments::{Arguments, ErrorReply, Parsed, interval_end, interval_start, strict_id};
 use crate::redis::call::{Call, Encoder, Wait, Wanted};
-use crate::redis::encode::{self, Payloads, integer, text};
+use crate::redis::encode::{self, Payloads, bulk, integer, lossy};
 use crate::redis::resp::Resp;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
@@ -38,7 +38,7 @@ fn range(arguments: &mut Arguments<'_>, reverse: bool) -> Parsed<Call> {
         }
         count = Some(arguments.integer()?);
     }
-    let stream = arguments::stream(name)?;
+    let stream = arguments.key_named(name)?;
     if count.is_some_and(|count| count <= 0) {
         // As in Redis: an empty array for a missing stream, and null for no entries of an existing one.
         let (missing, present) = (Resp::Array(Vec::new()), Resp::NullArray);
@@ -85,7 +85,7 @@ pub(crate) fn xread(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Call> {
             }
             id => ReadFrom::After(strict_id(id, 0)?),
         };
-        streams.push(StreamRead { stream: arguments::stream(name)?, from });
+        streams.push(StreamRead { stream: arguments.key_named(name)?, from });
     }
     let (count, total_max, bytes_max) = options.bounds()?;
     let read = ReadStreams { streams, count, total_max, bytes_max };
@@ -103,7 +103,7 @@ pub(crate) fn xread_reply(command: &Command, outcome: &Outcome, payloads: &mut P
     for (read, found) in read.streams.iter().zip(found) {
         let entries = encode::entries(&found.ids, payloads);
         if !found.ids.is_empty() {
-            streams.push((text(read.stream.as_str()), entries));
+            streams.push((bulk(read.stream.as_bytes()), entries));
         }
     }
     if streams.is_empty() { Resp::NullArray } else { Resp::Pairs(streams) }
@@ -116,7 +116,7 @@ pub(crate) fn xreadgroup(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Ca
     let mut streams = Vec::with_capacity(names.len());
     let mut wanted = Vec::new();
     for (name, id) in names.iter().zip(ids) {
-        let stream = arguments::stream(name)?;
+        let stream = arguments.key_named(name)?;
         // For each of them, Redis looks up the group before it checks the id.
         let missing = no_group(&stream, &group);
         wanted.push(Wanted { stream: stream.clone(), group: Some(group.clone()), missing });
@@ -165,13 +165,14 @@ pub fn deliveries(read: &ReadGroup, delivered: &Delivered, payloads: &mut Payloa
         });
         let entries: Vec<_> = entries.collect();
         if !is_new || !entries.is_empty() {
-            streams.push((text(stream.as_str()), Resp::Array(entries)));
+            streams.push((bulk(stream.as_bytes()), Resp::Array(entries)));
         }
     }
     if streams.is_empty() { Resp::NullArray } else { Resp::Pairs(streams) }
 }
 
 pub fn no_group(stream: &StreamName, group: &GroupName) -> Resp {
+    let (stream, group) = (lossy(stream.as_bytes()), lossy(group.as_bytes()));
     Resp::Error(format!("NOGROUP No such key '{stream}' or consumer group '{group}' in XREADGROUP with GROUP option"))
 }
 

@@ -45,8 +45,8 @@ impl Machine {
     }
 
     fn ask_words(&mut self, words: &[Bytes]) -> String {
-        let call =
-            dispatch::find(words).and_then(|spec| Ok(dispatch::without_waiting(spec, dispatch::parse(spec, words)?)));
+        let call = dispatch::find(words)
+            .and_then(|spec| Ok(dispatch::without_waiting(spec, dispatch::parse(spec, words, 0)?)));
         show(&match call {
             Ok(call) => self.call(call),
             Err(ErrorReply(text)) => Resp::Error(text),
@@ -78,12 +78,14 @@ fn show(reply: &Resp) -> String {
         Resp::Bulk(bytes) if bytes.is_empty() => "''".to_owned(),
         Resp::Bulk(bytes) => String::from_utf8_lossy(bytes).into_owned(),
         Resp::Verbatim(text) => text.clone(),
-        Resp::Line(line) => line.clone(),
+        Resp::Line(line) | Resp::BigNumber(line) => line.clone(),
         Resp::Null => "nil".to_owned(),
         Resp::NullArray => "nil[]".to_owned(),
-        Resp::Array(items) | Resp::Set(items) => format!("[{}]", all(items)),
-        Resp::Written(_) => "written".to_owned(),
-        Resp::Map(items) | Resp::Pairs(items) => format!("{{{}}}", pairs(items)),
+        Resp::Array(items) | Resp::Set(items) | Resp::Push(items) => format!("[{}]", all(items)),
+        Resp::Written(_) | Resp::Encoded(_) => "written".to_owned(),
+        Resp::Double(number) => number.to_string(),
+        Resp::Boolean(value) => value.to_string(),
+        Resp::Map(items) | Resp::Pairs(items) | Resp::Tuples(items) => format!("{{{}}}", pairs(items)),
     }
 }
 
@@ -288,7 +290,7 @@ fn descriptions() {
 }
 
 #[test]
-fn arguments_are_any_bytes_and_names_are_text() {
+fn arguments_and_names_are_any_bytes() {
     let mut machine = Machine::new();
     let add = |stream: &'static [u8]| [b"XADD", stream, b"1", b"a\xff", b"\0"].map(Bytes::from_static);
     assert_eq!(machine.ask_words(&add(b"s")), "1-0");
@@ -307,7 +309,7 @@ fn arguments_are_any_bytes_and_names_are_text() {
     let Some(Resp::Array(entry)) = found.first() else { panic!("no entry") };
     let fields = Resp::Array(vec![Resp::Bulk(Bytes::from_static(b"a\xff")), Resp::Bulk(Bytes::from_static(b"\0"))]);
     assert_eq!(entry.get(1), Some(&fields));
-    assert_eq!(machine.ask_words(&add(b"s\xff")), "(ERR the name of a stream must be UTF-8 in Millstream)");
+    assert_eq!(machine.ask_words(&add(b"s\xff")), "1-0");
 }
 
 #[test]

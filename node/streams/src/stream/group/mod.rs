@@ -95,6 +95,22 @@ impl Group {
         }
     }
 
+    /// A new group with the same position, consumers and pending entries, but without a policy.
+    pub(crate) fn copy(&self, incarnation: u64) -> Group {
+        let mut copy = Group::new(incarnation, self.last_id(), self.entries_read());
+        for consumer in self.consumers.values() {
+            let (number, _) = copy.create_consumer(consumer.name(), consumer.seen_ms());
+            consumer.active_ms().into_iter().for_each(|active_ms| copy.active(number, active_ms));
+        }
+        for pending in self.pending.in_order() {
+            match self.owner_name(pending).and_then(|name| copy.number(name)) {
+                Some(owner) => copy.give(pending.id, owner, pending.delivered_ms, pending.delivery_count),
+                None => copy.release(pending.id, pending.delivery_count),
+            }
+        }
+        copy
+    }
+
     /// A number that is never reused, and part of the keys of its rows.
     pub(crate) fn incarnation(&self) -> u64 {
         self.head.incarnation

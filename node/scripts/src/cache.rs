@@ -1,0 +1,101 @@
+//! Compiled scripts and libraries, by the SHA-1 of their source. An entry says nothing about whether its source is
+//! stored.
+
+use std::sync::Arc;
+
+use lru::LruCache;
+
+use crate::digest::Sha;
+use crate::failure::Outcome;
+use crate::host::{Abort, Host};
+use crate::lua::{Chunk, Engine, Kind, Registration};
+use crate::shebang::{self, Flags};
+
+/// The bound for the sum of the entries' weights, for scripts and for libraries.
+const BYTES_MAX: usize = 16 << 20;
+/// The weight of an entry beyond the length of its source.
+const ENTRY_BYTES: usize = 1024;
+
+pub(crate) struct Script {
+    pub(crate) chunk: Chunk,
+    /// `None` if the script has no shebang.
+    pub(crate) flags: Option<Flags>,
+}
+
+pub(crate) struct Library {
+    pub(crate) chunk: Chunk,
+    pub(crate) name: String,
+    pub(crate) functions: Vec<Registration>,
+}
+
+pub(crate) struct Cache {
+    pub(crate) scripts: Entries<Script>,
+    pub(crate) libraries: Entries<Library>,
+    engine: Option<Engine>,
+    memory_bytes_max: usize,
+}
+
+impl Cache {
+    pub(crate) fn new(memory_bytes_max: usize) -> Self {
+        Self { scripts: Entries::new(), libraries: Entries::new(), engine: None, memory_bytes_max }
+    }
+
+    /// Returns the Lua state to which the compiled code belongs.
+    pub(crate) fn engine(&mut self) -> Result<&mut Engine, Abort> {
+        match &mut self.engine {
+            Some(engine) => Ok(engine),
+            empty => Ok(empty.insert(Engine::new(self.memory_bytes_max)?)),
+        }
+    }
+
+    /// Returns the script with this body, and compiles it if necessary.
+    pub(crate) fn script(&mut self, sha: &Sha, body: &[u8], host: &mut dyn Host) -> Outcome<Arc<Script>> {
+        if let Some(script) = self.scripts.get(sha) {
+            return Ok(script);
+        }
+        let (flags, code) = shebang::parse_script(body)?;
+        let chunk = self.engine()?.compile(Kind::Script, code, host)?;
+        Ok(self.scripts.insert(sha, Script { chunk, flags }, body.len()))
+    }
+
+    /// Returns the library with this body. If necessary, compiles it and runs it to find its functions.
+    pub(crate) fn library(&mut self, sha: &Sha, body: &[u8], host: &mut dyn Host) -> Outcome<Arc<Library>> {
+        if let Some(library) = self.libraries.get(sha) {
+            return Ok(library);
+        }
+        let (name, code) = shebang::parse_library(body)?;
+        let engine = self.engine()?;
+        let chunk = engine.compile(Kind::Library, code, host)?;
+        let functions = engine.list_functions(&chunk, host)?;
+        let bytes = body.len() + functions.iter().map(Registration::bytes).sum::<usize>();
+        Ok(self.libraries.insert(sha, Library { chunk, name, functions }, bytes))
+    }
+}
+
+/// Values with their weights, of which the least recently used are removed.
+pub(crate) struct Entries<T> {
+    entries: LruCache<Sha, (Arc<T>, usize)>,
+    bytes: usize,
+}
+
+impl<T> Entries<T> {
+    fn new() -> Self {
+        Self { entries: LruCache::unbounded(), bytes: 0 }
+    }
+
+    pub(crate) fn get(&mut self, sha: &Sha) -> Option<Arc<T>> {
+        self.entries.get(sha).map(|(value, _)| value.clone())
+    }
+
+    fn insert(&mut self, sha: &Sha, value: T, bytes: usize) -> Arc<T> {
+        let (value, weight) = (Arc::new(value), bytes + ENTRY_BYTES);
+        self.bytes += weight;
+        while self.bytes > BYTES_MAX
+            && let Some((_, (_, removed))) = self.entries.pop_lru()
+        {
+            self.bytes -= removed;
+        }
+        self.entries.put(*sha, (value.clone(), weight));
+        value
+    }
+}

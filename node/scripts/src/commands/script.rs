@@ -1,0 +1,48 @@
+//! The subcommands of SCRIPT.
+
+use bytes::Bytes;
+use millstream_streams::redis::Resp;
+
+use super::syntax::{help, is_flush_mode, not_busy, unknown_subcommand, wrong_arity};
+use crate::cache::Cache;
+use crate::digest::sha1;
+use crate::failure::{Failure, Outcome, excerpt};
+use crate::host::Host;
+use crate::store::Store;
+
+const HELP: &str = "\
+SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:
+EXISTS <sha1> [<sha1> ...]
+    Return whether each script is stored.
+FLUSH [ASYNC|SYNC]
+    Delete all scripts.
+KILL
+    Reply NOTBUSY. A script ends by itself at its time limit.
+LOAD <script>
+    Store a script without executing it, and return its SHA-1.
+HELP
+    Print this help.";
+
+pub(super) fn execute(cache: &mut Cache, subcommand: &[u8], arguments: &[Bytes], host: &mut dyn Host) -> Outcome<Resp> {
+    match (&subcommand.to_ascii_lowercase()[..], arguments) {
+        (b"load", [body]) => {
+            let sha = sha1(body, || host.poll())?;
+            cache.script(&sha, body, host)?;
+            Store(host).add_loaded_script(&sha, body)?;
+            Ok(Resp::Bulk(Bytes::copy_from_slice(&sha)))
+        }
+        (b"exists", [_, ..]) => {
+            let exists = |sha: &Bytes| Ok(Resp::Integer(Store(host).has_script(&sha.to_ascii_lowercase())?.into()));
+            arguments.iter().map(exists).collect::<Outcome<_>>().map(Resp::Array)
+        }
+        (b"flush", _) if is_flush_mode(arguments) => {
+            Store(host).remove_scripts()?;
+            Ok(Resp::OK)
+        }
+        (b"flush", _) => Err(Failure::err("SCRIPT FLUSH only support SYNC|ASYNC option")),
+        (b"kill", []) => Err(not_busy()),
+        (b"help", []) => Ok(help(HELP)),
+        (name @ (b"load" | b"exists" | b"kill" | b"help"), _) => Err(wrong_arity(&format!("script|{}", excerpt(name)))),
+        _ => Err(unknown_subcommand("SCRIPT", subcommand)),
+    }
+}

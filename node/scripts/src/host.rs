@@ -1,0 +1,41 @@
+//! The interface between the interpreter and the server that embeds it.
+
+use bytes::Bytes;
+use millstream_streams::redis::Resp;
+
+/// Ends a script without effect. Lua's `pcall`, `xpcall` and coroutines cannot catch it. The text is the error reply.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Abort(pub String);
+
+/// The restrictions of the script that calls a command.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CallFlags {
+    /// The script must not call commands that write.
+    pub read_only: bool,
+    /// The script may call any command while the memory limit for values is exceeded.
+    pub allow_oom: bool,
+}
+
+/// The server, as one request sees it.
+pub trait Host {
+    /// Serves `redis.call`: finds the command, checks its arity, whether scripts may call it, the permissions and
+    /// `flags`, and executes it. An error of the command is `Ok(Resp::Error)` with the text that Redis gives inside a
+    /// script. The reply is never `Written`, `Encoded` or `Push`.
+    fn call(&mut self, request: &[Bytes], flags: CallFlags) -> Result<Resp, Abort>;
+
+    /// Executes an ordinary Redis command in a replicated database that clients cannot reach, without a permission
+    /// check. Its writes belong to the effects of the request.
+    fn call_internal(&mut self, request: &[Bytes]) -> Result<Resp, Abort>;
+
+    /// Serves `redis.acl_check_cmd`. The error is the text for an unknown command or a wrong arity.
+    fn is_permitted(&mut self, request: &[Bytes]) -> Result<bool, String>;
+
+    /// Returns whether the memory limit for values is exceeded.
+    fn is_out_of_memory(&mut self) -> bool;
+
+    /// Enforces the time limit. The interpreter calls it at short intervals while Lua works.
+    fn poll(&mut self) -> Result<(), Abort>;
+
+    /// Serves `redis.log`. The levels are those of Redis: 0 (debug) to 3 (warning).
+    fn log(&mut self, level: u8, message: &str);
+}

@@ -1,0 +1,61 @@
+//! The Lua interpreter, and Redis's commands for scripts and functions.
+//!
+//! The crate does not know how commands are executed or replicated: it reaches the server through [`Host`]. Scripts and
+//! function libraries are stored through the host too, so every leader has them. The interpreter keeps only compiled
+//! code, by the hash of its source, and nothing that a script does in Lua outlasts its request.
+//!
+//! The language is Luau, a descendant of Lua 5.1 that is maintained for untrusted code. It has read-only tables, and it
+//! can be interrupted in pattern matching. The original Lua 5.1 has neither, and no longer gets fixes for memory
+//! faults.
+//!
+//! - `commands`: the arguments and replies of the commands.
+//! - `store`, `dump`: the stored scripts and libraries, and the payload of FUNCTION DUMP.
+//! - `cache`: the compiled code.
+//! - `shebang`: the first line of a script or library.
+//! - `lua`: the Lua state, its limits and its libraries.
+
+#![forbid(unsafe_code)]
+
+mod cache;
+mod commands;
+mod digest;
+mod dump;
+mod failure;
+mod host;
+mod limits;
+mod lua;
+mod shebang;
+mod store;
+
+use bytes::Bytes;
+use millstream_streams::redis::{Resp, Version};
+
+use cache::Cache;
+use failure::Failure;
+pub use host::{Abort, CallFlags, Host};
+pub use limits::{DEPTH_MAX, EVALUATED_SCRIPTS_MAX, REDIS_VERSION, REPLY_BYTES_MAX, SOURCE_BYTES_MAX};
+
+/// Executes the commands for scripts and functions.
+pub struct Interpreter {
+    cache: Cache,
+}
+
+impl Interpreter {
+    /// Returns an interpreter in which a script may allocate `memory_bytes_max` bytes, including garbage that is not
+    /// yet collected. The Lua state is created at its first use.
+    pub fn new(memory_bytes_max: usize) -> Self {
+        Self { cache: Cache::new(memory_bytes_max) }
+    }
+
+    /// Executes `request`, which starts with EVAL, EVALSHA, FCALL, one of their read-only forms, SCRIPT or FUNCTION.
+    /// The reply can be encoded in either version of the protocol.
+    ///
+    /// After `Err`, the host must discard all effects of the request. After `Ok(Resp::Error)` they stay, as in Redis.
+    pub fn execute(&mut self, request: &[Bytes], _version: Version, host: &mut dyn Host) -> Result<Resp, Abort> {
+        match commands::execute(&mut self.cache, request, host) {
+            Ok(reply) => Ok(reply),
+            Err(Failure::Reply(text)) => Ok(Resp::Error(text)),
+            Err(Failure::Abort(abort)) => Err(abort),
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Compiles source text. Lua loads only the bytecode that is made here.
+
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
+
+use mlua::chunk::{ChunkMode, Compiler};
+use mlua::{Function, Lua, Table};
+
+use super::control::message;
+use crate::limits::SOURCE_BYTES_MAX;
+
+/// The compiler recurses for up to 1,000 levels of nesting, which can exceed the stack of the caller's thread.
+const STACK_BYTES: usize = 16 << 20;
+const POLL_INTERVAL: Duration = Duration::from_micros(100);
+
+pub(super) struct Bytecode(Vec<u8>);
+
+/// Compiles `source` on another thread, and calls `poll` meanwhile. The inner error is the message for invalid source
+/// text.
+pub(super) fn compile<E>(
+    name: &str,
+    source: &[u8],
+    mut poll: impl FnMut() -> Result<(), E>,
+) -> Result<Result<Bytecode, String>, E> {
+    if source.len() > SOURCE_BYTES_MAX {
+        return Ok(Err(format!("{name}: the code is longer than {SOURCE_BYTES_MAX} bytes")));
+    }
+    let (sender, receiver) = mpsc::channel();
+    thread::scope(|scope| {
+        let work = move || sender.send(Compiler::new().compile(source)).is_ok();
+        let builder = thread::Builder::new().name("lua-compiler".into()).stack_size(STACK_BYTES);
+        if let Err(error) = builder.spawn_scoped(scope, work) {
+            return Ok(Err(format!("{name}: the compiler did not start: {error}")));
+        }
+        loop {
+            match receiver.recv_timeout(POLL_INTERVAL) {
+                Ok(result) => return Ok(result.map(Bytecode).map_err(|error| format!("{name}:{}", message(&error)))),
+                Err(RecvTimeoutError::Timeout) => poll()?,
+                Err(RecvTimeoutError::Disconnected) => return Ok(Err(format!("{name}: the compiler failed"))),
+            }
+        }
+    })
+}
+
+impl Bytecode {
+    /// Returns the code as a function that has `globals`, and `name` in the positions of its errors.
+    pub(super) fn load(&self, lua: &Lua, name: &str, globals: Table) -> mlua::Result<Function> {
+        let chunk = lua.load(&self.0).set_name(format!("@{name}"));
+        chunk.set_mode(ChunkMode::Binary).set_environment(globals).into_function()
+    }
+}

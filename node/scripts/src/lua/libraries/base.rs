@@ -1,0 +1,49 @@
+//! The functions that `sandbox.lua` itself uses.
+
+use mlua::{MultiValue, Result, Value};
+
+use super::call::{Call, Functions};
+use crate::digest::sha1;
+use crate::lua::compiler;
+use crate::lua::control::{is_memory_error, message};
+use crate::lua::value::format_number;
+
+pub(super) const FUNCTIONS: Functions = &[
+    ("abort_for_memory", abort_for_memory),
+    ("error_message", error_message),
+    ("format_number", |call| call.returns(format_number(call.number(1)?, 14))),
+    ("sha1", |call| call.returns_string(sha1(&call.string(1)?, || call.step(0))?)),
+    ("compile", compile),
+    ("find", find),
+];
+
+fn abort_for_memory(call: &Call) -> Result<MultiValue> {
+    Err(call.context.control.abort(call.context.control.out_of_memory()))
+}
+
+/// Converts the error of a Rust function to a string, and returns any other value unchanged.
+fn error_message(call: &Call) -> Result<MultiValue> {
+    match call.value(1) {
+        Value::Error(error) if is_memory_error(error) => abort_for_memory(call),
+        Value::Error(error) => call.returns(message(error)),
+        other => call.returns(other),
+    }
+}
+
+/// `loadstring`, with the globals as the second argument.
+fn compile(call: &Call) -> Result<MultiValue> {
+    match compiler::compile("string", &call.string(1)?, || call.step(0))? {
+        Ok(bytecode) => call.returns(bytecode.load(call.lua, "string", call.lua.convert(call.value(2))?)?),
+        Err(message) => call.returns((Value::Nil, message)),
+    }
+}
+
+/// `string.find` for plain text, in linear time.
+fn find(call: &Call) -> Result<MultiValue> {
+    let (text, needle, start) = (call.string(1)?, call.string(2)?, call.integer_or(3, 1)?);
+    let skipped = if start < 0 { start + text.len() as i64 } else { start - 1 }.max(0) as usize;
+    match text.get(skipped..).and_then(|rest| memchr::memmem::find(rest, &needle)) {
+        Some(offset) => call.returns((skipped + offset + 1, skipped + offset + needle.len())),
+        None => call.returns(Value::Nil),
+    }
+}

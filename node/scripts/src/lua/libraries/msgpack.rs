@@ -1,0 +1,160 @@
+//! The `cmsgpack` library. As in Redis, strings may hold any bytes, and the binary and extension types are not
+//! supported.
+
+use mlua::{Error, MultiValue, Result, Table, Value};
+use rmp::{Marker, encode};
+
+use super::call::{Call, Functions};
+use crate::limits::DEPTH_MAX;
+use crate::lua::value::number;
+
+/// As in Redis, a table below this many others is packed as nil.
+const PACKED_DEPTH_MAX: usize = 16;
+
+pub(super) const FUNCTIONS: Functions = &[
+    ("pack", pack),
+    ("unpack", |call| unpack(call, 0, 0)),
+    ("unpack_one", |call| unpack(call, 1, call.integer_or(2, 0)?)),
+    ("unpack_limit", |call| unpack(call, call.number(2)? as i64, call.integer_or(3, 0)?)),
+];
+
+fn pack(call: &Call) -> Result<MultiValue> {
+    if call.arguments.is_empty() {
+        return Err(call.bad_argument(0, "MessagePack pack needs input."));
+    }
+    let mut out = Vec::new();
+    call.arguments.iter().try_for_each(|value| put_value(call, value, 0, &mut out))?;
+    call.returns_string(out)
+}
+
+fn put_value(call: &Call, value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<()> {
+    call.step(out.len())?;
+    match (value, number(value)) {
+        (Value::Table(table), _) if depth < PACKED_DEPTH_MAX => put_table(call, table, depth + 1, out),
+        (Value::String(string), _) => {
+            let string = string.as_bytes();
+            encode::write_str_len(out, string.len() as u32).map_err(Error::runtime)?;
+            out.extend_from_slice(&string);
+            Ok(())
+        }
+        (Value::Boolean(value), _) => encode::write_bool(out, *value).map_err(Error::runtime),
+        (_, Some(number)) => put_number(number, out).map_err(Error::runtime),
+        _ => encode::write_nil(out).map_err(Error::runtime),
+    }
+}
+
+fn put_number(number: f64, out: &mut Vec<u8>) -> std::result::Result<(), encode::ValueWriteError> {
+    if number.fract() == 0.0 && (i64::MIN as f64..i64::MAX as f64).contains(&number) {
+        encode::write_sint(out, number as i64).map(drop)
+    } else if f64::from(number as f32) == number {
+        encode::write_f32(out, number as f32)
+    } else {
+        encode::write_f64(out, number)
+    }
+}
+
+/// A table is an array if its keys are the integers from 1 to their count.
+fn put_table(call: &Call, table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
+    let (mut count, mut largest) = (0, 0.0);
+    for pair in table.pairs::<Value, Value>() {
+        call.step(0)?;
+        let index = number(&pair?.0).filter(|key| *key >= 1.0 && key.fract() == 0.0);
+        (count, largest) = (count + 1, index.unwrap_or(f64::INFINITY).max(largest));
+    }
+    if largest == f64::from(count) {
+        encode::write_array_len(out, count).map_err(Error::runtime)?;
+        return table.sequence_values().try_for_each(|item| put_value(call, &item?, depth, out));
+    }
+    encode::write_map_len(out, count).map_err(Error::runtime)?;
+    for pair in table.pairs() {
+        let (key, value) = pair?;
+        put_value(call, &key, depth, out)?;
+        put_value(call, &value, depth, out)?;
+    }
+    Ok(())
+}
+
+/// Returns all values if `limit` and `offset` are 0. Otherwise returns the next offset, or -1 at the end, and up to
+/// `limit` values.
+fn unpack(call: &Call, limit: i64, offset: i64) -> Result<MultiValue> {
+    let input = call.string(1)?;
+    if offset < 0 || limit < 0 {
+        return Err(Error::runtime(format!("Invalid request to unpack with offset of {offset} and limit of {limit}.")));
+    }
+    let beyond = || Error::runtime(format!("Start offset {offset} greater than input length {}.", input.len()));
+    let mut decoder = Decoder { call, rest: input.get(offset as usize..).ok_or_else(beyond)? };
+    let (mut values, is_all) = (MultiValue::new(), limit == 0 && offset == 0);
+    while !decoder.rest.is_empty() && (is_all || (values.len() as i64) < limit) {
+        call.step(values.len() * size_of::<Value>())?;
+        values.push_back(decoder.value(0)?);
+    }
+    if !is_all {
+        let next = if decoder.rest.is_empty() { -1.0 } else { (input.len() - decoder.rest.len()) as f64 };
+        values.push_front(Value::Number(next));
+    }
+    Ok(values)
+}
+
+struct Decoder<'a> {
+    call: &'a Call<'a>,
+    rest: &'a [u8],
+}
+
+impl<'a> Decoder<'a> {
+    fn value(&mut self, depth: usize) -> Result<Value> {
+        let marker = Marker::from_u8(self.unsigned(1)? as u8);
+        let length = match marker {
+            Marker::FixStr(length) | Marker::FixArray(length) | Marker::FixMap(length) => length.into(),
+            Marker::Str8 => self.unsigned(1)?,
+            Marker::Str16 | Marker::Array16 | Marker::Map16 => self.unsigned(2)?,
+            Marker::Str32 | Marker::Array32 | Marker::Map32 => self.unsigned(4)?,
+            _ => return self.scalar(marker),
+        } as usize;
+        if matches!(marker, Marker::FixStr(_) | Marker::Str8 | Marker::Str16 | Marker::Str32) {
+            return self.call.lua.create_string(self.take(length)?).map(Value::String);
+        }
+        if depth == DEPTH_MAX {
+            return Err(too_deep());
+        }
+        let table = self.call.lua.create_table()?;
+        for index in 1..=length {
+            self.call.step(0)?;
+            let is_map = matches!(marker, Marker::FixMap(_) | Marker::Map16 | Marker::Map32);
+            let key = if is_map { self.value(depth + 1)? } else { Value::Number(index as f64) };
+            table.raw_set(key, self.value(depth + 1)?)?;
+        }
+        Ok(Value::Table(table))
+    }
+
+    fn scalar(&mut self, marker: Marker) -> Result<Value> {
+        Ok(Value::Number(match marker {
+            Marker::Null => return Ok(Value::Nil),
+            Marker::True | Marker::False => return Ok(Value::Boolean(marker == Marker::True)),
+            Marker::FixPos(number) => number.into(),
+            Marker::FixNeg(number) => number.into(),
+            Marker::U8 => self.unsigned(1)? as f64,
+            Marker::U16 => self.unsigned(2)? as f64,
+            Marker::U32 => self.unsigned(4)? as f64,
+            Marker::U64 => self.unsigned(8)? as f64,
+            Marker::I8 => (self.unsigned(1)? as i8).into(),
+            Marker::I16 => (self.unsigned(2)? as i16).into(),
+            Marker::I32 => (self.unsigned(4)? as i32).into(),
+            Marker::I64 => self.unsigned(8)? as i64 as f64,
+            Marker::F32 => f32::from_bits(self.unsigned(4)? as u32).into(),
+            Marker::F64 => f64::from_bits(self.unsigned(8)?),
+            _ => return Err(Error::runtime("Bad data format in input.")),
+        }))
+    }
+
+    fn unsigned(&mut self, bytes: usize) -> Result<u64> {
+        Ok(self.take(bytes)?.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
+    }
+
+    fn take(&mut self, bytes: usize) -> Result<&'a [u8]> {
+        self.rest.split_off(..bytes).ok_or_else(|| Error::runtime("Missing bytes in input."))
+    }
+}
+
+fn too_deep() -> Error {
+    Error::runtime(format!("MessagePack data is nested deeper than {DEPTH_MAX} levels."))
+}

@@ -1,0 +1,37 @@
+//! `math.random` with the generator of POSIX's `lrand48`, so that a seed gives the same numbers as in Redis.
+
+use std::hash::{BuildHasher, RandomState};
+
+use mlua::{Error, MultiValue, Result};
+
+use super::call::{Call, Functions};
+
+pub(super) const FUNCTIONS: Functions = &[("random", random), ("randomseed", randomseed)];
+
+fn random(call: &Call) -> Result<MultiValue> {
+    let fraction = next(&mut call.context.random.lock());
+    let (low, high) = match call.arguments.len() {
+        0 => return call.returns(fraction),
+        1 => (1.0, call.number(1)?.trunc()),
+        2 => (call.number(1)?.trunc(), call.number(2)?.trunc()),
+        _ => return Err(Error::runtime("wrong number of arguments")),
+    };
+    if high < low {
+        return Err(call.bad_argument(call.arguments.len(), "interval is empty"));
+    }
+    call.returns((fraction * (high - low + 1.0)).floor() + low)
+}
+
+fn randomseed(call: &Call) -> Result<MultiValue> {
+    let seed = call.number(1)? as i64 as u32;
+    *call.context.random.lock() = Some(u64::from(seed) << 16 | 0x330e);
+    call.returns(())
+}
+
+/// Returns a number from 0 to below 1. A script that sets no seed gets a random one.
+fn next(state: &mut Option<u64>) -> f64 {
+    const MAX: u64 = i32::MAX as u64;
+    let state = state.get_or_insert_with(|| RandomState::new().hash_one(()));
+    *state = state.wrapping_mul(0x5_deec_e66d).wrapping_add(11) % (1 << 48);
+    ((*state >> 17) % MAX) as f64 / MAX as f64
+}

@@ -1,0 +1,22 @@
+//! The Lua state, its limits and its libraries.
+//!
+//! - `engine`: runs compiled code. `sandbox.lua` builds the globals that the code sees.
+//! - `compiler`: compiles source text.
+//! - `control`: enforces the limits of time and memory.
+//! - `bridge`: the calls from Lua to the host.
+//! - `to_lua`, `to_resp`, `value`: conversions of values.
+//! - `registration`: the functions of a library.
+//! - `libraries`: cjson, cmsgpack, bit, struct and other functions that are written in Rust.
+
+mod bridge;
+mod compiler;
+mod control;
+mod engine;
+mod libraries;
+mod registration;
+mod to_lua;
+mod to_resp;
+mod value;
+
+pub(crate) use engine::{Chunk, Engine, Invocation, Kind};
+pub(crate) use registration::Registration;

@@ -1,0 +1,153 @@
+//! The scripts and libraries in the host's internal database. The keys and their contents are part of the replicated
+//! state.
+
+use bytes::Bytes;
+use millstream_streams::redis::Resp;
+
+use crate::digest::Sha;
+use crate::host::{Abort, Host};
+use crate::limits::EVALUATED_SCRIPTS_MAX;
+
+/// A hash from the SHA-1 of a script to its body.
+const SCRIPTS: Bytes = Bytes::from_static(b"scripts");
+/// A list of the scripts that only EVAL has stored, oldest first. A call does not reorder it, because that would be a
+/// write.
+const EVALUATED: Bytes = Bytes::from_static(b"evaluated");
+/// A hash from the name of a library to its code.
+const LIBRARIES: Bytes = Bytes::from_static(b"libraries");
+/// A hash from the lowercase name of a function to the SHA-1 of its library's code, followed by the library's name.
+const FUNCTIONS: Bytes = Bytes::from_static(b"functions");
+
+/// The library that contains a function.
+pub(crate) struct Owner {
+    pub(crate) sha: Sha,
+    pub(crate) library: Bytes,
+}
+
+impl Owner {
+    fn decode(value: &Bytes) -> Option<Self> {
+        let (sha, library) = value.split_first_chunk()?;
+        Some(Self { sha: *sha, library: value.slice_ref(library) })
+    }
+}
+
+/// An error of any internal command aborts the request, so that no change is stored in part.
+pub(crate) struct Store<'h>(pub(crate) &'h mut dyn Host);
+
+impl Store<'_> {
+    pub(crate) fn has_script(&mut self, sha: &[u8]) -> Result<bool, Abort> {
+        Ok(self.call(&[word("HEXISTS"), SCRIPTS, copy(sha)])? == Resp::Integer(1))
+    }
+
+    pub(crate) fn script(&mut self, sha: &Sha) -> Result<Option<Bytes>, Abort> {
+        self.call(&[word("HGET"), SCRIPTS, copy(sha)]).map(bulk)
+    }
+
+    /// Stores a script until SCRIPT FLUSH.
+    pub(crate) fn add_loaded_script(&mut self, sha: &Sha, body: &Bytes) -> Result<(), Abort> {
+        if self.has_script(sha)? {
+            self.call(&[word("LREM"), EVALUATED, word("1"), copy(sha)]).map(drop)
+        } else {
+            self.call(&[word("HSET"), SCRIPTS, copy(sha), body.clone()]).map(drop)
+        }
+    }
+
+    /// Stores a script of EVAL if it is missing, and removes the oldest one beyond the limit.
+    pub(crate) fn add_evaluated_script(&mut self, sha: &Sha, body: &Bytes) -> Result<(), Abort> {
+        // A script that frees memory must run although it cannot be stored.
+        if self.has_script(sha)? || self.0.is_out_of_memory() {
+            return Ok(());
+        }
+        self.call(&[word("HSET"), SCRIPTS, copy(sha), body.clone()])?;
+        if let Resp::Integer(count) = self.call(&[word("RPUSH"), EVALUATED, copy(sha)])?
+            && count > EVALUATED_SCRIPTS_MAX as i64
+            && let Some(oldest) = bulk(self.call(&[word("LPOP"), EVALUATED])?)
+        {
+            self.call(&[word("HDEL"), SCRIPTS, oldest])?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn remove_scripts(&mut self) -> Result<(), Abort> {
+        self.call(&[word("DEL"), SCRIPTS, EVALUATED]).map(drop)
+    }
+
+    pub(crate) fn owner(&mut self, function: &[u8]) -> Result<Option<Owner>, Abort> {
+        let value = bulk(self.call(&[word("HGET"), FUNCTIONS, function.to_ascii_lowercase().into()])?);
+        Ok(value.as_ref().and_then(Owner::decode))
+    }
+
+    pub(crate) fn library(&mut self, name: &[u8]) -> Result<Option<Bytes>, Abort> {
+        self.call(&[word("HGET"), LIBRARIES, copy(name)]).map(bulk)
+    }
+
+    /// Returns the name and code of each library, ordered by name.
+    pub(crate) fn libraries(&mut self) -> Result<Vec<(Bytes, Bytes)>, Abort> {
+        let mut libraries = self.fields(LIBRARIES)?;
+        libraries.sort();
+        Ok(libraries)
+    }
+
+    /// Returns the replies with the number of libraries and the number of functions.
+    pub(crate) fn counts(&mut self) -> Result<(Resp, Resp), Abort> {
+        Ok((self.call(&[word("HLEN"), LIBRARIES])?, self.call(&[word("HLEN"), FUNCTIONS])?))
+    }
+
+    pub(crate) fn add_library<'a>(
+        &mut self,
+        name: &[u8],
+        sha: &Sha,
+        code: &Bytes,
+        functions: impl Iterator<Item = &'a str>,
+    ) -> Result<(), Abort> {
+        self.call(&[word("HSET"), LIBRARIES, copy(name), code.clone()])?;
+        let owner = Bytes::from([sha, name].concat());
+        for function in functions {
+            self.call(&[word("HSET"), FUNCTIONS, function.to_ascii_lowercase().into(), owner.clone()])?;
+        }
+        Ok(())
+    }
+
+    /// Removes a library and its functions. Returns whether it existed.
+    pub(crate) fn remove_library(&mut self, name: &[u8]) -> Result<bool, Abort> {
+        if self.call(&[word("HDEL"), LIBRARIES, copy(name)])? != Resp::Integer(1) {
+            return Ok(false);
+        }
+        for (function, owner) in self.fields(FUNCTIONS)? {
+            if Owner::decode(&owner).is_some_and(|owner| owner.library == name) {
+                self.call(&[word("HDEL"), FUNCTIONS, function])?;
+            }
+        }
+        Ok(true)
+    }
+
+    pub(crate) fn remove_libraries(&mut self) -> Result<(), Abort> {
+        self.call(&[word("DEL"), LIBRARIES, FUNCTIONS]).map(drop)
+    }
+
+    fn fields(&mut self, key: Bytes) -> Result<Vec<(Bytes, Bytes)>, Abort> {
+        match self.call(&[word("HGETALL"), key])? {
+            Resp::Map(pairs) => Ok(pairs.into_iter().filter_map(|(name, value)| bulk(name).zip(bulk(value))).collect()),
+            _ => Err(Abort("ERR The stored functions could not be read".into())),
+        }
+    }
+
+    fn call(&mut self, request: &[Bytes]) -> Result<Resp, Abort> {
+        match self.0.call_internal(request)? {
+            Resp::Error(text) => Err(Abort(text)),
+            reply => Ok(reply),
+        }
+    }
+}
+
+fn word(text: &'static str) -> Bytes {
+    Bytes::from_static(text.as_bytes())
+}
+
+fn copy(bytes: &[u8]) -> Bytes {
+    Bytes::copy_from_slice(bytes)
+}
+
+fn bulk(reply: Resp) -> Option<Bytes> {
+    if let Resp::Bulk(bytes) = reply { Some(bytes) } else { None }
+}

@@ -1,0 +1,108 @@
+//! The limits of time, memory, size and depth.
+
+use millstream_scripts::SOURCE_BYTES_MAX;
+
+use crate::server::Server;
+
+/// The ways to catch an error of the function `f`.
+const CATCHERS: [&str; 6] = [
+    "f()",
+    "pcall(f)",
+    "xpcall(f, function() return 1 end)",
+    "xpcall(error, f)",
+    "coroutine.resume(coroutine.create(f))",
+    "pcall(coroutine.wrap(f))",
+];
+
+/// Checks that `work` aborts its script however it is called, and that the next script runs.
+fn assert_aborts(server: &mut Server, work: &str, polls: Option<u32>, expected: &str) {
+    for catcher in CATCHERS {
+        let script = format!("local function f() {work} end {catcher} redis.call('hset', 'h', 'a', 1)");
+        server.send(&["SCRIPT", "LOAD", &script]);
+        server.host.polls_left = polls;
+        let reply = server.eval(&script);
+        assert!(reply.starts_with(&format!("aborted: ERR {expected}")), "{script}: {reply}");
+        assert_eq!(server.host.public.writes, 0, "{script}");
+        assert_eq!(server.eval("return #('x'):rep(4e6)"), ":4000000");
+    }
+}
+
+#[test]
+fn the_time_limit_cannot_be_caught() {
+    let mut server = Server::new();
+    for work in [
+        "while true do end",
+        "string.find(('a'):rep(200), '.-.-.-.-.-.-.-b')",
+        "local function r() pcall(r) pcall(r) end r()",
+        "local t = {} for i = 1, 40 do t = {t, t} end cjson.encode(t)",
+        "local t = {} for i = 1, 40 do t = {t, t, t, t, t} end cmsgpack.pack(t)",
+        "cjson.decode('[' .. ('1,'):rep(1e5) .. '1]')",
+    ] {
+        assert_aborts(&mut server, work, Some(20), "time limit");
+    }
+}
+
+#[test]
+fn an_abort_of_a_command_cannot_be_caught() {
+    assert_aborts(&mut Server::new(), "redis.pcall('abort')", None, "by the host");
+}
+
+#[test]
+fn the_memory_limit_cannot_be_caught() {
+    let mut server = Server::new();
+    for work in [
+        "string.rep('x', 1e8)",
+        "local t, s = {}, ('x'):rep(1e5) for i = 1, 1e9 do t[i] = s .. i end",
+        "local s = ('x'):rep(6e6) redis.call('echo', s, s, s)",
+        "local s = ('x'):rep(6e6) cmsgpack.pack({s, s, s, s})",
+        "local s = ('x'):rep(6e6) struct.pack('sssss', s, s, s, s, s)",
+    ] {
+        assert_aborts(&mut server, work, None, "Script exceeded the memory limit");
+    }
+}
+
+#[test]
+fn a_large_reply_aborts() {
+    let reply = Server::new().eval("local t = ('x'):rep(1e4) for i = 1, 60 do t = {t, t} end return t");
+    assert!(reply.starts_with("aborted: ERR Script exceeded the reply limit"), "{reply}");
+}
+
+#[test]
+fn deep_nesting_gives_errors() {
+    let mut server = Server::new();
+    let cycle = "local t = {} t[1] = t";
+    for (script, expected) in [
+        (format!("{cycle} return t"), "reached lua stack limit"),
+        ("local t = {} t.map = {t} return t".into(), "reached lua stack limit"),
+        (format!("{cycle} cjson.encode_max_depth(1e6) cjson.encode(t)"), "excessive nesting (201)"),
+        ("cjson.decode(('['):rep(1e5))".into(), "too many nested"),
+        ("cmsgpack.unpack(('\\145'):rep(1e5))".into(), "nested deeper"),
+        ("local function f() return f() + 1 end f()".into(), "stack overflow"),
+        ("local function f() string.gsub('a', 'a', f) end f()".into(), "stack overflow"),
+        ("local function f() coroutine.wrap(f)() end f()".into(), "stack overflow"),
+        (
+            "local t = {} t.a = t local function f(n) if n == 0 then cjson.encode(t) end \
+             string.gsub('a', 'a', function() f(n - 1) end) end f(190)"
+                .into(),
+            "excessive nesting",
+        ),
+        (format!("return {}", "{".repeat(5000)), "Error compiling"),
+        (format!("return {}", "function() return ".repeat(5000)), "Error compiling"),
+        (" ".repeat(SOURCE_BYTES_MAX + 1), "longer than"),
+    ] {
+        let reply = server.eval(&script);
+        // A script is aborted if a poll is due while its stack is full.
+        assert!(reply.contains("ERR ") && reply.contains(expected), "{script:.80}: {reply}");
+    }
+}
+
+#[test]
+fn flags_decide_whether_a_script_starts_without_free_memory() {
+    let mut server = Server::new();
+    server.host.is_out_of_memory = true;
+    assert!(server.eval("#!lua\nreturn 1").starts_with("-OOM "));
+    for shebang in ["", "#!lua flags=allow-oom", "#!lua flags=no-writes"] {
+        assert_eq!(server.eval(&format!("{shebang}\nreturn 1")), ":1");
+    }
+    assert_eq!(server.host.internal.writes, 0);
+}

@@ -1,0 +1,52 @@
+//! The requests with scripts that wait for a round, and the interpreter that runs them.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use millstream_scripts::Interpreter;
+use millstream_streams::{Command, RequestId};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+/// What a script may allocate, in bytes.
+const MEMORY_BYTES_MAX: usize = 128 << 20;
+
+/// `R` is the result of a request.
+pub(super) struct Scripts<R> {
+    pub(super) queue: Mutex<Queue<R>>,
+    pub(super) interpreter: Mutex<Interpreter>,
+}
+
+pub(super) struct Queue<R> {
+    pub(super) waiting: VecDeque<Waiting<R>>,
+    /// A task runs rounds until the queue is empty.
+    pub(super) is_served: bool,
+}
+
+pub(super) struct Waiting<R> {
+    pub(super) request: Arc<ScriptRequest>,
+    pub(super) result: oneshot::Sender<R>,
+}
+
+/// A command with scripts.
+pub(super) struct ScriptRequest {
+    pub(super) id: Option<RequestId>,
+    pub(super) command: Command,
+    /// See [`Proposal::users_at`](millstream_streams::Proposal::users_at).
+    pub(super) users_at: u64,
+}
+
+impl<R> Scripts<R> {
+    pub(super) fn new() -> Self {
+        let queue = Mutex::new(Queue { waiting: VecDeque::new(), is_served: false });
+        Self { queue, interpreter: Mutex::new(Interpreter::new(MEMORY_BYTES_MAX)) }
+    }
+
+    /// Returns false, and ends the service of the queue, if no caller waits.
+    pub(super) fn has_waiting(&self) -> bool {
+        let mut queue = self.queue.lock();
+        queue.waiting.retain(|waiting| !waiting.result.is_closed());
+        queue.is_served = !queue.waiting.is_empty();
+        queue.is_served
+    }
+}

@@ -1,0 +1,212 @@
+//! Executes the calls of one script.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use millstream_scripts::{Abort, CallFlags, Host};
+use millstream_streams::limits::VALUE_GROWTH_BYTES_MAX;
+use millstream_streams::redis::arguments::{ErrorReply, Parsed};
+use millstream_streams::redis::call::{Call, Operation};
+use millstream_streams::redis::local::{self, Local};
+use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, encode};
+use millstream_streams::{Command, Refusal, SCRIPTS_DB};
+
+use crate::access::{Access, Account, Denied, RefusedIn};
+use crate::config::Limits;
+use crate::replica::{Interrupted, Sandbox};
+
+/// The effects of a round, beyond which a script is stopped. They limit the time for which the entry blocks the log.
+const EFFECTS_MAX: usize = 50_000;
+const EFFECT_BYTES_MAX: usize = 12 << 20;
+
+pub(super) struct ScriptHost<'a, 's> {
+    sandbox: &'a mut Sandbox<'s>,
+    account: &'a Account,
+    access: &'a Access,
+    limits: &'a Limits,
+    /// SELECT changes it until the script ends.
+    db: u8,
+    /// By the monotonic clock.
+    deadline: Duration,
+    /// As in Redis, the limit on memory refuses only the first write of a script, so that no script ends halfway.
+    has_written: bool,
+    /// The memory of all values before the first command that may add to it, in bytes.
+    memory_before: Option<u64>,
+    /// For commands that choose at random.
+    seed: u64,
+    interrupted: Option<Interrupted>,
+}
+
+fn find(request: &[Bytes]) -> Parsed<&'static CommandSpec> {
+    dispatch::find(request).map_err(|ErrorReply(text)| match text.starts_with("ERR unknown") {
+        true => ErrorReply::err("Unknown Redis command called from script"),
+        false => ErrorReply::err("Wrong number of args calling Redis command from script"),
+    })
+}
+
+fn not_allowed() -> ErrorReply {
+    ErrorReply::err("This Redis command is not allowed from script")
+}
+
+impl<'a, 's> ScriptHost<'a, 's> {
+    pub(super) fn new(
+        sandbox: &'a mut Sandbox<'s>,
+        account: &'a Account,
+        access: &'a Access,
+        limits: &'a Limits,
+        db: u8,
+        deadline: Duration,
+    ) -> Self {
+        let seed = deadline.as_nanos() as u64;
+        Self {
+            sandbox,
+            account,
+            access,
+            limits,
+            db,
+            deadline,
+            has_written: false,
+            memory_before: None,
+            seed,
+            interrupted: None,
+        }
+    }
+
+    /// Fails if the round must end.
+    pub(super) fn finish(self) -> Result<(), Interrupted> {
+        self.interrupted.map_or(Ok(()), Err)
+    }
+
+    fn interrupt(&mut self, why: Interrupted) -> Abort {
+        self.interrupted = Some(why);
+        Abort("ERR the script was interrupted".to_owned())
+    }
+
+    /// Checks and parses a call of the script.
+    fn prepare(&mut self, request: &[Bytes], flags: CallFlags) -> Parsed<Call> {
+        let found = find(request)?;
+        if found.has(Flag::NoScript) {
+            return Err(not_allowed());
+        }
+        if let Err(denied) = self.account.check_words(found, request) {
+            self.access.log.add(&denied, &self.account.user.name, found.command, RefusedIn::Script, String::new());
+            return Err(ErrorReply::err(format!("ACL failure in script: {}", permission_error(&denied))));
+        }
+        if flags.read_only && found.changes_state() {
+            return Err(ErrorReply::err("Write commands are not allowed from read-only scripts."));
+        }
+        let mut arguments = dispatch::arguments(found, request, self.db);
+        let reply = match dispatch::without_waiting(found, dispatch::parse(found, request, self.db)?) {
+            Call::Local(Local::Ping) => local::ping(arguments.rest())?,
+            Call::Local(Local::Echo) => Resp::Bulk(arguments.next()?.clone()),
+            Call::Local(Local::Time) => local::time(self.sandbox.now_ms()),
+            Call::Local(Local::Command(subcommand)) => describe::answer(subcommand, arguments.rest())?,
+            // A script does not wait, and no disk has its writes yet.
+            Call::Local(Local::Wait) => arguments.integer().and(arguments.integer()).map(|_| Resp::Integer(0))?,
+            Call::Local(Local::WaitAof) => Resp::Array(vec![Resp::Integer(0); 2]),
+            Call::Local(Local::Select) => {
+                self.db = arguments.database()?;
+                Resp::OK
+            }
+            call => return call.check_entry_size(self.limits.entry_bytes_max).map(|()| call),
+        };
+        Ok(Call::Reply(reply))
+    }
+
+    /// Stops a script that has added too much memory. A short command such as SETRANGE can add megabytes.
+    fn check_growth(&mut self) -> Result<(), Abort> {
+        let used = self.sandbox.state().map(|state| state.value_memory().0).map_err(|why| self.interrupt(why))?;
+        if used <= *self.memory_before.get_or_insert(used) + VALUE_GROWTH_BYTES_MAX {
+            return Ok(());
+        }
+        Err(Abort(format!(
+            "ERR the script was stopped without effect, because it adds more than {VALUE_GROWTH_BYTES_MAX} bytes of values"
+        )))
+    }
+
+    fn execute(&mut self, mut operation: Operation) -> Result<Resp, Abort> {
+        let mut executed = Vec::with_capacity(operation.commands.len());
+        for command in &mut operation.commands {
+            self.seed = self.seed.rotate_left(17).wrapping_add(self.sandbox.now_ms());
+            command.set_seed(|| self.seed);
+            let tried = self.sandbox.execute(command).map_err(|why| self.interrupt(why))?;
+            executed.push((tried.outcome, tried.entries));
+        }
+        let (effects, bytes) = self.sandbox.size();
+        if EFFECTS_MAX < effects || EFFECT_BYTES_MAX < bytes {
+            let limits = format!("{EFFECTS_MAX} writes or {EFFECT_BYTES_MAX} bytes");
+            return Err(Abort(format!(
+                "ERR the script was stopped without effect, because it exceeds the limit of {limits}"
+            )));
+        }
+        self.poll()?;
+        Ok(operation.reply_in_transaction(executed))
+    }
+}
+
+fn permission_error(denied: &Denied) -> String {
+    match denied {
+        Denied::Action { user, action } => format!("User {user} has no permissions to run the '{action}' command"),
+        Denied::Channel { .. } => "No permissions to access a channel".to_owned(),
+        _ => "No permissions to access a key".to_owned(),
+    }
+}
+
+impl Host for ScriptHost<'_, '_> {
+    fn call(&mut self, request: &[Bytes], flags: CallFlags) -> Result<Resp, Abort> {
+        let operation = match self.prepare(request, flags) {
+            Ok(Call::Execute(operation)) => operation,
+            Ok(Call::Reply(reply)) => return Ok(reply),
+            Ok(_) => return Ok(Resp::Error(not_allowed().0)),
+            Err(ErrorReply(text)) => return Ok(Resp::Error(text)),
+        };
+        let may_grow = matches!(operation.commands.first(), Some(Command::WriteValues(write)) if write.may_grow);
+        if may_grow && !self.has_written && !flags.allow_oom && self.is_out_of_memory() {
+            return Ok(encode::refused(&Refusal::OutOfMemory));
+        }
+        if may_grow {
+            self.check_growth()?;
+        }
+        let publishes = matches!(operation.commands.first(), Some(Command::Publish(_)));
+        self.has_written |= !operation.is_read_only() && !publishes;
+        self.execute(operation)
+    }
+
+    fn call_internal(&mut self, request: &[Bytes]) -> Result<Resp, Abort> {
+        match dispatch::find(request).and_then(|found| dispatch::parse(found, request, SCRIPTS_DB)) {
+            Ok(Call::Execute(operation)) => self.execute(operation),
+            Ok(Call::Reply(reply)) => Ok(reply),
+            Ok(_) => Ok(encode::mismatched()),
+            Err(ErrorReply(text)) => Ok(Resp::Error(text)),
+        }
+    }
+
+    fn is_permitted(&mut self, request: &[Bytes]) -> Result<bool, String> {
+        let found = dispatch::find(request).map_err(|ErrorReply(text)| match text.starts_with("ERR unknown") {
+            true => "ERR Invalid command passed to redis.acl_check_cmd()".to_owned(),
+            false => "ERR Wrong number of args for redis.acl_check_cmd()".to_owned(),
+        })?;
+        Ok(self.account.check_words(found, request).is_ok())
+    }
+
+    fn is_out_of_memory(&mut self) -> bool {
+        // After an error, the next command fails in the same way.
+        self.sandbox.state().is_ok_and(|state| state.is_out_of_memory())
+    }
+
+    fn poll(&mut self) -> Result<(), Abort> {
+        if self.sandbox.poll() < self.deadline {
+            return Ok(());
+        }
+        let ms = self.limits.script_time_max.as_millis();
+        Err(Abort(format!("ERR the script was stopped without effect, because it exceeds the limit of {ms} ms")))
+    }
+
+    fn log(&mut self, level: u8, message: &str) {
+        match level {
+            0 | 1 => tracing::debug!(text = ?message, "a script has logged a message"),
+            2 => tracing::info!(text = ?message, "a script has logged a message"),
+            _ => tracing::warn!(text = ?message, "a script has logged a message"),
+        }
+    }
+}

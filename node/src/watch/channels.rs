@@ -1,0 +1,260 @@
+//! The subscriptions of the clients of this node. Each published message goes into the mailboxes of its subscribers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+
+use millstream_streams::redis::glob;
+use millstream_streams::{Blob, ByKind, Change, Message, SubscriberCount, SubscriptionKind};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::mailbox::{Closed, Delivery, Mailbox};
+
+/// Subscriptions of all clients of a node.
+const SUBSCRIPTIONS_MAX: usize = 250_000;
+/// Bytes of the distinct patterns of a node. Every node compares them with each published channel while it applies the log.
+const PATTERN_BYTES_MAX: usize = 64 << 10;
+
+/// Why a subscription is refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum TooMany {
+    #[error("the clients of a node may have {SUBSCRIPTIONS_MAX} subscriptions at most")]
+    Subscriptions,
+    #[error("the subscribed patterns of a node may have {PATTERN_BYTES_MAX} bytes together")]
+    Patterns,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Channels {
+    registry: Mutex<Registry>,
+    /// Changed only under the lock. A node without subscribers needs no lock to apply the log.
+    subscriptions: AtomicUsize,
+    /// Notified when a number of subscribers has changed.
+    pub(crate) counts_changed: Notify,
+    /// The subscribers that were disconnected because they were too slow, since the start of the node.
+    pub(crate) slow_subscribers: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct Registry {
+    /// By name, and then by the id of the subscriber.
+    subscriptions: ByKind<BTreeMap<Blob, BTreeMap<u64, Subscription>>>,
+    mailboxes: BTreeMap<u64, Arc<Mailbox>>,
+    pattern_bytes: usize,
+    /// The names whose numbers of subscribers have changed since [`Channels::take_changed_counts`].
+    changed: BTreeSet<(SubscriptionKind, Blob)>,
+}
+
+#[derive(Debug)]
+struct Subscription {
+    mailbox: Arc<Mailbox>,
+    /// Messages up to this log index were published before the subscription.
+    after: u64,
+}
+
+impl Registry {
+    fn publish(&self, message: &Arc<Message>) {
+        let send = |subscriptions: &BTreeMap<u64, Subscription>, pattern: Option<&Blob>| {
+            for subscription in subscriptions.values().filter(|it| it.after < message.index) {
+                subscription.mailbox.push(Delivery { message: message.clone(), pattern: pattern.cloned() });
+            }
+        };
+        let kind = SubscriptionKind::of_channel(message.is_sharded);
+        if let Some(subscriptions) = self.subscriptions[kind].get(&message.channel) {
+            send(subscriptions, None);
+        }
+        if !message.is_sharded {
+            let patterns = self.subscriptions[SubscriptionKind::Pattern].iter();
+            for (pattern, subscriptions) in patterns.filter(|(pattern, _)| glob::matches(pattern, &message.channel)) {
+                send(subscriptions, Some(pattern));
+            }
+        }
+    }
+}
+
+impl Channels {
+    /// Delivers the messages among these changes.
+    pub(super) fn publish(&self, changes: &[Change]) {
+        if self.subscriptions() == 0 {
+            return;
+        }
+        for change in changes {
+            if let Change::Published(message) = change {
+                self.registry.lock().publish(message);
+            }
+        }
+    }
+
+    /// Adds a subscriber without subscriptions. `id` must differ from those of the others.
+    pub(crate) fn subscriber(self: &Arc<Self>, id: u64) -> Subscriber {
+        let mailbox = Arc::new(Mailbox::default());
+        self.registry.lock().mailboxes.insert(id, mailbox.clone());
+        Subscriber { channels: self.clone(), id, mailbox, names: ByKind::default() }
+    }
+
+    /// The number of all subscriptions.
+    pub(crate) fn subscriptions(&self) -> usize {
+        self.subscriptions.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn subscribers(&self) -> usize {
+        self.registry.lock().mailboxes.len()
+    }
+
+    /// The number of distinct names that have subscribers.
+    pub(crate) fn names(&self, kind: SubscriptionKind) -> usize {
+        self.registry.lock().subscriptions[kind].len()
+    }
+
+    /// Wakes all subscribers, so that they check their permissions.
+    pub(crate) fn wake_all(&self) {
+        self.registry.lock().mailboxes.values().for_each(|mailbox| mailbox.wake());
+    }
+
+    /// Closes all mailboxes, because this node has missed messages or may be missing them.
+    pub(crate) fn close_all(&self) {
+        self.registry.lock().mailboxes.values().for_each(|mailbox| mailbox.close(Closed::MessagesMissed));
+    }
+
+    /// The numbers of subscribers that have changed since the last call. With `all`, also the others.
+    pub(crate) fn take_changed_counts(&self, all: bool) -> Vec<SubscriberCount> {
+        let mut registry = self.registry.lock();
+        let mut changed = std::mem::take(&mut registry.changed);
+        if all {
+            for kind in SubscriptionKind::ALL {
+                changed.extend(registry.subscriptions[kind].keys().map(|name| (kind, name.clone())));
+            }
+        }
+        let count = |(kind, name): (SubscriptionKind, Blob)| {
+            let subscribers = registry.subscriptions[kind].get(&name).map_or(0, BTreeMap::len) as u32;
+            SubscriberCount { kind, name, subscribers }
+        };
+        changed.into_iter().map(count).collect()
+    }
+
+    /// Makes the next call of [`Self::take_changed_counts`] return these names again.
+    pub(crate) fn mark_changed(&self, counts: &[SubscriberCount]) {
+        self.registry.lock().changed.extend(counts.iter().map(|count| (count.kind, count.name.clone())));
+    }
+}
+
+/// The subscriptions of one client. Dropping this ends them.
+#[derive(Debug)]
+pub(crate) struct Subscriber {
+    channels: Arc<Channels>,
+    id: u64,
+    pub(crate) mailbox: Arc<Mailbox>,
+    names: ByKind<BTreeSet<Blob>>,
+}
+
+impl Subscriber {
+    pub(crate) fn names(&self, kind: SubscriptionKind) -> &BTreeSet<Blob> {
+        &self.names[kind]
+    }
+
+    /// Subscribes to the messages after the log index `after`. Returns false if the subscription exists already.
+    pub(crate) fn add(&mut self, kind: SubscriptionKind, name: &Blob, after: u64) -> Result<bool, TooMany> {
+        if self.names[kind].contains(name) {
+            return Ok(false);
+        }
+        let mut registry = self.channels.registry.lock();
+        if SUBSCRIPTIONS_MAX <= self.channels.subscriptions() {
+            return Err(TooMany::Subscriptions);
+        }
+        if kind == SubscriptionKind::Pattern && !registry.subscriptions[kind].contains_key(name) {
+            if PATTERN_BYTES_MAX < registry.pattern_bytes + name.len() {
+                return Err(TooMany::Patterns);
+            }
+            registry.pattern_bytes += name.len();
+        }
+        let subscription = Subscription { mailbox: self.mailbox.clone(), after };
+        registry.subscriptions[kind].entry(name.clone()).or_default().insert(self.id, subscription);
+        registry.changed.insert((kind, name.clone()));
+        self.channels.subscriptions.fetch_add(1, Ordering::Release);
+        self.channels.counts_changed.notify_one();
+        Ok(self.names[kind].insert(name.clone()))
+    }
+
+    /// Ends a subscription. Returns false if there is none.
+    pub(crate) fn remove(&mut self, kind: SubscriptionKind, name: &Blob) -> bool {
+        if !self.names[kind].remove(name) {
+            return false;
+        }
+        let mut registry = self.channels.registry.lock();
+        if let Some(subscriptions) = registry.subscriptions[kind].get_mut(name) {
+            subscriptions.remove(&self.id);
+            if subscriptions.is_empty() {
+                registry.subscriptions[kind].remove(name);
+                registry.pattern_bytes -= if kind == SubscriptionKind::Pattern { name.len() } else { 0 };
+            }
+        }
+        registry.changed.insert((kind, name.clone()));
+        self.channels.subscriptions.fetch_sub(1, Ordering::Release);
+        self.channels.counts_changed.notify_one();
+        true
+    }
+}
+
+impl Drop for Subscriber {
+    fn drop(&mut self) {
+        for kind in SubscriptionKind::ALL {
+            while let Some(name) = self.names[kind].first().cloned() {
+                self.remove(kind, &name);
+            }
+        }
+        self.channels.registry.lock().mailboxes.remove(&self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::watch::mailbox::UNREAD_BYTES_MAX;
+
+    fn published(index: u64, payload: &[u8]) -> Change {
+        Change::Published(Arc::new(Message { index, channel: "a".into(), is_sharded: false, payload: payload.into() }))
+    }
+
+    fn indexes(subscriber: &Subscriber, end: u64) -> Result<Vec<u64>, Closed> {
+        Ok(subscriber.mailbox.take_before(end)?.iter().map(|delivery| delivery.message.index).collect())
+    }
+
+    #[test]
+    fn a_subscription_gets_only_messages_after_its_log_index() {
+        let channels = Arc::new(Channels::default());
+        let mut subscriber = channels.subscriber(1);
+        assert_eq!(subscriber.add(SubscriptionKind::Channel, &"a".into(), 5), Ok(true));
+        channels.publish(&[5, 6, 7].map(|index| published(index, b"")));
+        assert_eq!(indexes(&subscriber, 7), Ok(vec![6]));
+        assert_eq!(indexes(&subscriber, u64::MAX), Ok(vec![7]));
+    }
+
+    #[test]
+    fn a_full_mailbox_is_closed_without_affecting_others() {
+        let channels = Arc::new(Channels::default());
+        let [mut slow, mut fast] = [1, 2].map(|id| channels.subscriber(id));
+        assert_eq!(slow.add(SubscriptionKind::Channel, &"a".into(), 0), Ok(true));
+        assert_eq!(fast.add(SubscriptionKind::Pattern, &"*".into(), 0), Ok(true));
+        let changes = [published(1, &vec![0; UNREAD_BYTES_MAX / 4])];
+        for _ in 0..4 {
+            channels.publish(&changes);
+            assert_eq!(indexes(&fast, u64::MAX), Ok(vec![1]));
+        }
+        assert_eq!(indexes(&slow, u64::MAX), Err(Closed::TooSlow));
+    }
+
+    #[test]
+    fn a_pattern_counts_once_against_the_limit_until_its_last_subscriber_leaves() {
+        let channels = Arc::new(Channels::default());
+        let [mut one, mut two, mut three] = [1, 2, 3].map(|id| channels.subscriber(id));
+        let long = Blob::from(&vec![b'a'; PATTERN_BYTES_MAX][..]);
+        assert_eq!(one.add(SubscriptionKind::Pattern, &long, 0), Ok(true));
+        assert_eq!(two.add(SubscriptionKind::Pattern, &long, 0), Ok(true));
+        drop(one);
+        assert_eq!(three.add(SubscriptionKind::Pattern, &"b".into(), 0), Err(TooMany::Patterns));
+        drop(two);
+        assert_eq!(three.add(SubscriptionKind::Pattern, &"b".into(), 0), Ok(true));
+        assert_eq!((channels.subscribers(), channels.subscriptions()), (1, 1));
+    }
+}

@@ -1,0 +1,70 @@
+use std::sync::Arc;
+
+use minicbor::{Decode, Encode};
+
+use super::apply::{Apply, Context, Stop};
+use super::subscribers;
+use crate::encoding::digest::Summary;
+use crate::levels;
+use crate::limits::{MESSAGE_BYTES_MAX, NAME_BYTES_MAX};
+use crate::types::blob::Blob;
+use crate::types::change::Change;
+use crate::types::channel::{Message, SubscriptionKind};
+use crate::types::names::Key;
+use crate::types::refusal::Refusal;
+
+/// Publishes a message (PUBLISH, SPUBLISH). The state does not keep it: each node passes the [`Change::Published`] to its own
+/// subscribers.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Publish {
+    /// At most [`NAME_BYTES_MAX`] bytes.
+    #[n(0)]
+    pub channel: Blob,
+    #[n(1)]
+    pub is_sharded: bool,
+    /// At most [`MESSAGE_BYTES_MAX`] bytes.
+    #[n(2)]
+    pub payload: Blob,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Published {
+    /// The number of matching subscriptions on all nodes.
+    #[n(0)]
+    pub receivers: u64,
+}
+
+impl Apply for Publish {
+    type Reply = Published;
+
+    fn keys(&self) -> Vec<&Key> {
+        Vec::new()
+    }
+
+    fn byte_len(&self) -> usize {
+        self.channel.len() + self.payload.len()
+    }
+
+    fn check(&self) -> Result<(), Refusal> {
+        Refusal::check_limit("channel", self.channel.len() as u64, NAME_BYTES_MAX as u64)?;
+        Refusal::check_limit("message", self.payload.len() as u64, MESSAGE_BYTES_MAX as u64)
+    }
+
+    fn summarize(&self, reply: &Published, summary: &mut Summary) {
+        summary.number(reply.receivers);
+    }
+
+    fn apply(&self, context: &mut Context<'_>) -> Result<Published, Stop> {
+        let Publish { channel, is_sharded, payload } = self.clone();
+        let of_kind = |kind| subscribers::counts(context.state, kind);
+        let mut receivers = of_kind(SubscriptionKind::of_channel(is_sharded)).of_name(&channel);
+        if !is_sharded {
+            receivers += of_kind(SubscriptionKind::Pattern).of_patterns_matching(&channel);
+        }
+        // Also without receivers: a node may have subscribers that it has not reported yet.
+        let message = Message { index: context.index, channel, is_sharded, payload };
+        context.changes.push(Change::Published(Arc::new(message)));
+        context.state.require_level(levels::WITH_VALUES);
+        Ok(Published { receivers })
+    }
+}

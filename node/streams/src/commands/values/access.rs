@@ -1,0 +1,326 @@
+//! What operations use to find and change values, and to build their results within the limits.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::num::NonZeroU64;
+use std::ops::Range;
+
+use minicbor::{Decode, Encode};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::commands::apply::Context;
+use crate::limits::REPLY_ITEM_BYTES;
+use crate::state::State;
+use crate::types::blob::Blob;
+use crate::types::budget::Budget;
+use crate::types::change::Change;
+use crate::types::datum::Datum;
+use crate::types::glob;
+use crate::types::names::Key;
+use crate::types::refusal::{Refusal, ValueError};
+use crate::types::value_type::ValueType;
+use crate::value::collection::Collection;
+use crate::value::pages::Item;
+use crate::value::record::{Record, Value};
+
+/// To find an item by its rank, all pages before it are counted. For more random items than this, one pass is faster.
+const SINGLE_CHOICES_MAX: usize = 256;
+
+pub(super) type Checked<T> = Result<T, Refusal>;
+
+/// When a key expires. A time that has passed deletes it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum Expiry {
+    /// This many milliseconds after the command.
+    #[n(0)]
+    AfterMs(#[n(0)] i64),
+    /// In milliseconds since the Unix epoch.
+    #[n(1)]
+    AtMs(#[n(0)] i64),
+}
+
+impl Expiry {
+    /// The time in milliseconds since the Unix epoch, at least 1.
+    pub(super) fn resolve(self, now_ms: u64) -> Checked<u64> {
+        let at_ms = match self {
+            Expiry::AfterMs(ms) => ms.checked_add_unsigned(now_ms).ok_or(ValueError::InvalidExpiry)?,
+            Expiry::AtMs(at_ms) => at_ms,
+        };
+        Ok(at_ms.max(1).cast_unsigned())
+    }
+}
+
+/// A step of SCAN, HSCAN, SSCAN or ZSCAN.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Scan {
+    #[n(0)]
+    pub cursor: u64,
+    /// About how many names to examine.
+    #[n(1)]
+    pub count: u32,
+    #[n(2)]
+    pub pattern: Option<Blob>,
+}
+
+impl Scan {
+    pub(super) fn matches(&self, name: &[u8]) -> bool {
+        self.pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, name))
+    }
+
+    pub(super) fn result(next: u64, items: Vec<Datum>) -> Datum {
+        Datum::Array(vec![Datum::bytes(itoa::Buffer::new().format(next).as_bytes()), Datum::Array(items)])
+    }
+
+    /// Scans a collection. `show` converts the value of an item, if the result has it.
+    pub(super) fn of(
+        &self,
+        collection: &Collection,
+        limit: &mut Limit,
+        show: fn(&[u8]) -> Option<Blob>,
+    ) -> Checked<Datum> {
+        let (items, next) = collection.scan(self.cursor, self.count as usize);
+        let mut found = Vec::new();
+        for (name, value) in items.into_iter().filter(|(name, _)| self.matches(name)) {
+            limit.count(value.len())?;
+            found.extend([Some(limit.take(name)?), show(value)].into_iter().flatten().map(Datum::Bytes));
+        }
+        Ok(Scan::result(next, found))
+    }
+}
+
+/// What a key holds.
+#[derive(Debug, Clone)]
+pub(super) enum Found {
+    Nothing,
+    Stream,
+    Value(Value),
+}
+
+impl Found {
+    pub(super) fn of(state: &State, key: &Key) -> Found {
+        match state.keyspace.values.get(key) {
+            Some(record) => Found::Value(record.value.clone()),
+            None if state.keyspace.get(key).is_some() => Found::Stream,
+            None => Found::Nothing,
+        }
+    }
+
+    fn wrong_type(&self) -> Refusal {
+        Refusal::WrongType { found: if let Found::Value(value) = self { value.kind() } else { ValueType::Stream } }
+    }
+
+    pub(super) fn string(&self) -> Checked<Option<&Blob>> {
+        match self {
+            Found::Nothing => Ok(None),
+            Found::Value(Value::String(bytes)) => Ok(Some(bytes)),
+            other => Err(other.wrong_type()),
+        }
+    }
+
+    /// The collection of one of these types. That of a missing key is empty.
+    pub(super) fn collection(&self, kinds: &[ValueType]) -> Checked<Cow<'_, Collection>> {
+        let collection = match self {
+            Found::Nothing => kinds.first().map(|kind| Cow::Owned(Collection::new(*kind))),
+            Found::Value(value) if kinds.contains(&value.kind()) => value.collection(),
+            _ => None,
+        };
+        collection.ok_or_else(|| self.wrong_type())
+    }
+}
+
+/// The bytes that a result may still have. An operation must count its result before it changes anything.
+pub(super) struct Limit(u64);
+
+impl Limit {
+    pub(super) fn count(&mut self, bytes: usize) -> Checked<()> {
+        self.0 = self.0.checked_sub(REPLY_ITEM_BYTES + bytes as u64).ok_or(ValueError::ReplyTooLarge)?;
+        Ok(())
+    }
+
+    pub(super) fn take(&mut self, bytes: &[u8]) -> Checked<Blob> {
+        self.count(bytes.len()).map(|()| bytes.into())
+    }
+
+    pub(super) fn optional(&mut self, bytes: Option<&[u8]>) -> Checked<Datum> {
+        bytes.map_or(Ok(Datum::Null), |bytes| self.take(bytes).map(Datum::Bytes))
+    }
+
+    /// Counts a string without copying it.
+    pub(super) fn string(&mut self, string: Option<&Blob>) -> Checked<Datum> {
+        string.map_or(Ok(Datum::Null), |string| self.count(string.len()).map(|()| Datum::Bytes(string.clone())))
+    }
+
+    pub(super) fn array<'a>(&mut self, items: impl Iterator<Item = &'a [u8]>) -> Checked<Datum> {
+        items.map(|item| self.take(item).map(Datum::Bytes)).collect::<Checked<_>>().map(Datum::Array)
+    }
+}
+
+/// Pseudo-random numbers from a seed.
+pub(super) struct Random(u64);
+
+impl Random {
+    pub(super) fn next(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(1);
+        xxh3_64_with_seed(b"", self.0)
+    }
+
+    fn below(&mut self, end: usize) -> usize {
+        self.next().checked_rem(end as u64).unwrap_or_default() as usize
+    }
+
+    /// Chooses `count` distinct items, or `-count` items that may repeat.
+    pub(super) fn choose<'a>(
+        &'a mut self,
+        from: &'a Collection,
+        count: i64,
+    ) -> Box<dyn Iterator<Item = Item<'a>> + 'a> {
+        let (len, wanted) = (from.len(), count.unsigned_abs() as usize);
+        if count < 0 && SINGLE_CHOICES_MAX < wanted {
+            let items: Vec<_> = from.items.iter().collect();
+            return Box::new((0..wanted).map_while(move |_| items.get(self.below(len)).copied()));
+        }
+        if count < 0 {
+            return Box::new((0..wanted).map_while(move |_| from.items.get(self.below(len))));
+        }
+        if SINGLE_CHOICES_MAX < wanted || len < 64 * wanted {
+            // Selection sampling: one pass, in which each item has the same chance.
+            let mut missing = wanted.min(len);
+            let is_chosen = move |(left, _): &(usize, Item<'_>)| {
+                let is_chosen = self.below(*left) < missing;
+                missing -= usize::from(is_chosen);
+                is_chosen
+            };
+            return Box::new((1..=len).rev().zip(from.items.iter()).filter(is_chosen).map(|(_, item)| item));
+        }
+        let mut ranks = BTreeSet::new();
+        while ranks.len() < wanted.min(len) {
+            ranks.insert(self.below(len));
+        }
+        Box::new(ranks.into_iter().filter_map(|rank| from.items.get(rank)))
+    }
+}
+
+/// The ranks from `start` to `stop` among `len` items. Negative numbers count from the end, as in LRANGE.
+pub(super) fn ranks(start: i64, stop: i64, len: usize) -> Range<usize> {
+    let absolute = |index: i64| if index < 0 { index + len as i64 } else { index };
+    let end = absolute(stop).saturating_add(1).clamp(0, len as i64);
+    absolute(start).clamp(0, end) as usize..end as usize
+}
+
+/// The environment of a read.
+pub(super) struct Reader<'a> {
+    /// What each key of the command holds.
+    pub(super) found: &'a [Found],
+    pub(super) limit: Limit,
+    pub(super) random: Random,
+}
+
+impl<'a> Reader<'a> {
+    pub(super) fn new(found: &'a [Found], seed: u64, budget: &Budget) -> Self {
+        Reader { found, limit: Limit(budget.value_bytes_left()), random: Random(seed) }
+    }
+
+    pub(super) fn first(&self) -> &'a Found {
+        self.found.first().unwrap_or(&Found::Nothing)
+    }
+}
+
+/// The environment of a write.
+pub(super) struct Writer<'a, 'c> {
+    pub(super) context: &'a mut Context<'c>,
+    pub(super) keys: &'a [Key],
+    pub(super) limit: Limit,
+}
+
+impl<'a, 'c> Writer<'a, 'c> {
+    pub(super) fn new(context: &'a mut Context<'c>, keys: &'a [Key]) -> Self {
+        Writer { limit: Limit(context.budget.value_bytes_left()), context, keys }
+    }
+
+    pub(super) fn key(&self, position: usize) -> Checked<&'a Key> {
+        self.keys.get(position).ok_or_else(|| Refusal::invalid("keys", "the operation needs more keys"))
+    }
+
+    /// What a key holds. Drop it before the key is edited; otherwise the edit copies the list of pages.
+    pub(super) fn find(&self, key: &Key) -> Found {
+        Found::of(self.context.state, key)
+    }
+
+    /// What the keys from this position on hold.
+    pub(super) fn find_from(&self, position: usize) -> Vec<Found> {
+        self.keys.iter().skip(position).map(|key| self.find(key)).collect()
+    }
+
+    /// The number of items of a collection; 0 for a missing key.
+    pub(super) fn len(&self, key: &Key, kind: ValueType) -> Checked<usize> {
+        match self.find(key) {
+            Found::Nothing => Ok(0),
+            Found::Value(value) if value.kind() == kind => Ok(value.len()),
+            other => Err(other.wrong_type()),
+        }
+    }
+
+    /// The first key that has a collection. All keys before it must be missing.
+    pub(super) fn first_filled(&self, kind: ValueType) -> Checked<Option<&'a Key>> {
+        self.keys.iter().find_map(|key| self.len(key, kind).map(|len| (0 < len).then_some(key)).transpose()).transpose()
+    }
+
+    /// Random numbers that are equal on all replicas, and in a script's run on the leader.
+    pub(super) fn random(&self, key: &Key, len: usize) -> Random {
+        let seed = self.context.state.digest() as u64 ^ self.context.now_ms.rotate_left(32) ^ len as u64;
+        Random(xxh3_64_with_seed(key.as_bytes(), seed))
+    }
+
+    /// Changes a collection. A missing one starts empty, and an empty one is deleted. `edit` must refuse before it changes anything.
+    pub(super) fn edit<R>(
+        &mut self,
+        key: &Key,
+        kind: ValueType,
+        edit: impl FnOnce(&mut Collection, &mut Limit) -> Checked<R>,
+    ) -> Checked<R> {
+        let before = self.len(key, kind)?;
+        let (values, limit) = (&mut self.context.state.keyspace.values, &mut self.limit);
+        let (result, after) = values.edit(key, kind, self.context.index, |it| (edit(it, limit), it.len()));
+        self.note_added(key, kind, after.saturating_sub(before));
+        result
+    }
+
+    /// Replaces whatever a key holds. The key is deleted if there is no value, or if it has expired already.
+    pub(super) fn put(&mut self, key: &Key, value: Option<Value>, expires_at_ms: Option<u64>) {
+        let Context { index, now_ms, .. } = *self.context;
+        let keyspace = &mut self.context.state.keyspace;
+        let value = value.filter(|_| expires_at_ms.is_none_or(|at_ms| now_ms < at_ms));
+        if value.is_none() || keyspace.get(key).is_some() {
+            keyspace.delete(key, self.context.changes);
+        }
+        let Some(value) = value else { return };
+        let (kind, len, expires_at_ms) = (value.kind(), value.len(), expires_at_ms.and_then(NonZeroU64::new));
+        keyspace.values.set(key, Some(Record { value, expires_at_ms, last_change_index: index }));
+        self.note_added(key, kind, len);
+    }
+
+    /// Stores a collection under the first key, and returns its length.
+    pub(super) fn store(&mut self, collection: Collection) -> Checked<Datum> {
+        let len = collection.len();
+        self.put(self.key(0)?, Value::from_collection(collection), None);
+        Ok(Datum::count(len))
+    }
+
+    /// Sets or removes the expiry of an existing key.
+    pub(super) fn set_expiry(&mut self, key: &Key, at_ms: Option<u64>) {
+        match at_ms {
+            Some(at_ms) if at_ms <= self.context.now_ms => self.put(key, None, None),
+            _ => self.context.state.keyspace.set_expiry(key, at_ms, self.context.index),
+        }
+    }
+
+    pub(super) fn expiry(&self, key: &Key) -> Option<u64> {
+        self.context.state.keyspace.properties(key)?.expires_at_ms
+    }
+
+    fn note_added(&mut self, key: &Key, kind: ValueType, elements: usize) {
+        if 0 < elements && matches!(kind, ValueType::List | ValueType::SortedSet) && !crate::mutant!(PopsNotWoken) {
+            self.context.changes.push(Change::Filled { key: key.clone(), kind, elements: elements as u64 });
+        }
+    }
+}

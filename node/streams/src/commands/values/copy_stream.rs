@@ -1,0 +1,56 @@
+//! COPY of a stream.
+
+use crate::commands::apply::{Context, Stop};
+use crate::limits::{COPIED_ENTRIES_MAX, COPIED_STREAM_BYTES_MAX};
+use crate::stream::config::StreamConfig;
+use crate::stream::counters::Counters;
+use crate::stream::group::Group;
+use crate::types::entry::Entry;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{GroupName, StreamName};
+use crate::types::refusal::Refusal;
+
+/// The entries, settings and groups of a stream, without policies, scheduled entries and idempotency keys.
+pub(super) struct StreamCopy {
+    entries: Vec<Entry>,
+    counters: Counters,
+    config: StreamConfig,
+    groups: Vec<(GroupName, Group)>,
+}
+
+impl StreamCopy {
+    /// Refuses a stream that is too large to copy in one log entry.
+    pub(super) fn read(name: &StreamName, context: &mut Context<'_>) -> Result<StreamCopy, Stop> {
+        let keyspace = &mut context.state.keyspace;
+        let stream = keyspace.find_stream(name)?;
+        let (counters, config) = (*stream.entries.counters(), *stream.config());
+        let in_groups: u64 =
+            stream.groups.values().map(|it| 1 + it.pending().len() + it.consumers().len() as u64).sum();
+        Refusal::check_limit("copied entries", counters.length + in_groups, COPIED_ENTRIES_MAX)?;
+        Refusal::check_limit("copied bytes", counters.bytes, COPIED_STREAM_BYTES_MAX)?;
+        let mut entries = Vec::new();
+        stream.entries.scan(EntryId::MIN, context.blocks, |entry| {
+            entries.push(entry.to_entry());
+            true
+        })?;
+        let incarnations = keyspace.incarnations() + 1..;
+        let groups: Vec<_> =
+            stream.groups.iter().zip(incarnations).map(|((name, it), n)| (name.clone(), it.copy(n))).collect();
+        groups.iter().for_each(|_| _ = keyspace.next_incarnation());
+        Ok(StreamCopy { entries, counters, config, groups })
+    }
+
+    /// Creates the stream, whose key must not exist.
+    pub(super) fn write(self, name: &StreamName, expires_at_ms: Option<u64>, context: &mut Context<'_>) {
+        let Counters { last_id, entries_added, max_deleted_id, bytes, .. } = self.counters;
+        let mut stream = context.state.keyspace.stream_or_create(name, None);
+        stream.set_config(self.config);
+        self.entries.iter().for_each(|entry| stream.entries.append(entry.id, &entry.fields));
+        stream.entries.set_last_id(last_id, entries_added, max_deleted_id);
+        self.groups.into_iter().for_each(|(name, group)| stream.add_group(name, group));
+        stream.touch(context.index);
+        context.state.keyspace.set_expiry(name, expires_at_ms, context.index);
+        // These bytes are not part of the command, so the state does not count them otherwise.
+        context.state.command_bytes += bytes;
+    }
+}

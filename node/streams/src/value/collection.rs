@@ -1,0 +1,130 @@
+//! Lists, hashes, sets and sorted sets as [`Pages`].
+//!
+//! | type | `items` | `index` |
+//! |---|---|---|
+//! | list | the elements in their order | |
+//! | hash, set | the fields or members: in the order of their insertion, or by their hashes | |
+//! | sorted set | the members by their scores | nothing, or the members by their hashes |
+//!
+//! A collection is searched item by item until it has more than [`LINEAR_ITEMS_MAX`] items. From then on it is *hashed*.
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::pages::{Item, Pages, Position};
+use crate::limits::{CURSOR_BITS, LINEAR_ITEMS_MAX};
+use crate::types::value_type::ValueType;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Collection {
+    pub(crate) kind: ValueType,
+    /// Only a list may be changed through this field.
+    pub(crate) items: Pages,
+    pub(super) index: Pages,
+    pub(super) is_hashed: bool,
+}
+
+/// The position of a name in a scan. It determines the order of stored items, so it must never change.
+pub(crate) fn cursor_of(name: &[u8]) -> u64 {
+    xxh3_64(name) >> (64 - CURSOR_BITS)
+}
+
+/// The position of a name among hashed items, and its value if it is there.
+pub(super) fn search<'a>(pages: &'a Pages, name: &[u8]) -> (Position, Option<&'a [u8]>) {
+    let wanted = (cursor_of(name), name);
+    let at = pages.partition_point(|(other, _)| (cursor_of(other), other) < wanted);
+    (at, pages.iter_from(at).next().filter(|(found, _)| *found == name).map(|(_, value)| value))
+}
+
+pub(super) fn hashed<'a>(items: impl Iterator<Item = Item<'a>>) -> Pages {
+    let mut items: Vec<_> = items.map(|item| (cursor_of(item.0), item)).collect();
+    items.sort_unstable();
+    Pages::from_items(items.into_iter().map(|(_, item)| item))
+}
+
+impl Collection {
+    pub(crate) fn new(kind: ValueType) -> Collection {
+        Collection { kind, items: Pages::default(), index: Pages::default(), is_hashed: false }
+    }
+
+    /// A set of distinct members.
+    pub(crate) fn from_members(members: &[&[u8]]) -> Collection {
+        let (items, is_hashed) = (members.iter().map(|member| (*member, &[][..])), LINEAR_ITEMS_MAX < members.len());
+        let items = if is_hashed { hashed(items) } else { Pages::from_items(items) };
+        Collection { items, is_hashed, ..Collection::new(ValueType::Set) }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.items.len()
+    }
+
+    /// The pages in which names are looked up.
+    fn by_name(&self) -> &Pages {
+        if self.is_hashed && self.kind == ValueType::SortedSet { &self.index } else { &self.items }
+    }
+
+    /// The position of a name in [`Collection::by_name`], or where it would be added, and its value.
+    fn locate(&self, name: &[u8]) -> (Position, Option<&[u8]>) {
+        if self.is_hashed {
+            return search(self.by_name(), name);
+        }
+        let found = self.items.find(|(other, _)| other == name);
+        found.map_or_else(|| (self.items.position(self.len()), None), |(at, (_, value))| (at, Some(value)))
+    }
+
+    /// The value of a field or of a member.
+    pub(crate) fn get(&self, name: &[u8]) -> Option<&[u8]> {
+        self.locate(name).1
+    }
+
+    /// Sets a field of a hash, or adds a member to a set. Returns true if the name is new.
+    pub(crate) fn set(&mut self, name: &[u8], value: &[u8]) -> bool {
+        let (at, old) = self.locate(name);
+        let is_new = old.is_none();
+        if is_new {
+            self.items.insert(at, (name, value));
+        } else if self.kind == ValueType::Hash {
+            self.items.replace(at, (name, value));
+        }
+        if !self.is_hashed && LINEAR_ITEMS_MAX < self.len() {
+            (self.items, self.is_hashed) = (hashed(self.items.iter()), true);
+        }
+        is_new
+    }
+
+    /// Removes a field of a hash or a member of a set. Returns false if it does not exist.
+    pub(crate) fn remove(&mut self, name: &[u8]) -> bool {
+        let (at, Some(_)) = self.locate(name) else { return false };
+        self.items.remove(at);
+        true
+    }
+
+    /// About `count` items from a cursor on, and the next cursor, which is 0 at the end. As in Redis, a small collection
+    /// returns all its items.
+    pub(crate) fn scan(&self, cursor: u64, count: usize) -> (Vec<Item<'_>>, u64) {
+        if !self.is_hashed {
+            return (self.items.iter().collect(), 0);
+        }
+        let pages = self.by_name();
+        let (mut found, mut last) = (Vec::new(), None);
+        for item in pages.iter_from(pages.partition_point(|(name, _)| cursor_of(name) < cursor)) {
+            let next = cursor_of(item.0);
+            // A cursor cannot point between two names with the same hash.
+            if count <= found.len() && last != Some(next) {
+                return (found, next);
+            }
+            last = Some(next);
+            found.push(item);
+        }
+        (found, 0)
+    }
+
+    /// The approximate memory of its pages in bytes.
+    pub(super) fn memory_bytes(&self) -> u64 {
+        self.items.memory_bytes() + self.index.memory_bytes()
+    }
+
+    /// See [`Pages::take_dirty_bytes`].
+    pub(super) fn take_dirty_bytes(&mut self) -> Option<u64> {
+        [self.items.take_dirty_bytes(), self.index.take_dirty_bytes()].into_iter().flatten().reduce(|a, b| a + b)
+    }
+}

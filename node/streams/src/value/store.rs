@@ -1,0 +1,284 @@
+//! The values of all databases, with their rollback, expiry and checkpoints.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroU64;
+
+use super::collection::Collection;
+use super::database::{Database, Name};
+use super::record::{Record, Value};
+use super::rows::Changed;
+use crate::encoding::freeze::Piece;
+use crate::limits::{EXPIRY_INTERVAL_MS, VALUE_MEMORY_BYTES_DEFAULT};
+use crate::timers::{Timer, Timers, updated_tick};
+use crate::types::blob::Blob;
+use crate::types::names::{ALL_DATABASES, Key, SUBSCRIBERS_DB};
+use crate::types::value_type::ValueType;
+
+/// What a changed key adds to the dirty bytes besides its name and value.
+const KEY_DIRTY_BYTES: u64 = 128;
+
+#[derive(Debug, Default)]
+pub(crate) struct Values {
+    /// By number. It is empty until the first value is set, so that streams alone pay nothing for values.
+    databases: Vec<Database>,
+    /// See [`Values::memory_bytes_max`]. `None`: the default.
+    pub(crate) configured_bytes_max: Option<u64>,
+    /// The databases that were flushed since the last freeze.
+    flushed: Vec<Database>,
+    /// The changes that the current freeze has taken.
+    taken: Vec<Changed>,
+    dirty_bytes: u64,
+    journal: Option<Journal>,
+    /// No key expires earlier. It may be too early while a log entry is applied.
+    first_expiry_ms: Option<u64>,
+    /// The first expiry may have changed since the timer was set.
+    is_timer_outdated: bool,
+    timer_ms: Option<u64>,
+}
+
+#[derive(Debug)]
+struct Journal {
+    configured_bytes_max: Option<u64>,
+    undo: Vec<Undo>,
+    /// The keys in `undo` since the last flush. Saving a large collection again would copy its list of pages again.
+    saved: BTreeSet<(u8, Name)>,
+}
+
+#[derive(Debug)]
+enum Undo {
+    Changed(u8, Name, Option<Record>),
+    /// The last flush took place.
+    Flushed,
+}
+
+impl Values {
+    fn database(&self, db: u8) -> Option<&Database> {
+        self.databases.get(usize::from(db))
+    }
+
+    /// The number must be that of a [`Key`].
+    fn database_mut(&mut self, db: u8) -> &mut Database {
+        if self.databases.is_empty() {
+            self.databases = (0..ALL_DATABASES as u8).map(Database::new).collect();
+        }
+        &mut self.databases[usize::from(db)]
+    }
+
+    /// Returns true if no value was ever set.
+    #[inline]
+    pub(crate) fn is_unused(&self) -> bool {
+        self.databases.is_empty()
+    }
+
+    pub(crate) fn get(&self, key: &Key) -> Option<&Record> {
+        self.database(key.db()).filter(|it| !it.records.is_empty())?.records.get(&Name::new(key.as_bytes()))
+    }
+
+    /// The numbers of all keys of a database, and of those that expire.
+    pub(crate) fn count(&self, db: u8) -> (usize, usize) {
+        self.database(db).map_or((0, 0), |database| (database.records.len(), database.expiries.len()))
+    }
+
+    /// The keys of a database from a cursor on, each with its own cursor.
+    pub(crate) fn scan(&self, db: u8, cursor: u64) -> impl Iterator<Item = (u64, &Blob, &Record)> {
+        let from = Name { cursor, bytes: Blob::from("") };
+        let records = self.database(db).map(|database| database.records.range(from..));
+        records.into_iter().flatten().map(|(name, record)| (name.cursor, &name.bytes, record))
+    }
+
+    /// The approximate memory of all values in bytes. The numbers of subscribers have limits of their own, and do not count.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.databases.iter().filter(|it| it.number != SUBSCRIBERS_DB).map(|it| it.memory_bytes).sum()
+    }
+
+    /// The memory in bytes above which commands that add values are refused. 0: no limit.
+    pub(crate) fn memory_bytes_max(&self) -> u64 {
+        self.configured_bytes_max.unwrap_or(VALUE_MEMORY_BYTES_DEFAULT)
+    }
+
+    /// Sets or removes a record, and returns the previous one.
+    pub(crate) fn set(&mut self, key: &Key, record: Option<Record>) -> Option<Record> {
+        let name = Name::new(key.as_bytes());
+        self.dirty_bytes += record.as_ref().map_or(0, |record| record.value.memory_bytes());
+        self.open(key.db(), &name);
+        self.replace(key.db(), &name, record)
+    }
+
+    /// Sets or removes the expiry of an existing key, in milliseconds since the Unix epoch.
+    pub(crate) fn set_expiry(&mut self, key: &Key, at_ms: Option<u64>, index: u64) {
+        let Some(value) = self.get(key).map(|record| record.value.clone()) else { return };
+        let (name, expires_at_ms) = (Name::new(key.as_bytes()), at_ms.and_then(NonZeroU64::new));
+        self.open(key.db(), &name);
+        self.replace(key.db(), &name, Some(Record { value, expires_at_ms, last_change_index: index }));
+    }
+
+    /// Changes a collection for the command at log index `index`. The key must not have another type. A missing collection
+    /// starts empty, and an empty one is deleted.
+    pub(crate) fn edit<R>(
+        &mut self,
+        key: &Key,
+        kind: ValueType,
+        index: u64,
+        edit: impl FnOnce(&mut Collection) -> R,
+    ) -> R {
+        let (db, name) = (key.db(), Name::new(key.as_bytes()));
+        self.open(db, &name);
+        let database = self.database_mut(db);
+        // The record keeps its place, and its expiry.
+        let (old, expires_at_ms, last_change_index) =
+            database.records.get_mut(&name).map_or((None, None, index), |it| {
+                (
+                    Some(std::mem::replace(&mut it.value, Value::String(Blob::from("")))),
+                    it.expires_at_ms,
+                    it.last_change_index,
+                )
+            });
+        database.memory_bytes -= old.as_ref().map_or(0, Value::memory_bytes);
+        let mut collection = old.and_then(Value::into_collection).unwrap_or_else(|| Collection::new(kind));
+        let result = edit(&mut collection);
+        let dirty_bytes = collection.take_dirty_bytes();
+        let last_change_index = if dirty_bytes.is_some() { index } else { last_change_index };
+        let record = Value::from_collection(collection).map(|value| Record { value, expires_at_ms, last_change_index });
+        self.dirty_bytes +=
+            dirty_bytes.filter(|_| record.as_ref().is_some_and(|it| it.value.paged().is_some())).unwrap_or(0);
+        self.replace(db, &name, record);
+        result
+    }
+
+    /// Must be called before a key changes.
+    fn open(&mut self, db: u8, name: &Name) {
+        self.database_mut(db);
+        let database = &mut self.databases[usize::from(db)];
+        if database.open(name, &mut self.taken) {
+            // A string or a small collection is written as a whole, however little of it changes.
+            let unpaged = database.records.get(name).filter(|record| record.value.paged().is_none());
+            self.dirty_bytes += KEY_DIRTY_BYTES + unpaged.map_or(0, |record| record.value.memory_bytes());
+        }
+        if let Some(journal) = &mut self.journal
+            && journal.saved.insert((db, name.clone()))
+        {
+            journal.undo.push(Undo::Changed(db, name.clone(), database.records.get(name).cloned()));
+        }
+    }
+
+    fn replace(&mut self, db: u8, name: &Name, record: Option<Record>) -> Option<Record> {
+        let expires_at_ms = record.as_ref().and_then(|record| record.expires_at_ms);
+        let old = self.database_mut(db).replace(name, record);
+        if expires_at_ms != old.as_ref().and_then(|record| record.expires_at_ms) {
+            self.first_expiry_ms = self.first_expiry_ms.into_iter().chain(expires_at_ms.map(u64::from)).min();
+            self.is_timer_outdated = true;
+        }
+        old
+    }
+
+    /// Deletes all values of a database, and returns their number. The next checkpoint frees them.
+    pub(crate) fn flush(&mut self, db: u8) -> usize {
+        let Some(database) = self.databases.get_mut(usize::from(db)).filter(|it| !it.records.is_empty()) else {
+            return 0;
+        };
+        database.continue_freeze(&mut { usize::MAX }, &mut self.taken);
+        let count = database.records.len();
+        self.dirty_bytes += database.memory_bytes;
+        self.flushed.push(std::mem::replace(database, Database::new(db)));
+        self.is_timer_outdated = true;
+        if let Some(journal) = &mut self.journal {
+            journal.undo.push(Undo::Flushed);
+            journal.saved.clear();
+        }
+        count
+    }
+
+    /// Returns false if no key expires at `now_ms` or earlier.
+    #[inline]
+    pub(crate) fn may_have_expired(&self, now_ms: u64) -> bool {
+        self.first_expiry_ms.is_some_and(|first_ms| first_ms <= now_ms)
+    }
+
+    /// Deletes at most `limit` keys that have expired at `now_ms`, and returns their number.
+    pub(crate) fn expire(&mut self, now_ms: u64, limit: u64) -> u64 {
+        let mut expired = 0;
+        for db in 0..self.databases.len() as u8 {
+            while expired < limit
+                && let Some((_, name)) = self.database_mut(db).expiries.first().filter(|it| it.0 <= now_ms).cloned()
+            {
+                self.open(db, &name);
+                self.replace(db, &name, None);
+                expired += 1;
+            }
+        }
+        expired
+    }
+
+    /// Sets the timer for the first expiry after a log entry at `now_ms`. A timer that is due stays due while keys are left.
+    #[inline]
+    pub(crate) fn update_timer(&mut self, timers: &mut Timers, now_ms: u64) {
+        if std::mem::take(&mut self.is_timer_outdated) {
+            self.first_expiry_ms = self.databases.iter().filter_map(|it| Some(it.expiries.first()?.0)).min();
+            let tick_ms = self.first_expiry_ms.map(|ms| updated_tick(self.timer_ms, ms, now_ms, EXPIRY_INTERVAL_MS));
+            timers.set(|| Timer::Values, &mut self.timer_ms, tick_ms);
+        }
+    }
+
+    /// Starts to record how to undo changes.
+    pub(crate) fn begin(&mut self) {
+        let configured_bytes_max = self.configured_bytes_max;
+        self.journal = Some(Journal { configured_bytes_max, undo: Vec::new(), saved: BTreeSet::new() });
+    }
+
+    pub(crate) fn commit(&mut self) {
+        self.journal = None;
+    }
+
+    /// Undoes the changes since [`Values::begin`]. Dirty marks are kept.
+    pub(crate) fn rollback(&mut self) {
+        let Some(Journal { configured_bytes_max, undo, .. }) = self.journal.take() else { return };
+        self.configured_bytes_max = configured_bytes_max;
+        for undo in undo.into_iter().rev() {
+            match undo {
+                Undo::Changed(db, name, record) => drop(self.replace(db, &name, record)),
+                Undo::Flushed => {
+                    let Some(database) = self.flushed.pop() else { continue };
+                    self.dirty_bytes = self.dirty_bytes.saturating_sub(database.memory_bytes);
+                    let db = database.number;
+                    *self.database_mut(db) = database;
+                }
+            }
+        }
+    }
+
+    /// The dirty bytes since the last freeze, besides the size of the commands.
+    pub(crate) fn dirty_bytes(&self) -> u64 {
+        self.dirty_bytes
+    }
+
+    /// See [`crate::State::begin_freeze`]. The previous freeze must be complete.
+    pub(crate) fn begin_freeze(&mut self, frozen: &mut Piece) {
+        self.dirty_bytes = 0;
+        self.flushed.drain(..).for_each(|database| frozen.delete(database));
+        self.databases.iter_mut().for_each(Database::begin_freeze);
+    }
+
+    /// Takes at most `keys_max` keys. Returns all changes if the freeze is complete.
+    pub(crate) fn continue_freeze(&mut self, mut keys_max: usize) -> Option<Piece> {
+        let is_complete = self.databases.iter_mut().all(|it| it.continue_freeze(&mut keys_max, &mut self.taken));
+        is_complete.then(|| Piece::deferred(std::mem::take(&mut self.taken)))
+    }
+
+    pub(crate) fn all_rows(&self) -> Piece {
+        let changed = self.databases.iter().flat_map(|database| {
+            let records = database.records.iter();
+            records.map(|(name, it)| Changed {
+                db: database.number,
+                name: name.bytes.clone(),
+                stored: None,
+                record: Some(it.clone()),
+            })
+        });
+        Piece::deferred(changed.collect())
+    }
+
+    /// Adds a record from its rows.
+    pub(crate) fn restore(&mut self, key: &Key, record: Record) {
+        self.replace(key.db(), &Name::new(key.as_bytes()), Some(record));
+    }
+}

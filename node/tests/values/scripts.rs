@@ -1,0 +1,94 @@
+//! Scripts: their replication, permissions and limits.
+
+use std::time::Duration;
+
+use super::{ask, three_nodes};
+use crate::resp::support::{Redis, request, with_resp};
+use crate::support::{Cluster, run};
+
+async fn eval(client: &mut Redis, script: &str) -> String {
+    client.send(&request(&["EVAL", script, "0"])).await;
+    client.reply().await
+}
+
+#[test]
+fn effects_scripts_and_functions_survive_a_failover() {
+    let (mut cluster, leader, [first, second]) = three_nodes();
+    let library =
+        "#!lua name=counters\nredis.register_function('next', function(keys) return redis.call('INCR', keys[1]) end)";
+    let hash = run(async {
+        let mut client = Redis::connect(&cluster, first);
+        client.send(&request(&["FUNCTION", "LOAD", library])).await;
+        assert_eq!(client.reply().await, r#""counters""#);
+        client
+            .send(&request(&["SCRIPT", "LOAD", "return redis.call('XADD', 's', redis.call('INCR', 'n'), 'f', 'v')"]))
+            .await;
+        let hash = client.reply().await.replace('"', "");
+        let replies =
+            client.ask_all(&["MULTI", "INCR n", &format!("EVALSHA {hash} 0"), "FCALL next 1 n", "EXEC"]).await;
+        assert_eq!(replies[4], r#"[:1 "2-0" :3]"#);
+        hash
+    });
+    cluster.kill(leader);
+    assert_eq!(ask(&cluster, second, &format!("EVALSHA {hash} 0")), r#""4-0""#);
+    assert_eq!(ask(&cluster, first, "FCALL next 1 n"), ":5");
+    assert_eq!(ask(&cluster, second, "XLEN s"), ":2");
+    cluster.boot(leader).expect("it starts");
+    cluster.converged();
+}
+
+#[test]
+fn a_script_over_a_limit_has_no_effect_and_readers_never_see_its_writes() {
+    let cluster = Cluster::start(3, |config| {
+        with_resp(config);
+        config.limits.script_time_max = Duration::from_millis(1_500);
+    });
+    let leader = cluster.leader();
+    cluster.converged();
+    let term = cluster.status(leader).term;
+    run(async {
+        let [mut client, mut reader] = [(); 2].map(|()| Redis::connect(&cluster, leader));
+        let endless = "while true do pcall(redis.call, 'SET', 'k', 'v') for i = 1, 1e5 do end end";
+        client.send(&request(&["EVAL", endless, "0"])).await;
+        while client.is_silent().await {
+            assert_eq!(reader.ask("GET k").await, "nil");
+        }
+        assert!(client.reply().await.contains("exceeds the limit of 1500 ms"));
+        let greedy = "redis.call('SET', 'k', 'v') return #string.rep('x', 2^28)";
+        assert!(eval(&mut client, greedy).await.starts_with("-ERR"));
+        assert_eq!(reader.ask("EXISTS k").await, ":0");
+        // As in Redis, an error of the script itself keeps the earlier writes.
+        assert!(eval(&mut client, "redis.call('SET', 'k', 'v') error('no')").await.starts_with("-ERR"));
+        assert_eq!(reader.ask("EXISTS k").await, ":1");
+    });
+    assert_eq!(cluster.status(leader).term, term, "heartbeats have continued");
+    cluster.converged();
+}
+
+#[test]
+fn each_call_of_a_script_needs_the_permission_of_the_caller() {
+    let (cluster, leader, [first, _]) = three_nodes();
+    assert_eq!(ask(&cluster, leader, "ACL SETUSER shop on nopass ~shop:* +eval +set"), "OK");
+    run(async {
+        let mut client = Redis::connect(&cluster, first);
+        assert_eq!(client.ask("AUTH shop any").await, "OK");
+        assert_eq!(eval(&mut client, "return redis.call('SET', 'shop:a', 'v')").await, "OK");
+        let denied = eval(&mut client, "return redis.call('SET', 'other', 'v')").await;
+        assert!(denied.starts_with("-ERR ACL failure in script: No permissions to access a key"), "{denied}");
+        let denied = eval(&mut client, "return redis.call('DEL', 'shop:a')").await;
+        assert!(denied.contains("User shop has no permissions to run the 'del' command"), "{denied}");
+    });
+    assert_eq!(ask(&cluster, first, "KEYS *"), r#"["shop:a"]"#);
+}
+
+#[test]
+fn a_flag_disables_scripts() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.limits.allows_scripts = false;
+    });
+    cluster.leader();
+    for request in ["EVAL return 0", "FCALL f 0", "SCRIPT LOAD return"] {
+        assert_eq!(ask(&cluster, 1, request), "-ERR scripts are disabled by --no-scripts");
+    }
+}

@@ -1,0 +1,120 @@
+//! Values, expiry, blocking pops and scripts under faults.
+
+use millstream_node::world::RpcKind;
+
+use super::Scenario;
+use super::tools::*;
+use crate::cluster::{Cluster, Failure, Life, Setup};
+use crate::disk::{Area, DiskFault};
+use crate::plan::ClockFault;
+use crate::rpc::{RpcEffect, RpcFault};
+use crate::workload::{Load, Order, OrderResult};
+
+pub(super) const LEADERS_FAIL: Scenario =
+    Scenario { name: "leaders_fail_under_values", setup: values, run: leaders_fail };
+pub(super) const WITHOUT_ANSWER: Scenario =
+    Scenario { name: "pops_and_scripts_without_answer", setup: values, run: without_answer };
+pub(super) const CLOCKS_DIFFER: Scenario =
+    Scenario { name: "keys_expire_while_clocks_differ", setup: values, run: clocks_differ };
+pub(super) const LATE_COMMITS: Scenario =
+    Scenario { name: "scripts_after_late_commits", setup: short_calls, run: late_commits };
+
+/// Few clients of streams, so that the run is short. Their commands share log entries with scripts.
+fn values(setup: &mut Setup) {
+    short_log(setup);
+    setup.nodes.checkpoint_entries = 150;
+    let load = Load { producers: 1, consumers: 1, small_streams: 0, pause_max_ms: 200, ..Load::default() };
+    let load = Load { keyed: 0, careless: 0, guarded: 0, claimers: 0, readers: 0, tailers: 0, ..load };
+    let load = Load { trimmers: 0, deleters: 0, changers: 0, leave_one_in: 0, hurry_one_in: 0, ..load };
+    setup.load = Load { resp_one_in: 1, value_clients: 3, value_pause_max_ms: 80, ..load };
+}
+
+fn short_calls(setup: &mut Setup) {
+    values(setup);
+    setup.nodes.call_time_max_ms = 400;
+}
+
+/// Fails unless the clients have reached each of these marks.
+fn require_marks(cluster: &Cluster, names: &[&str]) -> Result<(), Failure> {
+    let counts = cluster.marks().counts();
+    names.iter().try_for_each(|name| require(name, counts.contains_key(*name), cluster))
+}
+
+/// Leaders are killed, lose power and are isolated while locks are held, pops wait and scripts run. A follower gets the values in
+/// a snapshot, and a backup must have them.
+fn leaders_fail(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    for life in [Life::Dead, Life::PoweredOff, Life::Runs] {
+        let leader = a_leader(cluster)?;
+        match life {
+            Life::Runs => cut_from_nodes(cluster, &leader),
+            life => set(cluster, &[&leader], life)?,
+        }
+        other_leader(cluster, &leader)?;
+        cluster.run_for(secs(1))?;
+        heal(cluster);
+        set(cluster, &[&leader], Life::Runs)?;
+        cluster.run_for(secs(2))?;
+    }
+    let leader = a_leader(cluster)?;
+    let follower = any_other(cluster, &leader);
+    let installed = mark(cluster, &follower, "snapshot_installed");
+    fall_behind(cluster, &follower)?;
+    heal(cluster);
+    cluster.run_until("a snapshot", secs(30), |cluster| installed < mark(cluster, &follower, "snapshot_installed"))?;
+    let acknowledged = cluster.acknowledged_index();
+    if let OrderResult::Backup { log_index, bytes } = done(cluster, Order::Backup)? {
+        cluster.check_backup(log_index, &bytes, acknowledged)?;
+    }
+    require_marks(
+        cluster,
+        &["lock_acquired", "element_popped", "pop_timed_out", "message_received", "watched_key_replaced"],
+    )?;
+    repair_and_verify(cluster)
+}
+
+/// Followers repeat pops and scripts whose responses were lost, or whose first attempts arrive late.
+fn without_answer(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    let before = marks(cluster, "asked_again");
+    for (effect, time) in [(RpcEffect::DropAnswer, secs(6)), (RpcEffect::Replay { min_ms: 100, max_ms: 900 }, secs(12))]
+    {
+        cluster.nemesis(format_args!("{effect:?} for the commands of followers"));
+        cluster.rpc().inject(RpcFault { from: None, to: None, kinds: vec![RpcKind::Execute], one_in: 2, effect });
+        cluster.run_for(time)?;
+        cluster.rpc().clear();
+    }
+    require("repeated commands", before + 20 < marks(cluster, "asked_again"), cluster)?;
+    require("a pop whose request id was used up", 0 < marks(cluster, "late_delivery_ruled_out"), cluster)?;
+    repair_and_verify(cluster)
+}
+
+/// The clocks of the followers are ahead, so keys expire there first. Then a node with such a clock leads.
+///
+/// This found that WATCH took a key for missing by the clock of the client's node. A read still returned the value, and the
+/// transaction was executed although the key had expired in between.
+fn clocks_differ(cluster: &mut Cluster) -> Result<(), Failure> {
+    let leader = boot(cluster)?;
+    for (follower, ms) in others(cluster, &[&leader]).iter().zip([150, 2_000]) {
+        cluster.nemesis(format_args!("{follower}'s clock jumps by {ms} ms"));
+        cluster.clock(follower).begin(1, ClockFault::Jump { ms });
+    }
+    cluster.run_for(secs(10))?;
+    set(cluster, &[&leader], Life::Dead)?;
+    other_leader(cluster, &leader)?;
+    set(cluster, &[&leader], Life::Runs)?;
+    cluster.run_for(secs(2))?;
+    require("keys that timers have deleted", 0 < marks(cluster, "key_expired"), cluster)?;
+    require_marks(cluster, &["watched_key_changed", "watched_key_replaced"])?;
+    repair_and_verify(cluster)
+}
+
+/// Slow disks commit entries after the leader has stopped waiting for them, so its next scripts run on an outdated state.
+fn late_commits(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    cluster.nemesis(format_args!("the disks of all nodes are slow"));
+    cluster.nodes().iter().for_each(|node| cluster.disk(node).inject(DiskFault::Stall { ms: 900, area: Area::Log }));
+    cluster.run_for(secs(5))?;
+    require("scripts on an outdated state", 0 < marks(cluster, "scripts_refused"), cluster)?;
+    repair_and_verify(cluster)
+}
