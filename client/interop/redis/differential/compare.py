@@ -7,19 +7,26 @@ Values that the server generates differ. They are recognized by their position a
 - of `radix-tree-keys` and `radix-tree-nodes` of XINFO STREAM, `id`, `version` and `modules` of HELLO, and the id of
   CLIENT ID, only the type is compared;
 - the order of KEYS, of SCAN and of the flags in COMMAND INFO is unspecified. The fields after the key positions in
-  COMMAND INFO (ACL categories, tips) are ignored.
+  COMMAND INFO (ACL categories, tips) are ignored;
+- the order of the members of a set, of the fields of a hash, of scans and of libraries is unspecified;
+- of random members and keys, of MEMORY USAGE, OBJECT and FUNCTION DUMP, only the types and lengths are compared;
+- expiries may differ by TIME_MS.
 """
 
 import time
 from dataclasses import dataclass, field
 
 from resp import Reply
+from scripts import unwrapped
 
 TIME_MS = 1500
 AUTO_MS = 5000
 
 TIMES = {b"idle", b"inactive", b"seen-time", b"active-time"}
 DETAILS = {b"radix-tree-keys", b"radix-tree-nodes"}
+UNORDERED = {b"KEYS", b"SMEMBERS", b"SUNION", b"SINTER", b"SDIFF", b"SPOP", b"HKEYS", b"HVALS"}
+ONLY_TYPES = {b"RANDOMKEY", b"SRANDMEMBER", b"HRANDFIELD", b"ZRANDMEMBER", b"MEMORY", b"OBJECT"}
+EXPIRIES = {b"PTTL": "time", b"PEXPIRETIME": "time", b"TTL": "seconds", b"EXPIRETIME": "seconds"}
 
 
 @dataclass
@@ -89,8 +96,13 @@ def exact(reply: Reply) -> View:
 
 def view(command: list[bytes], reply: Reply) -> View:
     """The parts of a reply to this command that are compared, and how."""
+    command = unwrapped(command)
     words = [word.upper() for word in command[:3]]
     name = words[0] if words else b""
+    if name in ONLY_TYPES or words[:2] == [b"FUNCTION", b"DUMP"]:
+        return shape(reply)
+    if name in EXPIRIES and reply.kind == b":":
+        return Leaf(EXPIRIES[name], reply)
     if reply.items is None:
         if words[:2] == [b"CLIENT", b"ID"] and reply.kind == b":":
             return Leaf("detail", reply)
@@ -105,10 +117,13 @@ def view(command: list[bytes], reply: Reply) -> View:
         return claimed(reply)
     if name == b"HELLO":
         return pairs(reply, {b"id", b"version", b"modules"})
-    if name == b"KEYS":
+    if name in UNORDERED or words[:2] in ([b"FUNCTION", b"LIST"], [b"PUBSUB", b"CHANNELS"], [b"PUBSUB", b"SHARDCHANNELS"]):
         return unordered(reply)
-    if name == b"SCAN" and len(reply.items) == 2:
-        return Node(reply.kind, [exact(reply.items[0]), unordered(reply.items[1])])
+    if name == b"HGETALL":
+        return unordered(reply, 2)
+    if name in (b"SCAN", b"SSCAN", b"HSCAN", b"ZSCAN") and len(reply.items) == 2:
+        has_values = name in (b"HSCAN", b"ZSCAN") and b"NOVALUES" not in (word.upper() for word in command)
+        return Node(reply.kind, [exact(reply.items[0]), unordered(reply.items[1], 2 if has_values else 1)])
     if words[:2] == [b"COMMAND", b"INFO"]:
         return Node(reply.kind, [described(item) for item in reply.items])
     return exact(reply)
@@ -160,10 +175,19 @@ def pairs(reply: Reply, details: set[bytes] = DETAILS) -> View:
     return Node(reply.kind, values, names)
 
 
-def unordered(reply: Reply) -> View:
+def unordered(reply: Reply, width: int = 1) -> View:
+    """Groups of `width` items, in any order."""
     if reply.items is None:
         return exact(reply)
-    return Node(reply.kind, [exact(item) for item in sorted(reply.items, key=lambda item: item.raw)])
+    groups = [reply.items[at : at + width] for at in range(0, len(reply.items), width)]
+    return Node(reply.kind, [exact(item) for group in sorted(groups, key=lambda group: group[0].raw) for item in group])
+
+
+def shape(reply: Reply) -> View:
+    """The types and lengths of a reply. Errors and nulls are compared exactly."""
+    if reply.items is not None:
+        return Node(reply.kind, [shape(item) for item in reply.items])
+    return exact(reply) if reply.is_error or reply.raw == b"$-1\r\n" else Leaf("detail", reply)
 
 
 def described(reply: Reply) -> View:
@@ -197,11 +221,11 @@ def leaves_agree(a: Leaf, b: Leaf, ids: Pairs) -> bool:
     if a.reply.kind != b.reply.kind:
         return False
     if a.how == "detail":
-        return True
-    if a.how == "time" and a.reply.kind == b":":
+        return b.how == "detail"
+    if a.how in ("time", "seconds") and a.reply.kind == b":":
         left, right = int(a.reply.text), int(b.reply.text)
         # -1 means "never".
-        return min(left, right) >= 0 and abs(left - right) <= TIME_MS
+        return min(left, right) >= 0 and abs(left - right) <= (TIME_MS if a.how == "time" else TIME_MS // 1000 + 1)
     return a.reply.kind == b"$" and ids.same(a.reply.text, b.reply.text)
 
 

@@ -2,7 +2,9 @@
 
 run.sh in this folder starts it. A --seed always generates the same sequences. Each kind of difference is printed once,
 with the shortest sequence found that causes it, followed by a summary. The exit code is not 0 if there is a difference
-that stated.py does not explain.
+that stated.py does not explain, or if a check of table.py fails.
+
+generate.py makes the sequences about streams, value_sequence.py those about values and scripts, pubsub.py the others.
 """
 
 import argparse
@@ -13,13 +15,16 @@ from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import pubsub
 import stated
+import table
 from generate import Sequence
-from plants import PLANTS
+from plants import PLANTS, STREAM_PLANTS
 from resp import Connection
 from session import Found, Sides, Tally, printed
 from shrink import shrink
-from steps import Step, describe
+from steps import Broken, Step, describe
+from value_sequence import ValueSequence
 
 PAGES = [Path(__file__).resolve().parents[4] / "docs" / name for name in ("conformance.md", "redis.md")]
 
@@ -71,6 +76,11 @@ def arguments() -> argparse.Namespace:
 
 def sequence(options: argparse.Namespace, number: int, version: stated.Version, has_strings: bool) -> list[Step]:
     chance = random.Random(f"{options.seed}:{number}")
+    has_values = has_strings and options.plant not in STREAM_PLANTS
+    if has_values and number % 12 == 5:
+        return pubsub.sequence(chance, options.commands)
+    if has_values and number % 3:
+        return ValueSequence(chance, version, is_one_node=len(options.against) == 1).make(options.commands)
     made = Sequence(chance, version, has_strings, is_one_node=len(options.against) == 1)
     return made.make(options.commands)
 
@@ -93,6 +103,19 @@ def version_of(where: tuple[str, int]) -> stated.Version:
     info = connection.ask(b"INFO", b"server").raw
     connection.close()
     return tuple(int(part) for part in info.split(b"redis_version:")[1].split(b"\r\n")[0].split(b"."))
+
+
+def table_problems(options: argparse.Namespace, version: stated.Version) -> list[str]:
+    """Runs the checks of table.py. They use sequences of their own, so they do not depend on the seed or the duration."""
+    sequences = [ValueSequence(random.Random(number), version, True).make(60) for number in range(250)]
+    sequences += [Sequence(random.Random(number), version, True, True).make(60) for number in range(50)]
+    sequences += [pubsub.sequence(random.Random(number), 60) for number in range(20)]
+    steps = [step for steps in sequences for step in steps if not isinstance(step, Broken)]
+    servers = [Connection(*options.redis), Connection(*options.against[0])]
+    problems = table.problems(*servers, (command.arguments for step in steps for command in step.commands))
+    for server in servers:
+        server.close()
+    return problems
 
 
 def explore(options: argparse.Namespace, sides: Sides, version: stated.Version, has_strings: bool) -> Run:
@@ -168,6 +191,9 @@ def main() -> int:
     addresses = [[options.redis], options.against]
     has_strings = both_have_strings([options.redis, options.against[0]])
     version = version_of(options.redis)
+    problems = table_problems(options, version) if has_strings and options.first == 0 and not options.plant else []
+    for problem in problems:
+        print(f"command table: {problem}")
     sides = Sides(addresses, stated.rules_for(version), PLANTS[options.plant] if options.plant else None)
     try:
         run = explore(options, sides, version, has_strings)
@@ -180,7 +206,7 @@ def main() -> int:
         frequent = Counter({signature: kind.times for signature, kind in run.kinds.items()})
         print("\n".join(f"  {times:6}  {signature}" for signature, times in frequent.most_common()))
         print(f"again: --seed {options.seed} --first N --sequences 1, with N as above")
-    return 1 if run.kinds else 0
+    return 1 if run.kinds or problems else 0
 
 
 if __name__ == "__main__":

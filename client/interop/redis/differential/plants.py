@@ -33,4 +33,12 @@ def wrong_text(command: list[bytes], reply: Reply) -> Reply:
     return reply
 
 
-PLANTS = {"longer": longer, "lost-cursor": lost_cursor, "wrong-null": wrong_null, "wrong-text": wrong_text}
+def lost_expiry(command: list[bytes], reply: Reply) -> Reply:
+    """PTTL reports that no key expires."""
+    if command[0].upper() == b"PTTL" and reply.kind == b":" and int(reply.text) > 0:
+        return Reply(b":-1\r\n", b":")
+    return reply
+
+
+STREAM_PLANTS = {"longer": longer, "lost-cursor": lost_cursor, "wrong-null": wrong_null, "wrong-text": wrong_text}
+PLANTS = STREAM_PLANTS | {"lost-expiry": lost_expiry}

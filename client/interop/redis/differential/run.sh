@@ -70,6 +70,8 @@ trap 'exit 143' TERM
 # Millstream's blocks contain 100 entries of any size, up to 12 KiB. Redis's nodes must have the same limit, or `~`
 # trims at other positions.
 redis_options=(--appendonly no --stream-node-max-bytes 0 --stream-node-max-entries 100)
+# Redis notices the timeout of a blocked client only this many times per second.
+redis_options+=(--hz 200)
 
 compare() {
   PYTHONDONTWRITEBYTECODE=1 timeout --kill-after=5 $((seconds + 400)) python3 -u "$here/differential.py" \
@@ -99,7 +101,7 @@ if $self_test; then
   compare --against "$against" --seconds "$seconds" "${options[@]}"
   PYTHONDONTWRITEBYTECODE=1 python3 "$here/test_stated.py"
   passed=2
-  for plant in longer lost-cursor wrong-null wrong-text; do
+  for plant in longer lost-cursor wrong-null wrong-text lost-expiry; do
     find_plant "$plant"
     ((passed += 1))
   done

@@ -6,10 +6,14 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+import pubsub
 from compare import Difference, Pairs, find_difference, view
 from resp import Connection, Reply
+from scripts import PATTERNS as SCRIPT_PATTERNS
+from scripts import unwrapped
 from stated import APART, Asked, Past, Rule
-from steps import Broken, Command, Made, Overlap, Pipeline, Step
+from steps import Broken, Command, Listen, Made, Overlap, Pipeline, Step
+from values import PATTERNS
 from words import STREAM_COMMANDS
 
 # Changes the replies of the second server, to test the comparison.
@@ -18,15 +22,18 @@ Plant = Callable[[list[bytes], Reply], Reply]
 CONNECTIONS = 3
 # The settings that a sequence may change on its first connection, with their initial values.
 SETTINGS = [(b"stream-node-max-entries", b"100"), (b"stream-idmp-duration", b"100"), (b"stream-idmp-maxsize", b"100")]
+SETTINGS += [(b"maxmemory", b"0")]
 
-CONTAINERS = {b"XGROUP", b"XINFO", b"CLIENT", b"COMMAND", b"OBJECT", b"CONFIG"}
+CONTAINERS = {b"XGROUP", b"XINFO", b"CLIENT", b"COMMAND", b"OBJECT", b"CONFIG", b"MEMORY", b"SCRIPT", b"FUNCTION", b"PUBSUB"}
 KNOWN = set(STREAM_COMMANDS) | CONTAINERS
 KNOWN |= {b"PING", b"ECHO", b"SELECT", b"HELLO", b"AUTH", b"RESET", b"QUIT", b"MULTI", b"EXEC", b"DISCARD", b"WATCH"}
 KNOWN |= {b"UNWATCH", b"DEL", b"UNLINK", b"EXISTS", b"TYPE", b"DBSIZE", b"KEYS", b"SCAN", b"FLUSHALL", b"FLUSHDB"}
-KNOWN |= {b"SET", b"GET"}
+PUBSUB_PATTERNS = [pubsub.SUBSCRIBER, pubsub.PUBLISH, pubsub.INSPECT]
+IN_PATTERNS = set(re.findall(rb"[A-Z_]{3,}", repr([PATTERNS, SCRIPT_PATTERNS, PUBSUB_PATTERNS]).encode()))
+KNOWN |= IN_PATTERNS
 SUBCOMMANDS = {b"CREATE", b"SETID", b"DESTROY", b"CREATECONSUMER", b"DELCONSUMER", b"STREAM", b"GROUPS", b"CONSUMERS"}
 SUBCOMMANDS |= {b"ENCODING", b"SETNAME", b"GETNAME", b"ID", b"INFO", b"GETKEYS", b"UNBLOCK", b"KILL"}
-SUBCOMMANDS |= {b"REPLY", b"NO-EVICT", b"GET", b"SET"}
+SUBCOMMANDS |= {b"REPLY", b"NO-EVICT"} | IN_PATTERNS
 
 
 def name_of(command: list[bytes]) -> str:
@@ -64,7 +71,7 @@ class Found:
     def signature(self) -> str:
         """Text that is equal for differences of the same kind."""
         path = re.sub(r"/\d+", "/*", self.difference.path)
-        name = name_of(self.command) if self.command else "(bytes)"
+        name = name_of(unwrapped(self.command)) if self.command else "(bytes)"
         return f"{name} {path}: {general(self.difference.expected)} | {general(self.difference.got)}"
 
 
@@ -107,6 +114,9 @@ class Sides:
                     return found
             return None
         finally:
+            # A server may notice a closed connection late, and count its subscriptions in the next sequence.
+            for connection in {step.connection for step in steps if isinstance(step, Listen)}:
+                run.listen(Listen([Command([b"RESET"])], connection))
             run.close()
             for control in self.control:
                 for setting in SETTINGS:
@@ -145,6 +155,27 @@ class Run:
                 return self.overlap(step)
             case Broken():
                 return self.broken(step)
+            case Listen():
+                return self.listen(step)
+
+    def listen(self, step: Listen) -> Found | None:
+        """Redis has sent everything before it answers a PING. The other server may need more time for as many replies."""
+        redis, other = self.connections[step.connection]
+        data, end = b"".join(command.bytes_for(Made()) for command in step.commands), b"end of the step"
+        received: list[list[Reply]] = [[], []]
+        for connection, replies in zip((redis, other), received):
+            connection.send(data)
+            while len(replies) < len(received[0]) and connection.has_reply_within(1.0):
+                replies.append(connection.read())
+            reply = connection.ask(b"PING", end)
+            while end not in reply.raw and not reply.is_gone:
+                replies.append(reply)
+                reply = connection.read()
+        command = step.commands[0].arguments if step.commands else []
+        self.tally.compared[name_of(command) if command else "(messages)"] += 1
+        expected, got = (pubsub.in_order(step.commands, replies) for replies in received)
+        self.tally.replies.add(expected)
+        return None if expected == got else Found(command, Difference("", expected, got), printed(expected), printed(got))
 
     def pipeline(self, step: Pipeline) -> Found | None:
         both = self.connections[step.connection]

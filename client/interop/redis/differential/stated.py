@@ -317,17 +317,14 @@ def names_after(asked: Asked) -> str | None:
     return EXPLAINED
 
 
-NAME_REFUSED = re.compile(
-    rb"-ERR (the name of a (stream|group|consumer) must be UTF-8 in Millstream"
-    rb"|a stream name must not be empty|a name of \d+ bytes is longer than 1024)\r\n"
-)
+NAME_REFUSED = re.compile(rb"-ERR a name of \d+ bytes is longer than 1024\r\n")
 
 
 def names(asked: Asked) -> str | None:
-    """Invalid names, which every command refuses here."""
+    """Long names, which every command refuses here."""
     if not NAME_REFUSED.fullmatch(asked.difference.got) or asked.difference.path:
         return None
-    if not any(is_odd_name(word) for word in asked.command[1:]):
+    if not any(len(word) > 1024 for word in asked.command[1:]):
         return None
     # The data differ from now on, unless Redis also refuses the command or finds nothing.
     nothing = (b":0\r\n", b"*0\r\n", b"$-1\r\n", b"*-1\r\n", b"_\r\n", b"+none\r\n")
@@ -336,12 +333,26 @@ def names(asked: Asked) -> str | None:
     return APART
 
 
-def is_odd_name(word: bytes) -> bool:
-    try:
-        word.decode()
-    except UnicodeDecodeError:
-        return True
-    return word == b"" or len(word) > 1024
+def bytes_in_errors(asked: Asked) -> str | None:
+    """An error is UTF-8, so it has U+FFFD for other bytes of a name."""
+    expected, got = asked.difference.expected, asked.difference.got
+    if not expected.startswith(b"-"):
+        return None
+    return asked.settled() if expected.decode(errors="replace").encode() == got else None
+
+
+def first_error(asked: Asked) -> str | None:
+    """A stream command that has a key of another type and a second fault. Redis may find the other one first."""
+    codes = {reply.split(b" ")[0] for reply in (asked.difference.expected, asked.difference.got)}
+    is_wrong_type = codes in ({b"-WRONGTYPE", b"-ERR"}, {b"-WRONGTYPE", b"-NOGROUP"})
+    return asked.settled() if is_wrong_type and asked.command[0].upper().startswith(b"X") else None
+
+
+def negative_zero(asked: Asked) -> str | None:
+    """Redis keeps the score -0 in large sorted sets. A negative weight reverses the sign."""
+    zeros = ({b"$2\r\n-0\r\n", b"$1\r\n0\r\n"}, {b",-0\r\n", b",0\r\n"})
+    is_sorted_set = asked.command[0].upper().startswith((b"Z", b"BZ", b"EVAL"))
+    return asked.settled() if is_sorted_set and {asked.difference.expected, asked.difference.got} in zeros else None
 
 
 OF_GROUPS = {b"XACK", b"XACKDEL", b"XGROUP", b"XREADGROUP", b"XCLAIM", b"XAUTOCLAIM", b"XSETID"}
@@ -416,6 +427,9 @@ RULES = [
     Rule("text of unbalanced lists", "XREAD `+`", (7, 4), unbalanced),
     Rule("XSETID below a deleted id", "XSETID", (7, 2), deleted_id_kept),
     Rule("names of streams, groups and consumers", "names of streams, groups and consumers", NEVER, names),
+    Rule("bytes of names in errors", "names of streams, groups and consumers", NEVER, bytes_in_errors),
+    Rule("WRONGTYPE or another error", "WRONGTYPE", NEVER, first_error),
+    Rule("the score -0", "scores", NEVER, negative_zero),
     Rule("what ~ removes after deletions", "XADD MAXLEN `~`", NEVER, blocks),
     Rule("CLAIM after a history id", "XREADGROUP CLAIM", NEVER, claim_after_history),
     Rule("negative lag", "XINFO GROUPS entries-read, lag", NEVER, negative_lag),

@@ -86,7 +86,15 @@ class Broken:
     wire: bytes
 
 
-Step = Pipeline | Overlap | Broken
+@dataclass
+class Listen:
+    """Commands of a subscriber, which may have any number of replies. They are compared together with its messages."""
+
+    commands: list[Command]
+    connection: int
+
+
+Step = Pipeline | Overlap | Broken | Listen
 
 
 def quoted(arguments: list[bytes]) -> bytes:
@@ -115,6 +123,8 @@ def describe(steps: list[Step]) -> list[str]:
                 does = "hangs up" if step.hangs_up else "meanwhile"
                 lines += [f"(connection {at}, {does}) {command}" for at, command in enumerate(step.blocked, 2)]
                 lines += [str(command) for command in step.commands]
+            case Listen():
+                lines += [f"(connection {step.connection + 1}) {command}" for command in step.commands or ["(listens)"]]
             case Broken():
                 lines.append(f"(bytes) {step.wire[:120]!r}")
     return lines

@@ -22,8 +22,8 @@ class StreamCommands:
         self.chance = chance
         self.level = level
         self.keys = [b"s1", b"s2", b"s3"][: chance.randint(1, 3)]
-        self.groups = [b"g1", b"g2"]
-        self.consumers = [b"c1", b"c2", b"c3"]
+        self.groups = [b"g1", chance.choice((b"g2", b"g2", b"g\xff"))]
+        self.consumers = [b"c1", b"c2", b"c\xfe"]
         self.last = {key: (0, 0) for key in self.keys}
         self.used: list[bytes] = [b"1-1"]
         self.autos = count()
@@ -84,10 +84,10 @@ class StreamCommands:
         return self.chance.choice((b"", b"\xff\xfe", b"with space", b"k" * 1100, "ζ".encode()))
 
     def group(self) -> bytes:
-        return self.chance.choice(self.groups) if self.maybe(0.97) else self.chance.choice((b"none", b"", b"g 3"))
+        return self.chance.choice(self.groups) if self.maybe(0.97) else self.chance.choice((b"none", b"", b"g 3", b"\xffg"))
 
     def consumer(self) -> bytes:
-        return self.chance.choice(self.consumers) if self.maybe(0.97) else self.chance.choice((b"c9", b"", b"\xc3\xa4"))
+        return self.chance.choice(self.consumers) if self.maybe(0.97) else self.chance.choice((b"c9", b"", b"\xc3\xa4", b"\xff"))
 
     def rising_id(self, key: bytes) -> bytes:
         """An id that is probably greater than the last one."""

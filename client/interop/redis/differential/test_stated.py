@@ -137,10 +137,33 @@ class Stated(unittest.TestCase):
         self.assertIsNone(self.outcome("XINFO GROUPS s", array(array("lag", 1)), array(array("lag", 0))))
 
     def test_names(self) -> None:
-        refused = b"-ERR a stream name must not be empty\r\n"
-        self.assertEqual(self.outcome("XADD  1-0 f v", bulk("1-0"), refused), "apart")
-        self.assertEqual(self.outcome("XLEN ", b":0\r\n", refused), "same")
-        self.assertIsNone(self.outcome("XADD s 1-0 f v", bulk("1-0"), refused))
+        refused, long = b"-ERR a name of 1025 bytes is longer than 1024\r\n", "k" * 1025
+        self.assertEqual(self.outcome(f"XADD {long} 1-0 f v", bulk("1-0"), refused), "apart")
+        self.assertEqual(self.outcome(f"XLEN {long}", b":0\r\n", refused), "same")
+        self.assertIsNone(self.outcome("XADD \xff 1-0 f v", bulk("1-0"), refused))
+
+    def test_bytes_in_errors(self) -> None:
+        expected = b"-NOGROUP 'g\xff'\r\n"
+        self.assertEqual(self.outcome("XPENDING s g\xff", expected, "-NOGROUP 'g\ufffd'\r\n".encode()), "same")
+        self.assertIsNone(self.outcome("XPENDING s g\xff", expected, b"-NOGROUP 'g'\r\n"))
+
+    def test_order_and_expiries(self) -> None:
+        self.assertEqual(self.outcome("HGETALL h", array("a", "1", "b", "2"), array("b", "2", "a", "1")), "same")
+        self.assertIsNone(self.outcome("HGETALL h", array("a", "1", "b", "2"), array("b", "1", "a", "2")))
+        self.assertIsNone(self.outcome("LRANGE l 0 -1", array("a", "b"), array("b", "a")))
+        self.assertIsNone(self.outcome("SRANDMEMBER s", bulk("a"), b"$-1\r\n"))
+        self.assertEqual(self.outcome("TTL k", b":100\r\n", b":99\r\n"), "same")
+        self.assertIsNone(self.outcome("TTL k", b":100\r\n", b":90\r\n"))
+        self.assertIsNone(self.outcome("TTL k", b":-1\r\n", b":-2\r\n"))
+
+    def test_first_error(self) -> None:
+        self.assertEqual(self.outcome("XREAD STREAMS k x", b"-WRONGTYPE a\r\n", b"-ERR b\r\n"), "same")
+        self.assertIsNone(self.outcome("LINDEX k x", b"-WRONGTYPE a\r\n", b"-ERR b\r\n"))
+        self.assertIsNone(self.outcome("XLEN k", b"-WRONGTYPE a\r\n", b":0\r\n"))
+
+    def test_negative_zero(self) -> None:
+        self.assertEqual(self.outcome("ZSCORE z a", bulk("-0"), bulk("0")), "same")
+        self.assertIsNone(self.outcome("GET k", bulk("-0"), bulk("0")))
 
     def test_watch(self) -> None:
         self.assertEqual(self.outcome("EXEC", array(1), b"*-1\r\n", "WATCH s", "XACK s g 1-0"), "apart")

@@ -152,14 +152,15 @@ def bounded(arguments: list[bytes]) -> list[bytes]:
                 safe[at + 1] = b"5"
             if argument.upper() == b"CLAIM":
                 settled(safe, at + 1)
+                # Redis counts the idle time of a released entry from 1970, and a node as infinite.
+                if value.isdigit() and int(value) > 10**12:
+                    safe[at + 1] = b"%d" % 10**12
     if name == b"XCFGSET":
         safe = [b"100" if was.upper() == b"IDMP-DURATION" and word == b"1" else word for was, word in zip([b"", *safe], safe)]
     if name in (b"XCLAIM", b"XAUTOCLAIM"):
         settled(safe, 4)
     if name == b"XPENDING" and len(safe) > 4 and safe[3].upper() == b"IDLE":
         settled(safe, 4)
-    if name == b"SELECT" and len(safe) == 2 and safe[1].isdigit() and int(safe[1]) < 16:
-        safe[1] = b"0"  # the only database of a node
     if name == b"XSETID" and b"9223372036854775807" in safe:
         # In Redis, the successor of the greatest number is negative.
         safe[safe.index(b"9223372036854775807")] = b"9223372036854700000"

@@ -1,7 +1,7 @@
 """A pytest plugin that runs the tests of fakeredis against another server.
 
 The tests marked `real` expect a Redis at localhost:6390 and use its database 2. This plugin redirects them to
-MILLSTREAM_SERVER (HOST:PORT) and to database 0, the only one of a node. With MILLSTREAM_COMMANDS=FILE it also records
+MILLSTREAM_SERVER (HOST:PORT). With MILLSTREAM_COMMANDS=FILE it also records
 the commands of each test, from which tests.txt was made. MILLSTREAM_OUTCOMES=FILE receives a line for each test, in the
 format of check.py.
 """
@@ -27,7 +27,7 @@ outcomes: dict[str, str] = {}
 def redirected(make: Callable[..., None]) -> Callable[..., None]:
     def init(self: Any, *args: Any, **kwargs: Any) -> None:
         if kwargs.get("port") == WANTED_PORT:
-            kwargs |= {"host": HOST, "port": int(PORT), "db": 0}
+            kwargs |= {"host": HOST, "port": int(PORT)}
         make(self, *args, **kwargs)
 
     return init

@@ -1,0 +1,221 @@
+#!/usr/bin/env bash
+# Runs programs that use frameworks for Redis against three nodes, with and without a failure of the leader; see usage
+# below. Only what it installs remains, in the user's cache folder.
+set -euo pipefail
+
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=SCRIPTDIR/../../../deploy/local/cluster.sh
+source "$here/../../../deploy/local/cluster.sh"
+# shellcheck source=SCRIPTDIR/../redis/servers.sh
+source "$here/../redis/servers.sh"
+# shellcheck source=SCRIPTDIR/install.sh
+source "$here/install.sh"
+
+# Each program: name, language, and the package whose version is shown.
+catalogue=(
+  bullmq:node:bullmq
+  socketio:node:@socket.io/redis-streams-adapter
+  moleculer:node:@moleculer/channels
+  docket:python:pydocket
+  rq:python:rq
+  litestar:python:litestar
+  faststream:python:faststream
+  faststream-request:python:faststream
+  taskiq:python:taskiq-redis
+  walrus:python:walrus
+  broadcaster:python:broadcaster
+  streaq:python:streaq
+  symfony:php:php-symfony-messenger
+  prefect-redis:python:prefect-redis
+)
+quick_programs=(bullmq socketio taskiq)
+
+usage() {
+  cat <<TEXT
+Usage: client/interop/frameworks/run.sh [--quick] [--redis] [--no-build] [PROGRAM...]
+
+Runs a program for each framework against three nodes. Each produces and consumes messages, retries where the framework
+can, and checks its counts. It is connected to a follower and runs twice: without a fault, and with a failover, for
+which it kills the leader while it handles its twelfth delivery. Prints a table at the end.
+
+  PROGRAM     runs only these programs
+  --quick     the part for .ci/run: only with a failover, and by default only ${quick_programs[*]}
+  --redis     runs against Redis 8.8 instead, without a fault. This verifies that the programs expect its behaviour
+  --no-build  does not build the node
+
+Programs:
+$(printf '%s ' "${catalogue[@]%%:*}" | fold -s -w 110 | sed 's/^/  /; s/ $//')
+
+Needs Python 3.11 and cargo. If node 20 or newer and npm are missing, node is installed from PyPI. symfony needs
+Debian 12, whose PHP it unpacks into the cache; elsewhere it is skipped, which is an error only if it was named.
+--redis needs micromamba, unless SERVERS_REDIS names a redis-server.
+TEXT
+}
+
+declare -A language distribution
+for entry in "${catalogue[@]}"; do
+  IFS=: read -r name kind main_package <<<"$entry"
+  language[$name]=$kind distribution[$name]=$main_package
+done
+
+quick=false
+build=true
+servers=cluster
+named=()
+for argument; do
+  case $argument in
+    --quick) quick=true ;;
+    --redis) servers=redis ;;
+    --no-build) build=false ;;
+    -h | --help)
+      usage
+      exit 0
+      ;;
+    *)
+      if [[ -z $argument || -z ${language[$argument]:-} ]]; then
+        cluster_fail "unknown argument $argument" || usage >&2
+        exit 2
+      fi
+      named+=("$argument")
+      ;;
+  esac
+done
+
+programs=("${catalogue[@]%%:*}")
+parts=(plain failover)
+if $quick; then programs=("${quick_programs[@]}") parts=(failover); fi
+if ((${#named[@]} > 0)); then programs=("${named[@]}"); fi
+if [[ $servers == redis ]]; then parts=(plain); fi
+
+work=$(mktemp -d)
+program_pid=
+# shellcheck disable=SC2317,SC2329 # called by the trap
+clean_up() {
+  local status=$?
+  trap - EXIT
+  trap '' INT TERM
+  if [[ -n $program_pid ]]; then
+    kill "$program_pid" 2>/dev/null || true
+    wait "$program_pid" 2>/dev/null || true
+  fi
+  servers_stop || status=1
+  if ((status != 0)); then tail -n 5 "$work"/servers/*.log 2>/dev/null | cut -c 1-200 >&2 || true; fi
+  rm -rf "$work"
+  exit "$status"
+}
+trap clean_up EXIT
+trap 'exit 130' INT
+trap 'exit 143' TERM
+
+# Prints the path of Redis 8.8. In a subshell, because that file defines other functions with the names of servers.sh.
+find_redis() (
+  # shellcheck source=SCRIPTDIR/../redis/differential/servers.sh
+  source "$here/../redis/differential/servers.sh"
+  servers_find_redis && printf '%s' "$SERVERS_REDIS"
+)
+
+# Prints the version of the framework of program $1.
+version() {
+  case ${language[$1]} in
+    python) sed -n "s/^${distribution[$1]}==//p" "$(python_requirements "$1")" ;;
+    node) sed -nE "s|.*\"${distribution[$1]}\": \"(.*)\".*|\1|p" "$here/node/packages/$1/package.json" ;;
+    php) printf 5.4 ;;
+  esac
+}
+
+# Sets `address` to that of Redis or of a follower, and `leader` to the id of the leader.
+choose_address() {
+  if [[ $servers == cluster ]]; then
+    servers_choose_leader
+    address=$CLUSTER_HOST:$(cluster_redis_port $((leader % ${#CLUSTER_NODES[@]} + 1)))
+  else
+    address=$(servers_addresses)
+  fi
+}
+
+# Restarts the leader if it has ended, and waits until all nodes have the same data. Fails if another node has ended.
+restore_nodes() {
+  [[ $servers == cluster ]] || return 0
+  cluster_tend >/dev/null
+  if [[ $1 == failover ]] && ! cluster_is_running "$leader"; then cluster_start_node "$leader"; fi
+  # A request for the status waits several seconds for a node that does not listen yet.
+  local deadline=$((SECONDS + 60))
+  while ((SECONDS < deadline)) && cluster_is_running "$leader" && ! servers_leader_listens; do cluster_pause 0.1; done
+  cluster_wait_agreed 60
+}
+
+# By program and part: the cell of the table.
+declare -A outcome
+failures=0
+
+# Runs `command`, which is the program $1, for the part $2.
+run_program() {
+  local name=$1 part=$2 output=$work/output status=0 victim='' began=$SECONDS problem=''
+  choose_address
+  [[ $part == plain ]] || victim=${CLUSTER_PIDS[leader]}
+  cluster_say "--- $name, $part"
+  LEADER_PID=$victim timeout --kill-after=5 90 "${command[@]}" "${address%:*}" "${address##*:}" </dev/null >"$output" 2>&1 &
+  program_pid=$!
+  while kill -0 "$program_pid" 2>/dev/null; do
+    servers_tend >/dev/null
+    cluster_pause 0.1
+  done
+  wait "$program_pid" || status=$?
+  program_pid=
+  tail -n 60 "$output" | cut -c 1-300
+
+  if ((status != 0)); then
+    problem="status $status"
+  elif ! grep --quiet '^ok: ' "$output"; then
+    problem="no result"
+  elif [[ $part == failover ]] && ! grep --quiet '^killed the leader' "$output"; then
+    problem="no failover"
+  fi
+  if [[ -n $problem ]]; then
+    outcome[$name,$part]="FAILED: $problem"
+    failures=$((failures + 1))
+  else
+    outcome[$name,$part]="passed in $((SECONDS - began)) s"
+  fi
+  restore_nodes "$part"
+}
+
+print_table() {
+  local name format='%-20s%-10s%-22s%s\n'
+  # shellcheck disable=SC2059 # the format is a constant
+  {
+    printf "\n$format" program version "no fault" "leader killed"
+    for name in "${programs[@]}"; do
+      printf "$format" "$name" "$(version "$name")" "${outcome[$name,plain]:--}" "${outcome[$name,failover]:--}"
+    done
+  }
+}
+
+# Everything is installed before the servers start, so that the time at the end is that of the tests.
+runnable=()
+skipped=()
+for name in "${programs[@]}"; do
+  if [[ ${language[$name]} != php ]]; then
+    "prepare_${language[$name]}" "$name"
+  elif ! prepare_php "$name"; then
+    skipped+=("$name: $missing")
+    for part in "${parts[@]}"; do outcome[$name,$part]=skipped; done
+    ((${#named[@]} == 0)) || failures=$((failures + 1))
+    continue
+  fi
+  runnable+=("$name")
+done
+# shellcheck disable=SC2119 # nothing else to build
+if [[ $servers == redis ]]; then given=$(find_redis); elif $build; then cluster_build; fi
+
+SECONDS=0
+servers_start
+for name in "${runnable[@]}"; do
+  "prepare_${language[$name]}" "$name"
+  for part in "${parts[@]}"; do run_program "$name" "$part"; done
+done
+
+print_table
+for line in "${skipped[@]}"; do printf 'skipped: %s\n' "$line"; done
+printf '\n%d programs in %d s against %s; %d failures\n' ${#runnable[@]} "$SECONDS" "$(servers_name)" "$failures"
+exit $((failures > 0))
