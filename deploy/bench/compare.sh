@@ -5,28 +5,35 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=SCRIPTDIR/../../client/interop/redis/differential/servers.sh
 source "$here/../../client/interop/redis/differential/servers.sh"
+# shellcheck source=SCRIPTDIR/values.sh
+source "$here/values.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--limit SECONDS] [--dir DIR] [--only-mixed | --only-storage]
+Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--limit SECONDS] [--dir DIR]
+                               [--only-mixed | --only-values | --only-storage]
 
 Measures appends of 100 bytes with 1, 16 and 256 clients, all on this machine: Redis with `appendfsync always`,
 alone and with two replicas, Millstream with one and three nodes, and etcd and NATS JetStream with three nodes. Each
 client has one connection and waits for each answer. The servers take turns, because the speed of a machine varies.
-Then measures reads and mixed pipelines on Redis, and at the leader and a follower of three nodes. Last come the
-storage loads, each on a new Redis and three new nodes: appends to 100,000 streams, and appends of 8,192 bytes. Prints
-the medians as Markdown.
+Then measures reads and mixed pipelines on Redis, and at the leader and a follower of three nodes, and likewise the
+loads on values: SET, ZADD, GET and BullMQ. Last come the storage loads, each on a new Redis and three new nodes:
+appends to 100,000 streams, and appends of 8,192 bytes. Prints the medians as Markdown. keys.sh measures the memory and
+the expiry of keys.
 
 Downloads Redis 8.8 with micromamba, unless SERVERS_REDIS names a redis-server. Installs etcd and NATS from the
 distribution if they are missing, or leaves them out. Builds Millstream first, unless MILLSTREAM_NO_BUILD=1.
+The loads on values use redis-benchmark, which comes with that Redis, and install BullMQ into the user's cache folder.
 The nodes inherit the environment, so MILLSTREAM_ENGINE selects their storage engine.
 
-  --seconds N       duration of each measurement; the storage loads take three times as long [2]
+  --seconds N       duration of each measurement; the storage loads take three times as long. SET, ZADD and GET
+                    send a number of commands that is proportional to it [2]
   --rounds N        how often each one is made [5]
   --limit SECONDS   time limit of all measurements together, without installation and build [1800]
   --dir DIR         where the servers keep their data, in a new directory that is removed at the end [TMPDIR or /tmp].
                     It should be on a disk, since the time to sync matters
   --only-mixed      measures only the reads and mixed pipelines
+  --only-values     measures only the loads on values
   --only-storage    measures only the storage loads
 TEXT
 }
@@ -35,7 +42,7 @@ seconds=2
 rounds=5
 limit=1800
 # The sections that are measured.
-appends=true mixed=true storage=true
+appends=true mixed=true values=true storage=true
 parent=${TMPDIR:-/tmp}
 while (($# > 0)); do
   case $1 in
@@ -49,8 +56,9 @@ while (($# > 0)); do
       parent=$2
       shift
       ;;
-    --only-mixed) appends=false storage=false ;;
-    --only-storage) appends=false mixed=false ;;
+    --only-mixed) appends=false values=false storage=false ;;
+    --only-values) appends=false mixed=false storage=false ;;
+    --only-storage) appends=false mixed=false values=false ;;
     -h | --help)
       usage
       exit 0
@@ -62,7 +70,7 @@ while (($# > 0)); do
   esac
   shift
 done
-$mixed || $storage || servers_fail "--only-mixed and --only-storage exclude each other" || exit 2
+$mixed || $values || $storage || servers_fail "--only-mixed, --only-values and --only-storage exclude each other" || exit 2
 
 SERVERS_DIR=$(mktemp -d -p "$parent" millstream-compare.XXXXXX)
 # shellcheck disable=SC2317,SC2329 # called by the trap
@@ -125,6 +133,7 @@ run_load() {
   local limited=(timeout --kill-after=5 $((seconds + 60))) output
   case $2 in
     append) "${limited[@]}" "$load" "${protocol[$1]}" "${address[$1]}" "$3" "$seconds" ;;
+    values-*) run_value_load "$@" ;;
     grpc-*)
       output=$("${limited[@]}" "$millstream" --output json --endpoints "$endpoints" bench "${2#grpc-}" --clients "$3" \
         --seconds "$seconds") || return
@@ -387,8 +396,13 @@ cpu_time() {
 }
 
 print_mixed() {
-  local workload clients name key server
   printf '\nReads and mixed pipelines: commands/s, ratio of three nodes to Redis, and CPU time of all servers per command:\n\n'
+  print_against_redis mixed_loads
+}
+
+# Prints the table of the loads that the function $1 lists.
+print_against_redis() {
+  local workload clients name key server
   printf '| load | Redis | CPU µs | at the leader | CPU µs | at a follower | CPU µs |\n|---|--:|--:|--:|--:|--:|--:|\n'
   while IFS=: read -r workload clients name; do
     key=$workload,$clients
@@ -397,7 +411,7 @@ print_mixed() {
       printf ' %s | %s |' "$(ratio "${rate[$server,$key]}" "${rate[redis,$key]}")" "$(cpu_time "$server,$key")"
     done
     printf '\n'
-  done < <(mixed_loads)
+  done < <("$1")
 }
 
 # The storage loads: workload, clients, description.
@@ -530,6 +544,7 @@ etcd=false
 if $appends && servers_install etcd-server etcd && servers_install etcd-client etcdctl; then etcd=true; fi
 nats=false
 if $appends && servers_install nats-server nats-server; then nats=true; fi
+if $values; then install_bullmq; fi
 build
 
 SECONDS=0
@@ -539,11 +554,13 @@ if $appends || $mixed; then
 fi
 if $appends; then measure_appends; fi
 if $mixed; then measure_mixed; fi
+if $values; then measure_values; fi
 if $storage; then measure_storage; fi
 for name in rate p50 cpu kernel client; do keep_medians "$name"; done
 
 if $appends; then print_appends; fi
 if $mixed; then print_mixed; fi
+if $values; then print_values; fi
 if $storage; then print_storage; fi
 printf '\nMedians of %d rounds of %d s, %d cores for servers and clients, load %s; %s.\n' "$rounds" "$seconds" "$(nproc)" \
   "$(cut -d ' ' -f 2 /proc/loadavg)" "$(versions | paste -sd, | sed 's/,/, /g')"

@@ -1,0 +1,143 @@
+"""Measures what many small keys cost an empty server, for keys.sh. Prints one line of numbers.
+
+memory: bytes of resident memory for each key, in the process that has grown most.
+idle:   CPU time of all processes in ms per second, before there are keys and with keys that expire in a day.
+expiry: the longest latency of another client in ms, before keys expire together and while they do.
+"""
+
+import argparse
+import itertools
+import os
+import socket
+import time
+from collections.abc import Iterable
+from pathlib import Path
+
+PIPELINE = 1000
+DAY_MS = 86_400_000
+# A server completes work that a load has left behind, such as a checkpoint, within this number of seconds.
+SETTLE_SECONDS = 5
+
+
+class Connection:
+    """A RESP2 connection for commands that have no spaces in their arguments and a reply of one line."""
+
+    def __init__(self, address: str) -> None:
+        host, port = address.rsplit(":", 1)
+        self.socket = socket.create_connection((host, int(port)), timeout=60)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.replies = self.socket.makefile("rb")
+
+    def reply(self) -> str:
+        """Returns the next reply without its type. Raises RuntimeError if it is an error or missing."""
+        line = self.replies.readline().decode().rstrip()
+        if not line.startswith(("+", ":")):
+            raise RuntimeError(line or "the server closed the connection")
+        return line[1:]
+
+    def call(self, command: str) -> str:
+        self.socket.sendall(f"{command}\r\n".encode())
+        return self.reply()
+
+    def call_all(self, commands: Iterable[str]) -> None:
+        """Sends the commands in pipelines."""
+        rest = iter(commands)
+        while pipeline := list(itertools.islice(rest, PIPELINE)):
+            self.socket.sendall("".join(f"{command}\r\n" for command in pipeline).encode())
+            for _ in pipeline:
+                self.reply()
+
+    def check_size(self, expected: int) -> None:
+        """Raises RuntimeError unless the server has this number of keys."""
+        if (size := int(self.call("DBSIZE"))) != expected:
+            raise RuntimeError(f"the server has {size} keys instead of {expected}")
+
+
+def fill(connection: Connection, count: int, options: str = "") -> None:
+    """Creates keys whose names and values have 16 bytes each."""
+    connection.call_all(f"SET key:{number:012} value:{number:010}{options}" for number in range(count))
+
+
+def resident_bytes(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+
+
+def cpu_seconds(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rsplit(") ", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def measure_memory(connection: Connection, pids: list[int], count: int) -> list[float]:
+    before = [resident_bytes(pid) for pid in pids]
+    fill(connection, count)
+    connection.check_size(count)
+    time.sleep(SETTLE_SECONDS)
+    return [max(resident_bytes(pid) - size for pid, size in zip(pids, before, strict=True)) / count]
+
+
+def idle_cpu(pids: list[int], seconds: int) -> float:
+    """Returns the CPU time of all processes in ms per second."""
+    time.sleep(SETTLE_SECONDS)
+    before = sum(map(cpu_seconds, pids))
+    time.sleep(seconds)
+    return 1000 * (sum(map(cpu_seconds, pids)) - before) / seconds
+
+
+def measure_idle(connection: Connection, pids: list[int], count: int, seconds: int) -> list[float]:
+    empty = idle_cpu(pids, seconds)
+    fill(connection, count, f" PX {DAY_MS}")
+    connection.check_size(count)
+    return [empty, idle_cpu(pids, seconds)]
+
+
+def longest_latency(connection: Connection, end: float) -> float:
+    """Writes and reads one key every millisecond until the Unix time `end`. Returns the longest latency in ms."""
+    longest = 0.0
+    for command in itertools.cycle(["SET probe value", "STRLEN probe"]):
+        started = time.perf_counter()
+        connection.call(command)
+        longest = max(longest, time.perf_counter() - started)
+        if time.time() >= end:
+            break
+        time.sleep(0.001)
+    return 1000 * longest
+
+
+def measure_expiry(connection: Connection, count: int, seconds: int) -> list[float]:
+    started = time.time()
+    fill(connection, count)
+    # Setting the deadlines takes about as long as creating the keys.
+    deadline = time.time() + 3 * (time.time() - started) + SETTLE_SECONDS + seconds
+    connection.call_all(f"PEXPIREAT key:{number:012} {int(1000 * deadline)}" for number in range(count))
+    connection.check_size(count)
+    quiet_end = deadline - 0.1
+    if (pause := quiet_end - seconds - time.time()) < 0:
+        raise RuntimeError("setting the deadlines took too long")
+    time.sleep(pause)
+    latencies = [longest_latency(connection, quiet_end), longest_latency(connection, deadline + seconds)]
+    # The measurement is complete only if the server has removed the keys in that time.
+    connection.check_size(1)
+    return latencies
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("measurement", choices=["memory", "idle", "expiry"])
+    parser.add_argument("address", metavar="HOST:PORT")
+    parser.add_argument("keys", type=int)
+    parser.add_argument("seconds", type=int, help="duration of each observation")
+    parser.add_argument("pids", type=int, nargs="+", help="the server's processes")
+    args = parser.parse_args()
+    connection = Connection(args.address)
+    connection.check_size(0)
+    if args.measurement == "memory":
+        results = measure_memory(connection, args.pids, args.keys)
+    elif args.measurement == "idle":
+        results = measure_idle(connection, args.pids, args.keys, args.seconds)
+    else:
+        results = measure_expiry(connection, args.keys, args.seconds)
+    print(*(f"{result:.1f}" for result in results))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,71 @@
+# shellcheck shell=bash disable=SC2154
+# The loads on strings and sorted sets, and BullMQ. Sourced by compare.sh, whose variables and functions it uses.
+
+# The keys of SET and GET, and the members of ZADD, are chosen at random from this number of names.
+value_names=100000
+
+# The loads: workload, clients, description.
+value_loads() {
+  cat <<'TEXT'
+values-set:256:SET of 100 bytes, 256 clients
+values-zadd:256:ZADD to one sorted set, 256 clients
+values-get:1:GET of 100 bytes, pipeline of 100
+values-bullmq:50:BullMQ jobs, added and processed, 50 concurrent
+TEXT
+}
+
+# Installs BullMQ in the version of the framework tests, and sets `bullmq` to the command of its load.
+install_bullmq() {
+  # Not in SERVERS_DIR itself, which replace_servers empties except for hidden files.
+  local work=$SERVERS_DIR/.bullmq
+  mkdir "$work"
+  # shellcheck disable=SC2317,SC2329 # called by install.sh
+  cluster_say() { servers_say "$@"; }
+  # shellcheck source=SCRIPTDIR/../../client/interop/frameworks/install.sh
+  source "$SERVERS_ROOT/client/interop/frameworks/install.sh"
+  install_node_packages bullmq
+  cp "$here/bullmq.mjs" "$work/bullmq"
+  bullmq=(node "$work/bullmq/bullmq.mjs")
+}
+
+# Sends $3 commands from $2 clients to server $1; the other arguments are for redis-benchmark. Prints the rate, the median
+# latency in µs and the number of commands.
+redis_benchmark() {
+  local output
+  output=$(timeout --kill-after=5 $((10 * seconds + 60)) redis-benchmark -h "$SERVERS_HOST" -p "${address[$1]##*:}" --csv \
+    -c "$2" -n "$3" -r "$value_names" "${@:4}") || return
+  # The second line has the name, the rate, and the mean, minimum and median latency in ms.
+  awk -F '","' -v commands="$3" 'NR == 2 { printf "%d %d %d", $2, $5 * 1000, commands }' <<<"$output"
+}
+
+# Like run_load. redis-benchmark has no limit of time, so the counts are about what Redis handles in a second.
+run_value_load() {
+  case $2 in
+    values-set) redis_benchmark "$1" "$3" $((40000 * seconds)) -t set -d 100 ;;
+    values-zadd) redis_benchmark "$1" "$3" $((40000 * seconds)) zadd bench-sorted __rand_int__ member:__rand_int__ ;;
+    values-get) redis_benchmark "$1" "$3" $((400000 * seconds)) -t get -P 100 ;;
+    values-bullmq) timeout --kill-after=5 $((seconds + 60)) "${bullmq[@]}" "${address[$1]}" "$3" "$seconds" ;;
+  esac
+}
+
+# Creates all keys that SET and GET use on server $1, with the names of redis-benchmark, so that each GET finds its key.
+fill_values() {
+  awk -v count="$value_names" 'BEGIN { for (n = 0; n < count; n++) printf "SET key:%012d %0100d\r\n", n, n }' |
+    timeout 120 redis-cli -h "$SERVERS_HOST" -p "${address[$1]##*:}" --pipe >/dev/null ||
+    servers_fail "the keys cannot be created on $1"
+}
+
+measure_values() {
+  local workload clients
+  replace_servers
+  fill_values redis
+  fill_values three
+  while IFS=: read -r workload clients _; do
+    take_turns "$clients" {redis,three,follower}":$workload"
+  done < <(value_loads)
+}
+
+print_values() {
+  printf '\nValues: commands or jobs per second, ratio of three nodes to Redis, and CPU time of all servers for each:\n\n'
+  print_against_redis value_loads
+}
