@@ -9,12 +9,13 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use millstream_manual::Manual;
 use millstream_node::config::{
     self, Administrator, Advertised, CheckOptions, CheckpointOptions, ClientCertificates, Config, Engine, Limits,
-    LogOptions, RaftTimes, RespOptions, SECRET_BYTES_MIN, Secret, Security, TCP_KEEPALIVE, TlsFiles, Told,
+    LogOptions, RaftTimes, RespMode, RespOptions, SECRET_BYTES_MIN, Secret, Security, TCP_KEEPALIVE, TlsFiles, Told,
     TraceOptions,
 };
 use millstream_node::offline::Tool;
 use millstream_node::storage;
 use millstream_node::world::World;
+use millstream_streams::limits::ADDRESS_BYTES_MAX;
 
 use crate::health_check::Health;
 use crate::logging::LogFormat;
@@ -131,6 +132,10 @@ pub(crate) struct Arguments {
     /// --peer-advertise]
     #[arg(long, help_heading = ADDRESSES, env = "MILLSTREAM_ADVERTISE", value_parser = address)]
     advertise: Option<String>,
+    /// Address at which Redis clients reach this node, for Sentinel and the cluster protocol [default: --resp-listen; if
+    /// that is 0.0.0.0, with the host of --advertise]
+    #[arg(long, help_heading = ADDRESSES, env = "MILLSTREAM_RESP_ADVERTISE", value_parser = redis_address)]
+    resp_advertise: Option<String>,
     /// Address at which other nodes reach this node [default: its listen address; if that is 0.0.0.0, its address in
     /// --initial-members]
     #[arg(long, help_heading = ADDRESSES, env = "MILLSTREAM_PEER_ADVERTISE", value_parser = address)]
@@ -190,6 +195,16 @@ pub(crate) struct Arguments {
         default_value_t = 1 << 20, value_parser = entry_bytes
     )]
     entry_bytes_max: usize,
+    /// How this node describes itself to Redis clients. standalone: as a primary. one-primary: as a replica unless it is
+    /// the leader. cluster: the same, with the cluster protocol
+    #[arg(long, help_heading = CLIENTS, env = "MILLSTREAM_RESP_MODE", default_value = "standalone")]
+    resp_mode: RespMode,
+    /// Master name under which clients of Sentinel ask for the leader
+    #[arg(long, help_heading = CLIENTS, env = "MILLSTREAM_SENTINEL_NAME", default_value = "mymaster", value_parser = word)]
+    sentinel_name: String,
+    /// Answers the commands of Sentinel without a login. They reveal the addresses of the nodes
+    #[arg(long, help_heading = CLIENTS, env = "MILLSTREAM_SENTINEL_WITHOUT_AUTH")]
+    sentinel_without_auth: bool,
     /// Refuses EVAL, FCALL and the other commands on scripts and functions
     #[arg(long, help_heading = CLIENTS, env = "MILLSTREAM_NO_SCRIPTS")]
     no_scripts: bool,
@@ -315,6 +330,19 @@ fn address(text: &str) -> Result<String, String> {
     }
 }
 
+/// A text that the replies of Sentinel and of the cluster protocol can contain, which separate their fields by spaces and commas.
+fn word(text: &str) -> Result<String, String> {
+    let is_valid = |byte: u8| byte.is_ascii_graphic() && byte != b',';
+    match (1..=ADDRESS_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_valid) {
+        true => Ok(text.to_owned()),
+        false => Err(format!("expected 1 to {ADDRESS_BYTES_MAX} printable ASCII characters without spaces and commas")),
+    }
+}
+
+fn redis_address(text: &str) -> Result<String, String> {
+    word(&address(text)?)
+}
+
 /// `None`: do not listen.
 #[derive(Debug, Clone)]
 struct Listen(Option<String>);
@@ -434,6 +462,11 @@ impl Arguments {
         if initial_members.is_empty() && !self.join {
             initial_members.insert(self.node_id.max(1), peers.clone());
         }
+        let resp_advertise = self
+            .resp_listen
+            .0
+            .as_deref()
+            .map(|listen| config::with_host_of(self.resp_advertise.as_deref().unwrap_or(listen), &clients));
         let engine = self.engine.or_else(|| storage::engine_of(&World::real(), &self.data_dir)).unwrap_or_default();
         Ok(Config {
             node_id: self.node_id,
@@ -480,6 +513,10 @@ impl Arguments {
             },
             resp: RespOptions {
                 listen: self.resp_listen.0,
+                advertise: resp_advertise,
+                mode: self.resp_mode,
+                sentinel_name: self.sentinel_name,
+                sentinel_without_auth: self.sentinel_without_auth,
                 wait: Duration::from_millis(self.resp_wait_ms),
                 clients_bytes_max: self.resp_clients_bytes_max,
                 // Larger than the largest entry, so that a command with a slightly larger one gets the proper error.

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::types::NodeId;
-pub use advertise::{Advertised, Told, advertised};
+pub use advertise::{Advertised, Told, advertised, with_host_of};
 pub(crate) use conflicts::{check_initial_members, check_listeners};
 pub use security::{Administrator, ClientCertificates, SECRET_BYTES_MIN, Secret, Security, TlsFiles};
 pub use unprotected::{only_encrypted, unprotected};
@@ -238,6 +238,13 @@ impl Default for CheckOptions {
 pub struct RespOptions {
     /// `host:port` to listen at. `None`: no RESP server.
     pub listen: Option<String>,
+    /// `host:port` at which Redis clients reach this node. `None`: the other nodes do not name it to their clients.
+    pub advertise: Option<String>,
+    pub mode: RespMode,
+    /// The name under which clients of Sentinel ask for the leader: `mymaster`.
+    pub sentinel_name: String,
+    /// Clients of Sentinel need no login to find the leader.
+    pub sentinel_without_auth: bool,
     /// Timeout of a command that waits for a leader or for its answer: 4 s. A new leader takes about 2 s, and clients
     /// with a timeout of 5 s (redis-py) must get the error that allows a retry before that. A command that this node
     /// has proposed as the leader may take longer, while the node commits other commands.
@@ -262,6 +269,10 @@ impl Default for RespOptions {
     fn default() -> Self {
         Self {
             listen: None,
+            advertise: None,
+            mode: RespMode::default(),
+            sentinel_name: "mymaster".to_owned(),
+            sentinel_without_auth: false,
             wait: Duration::from_secs(4),
             connections_max: 10_000,
             arguments_max: 1 << 20,
@@ -269,6 +280,31 @@ impl Default for RespOptions {
             reply_bytes_max: 64 << 20,
             clients_bytes_max: 512 << 20,
             write_time_max: Duration::from_secs(60),
+        }
+    }
+}
+
+/// How a node describes itself to Redis clients. In every mode, it accepts all commands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum RespMode {
+    /// Every node that reaches a majority is a primary.
+    #[default]
+    Standalone,
+    /// The leader is the primary, and the others are its replicas.
+    OnePrimary,
+    /// The same with the cluster protocol.
+    Cluster,
+}
+
+impl std::str::FromStr for RespMode {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        match name {
+            "standalone" => Ok(Self::Standalone),
+            "one-primary" => Ok(Self::OnePrimary),
+            "cluster" => Ok(Self::Cluster),
+            _ => Err("expected standalone, one-primary or cluster".into()),
         }
     }
 }

@@ -191,6 +191,14 @@ impl Server {
                 }
             });
         }
+        let (registering, mut stopped) = (service.clone(), stopping.clone());
+        spawn(async move {
+            tokio::select! {
+                biased;
+                _ = stopped.wait_for(|stop| *stop) => {}
+                () = registering.register_redis_address() => {}
+            }
+        });
         let commands = Arc::new(LeaderCalls(service.clone()));
         let raft = raft_service(world.clone(), replica.calls(), commands, replica.peer_context(), options.clone());
         let sender = config.traces.map(|options| {

@@ -20,6 +20,9 @@ pub struct StatusReport {
     /// The ids of members whose nodes belong to another cluster, as far as this node knows. Either cluster may have the only
     /// copy of some data, so no data directory may be deleted. Nodes up to version 0.2.0 report none.
     pub members_of_other_clusters: Vec<u64>,
+    /// The address at which Redis clients reach the node: `host:port`. `None` if it serves none. Nodes up to version 0.2.0
+    /// report none.
+    pub redis_address: Option<String>,
 }
 
 impl Client {
@@ -39,7 +42,8 @@ impl Client {
         let response = self.send_once(&address, &*request, Instant::now() + self.deadline).await?;
         let extension = admin::StatusExtension::decode(&*response).map_err(|error| rpc::undecodable(false, &error))?;
         let status = admin::GetStatusRequest::response(response)?;
-        Ok(StatusReport { status, members_of_other_clusters: extension.members_of_other_clusters })
+        let redis_address = Some(extension.redis_address).filter(|address| !address.is_empty());
+        Ok(StatusReport { status, members_of_other_clusters: extension.members_of_other_clusters, redis_address })
     }
 
     /// Adds a node that was started with `millstream-node --join` as a learner, and returns the members. A learner

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use millstream_streams::redis::arguments::is_word;
 use millstream_streams::redis::describe;
 use millstream_streams::redis::local::Local;
-use millstream_streams::redis::{CommandSpec, Execution, Flag, KeyAccess, glob, permissions, table};
+use millstream_streams::redis::{CommandSpec, Execution, Flag, KeyAccess, glob, permissions, table, topology};
 use millstream_streams::{Command, DEFAULT_USER, State, StreamPattern, SubscriptionKind, User, UserRecord};
 use subtle::ConstantTimeEq;
 
@@ -96,13 +96,14 @@ impl Account {
         arguments.iter().take(count).try_for_each(|name| self.check_channel(kind, name))
     }
 
-    /// Checks the access to a channel. A pattern of PSUBSCRIBE must be equal to a permitted one, as in Redis.
+    /// Checks the access to a channel. A pattern of PSUBSCRIBE must be equal to a permitted one, as in Redis. The events of
+    /// Sentinel need no permission.
     pub(crate) fn check_channel(&self, kind: SubscriptionKind, name: &[u8]) -> Result<(), Denied> {
         let permits = |pattern: &String| match kind {
             SubscriptionKind::Pattern => pattern == rules::ALL_CHANNELS || pattern.as_bytes() == name,
             SubscriptionKind::Channel | SubscriptionKind::ShardChannel => glob::matches(pattern.as_bytes(), name),
         };
-        if self.channels.iter().any(permits) {
+        if self.channels.iter().any(permits) || topology::is_sentinel_event(kind, name) {
             return Ok(());
         }
         Err(Denied::Channel { user: self.user.name.clone(), channel: String::from_utf8_lossy(name).into_owned() })

@@ -202,6 +202,7 @@ fn status(status: replica::Status) -> (pb::GetStatusResponse, pb::StatusExtensio
         removed,
         feature_level,
         store_format: _,
+        redis_address,
         members_of_other_clusters,
     } = status;
     let role = match role {
@@ -238,5 +239,6 @@ fn status(status: replica::Status) -> (pb::GetStatusResponse, pb::StatusExtensio
     };
     let mut extension = pb::StatusExtension::default();
     extension.members_of_other_clusters = members_of_other_clusters;
+    extension.redis_address = redis_address.unwrap_or_default();
     (status, extension)
 }

@@ -62,6 +62,12 @@ pub fn advertised(told: Told<'_>) -> Result<Advertised, String> {
     Ok(Advertised { clients, peers, missing })
 }
 
+/// Returns `address`. If that stands for all addresses of a machine, its host is replaced by the host of `other`.
+pub fn with_host_of(address: &str, other: &str) -> String {
+    let host = other.rsplit_once(':').map_or(other, |(host, _)| host);
+    unspecified(address).map_or_else(|| address.to_owned(), |all| format!("{host}:{}", all.port()))
+}
+
 /// The address, if it stands for all addresses of a machine.
 fn unspecified(address: &str) -> Option<SocketAddr> {
     address.parse().ok().filter(|address: &SocketAddr| address.ip().is_unspecified())
@@ -79,6 +85,13 @@ fn is_local(host: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_listen_address_for_all_interfaces_gets_the_advertised_host() {
+        assert_eq!(with_host_of("0.0.0.0:6379", "a.example:7420"), "a.example:6379");
+        assert_eq!(with_host_of("[::]:6379", "[fd00::1]:7420"), "[fd00::1]:6379");
+        assert_eq!(with_host_of("10.0.0.2:6379", "a.example:7420"), "10.0.0.2:6379");
+    }
 
     const LOCAL: Told<'_> = Told {
         listen: "127.0.0.1:7420",

@@ -3,7 +3,7 @@
 mod calls;
 mod events;
 mod histogram;
-mod memory;
+mod process;
 mod traces;
 
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use parking_lot::{Mutex, MutexGuard};
 pub(crate) use calls::{Calls, Outcome};
 pub(crate) use events::Counted;
 pub use histogram::{Histogram, Recorded};
-pub(crate) use memory::resident_bytes;
+pub(crate) use process::{cpu_times, resident_bytes};
 pub(crate) use traces::{TracedEntry, Traces};
 
 use crate::world::MARKS;

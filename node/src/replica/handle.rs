@@ -316,6 +316,13 @@ impl Replica {
         Some(now.saturating_sub(since))
     }
 
+    /// For how long this node has known no leader; `None` if it knows one.
+    pub(crate) fn time_without_leader(&self) -> Option<Duration> {
+        let view = self.inner.view.borrow();
+        let now = || self.inner.shared.world.clock.monotonic();
+        (view.leadership == Leadership::NoLeader).then(|| now().saturating_sub(view.since))
+    }
+
     /// Resolves when this node has known no leader for `time` without interruption, counted from this call at the
     /// earliest.
     pub(crate) async fn without_leader_for(&self, time: Duration) {

@@ -85,7 +85,10 @@ fn decode(entry: &LogEntry) -> Option<Result<Decoded, ApplyError>> {
 
 /// Whether a command changed the cluster's id or the records of its nodes.
 fn changes_identities(applied: &Applied) -> bool {
-    matches!(applied.outcome, Ok(Reply::ClusterCreated(_) | Reply::NodeRegistered(_)))
+    matches!(
+        applied.outcome,
+        Ok(Reply::ClusterCreated(_) | Reply::NodeRegistered(_) | Reply::RedisAddressRegistered(_))
+    )
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {

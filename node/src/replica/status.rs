@@ -43,11 +43,15 @@ pub struct MemberStatus {
     pub peer_address: String,
     /// Empty if the member has not registered yet.
     pub client_address: String,
+    /// `None` if the member serves no Redis clients, or has not registered its address yet.
+    pub redis_address: Option<String>,
     pub voter: bool,
     /// The last index that is known to be in the member's log. Only the leader knows it.
     pub matched_index: Option<u64>,
     /// Whether the member has answered within the lease. Only the leader knows it.
     pub answers: Option<bool>,
+    /// The leader's last report of that. False if there is no leader.
+    pub is_connected: bool,
 }
 
 /// The state of the replica.
@@ -88,6 +92,8 @@ pub struct Status {
     pub feature_level: Option<u32>,
     /// The format of this node's state store: 1 until its migration is complete, then 2.
     pub store_format: u32,
+    /// The address at which Redis clients reach this node.
+    pub redis_address: Option<String>,
 }
 
 impl Replica {
@@ -111,10 +117,17 @@ impl Replica {
         let identities = shared.identities().clone();
         let lease = shared.config.raft.lease();
         let voters: Vec<NodeId> = metrics.membership_config.voter_ids().collect();
+        let leadership = self.leadership();
+        let silent = match &leadership {
+            Leadership::Leader { .. } => Some(shared.contact.silent_members()),
+            Leadership::Follower { leader } => Some(shared.contact.silent_members_of(leader.node_id)),
+            Leadership::NoLeader => None,
+        };
         let members = metrics.membership_config.nodes().map(|(id, node)| MemberStatus {
             node_id: *id,
             peer_address: node.peer_address.clone(),
             client_address: identities.nodes.get(id).map(|node| node.client_address.clone()).unwrap_or_default(),
+            redis_address: identities.nodes.get(id).and_then(|node| node.redis_address.clone()),
             voter: voters.contains(id),
             matched_index: metrics
                 .replication
@@ -122,8 +135,8 @@ impl Replica {
                 .and_then(|progress| progress.get(id))
                 .map(|matched| matched.as_ref().map_or(0, |log_id| log_id.index)),
             answers: shared.contact.answers(&metrics, *id, lease),
+            is_connected: silent.as_ref().is_some_and(|silent| !silent.contains(id)),
         });
-        let leadership = self.leadership();
         Status {
             cluster_id: identities.cluster_id.clone(),
             node_id: shared.node_id(),
@@ -158,6 +171,7 @@ impl Replica {
             members_of_other_clusters: shared.other_clusters.members().into_iter().collect(),
             feature_level: matches!(leadership, Leadership::Leader { .. }).then(|| self.feature_level()),
             store_format: if shared.blocks.store().needs_migration() { 1 } else { 2 },
+            redis_address: shared.config.resp.advertise.clone(),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The error replies for failures of the node and the cluster. [`encode`] has those for refusals.
 
 use millstream_streams::Refusal;
+use millstream_streams::redis::arguments::ErrorReply;
 use millstream_streams::redis::{Resp, encode};
 
 use crate::access::Denied;
@@ -22,6 +23,11 @@ pub(crate) fn denied(denied: &Denied) -> String {
         Denied::Stream { .. } => "NOPERM No permissions to access a key".into(),
         Denied::Channel { .. } => "NOPERM No permissions to access a channel".into(),
     }
+}
+
+/// The error for a request about the nodes of the cluster, if this node reaches no leader.
+pub(crate) fn no_leader() -> ErrorReply {
+    ErrorReply("CLUSTERDOWN this node reaches no leader; ask another node".into())
 }
 
 /// Classifies a reply for the metrics, by its error code.

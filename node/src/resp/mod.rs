@@ -5,7 +5,7 @@
 //! - [`protocol`] reads requests from a socket and writes replies. [`millstream_streams::redis`] has the commands.
 //! - [`errors`] has the replies for failures of the node.
 //! - [`connection`] executes the requests of one client through [`crate::service`].
-//! - [`local`] executes the commands about the connection, the node and the users.
+//! - [`local`] executes the commands about the connection, the node, the cluster and the users.
 //! - [`server`] has what all connections share.
 
 mod connection;
@@ -39,11 +39,13 @@ pub(crate) fn serve(
     stop: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
     let server = Server::new(service, world, options, keepalive);
+    let is_advertised = server.options.advertise.is_some();
     spawn(async move {
         tokio::select! {
             biased;
             () = accept(&server, incoming, stop) => {}
             () = server.subscriber_reports.run() => {}
+            () = server.discovery.announce_changes(&server.options.sentinel_name), if is_advertised => {}
         }
     })
 }

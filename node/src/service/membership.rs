@@ -89,7 +89,7 @@ impl Service {
 
 impl From<MemberStatus> for admin::Member {
     fn from(member: MemberStatus) -> Self {
-        let MemberStatus { node_id, peer_address, client_address, voter, matched_index, answers } = member;
+        let MemberStatus { node_id, peer_address, client_address, voter, matched_index, answers, .. } = member;
         Self { node_id, peer_address, client_address, voter, matched_index, answers }
     }
 }

@@ -24,6 +24,7 @@ mod pop;
 mod query;
 mod read;
 mod read_group;
+mod redis_address;
 mod routing;
 mod script_queue;
 mod scripts;

@@ -86,6 +86,11 @@ impl Channels {
         }
     }
 
+    /// Delivers a message that is not in the log to the subscribers of this node.
+    pub(crate) fn announce(&self, message: Message) {
+        self.registry.lock().publish(&Arc::new(message));
+    }
+
     /// Adds a subscriber without subscriptions. `id` must differ from those of the others.
     pub(crate) fn subscriber(self: &Arc<Self>, id: u64) -> Subscriber {
         let mailbox = Arc::new(Mailbox::default());

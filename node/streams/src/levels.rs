@@ -21,5 +21,7 @@ pub const WITH_TIMERS: u32 = 6;
 pub const WITH_POLICIES: u32 = 7;
 /// Values of other types than streams, expiry, databases, binary names, scripts and pub/sub.
 pub const WITH_VALUES: u32 = 8;
+/// The addresses of the nodes for Redis clients.
+pub const WITH_REDIS_ADDRESSES: u32 = 9;
 /// The level of this version.
-pub const FEATURE_LEVEL: u32 = WITH_VALUES;
+pub const FEATURE_LEVEL: u32 = WITH_REDIS_ADDRESSES;

@@ -229,6 +229,39 @@ fn version_8_stays_readable() {
     assert_eq!((state.key_count(3), state.value_memory().1, state.feature_level()), (2, 1, 8));
 }
 
+/// This version has the addresses of the nodes for Redis clients.
+#[test]
+fn version_9_stays_readable() {
+    let now = || Fixture::of(&story_of_redis_addresses());
+    let fixture = fixture("version-9", now);
+    check(&fixture, &story_of_redis_addresses());
+    assert_eq!(fixture, now());
+    let state = fixture.store().restore();
+    let addresses: Vec<_> = state.nodes().map(|node| (node.node_id, node.redis_address.as_deref())).collect();
+    assert_eq!(addresses, [(1, Some("a:6379")), (2, None)]);
+    assert_eq!(decode_outcome(&fixture.outcomes[0]).unwrap(), Ok(RedisAddressRegistered { is_recorded: false }.into()));
+}
+
+fn story_of_redis_addresses() -> Vec<Proposal> {
+    let node = |node_id, client_address: &str| {
+        let (peer_address, client_address) = ("a:1".to_owned(), client_address.to_owned());
+        Command::from(RegisterNode { node_id, incarnation: 7, peer_address, client_address })
+    };
+    let address = |node_id, address: Option<&str>| {
+        Command::from(RegisterRedisAddress { node_id, address: address.map(Into::into) })
+    };
+    let commands = [
+        address(3, Some("c:6379")),
+        node(1, "a:2"),
+        node(2, "b:2"),
+        address(1, Some("a:6379")),
+        address(2, Some("b:6379")),
+        address(2, None),
+        node(1, "a:3"),
+    ];
+    commands.map(|command| Proposal { at_ms: 1_000, request: None, command, bytes_max: 0, users_at: 0 }).into()
+}
+
 /// Every operation on values, with each of its options.
 const REQUESTS_ON_VALUES: &str = "\
     SET s 1 NX PX 9000; SET s 2 XX GET KEEPTTL; MSET t 1 u 2; MSETNX t 1 v 3; GETEX t EXAT 99; GETEX t PERSIST; GETDEL u; INCRBY s 5; \
@@ -461,8 +494,8 @@ fn story_of_settings() -> Vec<Proposal> {
 /// The fixtures contain every command, reply, refusal and kind of row.
 #[test]
 fn the_stories_are_complete() {
-    let (story, of_users, later) =
-        (story(), story_of_users(), [story_of_pipelines(), story_of_timers(), story_of_policies()].concat());
+    let (story, of_users) = (story(), story_of_users());
+    let later = [story_of_pipelines(), story_of_timers(), story_of_policies(), story_of_redis_addresses()].concat();
     let of_values = story_of_values();
     let commands: BTreeSet<_> =
         story.iter().chain(&of_users).chain(&later).chain(&of_values).map(|proposal| proposal.command.name()).collect();

@@ -68,6 +68,7 @@ impl Me {
             from_incarnation: self.incarnation,
             no_room: false,
             lost_quorum: false,
+            silent_members: Vec::new(),
             no_readers: false,
             cluster_feature_level: 0,
             feature_level: 0,

@@ -3,7 +3,9 @@
 mod cluster;
 mod commands;
 mod connection;
+mod discovery;
 mod fuzz;
+mod monitoring;
 mod multi;
 mod pipelines;
 mod pubsub;

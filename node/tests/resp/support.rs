@@ -15,6 +15,12 @@ pub(crate) fn with_resp(config: &mut Config) {
     config.resp.listen = Some(resp_address(config.node_id));
 }
 
+/// Also lets each node register its address.
+pub(crate) fn with_advertised_resp(config: &mut Config) {
+    with_resp(config);
+    config.resp.advertise = Some(format!("outside{}:1637{0}", config.node_id));
+}
+
 fn resp_address(id: u64) -> String {
     format!("n{id}:6379")
 }

@@ -224,6 +224,9 @@ pub struct StatusExtension {
     /// only copy of some data, so no data directory may be deleted. Empty: none.
     #[prost(uint64, repeated, tag = "35")]
     pub members_of_other_clusters: ::prost::alloc::vec::Vec<u64>,
+    /// The address at which Redis clients reach this node: `host:port`. Empty if it serves none.
+    #[prost(string, tag = "36")]
+    pub redis_address: ::prost::alloc::string::String,
 }
 /// The role of a node in its Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

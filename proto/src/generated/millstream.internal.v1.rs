@@ -35,6 +35,9 @@ pub struct Envelope {
     /// current one.
     #[prost(uint32, tag = "10")]
     pub cluster_feature_level: u32,
+    /// The members that have not answered the sender within the lease. Only a leader sends any.
+    #[prost(uint64, repeated, tag = "11")]
+    pub silent_members: ::prost::alloc::vec::Vec<u64>,
 }
 /// Identifies a leader or candidate.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -909,7 +909,8 @@ pub mod new_entry_id {
 /// Request of StreamService.Append.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendRequest {
-    /// The stream's name: UTF-8, 1 to 1,024 bytes. A missing stream is created, unless no_create is set.
+    /// The stream's name: 1 to 1,024 bytes. `millstream://3/a%FF` stands for the bytes `a` and 0xFF in database 3, in
+    /// every call. A missing stream is created, unless no_create is set.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
     /// The entry's fields, in order: 1 to 16,384. Their total size is limited by the server: 1 MiB by default.
@@ -1897,7 +1898,7 @@ pub mod stream_service_client {
                 .insert(GrpcMethod::new("millstream.v1.StreamService", "DeleteStream"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes all streams (FLUSHALL, FLUSHDB). Sessions and cluster members are kept.
+        /// Deletes all keys of all databases (FLUSHALL), also those that are not streams. Sessions and cluster members are kept.
         pub async fn delete_all(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteAllRequest>,
@@ -2030,7 +2031,7 @@ pub mod stream_service_server {
             tonic::Response<super::DeleteStreamResponse>,
             tonic::Status,
         >;
-        /// Deletes all streams (FLUSHALL, FLUSHDB). Sessions and cluster members are kept.
+        /// Deletes all keys of all databases (FLUSHALL), also those that are not streams. Sessions and cluster members are kept.
         async fn delete_all(
             &self,
             request: tonic::Request<super::DeleteAllRequest>,

@@ -113,6 +113,7 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         | Command::CloseSession(_)
         | Command::CreateCluster(_)
         | Command::RegisterNode(_)
+        | Command::RegisterRedisAddress(_)
         | Command::CreateConsumer(_)
         | Command::ChangeUsers(_)
         | Command::FireTimers(_)

@@ -6,7 +6,7 @@
 //! see [`Acknowledgements`]. Another node counts as the leader only while it sends messages to this node and does not
 //! say in them that it has lost the majority.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -44,6 +44,10 @@ struct Heard {
     applied_as_of: Option<Instant>,
     /// Nodes that have lost the majority, by their last message.
     without_quorum: BTreeSet<NodeId>,
+    /// The members that have not answered this leader within the lease. Every envelope names them.
+    silent: Vec<NodeId>,
+    /// The same for other nodes, by their last message.
+    silent_for: BTreeMap<NodeId, Vec<NodeId>>,
 }
 
 impl Heard {
@@ -143,17 +147,35 @@ impl Contact {
         };
     }
 
+    /// Notes the members that do not answer another node.
+    pub(crate) fn note_silent_members(&self, node_id: NodeId, silent: &[NodeId]) {
+        silent.clone_into(self.heard().silent_for.entry(node_id).or_default());
+    }
+
+    /// The members that do not answer this node, if it leads.
+    pub(crate) fn silent_members(&self) -> Vec<NodeId> {
+        self.heard().silent.clone()
+    }
+
+    /// The members that do not answer another node, by its last message.
+    pub(crate) fn silent_members_of(&self, leader: NodeId) -> Vec<NodeId> {
+        self.heard().silent_for.get(&leader).cloned().unwrap_or_default()
+    }
+
     /// Whether this node was elected and has lost the majority since.
     pub(crate) fn has_lost_quorum(&self) -> bool {
         self.lost_quorum.load(Ordering::Relaxed)
     }
 
-    /// Updates [`has_lost_quorum`](Self::has_lost_quorum).
+    /// Updates [`has_lost_quorum`](Self::has_lost_quorum) and [`silent_members`](Self::silent_members).
     pub(crate) fn observe(&self, metrics: &RaftMetrics<TypeConfig>, lease: Duration) {
         // Until it gets the first answers, a new leader has the majority that elected it.
         let was_acked = metrics.last_quorum_acked.is_some();
         let lost = metrics.state == ServerState::Leader && was_acked && !self.has_quorum(metrics, lease);
         self.lost_quorum.store(lost, Ordering::Relaxed);
+        let others = metrics.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != metrics.id);
+        let silent = others.filter(|id| self.answers(metrics, *id, lease) == Some(false)).collect();
+        self.heard().silent = silent;
     }
 
     /// Notes that this node has asked another to take over in this term.

@@ -29,6 +29,7 @@ impl PeerContext for Identity {
             feature_level: FEATURE_LEVEL,
             no_readers: !self.0.has_readers(),
             cluster_feature_level: self.0.feature_levels.cluster(),
+            silent_members: self.0.contact.silent_members(),
         }
     }
 
@@ -99,6 +100,7 @@ impl PeerContext for Identity {
             _ => {
                 self.0.free_space.note(envelope.from, envelope.no_room);
                 self.0.contact.note(envelope.from, envelope.lost_quorum);
+                self.0.contact.note_silent_members(envelope.from, &envelope.silent_members);
                 self.0.feature_levels.note(envelope.from, envelope.feature_level);
                 self.0.feature_levels.note_cluster(envelope.cluster_feature_level);
                 Ok(())

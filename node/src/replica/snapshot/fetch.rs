@@ -143,6 +143,7 @@ impl PeerContext for Stateless {
             from_incarnation: self.identity.incarnation,
             no_room: false,
             lost_quorum: false,
+            silent_members: Vec::new(),
             no_readers: false,
             cluster_feature_level: 0,
             feature_level: FEATURE_LEVEL,

@@ -1,6 +1,7 @@
 //! Executes one request by itself, or completes one that was applied in a shared log entry.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_streams::redis::CommandSpec;
@@ -21,11 +22,12 @@ impl Connection {
         let Request { found, arguments, work } = request;
         // Reads that share a barrier wait for nothing, so other connections would not get their turn otherwise.
         tokio::task::consume_budget().await;
-        if may_block(found, &work) {
+        let may_block = may_block(found, &work);
+        if may_block {
             // The replies to earlier requests must not wait for it.
             self.wire.send_some().await?;
         }
-        let began = is_timed(found, &work).then(Instant::now);
+        let (began, may_be_logged) = ((!may_block).then(Instant::now), !may_have_password(found, &work));
         let reply = match work {
             Work::Call(Call::Reply(reply)) => Some(reply),
             Work::Call(Call::Execute(operation)) if operation.is_read_only() => Some(self.query(operation).await),
@@ -42,11 +44,13 @@ impl Connection {
             Work::Call(Call::Local(local)) => Box::pin(self.execute_local(local, found, &arguments, true)).await,
             Work::Transaction(transaction) => Some(Box::pin(self.execute_transaction(transaction)).await),
         };
-        began.into_iter().for_each(|began| self.note_if_slow(&arguments, began));
+        let time = began.map(|began| began.elapsed());
+        time.filter(|_| may_be_logged).into_iter().for_each(|time| self.note_if_slow(&arguments, time));
         let reply = match self.still_permits(found, &arguments) {
             Ok(()) => reply,
             Err(why) => reply.map(|_| Resp::Error(self.refuse(&why, found, None))),
         };
+        self.server.statistics.count_call(found, time.unwrap_or_default(), reply.as_ref().is_some_and(Resp::is_error));
         if let Some(reply) = reply {
             self.send(&reply).await?;
         }
@@ -72,12 +76,15 @@ impl Connection {
         }
     }
 
-    /// Adds a request to the slow log if it was slow.
-    pub(super) fn note_if_slow(&self, request: &[Bytes], began: Instant) {
-        let (server, time) = (&self.server, began.elapsed());
+    /// Adds a request to the slow log and to the latency monitor if it was slow.
+    pub(super) fn note_if_slow(&self, request: &[Bytes], time: Duration) {
+        let server = &self.server;
+        let at = || server.world.clock.wall_ms() / 1_000;
         if let Some(entries_max) = server.settings.slow_entries_max(time) {
-            let at = server.world.clock.wall_ms() / 1_000;
-            server.slow_log.add(request, time, at, &self.client, entries_max);
+            server.slow_log.add(request, time, at(), &self.client, entries_max);
+        }
+        if let Some(ms) = server.settings.monitored_ms(time) {
+            server.latency_monitor.add(at(), ms);
         }
     }
 }
@@ -92,13 +99,12 @@ fn may_block(found: &'static CommandSpec, work: &Work) -> bool {
     }
 }
 
-/// Returns true if the slow log may record a request. It records none that may block or contain a password.
-fn is_timed(found: &'static CommandSpec, work: &Work) -> bool {
-    let may_have_password = match work {
+/// Returns true if the slow log must not record a request.
+fn may_have_password(found: &'static CommandSpec, work: &Work) -> bool {
+    match work {
         Work::Call(Call::Local(local)) => {
             found.group == "connection" || matches!(local, Local::Acl(_) | Local::Config(_))
         }
         _ => false,
-    };
-    !may_block(found, work) && !may_have_password
+    }
 }

@@ -122,9 +122,9 @@ pub(crate) struct Connection {
 pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Receiver<bool>) {
     let options = &server.options;
     let connected = server.clients.connect(io.peer(), io.local(), options.connections_max);
-    let mut wire = Wire::new(io, bounds(options, false), options.write_time_max);
+    let mut wire = Wire::new(io, bounds(options, false), options.write_time_max, server.statistics.traffic.clone());
     let Some(connected) = connected else {
-        server.count(&server.refused_connections);
+        server.count(&server.statistics.refused_connections);
         wire.put(&Resp::Error("ERR max number of clients reached".into()), Version::Two);
         if wire.finish().await.is_ok() {
             close(wire, REFUSAL_TIME_MAX, &mut stop).await;
@@ -252,7 +252,7 @@ impl Connection {
     /// Replies, unless CLIENT REPLY says otherwise.
     fn reply(&mut self, reply: &Resp) {
         if reply.is_error() {
-            self.server.count(&self.server.errors);
+            self.server.statistics.count_error(reply);
         }
         match self.replies {
             Replies::On => {

@@ -193,13 +193,17 @@ impl Connection {
     async fn execute_shared(&mut self, pipeline: &mut Pipeline, commands: Vec<Command>) -> io::Result<usize> {
         let (count, began) = (commands.len(), Instant::now());
         let results = self.write_pipeline(commands).await;
-        pipeline.requests().take(1).for_each(|first| self.note_if_slow(&first.arguments, began));
+        let time = began.elapsed();
+        pipeline.requests().take(1).for_each(|first| self.note_if_slow(&first.arguments, time));
+        let share = time / u32::try_from(count.max(1)).unwrap_or(u32::MAX);
         match results {
             Ok(applied) => {
                 let count_max = 2 * applied.len();
                 for committed in applied {
                     let Some(request) = self.next_request(pipeline).await? else { break };
+                    let found = request.found;
                     let reply = self.reply_to_shared(request, committed).await;
+                    self.server.statistics.count_call(found, share, reply.is_error());
                     self.send(&reply).await?;
                 }
                 self.end_request();
@@ -213,7 +217,10 @@ impl Connection {
                     match self.next_request(pipeline).await? {
                         // A read has no outcome that could be unknown.
                         Some(read) if read.access() == Access::Read => self.execute_alone(read).await?,
-                        Some(_) => self.send(&errors::failed(&error)).await?,
+                        Some(write) => {
+                            self.server.statistics.count_call(write.found, share, true);
+                            self.send(&errors::failed(&error)).await?;
+                        }
                         None => break,
                     }
                 }

@@ -35,7 +35,7 @@ impl Connection {
             let next = match again.take() {
                 None => self.wire.next(bounds(&self.server.options, self.caller.is_ok())).inspect(|request| {
                     if request.is_some() {
-                        self.server.count(&self.server.commands);
+                        self.server.count(&self.server.statistics.requests);
                     }
                 }),
                 request => Ok(request),
@@ -56,7 +56,7 @@ impl Connection {
                 // A group read adds input to the buffer while it waits, so the buffer must be checked again afterwards.
                 Ok(None) => self.finish(&mut pipeline).await?,
                 Err(ProtocolError::TooLarge { name }) => {
-                    self.server.count(&self.server.commands);
+                    self.server.count(&self.server.statistics.requests);
                     let text = self.too_large(&name);
                     let text = self.not_a_request(&[name], text);
                     self.submit_reply(&mut pipeline, Resp::Error(text)).await?;
@@ -100,10 +100,10 @@ impl Connection {
     fn begin(&mut self, arguments: Vec<Bytes>, pipeline: &Pipeline) -> Next {
         let found = match dispatch::find(&arguments) {
             Ok(found) => found,
-            Err(ErrorReply(text)) => return Next::Reply(Resp::Error(self.not_a_request(&arguments, text))),
+            Err(ErrorReply(text)) => return self.reject(dispatch::lookup(&arguments).ok(), &arguments, text),
         };
-        let names = (found.command, found.subcommand);
-        self.client.with_info(|info| (info.command, info.last_used) = (names, Some(Instant::now())));
+        let (names, began) = ((found.command, found.subcommand), Instant::now());
+        self.client.with_info(|info| (info.command, info.last_used) = (names, Some(began)));
         if pipeline.is_empty() {
             // Requests that share a log entry also share a permission as of one change of the users.
             self.refresh_caller();
@@ -113,28 +113,36 @@ impl Connection {
                 return Next::CheckAgain(arguments);
             }
             let text = self.refuse(&why, found, None);
-            return Next::Reply(Resp::Error(self.not_a_request(&arguments, text)));
+            return self.reject(Some(found), &arguments, text);
         }
         if let Err(ErrorReply(text)) = self.check_subscriber_mode(found) {
-            return Next::Reply(Resp::Error(self.not_a_request(&arguments, text)));
+            return self.reject(Some(found), &arguments, text);
         }
         if self.multi.is_some() && found.is_queued_by_multi() {
             return Next::Reply(self.queue(found, arguments));
         }
         let work = match self.parse(found, &arguments, self.db) {
-            Err(ErrorReply(text)) => return Next::Reply(Resp::Error(text)),
-            Ok(Call::Reply(reply)) => return Next::Reply(reply),
-            Ok(Call::Local(Local::Exec)) if self.permits_queued() => match self.end_multi() {
-                Ok(transaction) => Work::Transaction(transaction),
-                Err(reply) => return Next::Reply(reply),
-            },
-            Ok(Call::Local(local)) => match self.answer_at_once(local, &arguments) {
-                Some(reply) => return Next::Reply(reply),
-                None => Work::Call(Call::Local(local)),
-            },
-            Ok(call) => Work::Call(call),
+            Err(ErrorReply(text)) => Err(Resp::Error(text)),
+            Ok(Call::Reply(reply)) => Err(reply),
+            Ok(Call::Local(Local::Exec)) if self.permits_queued() => self.end_multi().map(Work::Transaction),
+            Ok(Call::Local(local)) => {
+                self.answer_at_once(local, &arguments).map_or(Ok(Work::Call(Call::Local(local))), Err)
+            }
+            Ok(call) => Ok(Work::Call(call)),
         };
-        Next::Execute(Request { found, arguments, work })
+        match work {
+            Ok(work) => Next::Execute(Request { found, arguments, work }),
+            Err(reply) => {
+                self.server.statistics.count_call(found, began.elapsed(), reply.is_error());
+                Next::Reply(reply)
+            }
+        }
+    }
+
+    /// Refuses a request before its execution. `found` is `None` for an unknown command.
+    fn reject(&mut self, found: Option<&CommandSpec>, request: &[Bytes], error: String) -> Next {
+        found.into_iter().for_each(|found| self.server.statistics.count_rejection(found));
+        Next::Reply(Resp::Error(self.not_a_request(request, error)))
     }
 
     /// Parses a request with keys in the database `db`, and adds to its commands what they need of this node and this connection.

@@ -3,6 +3,8 @@
 //!
 //! Commands that the node answers by itself, such as PING, are not part of the entry; their replies stand in order.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::limits::{BATCH_GUARDS_MAX, BATCH_OPERATIONS_MAX};
@@ -38,6 +40,8 @@ enum Slot {
 /// The commands of a transaction after EXEC has checked and parsed them.
 pub(super) struct Transaction {
     slots: Vec<Slot>,
+    /// The command of each slot.
+    specs: Vec<&'static CommandSpec>,
     guards: Vec<Guard>,
     /// Approximate memory of the commands.
     pub(super) bytes: usize,
@@ -199,9 +203,9 @@ impl Connection {
         if multi.is_broken {
             return Err(Resp::Error("EXECABORT Transaction discarded because of previous errors.".into()));
         }
-        let mut db = self.db;
+        let (mut db, specs) = (self.db, multi.queued.iter().map(|(found, _)| *found).collect());
         let slots = multi.queued.into_iter().map(|(found, request)| self.slot(found, request, &mut db)).collect();
-        Ok(Transaction { slots, guards, bytes: multi.bytes })
+        Ok(Transaction { slots, specs, guards, bytes: multi.bytes })
     }
 
     /// Executes a transaction if its guards hold, and returns the reply to EXEC.
@@ -225,7 +229,7 @@ impl Connection {
             };
         }
         match self.guards_hold(&transaction.guards).await {
-            Ok(true) => self.reply_to_slots(transaction.slots, Vec::new()).await,
+            Ok(true) => self.reply_to_slots(transaction, Vec::new()).await,
             Ok(false) => Resp::NullArray,
             Err(reply) => reply,
         }
@@ -236,7 +240,7 @@ impl Connection {
         match executed {
             (Ok(Reply::Batched(batched)), entries) => {
                 let results = call::split_batch(transaction.commands(), batched.results, entries);
-                self.reply_to_slots(transaction.slots, results).await
+                self.reply_to_slots(transaction, results).await
             }
             (Err(Refusal::GuardFailed { .. }), _) => Resp::NullArray,
             (Err(Refusal::OutOfMemory), _) => {
@@ -248,7 +252,8 @@ impl Connection {
     }
 
     /// Executes the commands that the node answers by itself, and returns all replies in order.
-    async fn reply_to_slots(&mut self, slots: Vec<Slot>, results: Vec<Executed>) -> Resp {
+    async fn reply_to_slots(&mut self, transaction: Transaction, results: Vec<Executed>) -> Resp {
+        let Transaction { slots, specs, .. } = transaction;
         let mut results = results.into_iter();
         // The replies of the state machine have a limit of their own.
         let mut bytes_left = self.server.options.reply_bytes_max;
@@ -271,6 +276,13 @@ impl Connection {
                     reply
                 }
             });
+        }
+        for (found, reply) in specs.into_iter().zip(&replies) {
+            // EXEC has the time of the whole transaction.
+            self.server.statistics.count_call(found, Duration::ZERO, reply.is_error());
+            if reply.is_error() {
+                self.server.statistics.count_error(reply);
+            }
         }
         Resp::Array(replies)
     }

@@ -10,6 +10,7 @@ use millstream_streams::redis::local::AclCommand;
 use millstream_streams::redis::{CATEGORIES, Flag, table};
 use millstream_streams::{ChangeUsers, DEFAULT_USER, User};
 
+use super::sentinel;
 use crate::access::{self, Caller, Denied, RefusedBecause, RefusedIn, Users};
 use crate::resp::connection::Connection;
 use crate::resp::errors;
@@ -59,6 +60,9 @@ impl Connection {
     pub(crate) fn permit(&self, found: &'static CommandSpec, request: &[Bytes]) -> Result<(), Denied> {
         let needs_no_check = self.caller.as_ref().is_ok_and(Caller::is_unrestricted) && !found.has(Flag::PubSub);
         if needs_no_check || found.has(Flag::NoAuth) {
+            return Ok(());
+        }
+        if self.server.options.sentinel_without_auth && sentinel::is_for_discovery(found, request) {
             return Ok(());
         }
         let caller = self.caller.as_ref().map_err(Clone::clone)?;

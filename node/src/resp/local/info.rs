@@ -6,10 +6,11 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use millstream_streams::redis::arguments::is_word;
 
-use millstream_streams::limits::DATABASES;
 use millstream_streams::{State, SubscriptionKind};
 
-use crate::metrics::resident_bytes;
+use super::role;
+use crate::config::RespMode;
+use crate::metrics::{cpu_times, resident_bytes};
 use crate::replica::{Leadership, Role};
 use crate::resp::server::Server;
 
@@ -18,24 +19,30 @@ pub(crate) const REDIS_VERSION: &str = "8.10.0";
 
 type Section = (&'static str, fn(&Server) -> String);
 
-const SECTIONS: [Section; 8] = [
+/// As in Redis, this section is not among the default ones.
+const COMMAND_STATISTICS: &str = "Commandstats";
+
+const SECTIONS: [Section; 11] = [
     ("Server", server),
     ("Clients", clients),
     ("Memory", memory),
     ("Persistence", persistence),
     ("Stats", stats),
     ("Replication", replication),
+    ("CPU", cpu),
+    (COMMAND_STATISTICS, |server| server.statistics.command_lines()),
+    ("Errorstats", |server| server.statistics.error_lines()),
     ("Cluster", cluster),
     ("Keyspace", keyspace),
 ];
 
-/// The requested sections; by default all.
+/// The requested sections.
 pub(crate) fn info(server: &Server, asked: &[Bytes]) -> String {
-    let all = ["ALL", "EVERYTHING", "DEFAULT"];
-    let wants_all = asked.is_empty() || asked.iter().any(|name| all.iter().any(|word| is_word(name, word)));
+    let wants = |word: &str| asked.iter().any(|name| is_word(name, word));
+    let (wants_all, wants_default) = (wants("ALL") || wants("EVERYTHING"), asked.is_empty() || wants("DEFAULT"));
     let mut text = String::new();
     for (name, section) in SECTIONS {
-        if wants_all || asked.iter().any(|asked| is_word(asked, name)) {
+        if wants_all || wants(name) || wants_default && name != COMMAND_STATISTICS {
             if !text.is_empty() {
                 text.push_str("\r\n");
             }
@@ -43,6 +50,11 @@ pub(crate) fn info(server: &Server, asked: &[Bytes]) -> String {
         }
     }
     text
+}
+
+/// The mode that INFO and HELLO report.
+pub(super) fn mode(server: &Server) -> &'static str {
+    if server.options.mode == RespMode::Cluster { "cluster" } else { "standalone" }
 }
 
 fn lines(info: &[(&str, String)]) -> String {
@@ -54,7 +66,7 @@ fn server(server: &Server) -> String {
     let port = server.options.listen.as_deref().and_then(|address| address.rsplit(':').next()).unwrap_or("0");
     lines(&[
         ("redis_version", REDIS_VERSION.into()),
-        ("redis_mode", "standalone".into()),
+        ("redis_mode", mode(server).into()),
         ("millstream_version", env!("CARGO_PKG_VERSION").into()),
         ("os", std::env::consts::OS.into()),
         ("arch_bits", usize::BITS.to_string()),
@@ -101,12 +113,19 @@ fn persistence(server: &Server) -> String {
 }
 
 fn stats(server: &Server) -> String {
-    let channels = server.service.replica.watch().channels();
+    let (channels, statistics) = (server.service.replica.watch().channels(), &server.statistics);
+    let [requests_per_second, received_per_second, sent_per_second] = statistics.rates();
     lines(&[
         ("total_connections_received", server.connections_received().to_string()),
-        ("total_commands_processed", server.commands.load(Ordering::Relaxed).to_string()),
-        ("total_error_replies", server.errors.load(Ordering::Relaxed).to_string()),
-        ("rejected_connections", server.refused_connections.load(Ordering::Relaxed).to_string()),
+        ("total_commands_processed", statistics.requests.load(Ordering::Relaxed).to_string()),
+        ("total_error_replies", statistics.errors.load(Ordering::Relaxed).to_string()),
+        ("rejected_connections", statistics.refused_connections.load(Ordering::Relaxed).to_string()),
+        ("total_net_input_bytes", statistics.traffic.received.load(Ordering::Relaxed).to_string()),
+        ("total_net_output_bytes", statistics.traffic.sent.load(Ordering::Relaxed).to_string()),
+        ("instantaneous_ops_per_sec", format!("{requests_per_second:.0}")),
+        ("instantaneous_input_kbps", format!("{:.2}", received_per_second / 1_024.0)),
+        ("instantaneous_output_kbps", format!("{:.2}", sent_per_second / 1_024.0)),
+        ("evicted_keys", "0".into()),
         ("pubsub_channels", channels.names(SubscriptionKind::Channel).to_string()),
         ("pubsub_patterns", channels.names(SubscriptionKind::Pattern).to_string()),
         ("pubsubshard_channels", channels.names(SubscriptionKind::ShardChannel).to_string()),
@@ -114,7 +133,6 @@ fn stats(server: &Server) -> String {
     ])
 }
 
-/// Every node accepts every command, so each reports the role `master`.
 fn replication(server: &Server) -> String {
     let status = server.service.replica.status();
     let others = status.members.iter().filter(|member| member.node_id != status.node_id);
@@ -131,9 +149,6 @@ fn replication(server: &Server) -> String {
         Leadership::NoLeader => 0,
     };
     let info = [
-        ("role", "master".to_owned()),
-        ("connected_slaves", others.clone().count().to_string()),
-        ("master_repl_offset", status.applied_index.to_string()),
         ("millstream_node_id", status.node_id.to_string()),
         ("millstream_role", role.to_owned()),
         ("millstream_leader_id", leader.to_string()),
@@ -147,17 +162,25 @@ fn replication(server: &Server) -> String {
         .collect();
     // Numbered like Redis's replicas, so that each key is unique.
     let numbered = nodes.into_iter().enumerate().map(|(n, node)| format!("millstream_member{n}:{node}\r\n"));
-    lines(&info) + &numbered.collect::<String>()
+    role::info(server) + &lines(&info) + &numbered.collect::<String>()
 }
 
-fn cluster(_: &Server) -> String {
-    lines(&[("cluster_enabled", "0".into())])
+fn cpu(_: &Server) -> String {
+    let [user, system] = cpu_times().map(|time| format!("{:.6}", time.as_secs_f64()));
+    lines(&[("used_cpu_sys", system), ("used_cpu_user", user)])
+}
+
+fn cluster(server: &Server) -> String {
+    lines(&[("cluster_enabled", u8::from(server.options.mode == RespMode::Cluster).to_string())])
 }
 
 fn keyspace(server: &Server) -> String {
-    let line = |state: &State, db| {
-        let (keys, expires) = (state.key_count(db), state.expiring_count(db));
-        (0 < keys).then(|| format!("db{db}:keys={keys},expires={expires},avg_ttl=0\r\n"))
-    };
-    server.service.replica.with_state(|state| (0..DATABASES).filter_map(|db| line(state, db)).collect())
+    let now_ms = server.service.replica.now_ms();
+    server.service.replica.with_state(|state| {
+        let line = |(db, (expires, mean_expiry_ms)): (u8, (usize, u64))| {
+            let (keys, ttl_ms) = (state.key_count(db), mean_expiry_ms.saturating_sub(now_ms));
+            (0 < keys).then(|| format!("db{db}:keys={keys},expires={expires},avg_ttl={ttl_ms}\r\n"))
+        };
+        (0..=u8::MAX).zip(state.expiries()).filter_map(line).collect()
+    })
 }

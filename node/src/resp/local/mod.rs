@@ -1,8 +1,11 @@
-//! Commands about the connection, and about the node that holds it.
+//! Commands about the connection, about the node that holds it, and about the nodes of the cluster.
 
 mod acl;
 mod client;
+mod cluster;
 mod info;
+mod role;
+mod sentinel;
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -42,7 +45,12 @@ impl Connection {
             Local::Multi => Ok(self.begin_multi()),
             Local::Discard => Ok(self.discard()),
             Local::Unwatch => Ok(self.unwatch()),
-            Local::Ping if !self.is_in_subscriber_mode() => local::ping(arguments),
+            Local::Ping if self.is_in_subscriber_mode() => return None,
+            // Load balancers use PING as a health check.
+            Local::Ping if self.server.discovery.is_cut_off() => {
+                Err(ErrorReply("MASTERDOWN this node reaches no leader; use another node".into()))
+            }
+            Local::Ping => local::ping(arguments),
             Local::Echo => left.next().map(|text| Resp::Bulk(text.clone())),
             Local::Select => left.database().map(|db| {
                 self.db = db;
@@ -99,6 +107,12 @@ impl Connection {
                 Ok(Resp::OK)
             }
             Local::SlowLog(subcommand) => self.server.slow_log.answer(subcommand, &mut left),
+            Local::Latency(subcommand) => Ok(self.server.latency_monitor.answer(subcommand, arguments)),
+            Local::LatencyHistogram => Ok(self.server.statistics.histograms(arguments)),
+            Local::ModuleList => Ok(Resp::Array(Vec::new())),
+            Local::Role => Ok(role::role(&self.server)),
+            Local::Sentinel(subcommand) => Box::pin(sentinel::answer(&self.server, subcommand, &left)).await,
+            Local::Cluster(command) => Box::pin(cluster::answer(&self.server, command, &mut left)).await,
             Local::Command(subcommand) => describe::answer(subcommand, arguments),
             Local::Client(subcommand) => self.client_command(subcommand, &mut left).transpose()?,
         };
@@ -129,7 +143,7 @@ impl Connection {
         if self.caller.as_ref().is_err_and(|why| self.may_be_outdated(why)) {
             self.update_caller().await;
         }
-        if self.caller.is_err() {
+        if self.caller.is_err() && !self.server.options.sentinel_without_auth {
             return Err(ErrorReply(
                 "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> \
                  <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
@@ -142,13 +156,14 @@ impl Connection {
         }
         self.publish_info();
         let text = |text: &str| Resp::text(text);
+        let is_primary = self.server.discovery.is_primary(&self.server.discovery.current());
         Ok(Resp::Map(vec![
             (text("server"), text("redis")),
             (text("version"), text(info::REDIS_VERSION)),
             (text("proto"), Resp::Integer(if version == Version::Three { 3 } else { 2 })),
             (text("id"), encode::integer(self.client.id)),
-            (text("mode"), text("standalone")),
-            (text("role"), text("master")),
+            (text("mode"), text(info::mode(&self.server))),
+            (text("role"), text(if is_primary { "master" } else { "replica" })),
             (text("modules"), Resp::Array(Vec::new())),
         ]))
     }

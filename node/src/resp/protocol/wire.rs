@@ -8,6 +8,8 @@ use std::future::Future;
 use std::io;
 use std::mem::MaybeUninit;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -36,8 +38,16 @@ const UNSENT_MAX: usize = 1 << 20;
 /// A client that has read nothing for so long will read later, so its requests are executed.
 const STALL: Duration = Duration::from_millis(100);
 
+/// The bytes of all connections, without those of TLS.
+#[derive(Debug, Default)]
+pub(crate) struct Traffic {
+    pub(crate) received: AtomicU64,
+    pub(crate) sent: AtomicU64,
+}
+
 pub(crate) struct Wire {
     io: BoxedIo,
+    traffic: Arc<Traffic>,
     parser: Parser,
     input: BytesMut,
     /// Set by each attempt to read. The connection clears it when it updates the users for the requests in the buffer.
@@ -68,9 +78,10 @@ struct Due {
 }
 
 impl Wire {
-    pub(crate) fn new(io: BoxedIo, bounds: Bounds, write_time_max: Duration) -> Self {
+    pub(crate) fn new(io: BoxedIo, bounds: Bounds, write_time_max: Duration, traffic: Arc<Traffic>) -> Self {
         Self {
             io,
+            traffic,
             parser: Parser::new(bounds),
             input: BytesMut::new(),
             has_new_input: false,
@@ -122,6 +133,7 @@ impl Wire {
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         self.has_new_input = true;
         let bytes = ready!(self.poll_socket(cx))?;
+        self.traffic.received.fetch_add(bytes as u64, Ordering::Relaxed);
         self.arrivals += u64::from(0 < bytes);
         Poll::Ready(Ok(bytes))
     }
@@ -296,6 +308,7 @@ impl Wire {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
             let is_whole = sent == rest.len();
+            self.traffic.sent.fetch_add(sent as u64, Ordering::Relaxed);
             self.unsent -= sent;
             self.sent += sent;
             self.is_stalled = false;

@@ -1,10 +1,13 @@
 //! What all connections of the RESP server share.
 
 pub(super) mod clients;
+mod latency_monitor;
 pub(super) mod settings;
 mod slow_log;
+mod statistics;
 mod stream_settings;
 mod subscriber_reports;
+pub(super) mod topology;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,9 +16,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use self::clients::{Client, Clients};
+use self::latency_monitor::LatencyMonitor;
 use self::settings::Settings;
 use self::slow_log::SlowLog;
+use self::statistics::Statistics;
 use self::subscriber_reports::SubscriberReports;
+use self::topology::Discovery;
 use crate::config::RespOptions;
 use crate::service::Service;
 use crate::world::{World, spawn};
@@ -30,12 +36,12 @@ pub(crate) struct Server {
     pub(crate) since: Instant,
     /// Identifies this run of the node: 40 hexadecimal digits, as in Redis.
     pub(crate) run_id: String,
-    pub(crate) commands: AtomicU64,
-    pub(crate) errors: AtomicU64,
-    pub(crate) refused_connections: AtomicU64,
+    pub(crate) statistics: Statistics,
     /// The number of connections up to the last reset of the statistics.
     connections_before: AtomicU64,
     pub(crate) slow_log: SlowLog,
+    pub(crate) latency_monitor: LatencyMonitor,
+    pub(crate) discovery: Discovery,
     pub(crate) subscriber_reports: SubscriberReports,
 }
 
@@ -56,14 +62,14 @@ impl Server {
                 service.clone(),
                 id.first_chunk().map_or(0, |id| u64::from_le_bytes(*id)),
             ),
+            discovery: Discovery::new(service.clone(), &options),
             service,
             since: Instant::now(),
             run_id: id.iter().map(|byte| format!("{byte:02x}")).collect(),
-            commands: AtomicU64::new(0),
-            errors: AtomicU64::new(0),
-            refused_connections: AtomicU64::new(0),
+            statistics: Statistics::new(),
             connections_before: AtomicU64::new(0),
             slow_log: SlowLog::default(),
+            latency_monitor: LatencyMonitor::default(),
             world,
             options,
         })
@@ -74,11 +80,9 @@ impl Server {
         self.clients.ever().saturating_sub(self.connections_before.load(Ordering::Relaxed))
     }
 
-    /// Sets the counters of INFO stats to 0.
+    /// Sets the counters of INFO to 0.
     pub(crate) fn reset_statistics(&self) {
-        for counter in [&self.commands, &self.errors, &self.refused_connections] {
-            counter.store(0, Ordering::Relaxed);
-        }
+        self.statistics.reset();
         self.connections_before.store(self.clients.ever(), Ordering::Relaxed);
     }
 

@@ -1,11 +1,11 @@
 //! CONFIG GET and SET, for the parameters that clients and their test suites use. Most describe the node and cannot be changed.
 //! A few can be set, because programs do so, and have no effect. These have one: those of streams
-//! ([`stream_settings`](super::stream_settings)), the level of the log, and those of the slow log.
+//! ([`stream_settings`](super::stream_settings)), the level of the log, and those of the slow log and the latency monitor.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use millstream_streams::limits::{
@@ -16,7 +16,7 @@ use millstream_streams::{NodeSize, StreamDefaults};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::stream_settings::StreamSettings;
-use crate::config::RespOptions;
+use crate::config::{RespMode, RespOptions};
 use crate::watch::UNREAD_BYTES_MAX;
 use crate::world::{LOG_FILTER, Logging};
 
@@ -29,7 +29,6 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("hash-max-ziplist-entries", "512"),
     ("hash-max-ziplist-value", "64"),
     ("hz", "10"),
-    ("latency-monitor-threshold", "0"),
     ("lazyfree-lazy-eviction", "no"),
     ("lazyfree-lazy-expire", "no"),
     ("lazyfree-lazy-server-del", "no"),
@@ -59,12 +58,14 @@ const LOG_LEVEL: &str = "loglevel";
 const SLOW_US: &str = "slowlog-log-slower-than";
 /// Longer than that of Redis, 10 ms, as a write waits for the disks of a majority.
 const SLOW_US_DEFAULT: i64 = 100_000;
+const LATENCY_MS: &str = "latency-monitor-threshold";
 const SLOW_ENTRIES: &str = "slowlog-max-len";
 
 /// The integers that can be set, with their least and greatest values.
-const INTEGERS: [(&str, i64, i64); 5] = [
+const INTEGERS: [(&str, i64, i64); 6] = [
     (IDMP_DURATION, 1, IDEMPOTENCY_DURATION_S_MAX as i64),
     (IDMP_KEYS, 1, IDEMPOTENCY_KEYS_MAX as i64),
+    (LATENCY_MS, 0, i64::MAX),
     (NODE_ENTRIES, 0, i64::MAX),
     (SLOW_ENTRIES, 0, i64::MAX),
     (SLOW_US, -1, i64::MAX),
@@ -76,6 +77,8 @@ pub(crate) struct Settings {
     streams_changed: AtomicBool,
     /// The value of [`SLOW_US`].
     slow_us: AtomicI64,
+    /// The value of [`LATENCY_MS`].
+    latency_ms: AtomicU64,
     logging: Arc<dyn Logging>,
 }
 
@@ -92,6 +95,7 @@ impl Settings {
             (IDMP_KEYS, IDEMPOTENCY_KEYS_DEFAULT.to_string()),
             (SLOW_US, SLOW_US_DEFAULT.to_string()),
             (SLOW_ENTRIES, "128".to_owned()),
+            (LATENCY_MS, "0".to_owned()),
             (NODE_BYTES, NodeSize::BLOCK.bytes.to_string()),
             (NODE_ENTRIES, NodeSize::BLOCK.entries.to_string()),
         ];
@@ -99,7 +103,7 @@ impl Settings {
             ("acl-pubsub-default", "resetchannels"),
             ("appendfsync", "always"),
             ("appendonly", "yes"),
-            ("cluster-enabled", "no"),
+            ("cluster-enabled", if options.mode == RespMode::Cluster { "yes" } else { "no" }),
             ("databases", "16"),
             ("requirepass", ""),
             ("timeout", "0"),
@@ -109,6 +113,7 @@ impl Settings {
             values: Mutex::new(fixed.chain(owned).collect()),
             streams_changed: AtomicBool::new(false),
             slow_us: AtomicI64::new(SLOW_US_DEFAULT),
+            latency_ms: AtomicU64::new(0),
             logging,
         }
     }
@@ -175,6 +180,7 @@ impl Settings {
         }
         settings.extend(changes);
         self.slow_us.store(number(&settings, SLOW_US), Ordering::Relaxed);
+        self.latency_ms.store(number(&settings, LATENCY_MS), Ordering::Relaxed);
         self.streams_changed.store(of_streams(&settings) != StreamSettings::INITIAL, Ordering::Relaxed);
         Ok(())
     }
@@ -191,6 +197,12 @@ impl Settings {
     pub(crate) fn slow_entries_max(&self, time: Duration) -> Option<usize> {
         let slow_us = u128::try_from(self.slow_us.load(Ordering::Relaxed)).ok()?;
         (slow_us <= time.as_micros()).then(|| number(&self.settings(), SLOW_ENTRIES))
+    }
+
+    /// `time` in milliseconds; `None` if the latency monitor is off, or `time` is below its threshold.
+    pub(crate) fn monitored_ms(&self, time: Duration) -> Option<u64> {
+        let threshold_ms = Some(self.latency_ms.load(Ordering::Relaxed)).filter(|ms| 0 < *ms)?;
+        u64::try_from(time.as_millis()).ok().filter(|ms| threshold_ms <= *ms)
     }
 
     fn settings(&self) -> MutexGuard<'_, BTreeMap<&'static str, String>> {

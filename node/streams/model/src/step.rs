@@ -89,6 +89,7 @@ impl Model {
             | Command::CloseSession(_)
             | Command::CreateCluster(_)
             | Command::RegisterNode(_)
+            | Command::RegisterRedisAddress(_)
             | Command::WriteValues(_)
             | Command::RunScript(_)
             | Command::CommitScripts(_)

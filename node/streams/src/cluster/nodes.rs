@@ -23,10 +23,14 @@ pub struct NodeRecord {
     /// The address for clients: `host:port`.
     #[n(3)]
     pub client_address: String,
+    /// The address for Redis clients: `host:port`. `None` if the node serves none, or has not registered it yet.
+    #[n(4)]
+    pub redis_address: Option<String>,
 }
 
 row_kind! {
-    2 "Node" NodeKey { node_id: u64 } => NodeRecord, ["node_id", "incarnation", "peer_address", "client_address"]
+    2 "Node" NodeKey { node_id: u64 } => NodeRecord,
+    ["node_id", "incarnation", "peer_address", "client_address", "redis_address"]
 }
 
 #[derive(Debug, Default)]

@@ -336,6 +336,9 @@ macro_rules! command_table {
             38 "publish" publish::Publish => Published, Named, Bounded, WITH_VALUES []
             /// Records the numbers of the subscribers of a node.
             39 "report_subscribers" subscribers::ReportSubscribers => SubscribersReported, Node, None, WITH_VALUES []
+            /// Records the address of a node for Redis clients.
+            40 "register_redis_address" register_node::RegisterRedisAddress => RedisAddressRegistered,
+                Node, None, WITH_REDIS_ADDRESSES []
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].
@@ -536,6 +539,24 @@ macro_rules! command_table {
                     "[arguments(protover:integer [AUTH auth(username password)] [SETNAME clientname])]"),
             spec("info", -1, "loading stale @dangerous", Node(Local::Info))
                 .docs("server", "1.0.0", "Returns information about the node.", "[section ...]"),
+            spec("latency", -2, "", Container)
+                .docs("server", "2.8.13", "A container for commands on the durations of commands.", ""),
+            spec("latency|help", 2, "loading stale", Help)
+                .docs("server", "2.8.13", "Prints this help.", ""),
+            spec("latency|histogram", -2, "admin noscript loading stale", Node(Local::LatencyHistogram))
+                .docs("server", "7.0.0", "Returns the distribution of the durations of commands.", "[command ...]"),
+            spec("latency|history", 3, "admin noscript loading stale", Node(Local::Latency(LatencyCommand::History)))
+                .docs("server", "2.8.13", "Returns the samples of an event.", "event"),
+            spec("latency|latest", 2, "admin noscript loading stale", Node(Local::Latency(LatencyCommand::Latest)))
+                .docs("server", "2.8.13", "Returns the last sample of each event.", ""),
+            spec("latency|reset", -2, "admin noscript loading stale", Node(Local::Latency(LatencyCommand::Reset)))
+                .docs("server", "2.8.13", "Deletes the samples of events.", "[event ...]"),
+            spec("module", -2, "", Container)
+                .docs("server", "4.0.0", "A container for commands on modules.", ""),
+            spec("module|help", 2, "loading stale", Help)
+                .docs("server", "5.0.0", "Prints this help.", ""),
+            spec("module|list", 2, "admin noscript", Node(Local::ModuleList))
+                .docs("server", "4.0.0", "Returns an empty list, because Millstream has no modules.", ""),
             spec("ping", -1, "fast @connection", Node(Local::Ping))
                 .docs("connection", "1.0.0", "Returns PONG, or the given string.", "[message]"),
             spec("quit", -1, "noscript loading stale fast no_auth allow_busy @connection", Node(Local::Quit))

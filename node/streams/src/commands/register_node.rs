@@ -2,6 +2,7 @@ use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
 use crate::cluster::nodes::NodeRecord;
+use crate::levels;
 use crate::limits::ADDRESS_BYTES_MAX;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
@@ -44,10 +45,54 @@ impl Apply for RegisterNode {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<NodeRegistered, Stop> {
         let RegisterNode { node_id, incarnation, peer_address, client_address } = self.clone();
-        if context.state.node(node_id).is_some_and(|known| known.incarnation != incarnation) {
+        let known = context.state.node(node_id);
+        if known.is_some_and(|known| known.incarnation != incarnation) {
             return Err(Refusal::NodeIncarnationMismatch { node_id }.into());
         }
-        context.state.nodes.set(NodeRecord { node_id, incarnation, peer_address, client_address });
+        let redis_address = known.and_then(|known| known.redis_address.clone());
+        context.state.nodes.set(NodeRecord { node_id, incarnation, peer_address, client_address, redis_address });
         Ok(NodeRegistered {})
+    }
+}
+
+/// Records the address at which Redis clients reach a node.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct RegisterRedisAddress {
+    #[n(0)]
+    pub node_id: u64,
+    /// `host:port`, at most [`ADDRESS_BYTES_MAX`] bytes. `None`: the node serves no Redis clients.
+    #[n(1)]
+    pub address: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct RedisAddressRegistered {
+    /// False if the node has not registered itself yet. Nothing has changed then.
+    #[n(0)]
+    pub is_recorded: bool,
+}
+
+impl Apply for RegisterRedisAddress {
+    type Reply = RedisAddressRegistered;
+
+    fn keys(&self) -> Vec<&StreamName> {
+        Vec::new()
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
+    fn check(&self) -> Result<(), Refusal> {
+        Refusal::check_limit("address", self.address.as_ref().map_or(0, String::len) as u64, ADDRESS_BYTES_MAX as u64)
+    }
+
+    fn apply(&self, context: &mut Context<'_>) -> Result<RedisAddressRegistered, Stop> {
+        let Some(known) = context.state.node(self.node_id).cloned() else {
+            return Ok(RedisAddressRegistered { is_recorded: false });
+        };
+        context.state.nodes.set(NodeRecord { redis_address: self.address.clone(), ..known });
+        context.state.require_level(levels::WITH_REDIS_ADDRESSES);
+        Ok(RedisAddressRegistered { is_recorded: true })
     }
 }

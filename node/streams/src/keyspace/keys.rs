@@ -53,6 +53,12 @@ impl Keyspace {
         (streams.iter().filter(|key| self.delete(key, changes)).count() + values) as u64
     }
 
+    /// The database and the expiry of each stream that has one.
+    pub(crate) fn stream_expiries(&self) -> impl Iterator<Item = (u8, u64)> {
+        let objects = self.streams_may_expire.then(|| self.objects.values()).into_iter().flatten();
+        objects.filter_map(|object| Some((object.info.key.db(), object.info.expires_at_ms?)))
+    }
+
     /// Sets or removes the expiry of an existing key, for the command at log index `index`.
     pub(crate) fn set_expiry(&mut self, key: &Key, at_ms: Option<u64>, index: u64) {
         let Some(object) = self.names.get(key).and_then(|incarnation| self.objects.get_mut(incarnation)) else {

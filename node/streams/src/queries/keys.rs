@@ -33,12 +33,19 @@ impl State {
 
     /// The number of keys in a database.
     pub fn key_count(&self, db: u8) -> usize {
-        self.keyspace.stream_count(db) + self.keyspace.values.count(db).0
+        self.keyspace.stream_count(db) + self.keyspace.values.count(db)
     }
 
-    /// The number of keys in a database that expire and are not streams.
-    pub fn expiring_count(&self, db: u8) -> usize {
-        self.keyspace.values.count(db).1
+    /// For each database, the number of keys that expire, and their mean expiry in milliseconds since the Unix epoch. It examines
+    /// all streams if one of them has had an expiry.
+    pub fn expiries(&self) -> Vec<(usize, u64)> {
+        let mut sums: Vec<_> = (0..DATABASES).map(|db| self.keyspace.values.expiries(db)).collect();
+        for (db, at_ms) in self.keyspace.stream_expiries() {
+            if let Some((count, sum_ms)) = sums.get_mut(usize::from(db)) {
+                (*count, *sum_ms) = (*count + 1, *sum_ms + u128::from(at_ms));
+            }
+        }
+        sums.into_iter().map(|(count, sum_ms)| (count, (sum_ms / count.max(1) as u128) as u64)).collect()
     }
 
     /// The number of streams in all databases.

@@ -14,15 +14,23 @@ const SHOWN_BYTES: usize = 128;
 /// Finds the command of a request. Checks its name, its subcommand and the number of its arguments, in this order as Redis
 /// does.
 pub fn find(request: &[Bytes]) -> Parsed<&'static CommandSpec> {
+    let spec = lookup(request)?;
+    if spec.takes(request.len()) { Ok(spec) } else { Err(ErrorReply::arity(spec.name)) }
+}
+
+/// Finds the command of a request without checking the arity.
+#[inline]
+pub fn lookup(request: &[Bytes]) -> Parsed<&'static CommandSpec> {
     let name = request.first().map(|name| &**name).unwrap_or_default();
     let mut spec = table::find(name, None).ok_or_else(|| unknown(request))?;
     if let Some(subcommand) = request.get(1).filter(|_| spec.has_subcommands()) {
-        spec = table::find(name, Some(subcommand)).ok_or_else(|| {
+        let found = table::find(name, Some(subcommand)).filter(|row| !matches!(row.execution, Execution::GrpcOnly));
+        spec = found.ok_or_else(|| {
             let (subcommand, container) = (shortened(subcommand, SHOWN_BYTES), spec.name.to_uppercase());
             ErrorReply::err(format!("unknown subcommand '{subcommand}'. Try {container} HELP."))
         })?;
     }
-    if spec.takes(request.len()) { Ok(spec) } else { Err(ErrorReply::arity(spec.name)) }
+    Ok(spec)
 }
 
 fn unknown(request: &[Bytes]) -> ErrorReply {
@@ -103,6 +111,7 @@ mod tests {
         assert_eq!(found(&["xgroup"]), err("wrong number of arguments for 'xgroup' command"));
         assert_eq!(found(&["xgroup", "create", "s"]), err("wrong number of arguments for 'xgroup|create' command"));
         assert_eq!(found(&["xgroup", "what"]), err("unknown subcommand 'what'. Try XGROUP HELP."));
+        assert_eq!(found(&["cluster", "backup"]), err("unknown subcommand 'backup'. Try CLUSTER HELP."));
         assert_eq!(
             found(&["GETX", "a", "b\r\nc"]),
             err("unknown command 'GETX', with args beginning with: 'a' 'b  c' ")

@@ -27,6 +27,7 @@ pub enum Local {
     Acl(AclCommand),
     Auth,
     Client(ClientCommand),
+    Cluster(ClusterCommand),
     Command(Introspection),
     Config(ConfigCommand),
     Discard,
@@ -34,11 +35,16 @@ pub enum Local {
     Exec,
     Hello,
     Info,
+    Latency(LatencyCommand),
+    LatencyHistogram,
+    ModuleList,
     Multi,
     Ping,
     Quit,
     Reset,
+    Role,
     Select,
+    Sentinel(SentinelCommand),
     SlowLog(SlowLogCommand),
     Subscribe(SubscriptionKind),
     Time,
@@ -80,6 +86,21 @@ pub enum ClientCommand {
     Unblock,
 }
 
+/// The commands of the cluster protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClusterCommand {
+    /// ASKING, READONLY and READWRITE. They have no effect, because no node redirects a client.
+    ConnectionMode,
+    Info,
+    KeySlot,
+    MyId,
+    MyShardId,
+    Nodes,
+    Replicas,
+    Shards,
+    Slots,
+}
+
 /// The subcommands of COMMAND.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Introspection {
@@ -98,6 +119,26 @@ pub enum ConfigCommand {
     Get,
     ResetStat,
     Set,
+}
+
+/// The subcommands of LATENCY about events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LatencyCommand {
+    History,
+    Latest,
+    Reset,
+}
+
+/// The subcommands of SENTINEL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SentinelCommand {
+    CheckQuorum,
+    GetMasterAddress,
+    Master,
+    Masters,
+    MyId,
+    Replicas,
+    Sentinels,
 }
 
 /// The subcommands of SLOWLOG.

@@ -6,7 +6,7 @@
 //!
 //! - [`table`]: the Redis commands of the command table, and their lookup.
 //! - [`streams`], [`keys`], `values`, `scripts`, [`pubsub`]: the parsers and encoders. They share [`arguments`], [`encode`] and [`pages`].
-//! - [`local`]: the commands that a node executes itself.
+//! - [`local`]: the commands that a node executes itself. [`topology`] has the rows of those with which clients find the nodes.
 //! - [`permissions`]: which Redis commands a user must be allowed for a typed command.
 //! - [`describe`]: COMMAND, which describes the table.
 
@@ -26,6 +26,7 @@ mod spec;
 pub mod streams;
 mod syntax;
 pub mod table;
+pub mod topology;
 mod values;
 
 pub use crate::types::glob;

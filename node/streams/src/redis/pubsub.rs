@@ -8,6 +8,7 @@ use super::resp::Resp;
 use super::spec::Execution::{Container, Help, Node, Parse};
 use super::spec::KeyPositions::ShardChannels;
 use super::spec::{ANY, CommandSpec, spec};
+use super::topology;
 use super::values::reply;
 use crate::commands::values::ChannelRead;
 use crate::commands::{Command, Outcome, Publish, Query, ReadValues, Reply};
@@ -66,6 +67,9 @@ pub fn channel(name: &[u8]) -> Parsed<Blob> {
 
 fn publish(arguments: &mut Arguments<'_>, encode: Encoder, is_sharded: bool) -> Parsed<Call> {
     let channel = channel(arguments.next()?)?;
+    if topology::is_sentinel_event(SubscriptionKind::of_channel(is_sharded), &channel) {
+        return Err(ErrorReply::err("this channel is reserved for the events of Sentinel in Millstream"));
+    }
     Ok(Call::command(Publish { channel, is_sharded, payload: arguments.next()?.into() }, encode))
 }
 

@@ -170,7 +170,7 @@ mod tests {
     }
 
     fn check(rows: Vec<&CommandSpec>) {
-        let kinds = [TOKEN, ONE_OF, BLOCK, "key", "string", "integer", "pattern", "unix-time"];
+        let kinds = [TOKEN, ONE_OF, BLOCK, "key", "string", "integer", "double", "pattern", "unix-time"];
         fn all(arguments: &[Argument]) -> Vec<&Argument> {
             arguments.iter().flat_map(|argument| [vec![argument], all(&argument.parts)].concat()).collect()
         }

@@ -2,12 +2,12 @@
 //!
 //! The compiler builds the table and its hash index. So it refuses a name that occurs twice, and a permission that does not exist.
 
-use super::local::{AclCommand, ClientCommand, ConfigCommand, Introspection, Local, SlowLogCommand};
+use super::local::{AclCommand, ClientCommand, ConfigCommand, Introspection, LatencyCommand, Local, SlowLogCommand};
 use super::spec::Execution::{Container, GrpcOnly, Help, Node, Parse};
 use super::spec::KeyPositions::{Parsed, Streams};
 use super::spec::{ALL, ANY, CommandSpec, FIRST, FIRST_TWO, READ, READ_WRITE, SECOND, WRITE, spec, split_once};
 use super::streams::{append, groups, info, pending, policy, reads, removal, schedule};
-use super::{encode, keys, pubsub, scripts, values};
+use super::{encode, keys, pubsub, scripts, topology, values};
 use crate::commands::{Command, Query, Scope, command_table};
 
 macro_rules! specs {
@@ -48,6 +48,7 @@ const PARTS: &[&[CommandSpec]] = &[
     LISTED,
     pubsub::ROWS,
     scripts::ROWS,
+    topology::ROWS,
     values::keys::ROWS,
     values::strings::ROWS,
     values::hashes::ROWS,
@@ -126,7 +127,7 @@ const fn hash(command: &[u8], subcommand: Option<&[u8]>) -> usize {
     (if let Some(subcommand) = subcommand { add(hash, subcommand) } else { hash }) as usize % SLOTS
 }
 
-/// Finds a command or a subcommand, in any case.
+/// Finds a command or a subcommand, in any case. It also finds the permissions that only gRPC calls need.
 pub const fn find(command: &[u8], subcommand: Option<&[u8]>) -> Option<&'static CommandSpec> {
     if NAME_BYTES_MAX < command.len() || matches!(subcommand, Some(name) if NAME_BYTES_MAX < name.len()) {
         return None;
@@ -174,7 +175,8 @@ pub fn commands() -> Vec<&'static CommandSpec> {
 
 /// The subcommands of a command, by name.
 pub fn subcommands(parent: &CommandSpec) -> Vec<&'static CommandSpec> {
-    sorted(|row| parent.has_subcommands() && row.command == parent.command && row.subcommand.is_some())
+    let is_subcommand = |row: &CommandSpec| row.subcommand.is_some() && !matches!(row.execution, GrpcOnly);
+    sorted(|row| parent.has_subcommands() && row.command == parent.command && is_subcommand(row))
 }
 
 fn sorted(is_wanted: impl Fn(&CommandSpec) -> bool) -> Vec<&'static CommandSpec> {
@@ -196,10 +198,10 @@ mod tests {
             assert_eq!(found.map(|found| found.index), Some(row.index), "{}", row.name);
             let parent = find(row.command.as_bytes(), None);
             let is_reachable = row.subcommand.is_none() || parent.is_some_and(CommandSpec::has_subcommands);
-            assert_eq!(is_reachable, !matches!(row.execution, GrpcOnly), "{}", row.name);
+            assert!(is_reachable, "{}", row.name);
         }
         for (command, subcommand) in
-            [("get", None), ("xgroup|create", None), ("xgroupcreate", None), ("xadd", Some("")), ("", None)]
+            [("getx", None), ("xgroup|create", None), ("xgroupcreate", None), ("xadd", Some("")), ("", None)]
         {
             assert!(find(command.as_bytes(), subcommand.map(str::as_bytes)).is_none(), "{command}");
         }

@@ -31,6 +31,8 @@ pub(super) struct Database {
     pub(super) records: BTreeMap<Name, Record>,
     /// The keys that expire, by that time.
     pub(super) expiries: BTreeSet<(u64, Name)>,
+    /// The sum of those times.
+    pub(super) expiry_sum_ms: u128,
     /// The sum of [`Record::memory_bytes`].
     pub(super) memory_bytes: u64,
     dirty: Dirty,
@@ -68,7 +70,9 @@ impl Database {
         if expiry(&old) != new_expiry {
             if let Some(at_ms) = expiry(&old) {
                 self.expiries.remove(&(at_ms.get(), name.clone()));
+                self.expiry_sum_ms -= u128::from(at_ms.get());
             }
+            self.expiry_sum_ms += new_expiry.map_or(0, |at_ms| u128::from(at_ms.get()));
             self.expiries.extend(new_expiry.map(|at_ms| (at_ms.get(), name.clone())));
         }
         old

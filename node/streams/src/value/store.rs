@@ -74,9 +74,14 @@ impl Values {
         self.database(key.db()).filter(|it| !it.records.is_empty())?.records.get(&Name::new(key.as_bytes()))
     }
 
-    /// The numbers of all keys of a database, and of those that expire.
-    pub(crate) fn count(&self, db: u8) -> (usize, usize) {
-        self.database(db).map_or((0, 0), |database| (database.records.len(), database.expiries.len()))
+    /// The number of keys in a database.
+    pub(crate) fn count(&self, db: u8) -> usize {
+        self.database(db).map_or(0, |database| database.records.len())
+    }
+
+    /// The number of keys in a database that expire, and the sum of their expiries.
+    pub(crate) fn expiries(&self, db: u8) -> (usize, u128) {
+        self.database(db).map_or((0, 0), |database| (database.expiries.len(), database.expiry_sum_ms))
     }
 
     /// The keys of a database from a cursor on, each with its own cursor.

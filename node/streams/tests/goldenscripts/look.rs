@@ -108,7 +108,7 @@ pub(crate) fn look(
         "details" => details(&mut out, state, args)?,
         "cluster" => {
             writeln!(out, "cluster {}", show::option(state.cluster_id()))?;
-            for NodeRecord { node_id, incarnation, peer_address, client_address } in state.nodes() {
+            for NodeRecord { node_id, incarnation, peer_address, client_address, .. } in state.nodes() {
                 writeln!(out, "  node {node_id} ({incarnation}): peers {peer_address}, clients {client_address}")?;
             }
         }

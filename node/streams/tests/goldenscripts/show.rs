@@ -106,6 +106,7 @@ fn reply(reply: &Reply) -> String {
         | Reply::ScriptRun(_)
         | Reply::ScriptsCommitted(_)
         | Reply::Published(_)
+        | Reply::RedisAddressRegistered(_)
         | Reply::SubscribersReported(_) => format!("{reply:?}"),
         Reply::Batched(_) => "batch".to_owned(),
         Reply::Pipelined(_) => "pipeline".to_owned(),

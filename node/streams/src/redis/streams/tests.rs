@@ -290,7 +290,7 @@ fn descriptions() {
 }
 
 #[test]
-fn arguments_are_any_bytes_and_names_are_text() {
+fn arguments_and_names_are_any_bytes() {
     let mut machine = Machine::new();
     let add = |stream: &'static [u8]| [b"XADD", stream, b"1", b"a\xff", b"\0"].map(Bytes::from_static);
     assert_eq!(machine.ask_words(&add(b"s")), "1-0");
@@ -309,7 +309,7 @@ fn arguments_are_any_bytes_and_names_are_text() {
     let Some(Resp::Array(entry)) = found.first() else { panic!("no entry") };
     let fields = Resp::Array(vec![Resp::Bulk(Bytes::from_static(b"a\xff")), Resp::Bulk(Bytes::from_static(b"\0"))]);
     assert_eq!(entry.get(1), Some(&fields));
-    assert_eq!(machine.ask_words(&add(b"s\xff")), "(ERR the name of a stream must be UTF-8 in Millstream)");
+    assert_eq!(machine.ask_words(&add(b"s\xff")), "1-0");
 }
 
 #[test]
