@@ -1,7 +1,8 @@
 """Measures what many small keys cost an empty server, for keys.sh. Prints one line of numbers.
 
-memory: bytes of resident memory for each key, in the process that has grown most.
-idle:   CPU time of all processes in ms per second, before there are keys and with keys that expire in a day.
+memory: bytes of resident memory for each key, in the process that has grown most: for the first keys, which also fill
+        caches of a fixed size, and between twice and four times that number.
+idle:   CPU time of all processes in ms per second, with keys that do not expire, and after they got a TTL of a day.
 expiry: the longest latency of another client in ms, before keys expire together and while they do.
 """
 
@@ -53,9 +54,9 @@ class Connection:
             raise RuntimeError(f"the server has {size} keys instead of {expected}")
 
 
-def fill(connection: Connection, count: int, options: str = "") -> None:
+def fill(connection: Connection, count: int, options: str = "", first: int = 0) -> None:
     """Creates keys whose names and values have 16 bytes each."""
-    connection.call_all(f"SET key:{number:012} value:{number:010}{options}" for number in range(count))
+    connection.call_all(f"SET key:{number:012} value:{number:010}{options}" for number in range(first, count))
 
 
 def resident_bytes(pid: int) -> int:
@@ -68,11 +69,14 @@ def cpu_seconds(pid: int) -> float:
 
 
 def measure_memory(connection: Connection, pids: list[int], count: int) -> list[float]:
-    before = [resident_bytes(pid) for pid in pids]
-    fill(connection, count)
-    connection.check_size(count)
-    time.sleep(SETTLE_SECONDS)
-    return [max(resident_bytes(pid) - size for pid, size in zip(pids, before, strict=True)) / count]
+    growth = []
+    for first, end in [(0, count), (count, 2 * count), (2 * count, 4 * count)]:
+        before = [resident_bytes(pid) for pid in pids]
+        fill(connection, end, first=first)
+        connection.check_size(end)
+        time.sleep(SETTLE_SECONDS)
+        growth.append(max(resident_bytes(pid) - size for pid, size in zip(pids, before, strict=True)) / (end - first))
+    return [growth[0], growth[2]]
 
 
 def idle_cpu(pids: list[int], seconds: int) -> float:
@@ -84,10 +88,11 @@ def idle_cpu(pids: list[int], seconds: int) -> float:
 
 
 def measure_idle(connection: Connection, pids: list[int], count: int, seconds: int) -> list[float]:
-    empty = idle_cpu(pids, seconds)
+    fill(connection, count)
+    without_ttl = idle_cpu(pids, seconds)
     fill(connection, count, f" PX {DAY_MS}")
     connection.check_size(count)
-    return [empty, idle_cpu(pids, seconds)]
+    return [without_ttl, idle_cpu(pids, seconds)]
 
 
 def longest_latency(connection: Connection, end: float) -> float:

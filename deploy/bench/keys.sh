@@ -14,7 +14,7 @@ Measures string keys whose names and values have 16 bytes each, on Redis with `a
 three nodes. Each measurement has new servers, with their data in TMPDIR. Prints the results as Markdown.
 
   memory        the growth of the resident memory for each key; of three nodes, that of the one that has grown most
-  idle          the CPU time of idle servers, without keys and with keys that expire in a day
+  idle          the CPU time of idle servers, with keys that do not expire, and with keys that expire in a day
   expiry        the longest latency of a client that writes and reads, before keys expire together and while they do
 
   --keys N      the number of keys for memory and idle [1000000]
@@ -110,11 +110,12 @@ for measurement in "${measurements[@]}"; do
     memory)
       measure memory "$keys"
       add_row 1 "resident bytes for each of $keys keys, in one process"
+      add_row 2 "the same for each key from $((2 * keys)) to $((4 * keys))"
       ;;
     idle)
       measure idle "$keys"
-      add_row 1 "idle CPU time of all processes without keys, ms/s"
-      add_row 2 "the same with $keys keys that have a TTL"
+      add_row 1 "idle CPU time of all processes with $keys keys, ms/s"
+      add_row 2 "the same if they have a TTL"
       ;;
     expiry)
       measure expiry "$expiring"

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use crate::host::Abort;
 
 /// The time between polls of the host. A count of steps alone is no bound, because one step can copy megabytes.
-const POLL_INTERVAL: Duration = Duration::from_micros(20);
+const POLL_INTERVAL: Duration = Duration::from_micros(100);
 /// The steps between polls if the clock is coarse or simulated.
 const POLL_STEPS: u32 = 1000;
 

@@ -148,6 +148,17 @@ impl Connection {
             let results = self.server.service.replica.with_state(answer_each);
             return operation.reply(results);
         }
+        // These queries have one page and read no block.
+        if let [Command::Query(query @ (Query::Values(_) | Query::Length(_)))] = &operation.commands[..] {
+            return match executed(self.server.service.look_up_cached(query, self.server.options.reply_bytes_max)) {
+                Ok(result) => operation.reply_to_command(result),
+                Err(error) => errors::failed(&error),
+            };
+        }
+        Box::pin(self.answer_in_pages(operation)).await
+    }
+
+    async fn answer_in_pages(&mut self, operation: Operation) -> Resp {
         let mut results = Vec::with_capacity(operation.commands.len());
         for command in &operation.commands {
             let Command::Query(query) = command else { continue };
@@ -181,13 +192,7 @@ impl Connection {
     }
 
     async fn page(&mut self, query: &Query) -> service::Result<Executed> {
-        match self.server.service.answer(query, self.server.options.reply_bytes_max).await {
-            Ok(Answered { answer, entries }) => {
-                Ok((Ok(Reply::Answer(answer)), entries.into_iter().map(Some).collect()))
-            }
-            Err(Error::Refused(refusal)) => Ok((Err(refusal), Vec::new())),
-            Err(error) => Err(error),
-        }
+        executed(self.server.service.answer(query, self.server.options.reply_bytes_max).await)
     }
 
     async fn scan_range(&mut self, query: RangeQuery, count: Option<u64>) -> Resp {
@@ -207,6 +212,15 @@ impl Connection {
             }
             Err(error) => errors::failed(&error),
         }
+    }
+}
+
+/// The result of a query in the form that a command has.
+fn executed(answered: service::Result<Answered>) -> service::Result<Executed> {
+    match answered {
+        Ok(Answered { answer, entries }) => Ok((Ok(Reply::Answer(answer)), entries.into_iter().map(Some).collect())),
+        Err(Error::Refused(refusal)) => Ok((Err(refusal), Vec::new())),
+        Err(error) => Err(error),
     }
 }
 

@@ -196,6 +196,7 @@ impl Sessions {
         self.sessions.get(&request.session).is_some_and(|session| session.get(request.sequence).is_some())
     }
 
+    #[inline(always)]
     pub(crate) fn admit(&mut self, request: RequestId, fingerprint: u64, now_ms: u64) -> Admission {
         let RequestId { session: id, sequence, completed_below } = request;
         if !self.sessions.contains_key(&id) && crate::mutant!(SessionsComeBack) {
@@ -228,6 +229,7 @@ impl Sessions {
     }
 
     /// Records the outcome of an admitted request, unless the session was closed in the meantime.
+    #[inline(always)]
     pub(crate) fn record(&mut self, request: RequestId, fingerprint: u64, outcome: Bytes) {
         if let Some(session) = self.sessions.get_mut(&request.session) {
             session.mark_dirty(request.sequence);

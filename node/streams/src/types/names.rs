@@ -7,7 +7,6 @@ use std::cmp::Ordering;
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
-use minicbor::data::Type;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 use smol_str::SmolStr;
 
@@ -59,8 +58,10 @@ impl Name {
     }
 
     /// The name in the default database that has the bytes of this text.
+    #[inline]
     fn literal(text: &str, is_key: bool) -> Result<Name, NameError> {
-        if NAME_BYTES_MAX < text.len() || is_key && text.is_empty() || unescape(text, is_key).is_some() {
+        let looks_escaped = text.starts_with(ESCAPED) && unescape(text, is_key).is_some();
+        if NAME_BYTES_MAX < text.len() || is_key && text.is_empty() || looks_escaped {
             return Name::escaped(DEFAULT_DB, text.as_bytes());
         }
         Ok(Name::Plain(SmolStr::new(text)))
@@ -120,10 +121,17 @@ impl Name {
         e.array(2)?.u8(db)?.bytes(bytes)?.ok()
     }
 
+    #[inline]
     fn decode(d: &mut Decoder<'_>, is_key: bool) -> Result<Name, decode::Error> {
-        if d.datatype()? == Type::String {
-            return Name::literal(d.str()?, is_key).map_err(decode::Error::message);
+        // The first three bits are the major type of CBOR, and 3 is text. `Decoder::datatype` takes longer.
+        match d.input().get(d.position()).is_some_and(|first| first >> 5 == 3) {
+            true => Name::literal(d.str()?, is_key).map_err(decode::Error::message),
+            false => Name::decode_parts(d, is_key),
         }
+    }
+
+    #[cold]
+    fn decode_parts(d: &mut Decoder<'_>, is_key: bool) -> Result<Name, decode::Error> {
         let (length, db) = (d.array()?, d.u8()?);
         if length != Some(2) || ALL_DATABASES <= db.into() || !is_key && db != DEFAULT_DB {
             return Err(decode::Error::message("not a name"));
@@ -179,7 +187,10 @@ macro_rules! name {
         impl Ord for $name {
             #[inline]
             fn cmp(&self, other: &Self) -> Ordering {
-                self.0.parts().cmp(&other.0.parts())
+                match (&self.0, &other.0) {
+                    (Name::Plain(left), Name::Plain(right)) => left.as_bytes().cmp(right.as_bytes()),
+                    (left, right) => left.parts().cmp(&right.parts()),
+                }
             }
         }
 

@@ -38,8 +38,16 @@ pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 /// Removes a length and that many bytes from the front.
+#[inline(always)]
 pub(crate) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let length = usize::try_from(take(rest)?).ok()?;
+    // Most lengths have one byte.
+    let length = match rest.split_first()? {
+        (&length @ ..0x80, tail) => {
+            *rest = tail;
+            usize::from(length)
+        }
+        _ => usize::try_from(take(rest)?).ok()?,
+    };
     let (bytes, tail) = rest.split_at_checked(length)?;
     *rest = tail;
     Some(bytes)

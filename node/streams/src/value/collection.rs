@@ -31,8 +31,7 @@ pub(crate) fn cursor_of(name: &[u8]) -> u64 {
 /// The position of a name among hashed items, and its value if it is there.
 pub(super) fn search<'a>(pages: &'a Pages, name: &[u8]) -> (Position, Option<&'a [u8]>) {
     let wanted = (cursor_of(name), name);
-    let at = pages.partition_point(|(other, _)| (cursor_of(other), other) < wanted);
-    (at, pages.iter_from(at).next().filter(|(found, _)| *found == name).map(|(_, value)| value))
+    pages.search(name, |other| wanted < (cursor_of(other), other))
 }
 
 pub(super) fn hashed<'a>(items: impl Iterator<Item = Item<'a>>) -> Pages {

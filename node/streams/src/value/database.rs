@@ -1,10 +1,11 @@
 //! The values of one database, and their changes since the last freeze.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::collection::{Collection, cursor_of};
-use super::record::Record;
+use super::record::{Record, Value};
 use super::rows::Changed;
 use crate::encoding::freeze::{Deferred, Deleted, Rows};
 use crate::types::blob::Blob;
@@ -45,16 +46,16 @@ impl Database {
         Database { number, ..Database::default() }
     }
 
-    /// Must be called before a key changes. Returns true for its first change since the last freeze.
-    pub(super) fn open(&mut self, name: &Name, taken: &mut Vec<Changed>) -> bool {
+    /// Must be called before a key changes. For its first change since the last freeze, it returns the bytes that are written again
+    /// however little of the value changes: those of a string or a small collection.
+    pub(super) fn open(&mut self, name: &Name, taken: &mut Vec<Changed>) -> Option<u64> {
         if let Some((name, stored)) = self.awaiting.remove_entry(name) {
             taken.push(self.changed(name, stored));
         }
-        let is_first = !self.dirty.contains_key(name);
-        if is_first {
-            self.dirty.insert(name.clone(), self.records.get(name).and_then(|it| it.value.paged()).cloned());
-        }
-        is_first
+        let Entry::Vacant(vacant) = self.dirty.entry(name.clone()) else { return None };
+        let value = self.records.get(name).map(|record| &record.value);
+        let is_paged = vacant.insert(value.and_then(Value::paged).cloned()).is_some();
+        Some(value.filter(|_| !is_paged).map_or(0, Value::memory_bytes))
     }
 
     /// Sets or removes a record, and returns the previous one.

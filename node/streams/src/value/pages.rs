@@ -42,6 +42,7 @@ pub(crate) struct Position {
     index: usize,
 }
 
+#[inline(always)]
 fn take_item<'a>(rest: &mut &'a [u8]) -> Option<Item<'a>> {
     Some((varint::take_bytes(rest)?, varint::take_bytes(rest)?))
 }
@@ -189,11 +190,29 @@ impl Pages {
         let Some((page, found)) = after.checked_sub(1).and_then(|page| Some((page, self.pages.get(page)?))) else {
             return Position::default();
         };
-        let index = found.items().take_while(|item| is_before(*item)).count();
-        if index == found.len && after < self.pages.len() {
-            Position { page: after, index: 0 }
-        } else {
-            Position { page, index }
+        self.normalized(page, found.items().take_while(|item| is_before(*item)).count())
+    }
+
+    /// The position of a name, or where it would be added, and its value. `is_after` must accept exactly the names that follow it.
+    /// It is called for few of them if the name is there.
+    pub(crate) fn search(&self, name: &[u8], is_after: impl Fn(&[u8]) -> bool) -> (Position, Option<&[u8]>) {
+        let after = self.pages.partition_point(|page| page.items().next().is_some_and(|(first, _)| !is_after(first)));
+        let Some((page, found)) = after.checked_sub(1).and_then(|page| Some((page, self.pages.get(page)?))) else {
+            return (Position::default(), None);
+        };
+        // Names often differ only at their end.
+        let is_wanted = |other: &[u8]| other.last() == name.last() && other == name;
+        match found.items().enumerate().find(|(_, (other, _))| is_wanted(other)) {
+            Some((index, (_, value))) => (Position { page, index }, Some(value)),
+            None => (self.normalized(page, found.items().take_while(|(other, _)| !is_after(other)).count()), None),
+        }
+    }
+
+    /// The end of a page is the start of the next one, if there is one.
+    fn normalized(&self, page: usize, index: usize) -> Position {
+        match self.pages.get(page..page + 2) {
+            Some([found, _]) if found.len == index => Position { page: page + 1, index: 0 },
+            _ => Position { page, index },
         }
     }
 
@@ -203,7 +222,21 @@ impl Pages {
 
     /// Replaces the item at a position.
     pub(crate) fn replace(&mut self, at: Position, item: Item<'_>) {
-        self.splice(at, 1, Some(item));
+        if self.overwrite(at, item).is_none() {
+            self.splice(at, 1, Some(item));
+        }
+    }
+
+    /// Changes a value without copying its page. Returns `None` if another version shares the page, or if more would change.
+    fn overwrite(&mut self, at: Position, (name, value): Item<'_>) -> Option<()> {
+        let bytes = Arc::get_mut(&mut self.pages.get_mut(at.page)?.bytes)?;
+        let mut rest = skip(bytes, at.index);
+        take_item(&mut rest).filter(|old| old.0 == name && old.1.len() == value.len())?;
+        let end = bytes.len() - rest.len();
+        bytes.get_mut(end - value.len()..end)?.copy_from_slice(value);
+        // The page has been counted; see `set_pages`.
+        self.dirty_bytes.get_or_insert(0);
+        Some(())
     }
 
     /// Removes the item at a position.

@@ -154,11 +154,7 @@ impl Values {
     fn open(&mut self, db: u8, name: &Name) {
         self.database_mut(db);
         let database = &mut self.databases[usize::from(db)];
-        if database.open(name, &mut self.taken) {
-            // A string or a small collection is written as a whole, however little of it changes.
-            let unpaged = database.records.get(name).filter(|record| record.value.paged().is_none());
-            self.dirty_bytes += KEY_DIRTY_BYTES + unpaged.map_or(0, |record| record.value.memory_bytes());
-        }
+        self.dirty_bytes += database.open(name, &mut self.taken).map_or(0, |bytes| KEY_DIRTY_BYTES + bytes);
         if let Some(journal) = &mut self.journal
             && journal.saved.insert((db, name.clone()))
         {

@@ -89,6 +89,7 @@ impl PendingList {
     }
 
     /// Returns the previous pending entry with this id.
+    #[inline(always)]
     pub(crate) fn put(&mut self, pending: Pending) -> Option<Pending> {
         let old = self.pages.put(pending);
         if let Some(old) = &old {
