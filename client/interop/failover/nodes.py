@@ -1,0 +1,132 @@
+"""Three nodes on loopback, and their faults."""
+
+import os
+import secrets
+import signal
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from functools import cache, partial
+from pathlib import Path
+
+import redis
+from cases import Case
+from forwarder import Forwarder
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+from support import HOST, free_port, start, wait_for
+
+PROGRAM = Path(os.environ["MILLSTREAM_NODE"])
+IDS = (1, 2, 3)
+
+
+# The kernel takes long to list all sockets, so this must not happen for each packet.
+@cache
+def owns_connection(pid: int, source: int, destination: int) -> bool:
+    """Returns true if the process has a TCP connection between these ports."""
+    rows = (line.split() for line in Path("/proc/net/tcp").read_text().splitlines())
+    sockets = {f"socket:[{row[9]}]" for row in rows if (row[1][-4:], row[2][-4:]) == (f"{source:04X}", f"{destination:04X}")}
+    for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+        with suppress(FileNotFoundError):
+            if os.readlink(descriptor) in sockets:
+                return True
+    return False
+
+
+class Nodes:
+    """A cluster that runs until `stack` closes. The nodes reach each other through forwarders."""
+
+    def __init__(self, stack: ExitStack, folder: Path, case: Case) -> None:
+        self._stack, self._folder = stack, folder
+        self._cut_off: int | None = None
+        self.ports = {node: free_port() for node in IDS}
+        self.http_ports = {node: free_port() for node in IDS}
+        self.nat = {node: self._forward(Forwarder(port)) for node, port in self.ports.items() if case.has_nat}
+        self.advertised = {node: ("localhost", self.nat[node].port) if self.nat else (HOST, self.ports[node]) for node in IDS}
+        self.ca = folder / "certs/ca.pem" if case.is_secure else None
+
+        peer_ports = {node: free_port() for node in IDS}
+        peers = {node: self._forward(Forwarder(port, partial(self._is_blocked, node))) for node, port in peer_ports.items()}
+        members = ",".join(f"{node}={HOST}:{peer.port}" for node, peer in peers.items())
+        shared = [f"--initial-members={members}", f"--resp-mode={case.mode}"]
+        login = {}
+        if case.is_secure:
+            login = {"username": "admin", "password": secrets.token_hex(16), "ssl": True, "ssl_ca_certs": str(self.ca)}
+            shared += self._create_credentials(f"{login['username']}:{login['password']}")
+        if case.sentinel_without_auth:
+            shared.append("--sentinel-without-auth")
+        self._flags = {
+            node: [
+                f"--node-id={node}",
+                f"--data-dir={folder}/node-{node}",
+                f"--listen={HOST}:{free_port()}",
+                f"--peer-listen={HOST}:{peer_ports[node]}",
+                f"--peer-advertise={HOST}:{peers[node].port}",
+                f"--resp-listen={HOST}:{self.ports[node]}",
+                f"--http-listen={HOST}:{self.http_ports[node]}",
+                *(["--resp-advertise={}:{}".format(*self.advertised[node])] if self.nat else []),
+                *shared,
+            ]
+            for node in IDS
+        }
+        self.processes = {node: self._start(node) for node in IDS}
+        # Connections of the administrator.
+        options = {"protocol": 2, "decode_responses": True, "socket_timeout": 20, "retry": Retry(NoBackoff(), 0), **login}
+        self.admin = {node: stack.enter_context(redis.Redis(HOST, port, **options)) for node, port in self.ports.items()}
+
+    def leader(self) -> int:
+        """Waits until all nodes name the same leader and know the addresses of both replicas."""
+        return wait_for("a leader that all nodes follow", self._agreed_leader)
+
+    @contextmanager
+    def fault(self, kind: str, node: int) -> Iterator[None]:
+        """Applies one of `FAULTS` to a node, and repairs it at the end."""
+        process = self.processes[node]
+        match kind:
+            case "killed":
+                process.kill()
+                process.wait()
+                yield
+                self.processes[node] = self._start(node)
+            case "frozen":
+                process.send_signal(signal.SIGSTOP)
+                yield
+                process.send_signal(signal.SIGCONT)
+            case "cut off":
+                owns_connection.cache_clear()
+                self._cut_off = node
+                try:
+                    yield
+                finally:
+                    self._cut_off = None
+
+    def _forward(self, forwarder: Forwarder) -> Forwarder:
+        self._stack.callback(forwarder.close)
+        return forwarder
+
+    def _is_blocked(self, target: int, source: int, destination: int) -> bool:
+        node = self._cut_off
+        return node is not None and (node == target or owns_connection(self.processes[node].pid, source, destination))
+
+    def _create_credentials(self, administrator: str) -> list[str]:
+        """Follows docs/security.md, and returns the flags of the nodes."""
+        certs = self._folder / "certs"
+        subprocess.run([PROGRAM.with_name("millstream"), "certs", certs, "--hosts", HOST], check=True, stdout=subprocess.DEVNULL)
+        (certs / "admin").write_text(administrator)
+        files = {"tls-ca": "ca.pem", "tls-cert": f"{HOST}.pem", "tls-key": f"{HOST}-key.pem", "admin-file": "admin"}
+        return [f"--{flag}={certs / name}" for flag, name in files.items()]
+
+    def _start(self, node: int) -> subprocess.Popen[bytes]:
+        return start(self._stack, [PROGRAM, *self._flags[node]], self._folder / f"node-{node}.log")
+
+    def _agreed_leader(self) -> int | None:
+        leaders = set()
+        try:
+            for admin in self.admin.values():
+                replicas = admin.execute_command("SENTINEL", "REPLICAS", "mymaster")
+                if [fields[fields.index("flags") + 1] for fields in replicas] != ["slave", "slave"]:
+                    return None
+                leaders.add(admin.info("replication")["millstream_leader_id"])
+        except redis.RedisError:
+            return None
+        return leaders.pop() if len(leaders) == 1 else None

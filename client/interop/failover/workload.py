@@ -1,0 +1,67 @@
+"""Runs the program of a client and evaluates its output.
+
+A program gets its settings as JSON in the variable SETTINGS. Its producer adds ten entries a second, and its consumer reads them
+with XREADGROUP BLOCK. The consumer uses the addresses in reverse order, so that it asks another Sentinel. Both continue after
+errors. The program prints a line for each event: the time in seconds since 1970, then `added ID`, `received ID` or `error TEXT`.
+"""
+
+import itertools
+import json
+import os
+import subprocess
+import sys
+import time
+from contextlib import ExitStack
+from pathlib import Path
+
+from cases import Client
+from support import HERE, check, start
+
+NODE_PROGRAMS = Path(os.environ["FAILOVER_WORK"]) / "node"
+COMMANDS: dict[str, list[str | Path]] = {
+    "redis-py": [sys.executable, HERE / "python/with_redis_py.py"],
+    "glide": [sys.executable, HERE / "python/with_glide.py"],
+    "ioredis": ["node", NODE_PROGRAMS / "ioredis.mjs"],
+    "node-redis": ["node", NODE_PROGRAMS / "node_redis.mjs"],
+}
+
+
+class Workload:
+    """The process of a client. It runs until `stack` closes."""
+
+    def __init__(self, stack: ExitStack, folder: Path, client: Client, settings: dict[str, object]) -> None:
+        self.client = client
+        self._stack = stack
+        self._log = folder / f"{client.name}.log"
+        self._settings = {**settings, "name": client.name, "stream": client.stream, "discovery": client.discovery}
+        self._process = self._start()
+
+    def restart(self) -> None:
+        self._process.kill()
+        self._process.wait()
+        self._process = self._start()
+
+    def events(self, kind: str) -> dict[str, float]:
+        """The ids that were `added` or `received`, each with the time of its first event."""
+        check(self._process.poll() is None, f"{self.client.name} has ended")
+        times: dict[str, float] = {}
+        # The last element is empty or an incomplete line.
+        for line in self._log.read_text(errors="replace").split("\n")[:-1]:
+            words = line.split(" ")
+            if words[1:2] == [kind]:
+                times.setdefault(words[2], float(words[0]))
+        return times
+
+    def has_served(self, count: int, since: float) -> bool:
+        """Returns true if the consumer has `count` entries that were acknowledged after the time `since`."""
+        received = self.events("received")
+        return count <= sum(since < added and entry in received for entry, added in self.events("added").items())
+
+    def longest_pause(self, since: float) -> float:
+        """The longest time in seconds without an event of the producer, or of the consumer, from the last one before `since`."""
+        now = time.time()
+        series = ([*self.events(kind).values(), now] for kind in ("added", "received"))
+        return max(end - begin for times in series for begin, end in itertools.pairwise(times) if since < end)
+
+    def _start(self) -> subprocess.Popen[bytes]:
+        return start(self._stack, COMMANDS[self.client.library], self._log, {"SETTINGS": json.dumps(self._settings)})
