@@ -2,8 +2,8 @@
 # Starts the nodes of compose.yaml, kills the container of the leader while a client writes, and checks that the others go
 # on and that no acknowledged entry is lost. A Docker engine of its own runs in namespaces, and ends with this script.
 #
-# Needs Linux and root. If Docker is missing, apt-get and micromamba download it to the user's cache folder. Where that is
-# impossible, the script says so and succeeds.
+# Needs Linux, python3 and root. If Docker is missing, apt-get and micromamba download it to the user's cache folder. Where that
+# is impossible, the script says so and succeeds.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -80,6 +80,8 @@ await_writes() {
   done
 }
 
+check_redis_addresses() { MILLSTREAM_PASSWORD=$(<"$work/password") python3 "$here/redis_addresses.py" "$work/ca.pem" "$@"; }
+
 run_test() {
   local file line leader="" writer lost
   start_engine
@@ -114,6 +116,11 @@ run_test() {
   [[ -z $lost ]] || cluster_fail "acknowledged entries are lost: $lost"
   awk '{ gap = $1 - last; if (NR > 1 && gap > longest) longest = gap; last = $1 }
         END { printf "all %d acknowledged entries are there; longest time without one: %.1f s\n", NR, longest }' "$work/acknowledged"
+
+  local redis=(127.0.0.1:74{2,3,4}2)
+  check_redis_addresses mymaster "${redis[@]}"
+  MILLSTREAM_SENTINEL_NAME=streams compose -f "$here/compose.network.yaml" up --detach --wait
+  check_redis_addresses streams "${redis[@]}" --expect node-{1,2,3}:7379
   compose down
 }
 

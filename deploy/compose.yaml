@@ -15,10 +15,13 @@ x-node: &node
   image: millstream
   depends_on:
     setup: { condition: service_completed_successfully }
-  environment:
+  environment: &environment
     MILLSTREAM_INITIAL_MEMBERS: 1=node-1:7421,2=node-2:7421,3=node-3:7421
     MILLSTREAM_TLS_CA: /etc/millstream/ca.pem
     MILLSTREAM_ADMIN_FILE: /etc/millstream/admin
+    # How Redis clients find a node; see docs/failover.md. Variables of the same names change these values.
+    MILLSTREAM_RESP_MODE: ${MILLSTREAM_RESP_MODE:-standalone}
+    MILLSTREAM_SENTINEL_NAME: ${MILLSTREAM_SENTINEL_NAME:-mymaster}
     # For the command line in the containers.
     MILLSTREAM_ENDPOINTS: node-1,node-2,node-3
     MILLSTREAM_USER: admin
@@ -62,16 +65,20 @@ services:
     volumes: [node-1:/var/lib/millstream, security:/etc/millstream:ro]
     # For gRPC and Redis clients.
     ports: [127.0.0.1:7420:7420, 127.0.0.1:7422:7379]
+    # For Redis clients on this machine. compose.network.yaml has the addresses for those in containers.
+    environment: { <<: *environment, MILLSTREAM_RESP_ADVERTISE: "127.0.0.1:7422" }
   node-2:
     <<: *node
     command: [--node-id=2, --tls-cert=/etc/millstream/node-2.pem, --tls-key=/etc/millstream/node-2-key.pem]
     volumes: [node-2:/var/lib/millstream, security:/etc/millstream:ro]
     ports: [127.0.0.1:7430:7420, 127.0.0.1:7432:7379]
+    environment: { <<: *environment, MILLSTREAM_RESP_ADVERTISE: "127.0.0.1:7432" }
   node-3:
     <<: *node
     command: [--node-id=3, --tls-cert=/etc/millstream/node-3.pem, --tls-key=/etc/millstream/node-3-key.pem]
     volumes: [node-3:/var/lib/millstream, security:/etc/millstream:ro]
     ports: [127.0.0.1:7440:7420, 127.0.0.1:7442:7379]
+    environment: { <<: *environment, MILLSTREAM_RESP_ADVERTISE: "127.0.0.1:7442" }
 
 volumes:
   node-1:

@@ -107,6 +107,7 @@ image: { tag: "1.2" }
 auth: { existingSecret: administrator }
 persistence: { storageClass: fast }
 extraEnv: [{ name: MILLSTREAM_LOG, value: warn }]
+redis: { mode: cluster, sentinelName: "007", sentinelWithoutAuth: true, advertise: "$(POD_NAME).example.net:6379" }
 service: { type: LoadBalancer, annotations: { team: orders } }
 podAnnotations: { team: orders }
 podLabels: { team: orders }
@@ -168,7 +169,8 @@ constants() {
 }
 
 upgrade=(helm upgrade --install streams "$here/millstream" --set tls.existingSecret=certificate --timeout 60s
-  --set readinessDelaySeconds=0 --set backup.existingClaim=backups --set)
+  --set readinessDelaySeconds=0 --set backup.existingClaim=backups --set redis.mode=cluster --set redis.sentinelName=streams
+  --set redis.sentinelWithoutAuth=true --set)
 # Whether an upgrade with a setting fails with a message.
 refuses() {
   ! "${upgrade[@]}" "$1" --dry-run=server >"$work/refusal.log" 2>&1 && grep -q "$2" "$work/refusal.log"
@@ -245,5 +247,9 @@ refuses initialReplicas=5 "must keep its value"
 change 3 helm rollback streams 2 --timeout 60s
 [[ $(constants) == "$before" ]] || cluster_fail "a change of the number of nodes should not restart the others"
 change 3 lose_disk
+refuses redis.mode=sentinel "must be one of"
+# pods.py replaces the name of a pod by its address.
+bash "$work/pods/streams-millstream-0.sh" "$(python3 -c 'import sys; print(sys.executable)')" "$here/../redis_addresses.py" \
+  "$work/ca.crt" streams "$addresses".{1,2,3}:7379
 change 3 roll_out
 change 3 back_up_and_restore

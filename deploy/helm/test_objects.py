@@ -44,3 +44,14 @@ for pod in (node, scale_down, backup):
     }
     context = pod["spec"]["containers"][0]["securityContext"]
     assert context["runAsGroup"] == 2000 and context["readOnlyRootFilesystem"], context
+
+variables = {variable["name"]: variable.get("value") for variable in node["spec"]["containers"][0]["env"]}
+assert matches(
+    {
+        "MILLSTREAM_RESP_MODE": "cluster",
+        "MILLSTREAM_SENTINEL_NAME": "007",
+        "MILLSTREAM_SENTINEL_WITHOUT_AUTH": "true",
+        "MILLSTREAM_RESP_ADVERTISE": "$(POD_NAME).example.net:6379",
+    },
+    variables,
+), variables

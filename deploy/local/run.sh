@@ -18,6 +18,8 @@ stay, and the next start goes on with them.
                     millstream-data/demo, which is emptied first]
   --base-port PORT  clients reach the nodes at PORT, PORT+10 and PORT+20, peers one port above, Redis clients two ports
                     above   [env MILLSTREAM_LOCAL_PORT; 7420]
+
+The Redis ports also answer as Sentinels for "mymaster". For cluster clients, set MILLSTREAM_RESP_MODE=cluster.
 TEXT
 }
 

@@ -43,6 +43,17 @@ readinessDelaySeconds: 10
 # Further environment variables. Each flag of millstream-node has one, such as MILLSTREAM_CHECKPOINT_LOG_BYTES.
 extraEnv: []
 
+# How Redis clients find a node; see docs/failover.md. An image of 0.2.0 ignores these values.
+redis:
+  # standalone, one-primary or cluster. Sentinel works in each mode.
+  mode: standalone
+  sentinelName: mymaster
+  # Clients of Sentinel need no login to find the leader.
+  sentinelWithoutAuth: false
+  # The address that Sentinel and the cluster protocol name for a node. Default: the DNS name of its pod, with port 7379. For
+  # clients outside Kubernetes, give each pod an address, such as "$(POD_NAME).example.net:7379", and add it to the certificate.
+  advertise: ""
+
 # For clients inside Kubernetes. Redis clients may also use a load balancer; gRPC clients must reach the pods.
 service:
   type: ClusterIP

@@ -102,6 +102,29 @@ securityContext:
 {{- end }}
 {{- end }}
 
+{{- /*
+The values of `redis` that differ from the defaults of a node. They are variables, because an earlier image refuses unknown flags.
+*/}}
+{{- define "millstream.redisEnv" -}}
+{{- $redis := .Values.redis | default dict }}
+{{- if ne ($redis.mode | default "standalone") "standalone" }}
+- name: MILLSTREAM_RESP_MODE
+  value: {{ $redis.mode }}
+{{- end }}
+{{- if ne ($redis.sentinelName | default "mymaster") "mymaster" }}
+- name: MILLSTREAM_SENTINEL_NAME
+  value: {{ quote $redis.sentinelName }}
+{{- end }}
+{{- if $redis.sentinelWithoutAuth }}
+- name: MILLSTREAM_SENTINEL_WITHOUT_AUTH
+  value: "true"
+{{- end }}
+{{- with $redis.advertise }}
+- name: MILLSTREAM_RESP_ADVERTISE
+  value: {{ quote . }}
+{{- end }}
+{{- end }}
+
 {{- /* The container of a job that runs `millstream`, without its command. It ends with the list of mounts. */}}
 {{- define "millstream.clientContainer" -}}
 {{ include "millstream.container" . }}

@@ -38,3 +38,5 @@ spec:
       port: 7420
     - name: peers
       port: 7421
+    - name: redis
+      port: 7379
