@@ -47,6 +47,9 @@ pub(crate) enum CliError {
     /// `consume` got a second signal.
     #[error("killed the running commands; their entries are delivered again when their leases end")]
     Interrupted,
+    /// Why `migrate` has ended without the verdict "equal".
+    #[error("{message}")]
+    Migration { message: String, exit_code: u8 },
 }
 
 impl From<ConsumerError> for CliError {
@@ -76,7 +79,7 @@ impl CliError {
             CliError::Io(error) if error.kind() == io::ErrorKind::BrokenPipe => 0,
             CliError::Io(_) | CliError::BackupNotRead => 2,
             CliError::NoStatus(_) | CliError::Unreachable(_) | CliError::WrongEndpoints(_) => 3,
-            CliError::Unhealthy { exit_code } => *exit_code,
+            CliError::Unhealthy { exit_code } | CliError::Migration { exit_code, .. } => *exit_code,
         }
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use millstream_client::{ClientOptions, Connect, Connector, TcpConnector, TlsConnector};
+use percent_encoding::percent_decode_str;
 
 use crate::error::CliError;
 
@@ -59,17 +60,72 @@ impl Login {
     /// Adds the user to the options.
     pub(crate) fn apply(&self, options: ClientOptions) -> Result<ClientOptions, CliError> {
         let Some(user) = &self.user else { return Ok(options) };
-        let password = match (&self.password_file, std::env::var("MILLSTREAM_PASSWORD")) {
-            (Some(file), _) => password(file)?,
-            // As with files, a line end is not a part of it: Secrets of Kubernetes are often created from files.
-            (None, Ok(password)) => password.trim_end_matches(['\r', '\n']).to_owned(),
-            (None, Err(_)) => {
-                let problem = "a user needs a password: set --password-file or MILLSTREAM_PASSWORD";
-                return Err(CliError::Usage(problem.to_owned()));
-            }
-        };
-        Ok(options.with_user(user, &password))
+        Ok(options.with_user(user, &self.password()?))
     }
+
+    /// The user and the password for other addresses of the cluster at `endpoints`, which may contain them.
+    ///
+    /// # Errors
+    ///
+    /// [`CliError::Usage`] if the password is missing, or would leave this machine without encryption by mistake.
+    pub(crate) fn credentials_for(
+        &self,
+        endpoints: &[String],
+        addresses: &[String],
+    ) -> Result<Option<Credentials>, CliError> {
+        let in_endpoint = |endpoint: &String| {
+            let (login, _) = endpoint.split_once("://").map_or(&**endpoint, |(_, rest)| rest).rsplit_once('@')?;
+            let (user, password) = login.split_once(':')?;
+            Some((percent_decode_str(user).collect(), percent_decode_str(password).collect()))
+        };
+        let credentials = match &self.user {
+            Some(user) => Some((user.clone().into_bytes(), self.password()?.into_bytes())),
+            None => endpoints.iter().find_map(in_endpoint),
+        };
+        let is_allowed = self.tls_ca.is_some()
+            || endpoints.iter().all(|endpoint| endpoint.starts_with("http://"))
+            || addresses.iter().all(|address| is_local(address));
+        match credentials {
+            Some(_) if !is_allowed => Err(CliError::Usage(CLEAR_TEXT.to_owned())),
+            credentials => Ok(credentials),
+        }
+    }
+
+    pub(crate) fn tls_files(&self) -> TlsFiles<'_> {
+        TlsFiles::new(&self.tls_ca, &self.tls_cert, &self.tls_key)
+    }
+
+    fn password(&self) -> Result<String, CliError> {
+        match &self.password_file {
+            Some(file) => password(file),
+            None => password_variable("MILLSTREAM_PASSWORD").ok_or_else(|| {
+                CliError::Usage("a user needs a password: set --password-file or MILLSTREAM_PASSWORD".to_owned())
+            }),
+        }
+    }
+}
+
+/// A user and a password.
+pub(crate) type Credentials = (Vec<u8>, Vec<u8>);
+
+/// The files with the CAs, the client's certificate, and its private key.
+#[derive(Clone, Copy)]
+pub(crate) struct TlsFiles<'a> {
+    pub(crate) ca: Option<&'a Path>,
+    pub(crate) certificate: Option<&'a Path>,
+    pub(crate) key: Option<&'a Path>,
+}
+
+impl<'a> TlsFiles<'a> {
+    pub(crate) fn new(ca: &'a Option<PathBuf>, certificate: &'a Option<PathBuf>, key: &'a Option<PathBuf>) -> Self {
+        Self { ca: ca.as_deref(), certificate: certificate.as_deref(), key: key.as_deref() }
+    }
+}
+
+/// The password in an environment variable. As with files, a line end is not a part of it: Secrets of Kubernetes are often
+/// created from files.
+pub(crate) fn password_variable(name: &str) -> Option<String> {
+    Some(std::env::var(name).ok()?.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 const CLEAR_TEXT: &str =
@@ -126,6 +182,18 @@ mod tests {
             let problem = read(content).expect_err("not a password");
             assert!(problem.contains(expected) && problem.starts_with(&*file.path().to_string_lossy()), "{problem}");
         }
+    }
+
+    #[test]
+    fn credentials_of_an_endpoint_reach_other_machines_only_on_purpose() {
+        let login = Login { user: None, password_file: None, tls_ca: None, tls_cert: None, tls_key: None };
+        let credentials =
+            |endpoint: &str, address: &str| login.credentials_for(&[endpoint.into()], &[address.into()]).ok();
+        let expected = Some(Some((b"u".to_vec(), b"p w".to_vec())));
+        assert_eq!(credentials("u:p%20w@localhost:7420", "127.0.0.1:7379"), expected);
+        assert_eq!(credentials("http://u:p%20w@localhost:7420", "node-1:7379"), expected);
+        assert_eq!(credentials("u:p%20w@localhost:7420", "node-1:7379"), None);
+        assert_eq!(credentials("localhost:7420", "node-1:7379"), Some(None));
     }
 
     #[test]

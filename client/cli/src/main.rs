@@ -20,6 +20,7 @@ mod info;
 mod jsonl;
 mod lines;
 mod login;
+mod migrate;
 mod operation;
 mod output;
 mod parse;
@@ -107,6 +108,7 @@ enum Verb {
     #[command(subcommand)]
     Cluster(cluster::Cluster),
     Backup(backup::Backup),
+    Migrate(Box<migrate::Migrate>),
     /// Shows and changes users and their permissions
     #[command(subcommand)]
     Users(users::Users),
@@ -160,7 +162,8 @@ async fn run(cli: Cli) -> Result<(), CliError> {
     }
     let reach = Reach::new(&endpoints, login.connector(&endpoints)?, timeout);
     let connector = Arc::new(reach.clone());
-    let options = login.apply(ClientOptions { deadline: timeout, connector, ..ClientOptions::new(endpoints) })?;
+    let options =
+        login.apply(ClientOptions { deadline: timeout, connector, ..ClientOptions::new(endpoints.clone()) })?;
     let client = Client::connect(options.clone())?;
     // These report each unreachable endpoint themselves, and do not wait for it.
     let is_status = matches!(cli.verb, Verb::Cluster(cluster::Cluster::Status | cluster::Cluster::Health(_)));
@@ -175,6 +178,10 @@ async fn run(cli: Cli) -> Result<(), CliError> {
             Verb::Consume(verb) => verb.run(&client).await,
             Verb::Cluster(verb) => verb.run(&client, &reach, &mut out).await,
             Verb::Backup(verb) => verb.run(&client, &mut out).await,
+            Verb::Migrate(verb) => {
+                verb.run(migrate::Cluster { client: &client, endpoints: &endpoints, login: &login, timeout }, &mut out)
+                    .await
+            }
             Verb::Users(verb) => verb.run(&client, &mut out).await,
             Verb::Certs(verb) => verb.run(&mut out),
             Verb::Manual(verb) => Ok(verb.run(Cli::command())?),

@@ -1,0 +1,54 @@
+//! The reply to INFO.
+
+use super::reply::Reply;
+use crate::migrate::error::Result;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Info(String);
+
+impl Info {
+    pub(crate) fn of(reply: &Reply) -> Result<Self> {
+        Ok(Self(String::from_utf8_lossy(reply.element().bytes()?).into_owned()))
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+    }
+
+    pub(crate) fn is_millstream(&self) -> bool {
+        self.get("millstream_version").is_some()
+    }
+
+    /// Whether the keys are spread over several servers. Every node of Millstream serves all keys.
+    pub(crate) fn is_cluster(&self) -> bool {
+        self.get("cluster_enabled") == Some("1") && !self.is_millstream()
+    }
+
+    /// Whether the server may answer with outdated data. A follower of Millstream does not.
+    pub(crate) fn is_replica(&self) -> bool {
+        self.get("role") == Some("slave") && !self.is_millstream()
+    }
+
+    /// Whether both replies come from one server, or from two nodes of one Millstream cluster.
+    pub(crate) fn is_same_server(&self, other: &Info) -> bool {
+        let is_equal = |name| self.get(name).is_some() && self.get(name) == other.get(name);
+        // A node lists the other members with their ids and addresses.
+        is_equal("run_id") || self.members().any(|own| other.members().any(|member| member == own))
+    }
+
+    fn members(&self) -> impl Iterator<Item = &str> {
+        let members = self.0.lines().filter_map(|line| line.strip_prefix("millstream_member")?.split_once(':'));
+        members.filter_map(|(_, member)| Some(member.split_once(",voter=")?.0))
+    }
+
+    /// The major and minor version of Redis whose commands the server has.
+    pub(crate) fn version(&self) -> (u32, u32) {
+        let mut numbers = self.get("redis_version").unwrap_or_default().split('.').map_while(|it| it.parse().ok());
+        (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0))
+    }
+
+    /// The databases that have keys.
+    pub(crate) fn databases(&self) -> impl Iterator<Item = u32> {
+        self.0.lines().filter_map(|line| line.strip_prefix("db")?.split_once(":keys=")?.0.parse().ok())
+    }
+}

@@ -1,0 +1,207 @@
+//! Counts what a migration finds, and prints it.
+
+use std::cell::{Cell, RefCell, RefMut};
+use std::collections::{BTreeMap, HashSet};
+
+use indicatif::ProgressBar;
+use serde_json::{Value, json};
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::error::{Error, Result};
+use crate::output::{Output, bytes_as_json, bytes_as_text};
+
+/// Findings that are remembered, so that later passes do not print them again.
+const REMEMBERED_MAX: usize = 100_000;
+/// Keys of only the target that are named. The others are counted, since a target may serve other applications.
+const ONLY_IN_TARGET_MAX: u64 = 100;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Finding {
+    /// A key, or a part of it, that the target cannot store.
+    NotCopied,
+    /// The target has other data under this name, which the migration does not overwrite.
+    Conflict,
+    /// The comparison has found a difference.
+    Different,
+    /// The target has a selected key that the source lacks, and that the migration has not written.
+    OnlyInTarget,
+    /// Does not affect the verdict.
+    Note,
+}
+
+impl Finding {
+    fn name(self) -> &'static str {
+        match self {
+            Finding::NotCopied => "not_copied",
+            Finding::Conflict => "conflict",
+            Finding::Different => "different",
+            Finding::OnlyInTarget => "only_in_target",
+            Finding::Note => "note",
+        }
+    }
+}
+
+/// What a finding is about.
+#[derive(Clone, Copy)]
+pub(super) enum Subject<'a> {
+    Server,
+    Database(u32),
+    Key(u32, &'a [u8]),
+}
+
+impl Subject<'_> {
+    /// The text before a message, and the members of an object.
+    pub(super) fn describe(self) -> (String, Value) {
+        match self {
+            Subject::Server => (String::new(), json!({})),
+            Subject::Database(database) => (format!("database {database}: "), json!({ "database": database })),
+            Subject::Key(database, key) => {
+                let place = if database == 0 { String::new() } else { format!(" in database {database}") };
+                (format!("{}{place}: ", bytes_as_text(key)), json!({ "database": database, "key": bytes_as_json(key) }))
+            }
+        }
+    }
+}
+
+/// The size of the keys of one type.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Size {
+    pub(super) keys: u64,
+    /// Entries of streams, or elements of collections.
+    pub(super) elements: u64,
+    /// Bytes of names and values. A pass knows those of streams only if it is a dry run.
+    pub(super) bytes: u64,
+}
+
+/// The results of one pass over all keys.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Tally {
+    /// Of the source, by type.
+    pub(super) sizes: BTreeMap<&'static str, Size>,
+    /// Keys that the pass has written or deleted, or that changed too often to be copied.
+    pub(super) keys_behind: u64,
+    /// Entries that the source had and the target lacked.
+    pub(super) entries_behind: u64,
+    pub(super) not_copied: u64,
+    pub(super) conflicts: u64,
+    pub(super) different: u64,
+    pub(super) only_in_target: u64,
+}
+
+impl Tally {
+    pub(super) fn keys(&self) -> u64 {
+        self.sizes.values().map(|size| size.keys).sum()
+    }
+
+    pub(super) fn entries(&self) -> u64 {
+        self.sizes.get("stream").map_or(0, |size| size.elements)
+    }
+
+    pub(super) fn add(&mut self, kind: &'static str, elements: u64, bytes: u64) {
+        let size = self.sizes.entry(kind).or_default();
+        *size = Size { keys: size.keys + 1, elements: size.elements + elements, bytes: size.bytes + bytes };
+    }
+}
+
+/// The work of the current pass.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Progress {
+    pub(super) keys: u64,
+    /// Entries that were copied, compared or examined.
+    pub(super) entries: u64,
+    /// Entries of the streams that have been started, and that are not copied yet.
+    pub(super) entries_left: u64,
+}
+
+pub(super) struct Report<'a> {
+    out: RefCell<&'a mut Output>,
+    /// indicatif draws it on stderr, and only if that is a terminal.
+    bar: ProgressBar,
+    tally: RefCell<Tally>,
+    progress: Cell<Progress>,
+    printed: RefCell<HashSet<u128>>,
+}
+
+impl<'a> Report<'a> {
+    pub(super) fn new(out: &'a mut Output) -> Self {
+        let (tally, progress, printed) = Default::default();
+        Self { out: RefCell::new(out), bar: ProgressBar::new_spinner(), tally, progress, printed }
+    }
+
+    pub(super) fn tally(&self) -> RefMut<'_, Tally> {
+        self.tally.borrow_mut()
+    }
+
+    pub(super) fn advance(&self, change: impl FnOnce(&mut Progress)) {
+        let mut progress = self.progress.get();
+        change(&mut progress);
+        self.progress.set(progress);
+    }
+
+    /// Counts a finding, and prints it unless it has been printed before.
+    pub(super) fn finding(&self, finding: Finding, subject: Subject<'_>, reason: &str) -> Result<()> {
+        match finding {
+            Finding::NotCopied => self.tally().not_copied += 1,
+            Finding::Conflict => self.tally().conflicts += 1,
+            Finding::Different => self.tally().different += 1,
+            Finding::OnlyInTarget => self.tally().only_in_target += 1,
+            Finding::Note => {}
+        }
+        if finding == Finding::OnlyInTarget && ONLY_IN_TARGET_MAX < self.tally().only_in_target {
+            return Ok(());
+        }
+        let (prefix, mut json) = subject.describe();
+        let text = format!("{}: {prefix}{reason}", finding.name().replace('_', " "));
+        let (mut printed, hash) = (self.printed.borrow_mut(), xxh3_128(text.as_bytes()));
+        if printed.contains(&hash) {
+            return Ok(());
+        }
+        if printed.len() < REMEMBERED_MAX {
+            printed.insert(hash);
+        }
+        json["reason"] = reason.into();
+        self.event(finding.name(), &text, json)
+    }
+
+    /// Prints a line. In JSON, `event` becomes its first member.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Usage`], also for a closed pipe: exit code 0 must mean that the sides are equal.
+    pub(super) fn event(&self, event: &str, text: &str, mut json: Value) -> Result<()> {
+        if let Value::Object(object) = &mut json {
+            object.shift_insert(0, "event".to_owned(), event.into());
+        }
+        let mut out = self.out.borrow_mut();
+        let written = self.bar.suspend(|| out.result(text, json).and_then(|()| out.flush()));
+        written.map_err(|error| Error::Usage(format!("cannot write: {error}")))
+    }
+
+    /// Shows the progress on a terminal. Without one, prints it as a line if `may_print` is set.
+    pub(super) fn show_progress(&self, step: &str, may_print: bool) -> Result<()> {
+        let Progress { keys, entries, entries_left } = self.progress.get();
+        let left = if entries_left == 0 { String::new() } else { format!(", at least {entries_left} entries left") };
+        let text = format!("{step}: {keys} keys and {entries} entries done{left}");
+        if !self.bar.is_hidden() {
+            self.bar.set_message(text);
+            self.bar.tick();
+        } else if may_print {
+            let json = json!({ "step": step, "keys": keys, "entries": entries, "entries_left": entries_left });
+            self.event("progress", &text, json)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the results of the pass, and starts the next one.
+    pub(super) fn end_pass(&self) -> Tally {
+        self.progress.take();
+        self.bar.set_message("");
+        self.tally.take()
+    }
+}
+
+impl Drop for Report<'_> {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
+}

@@ -1,0 +1,33 @@
+//! The keys that a migration concerns.
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
+
+use millstream_streams::redis::glob;
+
+use super::mark::PREFIX;
+
+pub(super) struct Selection {
+    /// Empty: all keys.
+    pub(super) included: Vec<OsString>,
+    pub(super) excluded: Vec<OsString>,
+}
+
+impl Selection {
+    pub(super) fn contains(&self, key: &[u8]) -> bool {
+        let any = |patterns: &[OsString]| patterns.iter().any(|pattern| glob::matches(pattern.as_bytes(), key));
+        (self.included.is_empty() || any(&self.included)) && !any(&self.excluded) && !key.starts_with(PREFIX.as_bytes())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exclusions_take_precedence_and_records_are_never_selected() {
+        let selection = Selection { included: vec!["a:*".into(), "m*".into()], excluded: vec!["*:old".into()] };
+        let keys: [&[u8]; 5] = [b"a:\xff", b"m", b"a:old", b"b", b"millstream-migrate:1"];
+        assert_eq!(keys.map(|key| selection.contains(key)), [true, true, false, false, false]);
+    }
+}

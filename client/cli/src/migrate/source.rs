@@ -1,0 +1,121 @@
+//! The connections to one database of the source, which may be a Redis Cluster.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::Mutex;
+
+use super::error::{Error, Result};
+use super::net::commands::command;
+use super::net::link::{Link, Servers};
+use super::slots::Slots;
+
+/// Keys that fail together share one request for the slots within this time.
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) enum Source {
+    Single(Rc<Link>),
+    Cluster(Box<Cluster>),
+}
+
+pub(super) struct Cluster {
+    seeds: Servers,
+    /// Reaches any node, and is asked for the slots.
+    any_node: RefCell<Rc<Link>>,
+    slots: RefCell<Slots>,
+    refreshed: Mutex<Option<Instant>>,
+    /// By address.
+    primaries: RefCell<HashMap<String, Rc<Link>>>,
+}
+
+impl Source {
+    pub(super) fn new(servers: Servers, database: u32, is_cluster: bool) -> Self {
+        let link = Rc::new(Link::new(servers.clone(), database));
+        if !is_cluster {
+            return Source::Single(link);
+        }
+        Source::Cluster(Box::new(Cluster {
+            seeds: servers,
+            any_node: RefCell::new(link),
+            slots: RefCell::default(),
+            refreshed: Mutex::default(),
+            primaries: RefCell::default(),
+        }))
+    }
+
+    /// Learns which primary serves which keys. It must succeed once before the other methods are used.
+    pub(super) async fn refresh(&self) -> Result<()> {
+        let Source::Cluster(cluster) = self else { return Ok(()) };
+        let mut refreshed = cluster.refreshed.lock().await;
+        if refreshed.is_none_or(|time| REFRESH_INTERVAL < time.elapsed()) {
+            cluster.refresh().await?;
+            *refreshed = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    pub(super) fn link_for(&self, key: &[u8]) -> Rc<Link> {
+        match self {
+            Source::Single(link) => link.clone(),
+            Source::Cluster(cluster) => cluster.link(cluster.slots.borrow().primary_of(key)),
+        }
+    }
+
+    /// The servers that have all keys together.
+    pub(super) fn primaries(&self) -> Vec<Rc<Link>> {
+        match self {
+            Source::Single(link) => vec![link.clone()],
+            Source::Cluster(cluster) => {
+                cluster.slots.borrow().primaries().into_iter().map(|address| cluster.link(address)).collect()
+            }
+        }
+    }
+
+    /// The current slots of a cluster, for [`Source::check_unmoved`].
+    pub(super) fn slots(&self) -> Slots {
+        match self {
+            Source::Single(_) => Slots::default(),
+            Source::Cluster(cluster) => cluster.slots.borrow().clone(),
+        }
+    }
+
+    /// Fails with [`Error::Unavailable`] if keys may have moved between primaries since `before`: scans can miss them.
+    pub(super) async fn check_unmoved(&self, before: &Slots) -> Result<()> {
+        let Source::Cluster(cluster) = self else { return Ok(()) };
+        let moved = || Error::Unavailable("source: slots of the cluster are moving".to_owned());
+        for primary in self.primaries() {
+            // Each primary is asked, since the others learn of a move later. `[` starts a slot that is being moved.
+            let [nodes, slots] = primary.call(command!["CLUSTER", "NODES"].and(&command!["CLUSTER", "SLOTS"])).await?;
+            let is_moving = nodes.element().bytes()?.windows(2).any(|pair| pair == b" [");
+            if is_moving || !Slots::parse(slots.element(), cluster.own_host())?.has_same_primaries(before) {
+                return Err(moved());
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Cluster {
+    async fn refresh(&self) -> Result<()> {
+        let any_node = self.any_node.borrow().clone();
+        let [reply] = any_node.call(command!["CLUSTER", "SLOTS"]).await?;
+        let slots = Slots::parse(reply.element(), self.own_host())?;
+        if slots.nodes != self.slots.borrow().nodes {
+            let addresses = slots.nodes.iter().chain(&self.seeds.addresses).cloned().collect();
+            self.any_node.replace(Rc::new(Link::new(Servers { addresses, ..self.seeds.clone() }, 0)));
+        }
+        self.slots.replace(slots);
+        Ok(())
+    }
+
+    fn own_host(&self) -> &str {
+        self.seeds.addresses[0].rsplit_once(':').map_or("", |(host, _)| host)
+    }
+
+    fn link(&self, address: &str) -> Rc<Link> {
+        let new = || Rc::new(Link::new(Servers { addresses: vec![address.to_owned()], ..self.seeds.clone() }, 0));
+        self.primaries.borrow_mut().entry(address.to_owned()).or_insert_with(new).clone()
+    }
+}

@@ -1,0 +1,168 @@
+//! The sequences of passes behind the options of `migrate`, and their results.
+
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use super::error::{Error, Result};
+use super::finish::Finish;
+use super::migration::Migration;
+use super::report::{Finding, Subject, Tally};
+use super::visit::Step;
+
+/// Millstream's estimate of the memory of a key, besides its name and elements.
+const KEY_BYTES: u64 = 100;
+
+pub(super) struct Follow {
+    pub(super) finish: Finish,
+    /// The pause between two passes.
+    pub(super) interval: Duration,
+    /// The final step does not read the entries again that earlier passes have compared.
+    pub(super) is_quick: bool,
+}
+
+/// Fails with [`Error::Refused`] if something cannot be copied.
+pub(super) async fn dry_run(migration: &Migration<'_>) -> Result<()> {
+    let report = &migration.context.report;
+    let mut tally = migration.pass(Step::DryRun).await?;
+    let mut value_bytes = 0;
+    for (kind, size) in &tally.sizes {
+        let text = format!("{kind}: {} keys, {} elements, {} bytes", size.keys, size.elements, size.bytes);
+        report.event(
+            "size",
+            &text,
+            json!({ "type": kind, "keys": size.keys, "elements": size.elements, "bytes": size.bytes }),
+        )?;
+        value_bytes += if *kind == "stream" { 0 } else { size.bytes + KEY_BYTES * size.keys };
+    }
+    if let Some(free) = migration.context.limits.free_value_bytes.filter(|free| *free < value_bytes) {
+        let reason = format!("the values need at least {value_bytes} bytes, and maxmemory of the target leaves {free}");
+        report.finding(Finding::NotCopied, Subject::Server, &reason)?;
+        tally.not_copied += 1;
+    }
+    let Tally { not_copied, conflicts, only_in_target, .. } = tally;
+    let (keys, entries) = (tally.keys(), tally.entries());
+    let text = format!("dry run: {keys} keys with {entries} entries; {not_copied} not copied, {conflicts} conflicts");
+    let json = json!({
+        "keys": keys, "entries": entries, "not_copied": not_copied, "conflicts": conflicts, "only_in_target": only_in_target,
+    });
+    report.event("dry_run", &text, json)?;
+    match not_copied + conflicts {
+        0 => Ok(()),
+        _ => Err(Error::Refused("not everything can be copied".to_owned())),
+    }
+}
+
+/// Compares without writing. Fails with [`Error::Refused`] unless the sides are equal.
+pub(super) async fn compare(migration: &Migration<'_>) -> Result<()> {
+    let started = Instant::now();
+    verdict(migration, &migration.pass(Step::Compare).await?, started)
+}
+
+/// Copies and compares. Fails with [`Error::Refused`] unless the sides are equal.
+pub(super) async fn copy(migration: &Migration<'_>, follow: Option<Follow>) -> Result<()> {
+    let report = &migration.context.report;
+    let mut started = Instant::now();
+    if !migration.context.replaces {
+        refuse_conflicts(&migration.pass(Step::Check).await?, "nothing was changed")?;
+    }
+    if let Some(Follow { finish, interval, is_quick }) = follow {
+        tokio::select! {
+            outcome = keep_copying(migration, interval) => outcome?,
+            () = finish.requested() => {}
+        }
+        started = Instant::now();
+        if !is_quick {
+            migration.forget_comparisons();
+        }
+    }
+    let Tally { keys_behind, entries_behind, .. } = copy_once(migration).await?;
+    let seconds = seconds(started);
+    let text = format!("copied {keys_behind} keys and {entries_behind} entries in {seconds} s");
+    report.event("copied", &text, json!({ "keys": keys_behind, "entries": entries_behind, "seconds": seconds }))?;
+
+    let tally = migration.pass(Step::Compare).await?;
+    let outcome = verdict(migration, &tally, started);
+    // After a difference the marks stay, so that the same command can continue.
+    if tally.different == 0
+        && let Err(error) = migration.remove_records().await
+    {
+        report.finding(
+            Finding::Note,
+            Subject::Server,
+            &format!("cannot remove the keys millstream-migrate:*: {error}"),
+        )?;
+    }
+    outcome
+}
+
+async fn copy_once(migration: &Migration<'_>) -> Result<Tally> {
+    let tally = migration.pass(Step::Copy).await?;
+    refuse_conflicts(&tally, "they were not changed")?;
+    Ok(tally)
+}
+
+/// Returns only after an error.
+async fn keep_copying(migration: &Migration<'_>, interval: Duration) -> Result<()> {
+    let report = &migration.context.report;
+    let mut is_first = true;
+    loop {
+        let started = Instant::now();
+        let Tally { keys_behind, entries_behind, .. } = copy_once(migration).await?;
+        let seconds = seconds(started);
+        let text =
+            format!("lag: {seconds} s; this pass copied {entries_behind} entries and changed {keys_behind} keys");
+        report.event("lag", &text, json!({ "seconds": seconds, "entries": entries_behind, "keys": keys_behind }))?;
+        if std::mem::take(&mut is_first) {
+            let process = std::process::id();
+            let text =
+                format!("following. To finish, stop the application, then press Enter or run `kill -USR1 {process}`");
+            report.event("following", &text, json!({ "pid": process }))?;
+        }
+        tokio::time::sleep(interval).await;
+    }
+}
+
+fn refuse_conflicts(tally: &Tally, consequence: &str) -> Result<()> {
+    match tally.conflicts {
+        0 => Ok(()),
+        keys => Err(Error::Refused(format!(
+            "the target has other data in {keys} keys; {consequence}. --exclude leaves them out, and --replace overwrites them"
+        ))),
+    }
+}
+
+fn verdict(migration: &Migration<'_>, tally: &Tally, started: Instant) -> Result<()> {
+    let Tally { different, not_copied, only_in_target, .. } = *tally;
+    let (keys, entries, seconds) = (tally.keys(), tally.entries(), seconds(started));
+    if keys + not_copied + different == 0 {
+        migration.context.report.finding(Finding::Note, Subject::Server, "the source has no selected keys")?;
+    }
+    let (verdict, mut text, problem) = match (different, not_copied) {
+        (0, 0) => ("equal", format!("{keys} keys with {entries} entries"), None),
+        (0, _) => (
+            "incomplete",
+            format!("{keys} keys with {entries} entries are equal, except for {not_copied} items that are not copied"),
+            Some("not everything could be copied"),
+        ),
+        _ => (
+            "different",
+            format!("{different} keys differ"),
+            Some("the sides differ. If the application still runs, stop it and repeat the migration"),
+        ),
+    };
+    if 0 < only_in_target {
+        text.push_str(&format!("; the target also has {only_in_target} other keys"));
+    }
+    let json = json!({
+        "verdict": verdict, "keys": keys, "entries": entries, "different": different, "not_copied": not_copied,
+        "only_in_target": only_in_target, "seconds": seconds,
+    });
+    migration.context.report.event("verdict", &format!("{verdict}: {text} ({seconds} s)"), json)?;
+    problem.map_or(Ok(()), |problem| Err(Error::Refused(problem.to_owned())))
+}
+
+/// Rounded to milliseconds.
+fn seconds(since: Instant) -> f64 {
+    (since.elapsed().as_secs_f64() * 1_000.0).round() / 1_000.0
+}

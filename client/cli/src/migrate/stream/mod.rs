@@ -1,0 +1,9 @@
+//! Streams with their groups. They are copied incrementally: a copy changes only what differs.
+
+pub(super) mod compare;
+pub(super) mod copy;
+mod entries;
+mod groups;
+pub(super) mod info;
+mod pending;
+pub(super) mod survey;

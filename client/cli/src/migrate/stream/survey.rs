@@ -1,0 +1,79 @@
+//! Finds the size of a stream, and the parts of it that cannot be copied.
+
+use millstream_streams::EntryId;
+use millstream_streams::limits::{IDEMPOTENCY_DURATION_S_DEFAULT, IDEMPOTENCY_KEYS_DEFAULT};
+
+use super::entries;
+use super::info::{StreamInfo, consumers};
+use crate::migrate::error::{Error, Result};
+use crate::migrate::key::Key;
+use crate::migrate::net::commands::command;
+use crate::migrate::report::Finding;
+use crate::output::bytes_as_text;
+
+/// Reads the whole stream, reports everything that exceeds a limit, and prints its size. Returns the bytes of its fields.
+pub(crate) async fn survey(key: &Key<'_, '_>, source: &StreamInfo) -> Result<u64> {
+    let limits = &key.context.limits;
+    let report_limit = |outcome| match outcome {
+        Err(Error::Limit(reason)) => key.report(Finding::NotCopied, &reason),
+        outcome => outcome,
+    };
+    for group in source.groups.keys() {
+        report_limit(limits.check_name("group", group))?;
+        for consumer in consumers(&key.source, key.name, group).await? {
+            report_limit(limits.check_name("consumer", &consumer))?;
+        }
+    }
+    let (mut next, mut count, mut bytes) = (Some(EntryId::MIN), entries::first_count(source), 0);
+    while let Some(start) = next.filter(|start| *start <= source.last_id) {
+        let page = entries::read(key, start..=source.last_id, &mut count).await?;
+        let entries = entries::parse(&page)?;
+        for entry in &entries {
+            report_limit(limits.check_entry(entry.id, &entry.fields))?;
+            bytes += entry.fields.clone().map(|string| Ok(string.bytes()?.len() as u64)).sum::<Result<u64>>()?;
+        }
+        key.context.report.advance(|progress| progress.entries += entries.len() as u64);
+        next = entries.get(count - 1).and_then(|entry| entry.id.next());
+        if next.is_some() {
+            count = key.next_count(count, page.0.len()).await;
+        }
+    }
+
+    let (entries, groups) = (source.length, source.groups.len());
+    let pending: u64 = source.groups.values().map(|group| group.pending).sum();
+    let (prefix, mut json) = key.subject().describe();
+    for (name, number) in [("entries", entries), ("bytes", bytes), ("groups", groups as u64), ("pending", pending)] {
+        json[name] = number.into();
+    }
+    let text = format!("stream {prefix}{entries} entries, {bytes} bytes, {groups} groups, {pending} pending entries");
+    key.context.report.event("stream", &text, json)?;
+    Ok(bytes)
+}
+
+/// Reports what a copy of the stream lacks.
+pub(crate) async fn report_omissions(key: &Key<'_, '_>, source: &StreamInfo) -> Result<()> {
+    if 0 < source.idempotency_keys {
+        key.report(Finding::Note, "no command reads the keys of XADD IDMP, so the target accepts a repeated append")?;
+    }
+    let default = (IDEMPOTENCY_DURATION_S_DEFAULT.into(), IDEMPOTENCY_KEYS_DEFAULT.into());
+    if !key.context.limits.has_xcfgset && source.idempotency.is_some_and(|settings| settings != default) {
+        key.report(Finding::NotCopied, "the settings of XCFGSET")?;
+    }
+    if !key.context.source_is_millstream {
+        return Ok(());
+    }
+    let [scheduled] = key.source.call(command!["XSCHEDULE", "LIST", key.name, "COUNT", "1"]).await?;
+    let scheduled: u64 = scheduled.element().first::<3>()?[2].parse()?;
+    if 0 < scheduled {
+        key.report(Finding::NotCopied, &format!("{scheduled} scheduled entries"))?;
+    }
+    for group in source.groups.keys() {
+        let [policy] = key.source.call(command!["XINFO", "POLICY", key.name, group]).await?;
+        for (field, what) in [("has-policy", "policy"), ("paused", "pause")] {
+            if policy.element().field(field)?.parse::<u64>()? != 0 {
+                key.report(Finding::NotCopied, &format!("the {what} of the group {}", bytes_as_text(group)))?;
+            }
+        }
+    }
+    Ok(())
+}

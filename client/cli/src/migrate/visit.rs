@@ -1,0 +1,210 @@
+//! What a pass does with one key.
+
+use futures::future::try_join3;
+
+use super::context::{Context, Database};
+use super::error::{Error, Result};
+use super::key::Key;
+use super::mark::Mark;
+use super::net::commands::command;
+use super::report::Finding;
+use super::retry::retry;
+use super::state::{Content, State, is_gone};
+use super::stream::{self, survey};
+use super::value;
+
+/// Attempts for a key that changes while it is read, or whose commands are refused.
+const ATTEMPTS: usize = 3;
+
+/// Only `Copy` writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    /// Reports sizes, conflicts, and everything that cannot be copied.
+    DryRun,
+    /// Reports conflicts.
+    Check,
+    Copy,
+    Compare,
+}
+
+/// Applies a step to a key, and reports the result.
+///
+/// # Errors
+///
+/// Only those that end the migration.
+pub(super) async fn visit(context: &Context<'_>, database: &Database, step: Step, name: &[u8]) -> Result<()> {
+    let attempt = async |has_failed| {
+        if has_failed {
+            database.source.refresh().await?;
+            if step == Step::Copy {
+                database.writer.settle().await?;
+            }
+        }
+        let key = Key::new(name, context, database);
+        Visit::read(&key).await?.apply(step).await
+    };
+    let mut outcome = retry(context.timeout, attempt).await;
+    for _ in 1..ATTEMPTS {
+        if matches!(outcome, Err(Error::Changed(_) | Error::Rejected(_))) {
+            outcome = retry(context.timeout, attempt).await;
+        }
+    }
+    context.report.advance(|progress| progress.keys += 1);
+    let key = Key::new(name, context, database);
+    match (outcome, step) {
+        // The copy checks each key again.
+        (Err(Error::Changed(_) | Error::Rejected(_) | Error::Limit(_)), Step::Check) => Ok(()),
+        (Err(Error::Changed(_)), Step::Copy) => {
+            context.report.tally().keys_behind += 1;
+            Ok(())
+        }
+        (Err(Error::Changed(reason) | Error::Rejected(reason)), Step::Compare) => {
+            key.report(Finding::Different, &format!("it cannot be compared: {reason}"))
+        }
+        (Err(Error::Changed(reason) | Error::Rejected(reason) | Error::Limit(reason)), _) => {
+            key.report(Finding::NotCopied, &reason)
+        }
+        (outcome, _) => outcome,
+    }
+}
+
+/// A key with its state on both sides.
+struct Visit<'a, 'out> {
+    key: &'a Key<'a, 'out>,
+    source: Option<State>,
+    target: Option<State>,
+    mark: Option<Mark>,
+}
+
+impl<'a, 'out> Visit<'a, 'out> {
+    async fn read(key: &'a Key<'a, 'out>) -> Result<Self> {
+        key.context.limits.check_key(key.name)?;
+        let mark = key.target.call(command!["HGET", key.database.record, key.name]);
+        let (source, target, [mark]) =
+            try_join3(State::read(key, &key.source), State::read(key, key.target), mark).await?;
+        Ok(Self { key, source, target, mark: mark.element().bytes().ok().and_then(Mark::parse) })
+    }
+
+    async fn apply(&self, step: Step) -> Result<()> {
+        let Some(source) = &self.source else { return self.apply_without_source(step).await };
+        if let Err(limit) = source.check(self.key) {
+            // An earlier version of the key may have been copied.
+            if self.mark.is_some() {
+                self.apply_without_source(step).await?;
+            }
+            return Err(limit);
+        }
+        if step == Step::Compare {
+            return self.compare(source).await;
+        }
+        if let Some(target) = self.target.as_ref().filter(|_| !self.is_own_copy() && !self.key.context.replaces)
+            && let Some(difference) = source.difference(self.key, target).await?
+            && !is_gone(self.key, self.key.target, Some(target)).await?
+        {
+            return self.report_conflict(&difference);
+        }
+        match step {
+            Step::Copy => self.copy(source).await,
+            Step::DryRun => {
+                let stream_bytes = match source.stream() {
+                    Some(stream) => survey::survey(self.key, stream).await?,
+                    None => 0,
+                };
+                self.report_omissions(source).await?;
+                self.count(source, stream_bytes);
+                Ok(())
+            }
+            Step::Check | Step::Compare => Ok(()),
+        }
+    }
+
+    async fn apply_without_source(&self, step: Step) -> Result<()> {
+        let (key, context) = (self.key, self.key.context);
+        let may_delete = self.is_own_copy() || context.deletes_others || (self.mark.is_some() && context.replaces);
+        match step {
+            Step::Copy if self.target.is_none() && self.mark.is_none() => Ok(()),
+            Step::Copy if self.target.is_none() || may_delete => {
+                key.delete().await?;
+                context.report.tally().keys_behind += 1;
+                Ok(())
+            }
+            _ if is_gone(key, key.target, self.target.as_ref()).await? => Ok(()),
+            Step::Compare if may_delete || self.mark.is_some() => key.report(Finding::Different, "the source lacks it"),
+            Step::DryRun if may_delete => key.report(Finding::Note, "it will be deleted, because the source lacks it"),
+            _ if may_delete => Ok(()),
+            _ if self.mark.is_some() => self.report_conflict("the source lacks it"),
+            _ => Ok(()),
+        }
+    }
+
+    fn is_own_copy(&self) -> bool {
+        self.target.as_ref().zip(self.mark).is_some_and(|(target, mark)| target.matches(mark))
+    }
+
+    fn report_conflict(&self, difference: &str) -> Result<()> {
+        let cause = match self.mark {
+            Some(_) => "another program has changed it in the target",
+            None => "the target has other data under this name",
+        };
+        self.key.report(Finding::Conflict, &format!("{cause} ({difference})"))
+    }
+
+    async fn copy(&self, source: &State) -> Result<()> {
+        let (key, target) = (self.key, self.target.as_ref());
+        let has_written = match &source.content {
+            Content::Stream(own) => {
+                // The earlier comparison says nothing about a stream that another program has written.
+                if self.mark.is_some() && !self.is_own_copy() {
+                    key.set_compared(Default::default());
+                }
+                let copy = target.and_then(|target| Some((target.stream()?, target.expiry_ms)));
+                stream::copy::copy(key, (own, source.expiry_ms), copy).await?
+            }
+            Content::Value(own) if target.is_none_or(|target| target.mark() != source.mark()) => {
+                value::copy(key, own.kind, source.expiry_ms).await?;
+                true
+            }
+            Content::Value(_) | Content::Other(_) => false,
+        };
+        // An equal key is marked, too, so that later changes of the source are copied.
+        if let Some(mark) = target.map(State::mark).filter(|mark| !has_written && self.mark != Some(*mark)) {
+            key.database.writer.write(key.mark(mark)).await?;
+        }
+        key.context.report.tally().keys_behind += u64::from(has_written);
+        self.count(source, 0);
+        Ok(())
+    }
+
+    async fn compare(&self, source: &State) -> Result<()> {
+        let (key, target) = (self.key, self.target.as_ref());
+        let difference = match target {
+            Some(target) => source.difference(key, target).await?,
+            None => Some("the target lacks it".to_owned()),
+        };
+        self.report_omissions(source).await?;
+        if let Some(difference) = difference
+            && !(is_gone(key, &key.source, Some(source)).await? && is_gone(key, key.target, target).await?)
+        {
+            key.report(Finding::Different, &difference)?;
+        }
+        self.count(source, 0);
+        Ok(())
+    }
+
+    async fn report_omissions(&self, source: &State) -> Result<()> {
+        match &source.content {
+            Content::Stream(stream) => survey::report_omissions(self.key, stream).await,
+            Content::Value(value) => value::report_omissions(self.key, value).await,
+            Content::Other(_) => Ok(()),
+        }
+    }
+
+    fn count(&self, source: &State, stream_bytes: u64) {
+        let (mut tally, name_bytes) = (self.key.context.report.tally(), self.key.name.len() as u64);
+        match &source.content {
+            Content::Stream(stream) => tally.add("stream", stream.length, name_bytes + stream_bytes),
+            Content::Value(value) => tally.add(value.kind.name(), value.elements, name_bytes + value.bytes as u64),
+            Content::Other(_) => {}
+        }
+    }
+}
