@@ -9,6 +9,7 @@ use support::{Cluster, Step};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 mod delivery;
+mod migrate;
 #[path = "../../tests/support/mod.rs"]
 mod support;
 

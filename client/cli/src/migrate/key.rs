@@ -18,6 +18,8 @@ use super::report::{Finding, Subject};
 pub(super) const SMALL_PAGE_BYTES: usize = 64 << 10;
 /// Bytes of a large page.
 pub(super) const PAGE_BYTES: usize = 1 << 20;
+/// Bytes of a page whose items are larger than expected. Beyond it, the page is read again with one item.
+const REPLY_BYTES_MAX: usize = 8 * PAGE_BYTES;
 /// Items of a page. The server does nothing else while it reads them.
 const PAGE_ITEMS_MAX: usize = 4_000;
 /// Streams whose compared part is remembered. Further ones are compared as a whole in each pass.
@@ -97,7 +99,9 @@ impl<'a, 'out> Key<'a, 'out> {
 
 /// Reads a page of at most `count` items. If the reply is refused, which may be for its size, it sets `count` to 1.
 pub(super) async fn read_page(link: &Link, count: &mut usize, read: impl Fn(usize) -> Commands) -> Result<Reply> {
-    let [page] = match link.call(read(*count)).await {
+    let mut first = read(*count);
+    first.reply_bytes_max = (1 < *count).then_some(REPLY_BYTES_MAX);
+    let [page] = match link.call(first).await {
         Err(Error::Rejected(_)) if 1 < *count => {
             *count = 1;
             link.call(read(1)).await?

@@ -162,6 +162,7 @@ impl<'a> Migration<'a> {
     async fn report_libraries(&self) -> Result<()> {
         let report = &self.context.report;
         let database = self.database(self.first_number());
+        database.source.refresh().await?;
         let source = match libraries(&database.source.link_for(b"")).await {
             Err(Error::Rejected(cause)) => {
                 return report.finding(

@@ -48,7 +48,7 @@ fn address(text: &str) -> Result<String, &'static str> {
     };
     let is_name = !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
     let in_brackets = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    if !is_name && !in_brackets.is_some_and(|host| host.parse::<std::net::Ipv6Addr>().is_ok()) {
+    if !is_name && in_brackets.is_none_or(|host| host.parse::<std::net::Ipv6Addr>().is_err()) {
         return Err("expected a host name, an IPv4 address, or an IPv6 address in brackets");
     }
     Ok(format!("{host}:{}", port.ok_or("expected a port from 1 to 65535")?))

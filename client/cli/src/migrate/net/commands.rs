@@ -98,6 +98,8 @@ pub(crate) struct Commands {
     bytes: Vec<u8>,
     count: usize,
     work: usize,
+    /// A lower limit for the bytes of each reply than that of the connection.
+    pub(crate) reply_bytes_max: Option<usize>,
 }
 
 impl Commands {

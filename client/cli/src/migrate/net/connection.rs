@@ -125,14 +125,14 @@ impl Peer {
     ) -> Result<()> {
         let io = timeout(self.settings.timeout, self.connect()).await.map_err(|_| self.unavailable("no answer"))?;
         let (input, output) = tokio::io::split(io.map_err(|error| self.failed(&error))?);
-        let mut input = Input { input, buffer: BytesMut::new(), framer: Framer::new(REPLY_BYTES_MAX) };
+        let mut input = Input { input, buffer: BytesMut::new(), framer: Framer::new() };
         let mut output = BufWriter::with_capacity(BUFFER_BYTES, output);
         self.greet(&mut input, &mut output).await?;
 
         let (sent, mut waiting) = mpsc::unbounded_channel();
         let sending = std::pin::pin!(async {
             while let Some((commands, responder)) = requests.recv().await {
-                let _ = sent.send((commands.count(), responder));
+                let _ = sent.send((commands.count(), commands.reply_bytes_max.unwrap_or(REPLY_BYTES_MAX), responder));
                 output.write_all(commands.bytes()).await?;
                 if requests.is_empty() {
                     output.flush().await?;
@@ -141,10 +141,10 @@ impl Peer {
             Ok(())
         });
         let receiving = std::pin::pin!(async {
-            while let Some((count, responder)) = waiting.recv().await {
+            while let Some((count, bytes_max, responder)) = waiting.recv().await {
                 let mut replies = Vec::with_capacity(count);
                 for _ in 0..count {
-                    match self.receive(&mut input).await {
+                    match self.receive(&mut input, bytes_max).await {
                         Ok(reply) => replies.push(reply),
                         Err(error) => return drop(failure.set(error)),
                     }
@@ -206,16 +206,16 @@ impl Peer {
     ) -> Result<Reply> {
         output.write_all(command.bytes()).await.map_err(|error| self.failed(&error))?;
         output.flush().await.map_err(|error| self.failed(&error))?;
-        let reply = self.receive(input).await?;
+        let reply = self.receive(input, REPLY_BYTES_MAX).await?;
         match reply.element().error() {
             Some(text) => Err(Error::of_reply(&self.name, text)),
             None => Ok(reply),
         }
     }
 
-    async fn receive(&self, input: &mut Input<impl AsyncRead + Unpin>) -> Result<Reply> {
+    async fn receive(&self, input: &mut Input<impl AsyncRead + Unpin>, bytes_max: usize) -> Result<Reply> {
         loop {
-            let reply = input.framer.next(&mut input.buffer);
+            let reply = input.framer.next(&mut input.buffer, bytes_max);
             let advice = "the answer is not in the Redis protocol; check the port, and use rediss:// for TLS";
             if let Some(reply) = reply.map_err(|_| self.unavailable(advice))? {
                 return Ok(Reply(reply));

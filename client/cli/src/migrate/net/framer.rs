@@ -13,7 +13,6 @@ pub(super) struct NotResp;
 
 /// Examines each byte once, however a reply is split into packets.
 pub(super) struct Framer {
-    bytes_max: usize,
     /// Where the next element starts. It is beyond the buffer while a bulk string is incomplete.
     position: usize,
     /// Elements of the current reply that have not started yet.
@@ -23,19 +22,20 @@ pub(super) struct Framer {
 }
 
 impl Framer {
-    /// Replies above `bytes_max` are discarded as they arrive, and become an error reply.
-    pub(super) fn new(bytes_max: usize) -> Self {
-        Self { bytes_max, position: 0, remaining: 1, is_too_large: false }
+    pub(super) fn new() -> Self {
+        Self { position: 0, remaining: 1, is_too_large: false }
     }
 
     /// Removes the first reply from the buffer. `None`: more bytes are needed.
-    pub(super) fn next(&mut self, buffer: &mut BytesMut) -> Result<Option<Bytes>, NotResp> {
+    ///
+    /// A reply above `bytes_max` is discarded as it arrives, and becomes an error reply.
+    pub(super) fn next(&mut self, buffer: &mut BytesMut, bytes_max: usize) -> Result<Option<Bytes>, NotResp> {
         while 0 < self.remaining && self.pass_element(buffer)? {}
-        self.is_too_large |= self.bytes_max < self.position;
+        self.is_too_large |= bytes_max < self.position;
         if self.remaining == 0 && self.position <= buffer.len() {
             let reply = buffer.split_to(self.position).freeze();
             let reply = if self.is_too_large { Bytes::from_static(TOO_LARGE) } else { reply };
-            *self = Self::new(self.bytes_max);
+            *self = Self::new();
             return Ok(Some(reply));
         }
         if self.is_too_large {
@@ -97,10 +97,10 @@ mod tests {
     use super::*;
 
     fn replies(input: &[u8], packet_bytes: usize, bytes_max: usize) -> Result<Vec<Bytes>, NotResp> {
-        let (mut framer, mut buffer, mut replies) = (Framer::new(bytes_max), BytesMut::new(), Vec::new());
+        let (mut framer, mut buffer, mut replies) = (Framer::new(), BytesMut::new(), Vec::new());
         for packet in input.chunks(packet_bytes) {
             buffer.extend_from_slice(packet);
-            while let Some(reply) = framer.next(&mut buffer)? {
+            while let Some(reply) = framer.next(&mut buffer, bytes_max)? {
                 replies.push(reply);
             }
         }

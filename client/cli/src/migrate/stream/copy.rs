@@ -12,7 +12,7 @@ use millstream_streams::EntryId;
 
 use super::entries::{self, Comparison, Mismatch};
 use super::groups;
-use super::info::{SMALLEST_ID, StreamInfo};
+use super::info::{End, SMALLEST_ID, StreamInfo};
 use crate::migrate::error::{Error, Result};
 use crate::migrate::key::{Key, Writes, fills_transaction};
 use crate::migrate::mark::Mark;
@@ -76,9 +76,8 @@ pub(crate) async fn copy(key: &Key<'_, '_>, source: Stream<'_>, target: Option<S
 
 /// Whether appends and deletions can turn the target into the source.
 fn can_continue(source: &StreamInfo, target: &StreamInfo) -> bool {
-    let has_other_fields = |(own, copy): (&Option<(EntryId, u128)>, &Option<(EntryId, u128)>)| {
-        own.zip(*copy).is_some_and(|(own, copy)| own.0 == copy.0 && own.1 != copy.1)
-    };
+    let has_other_fields =
+        |(own, copy): (&End, &End)| own.zip(*copy).is_some_and(|(own, copy)| own.0 == copy.0 && own.1 != copy.1);
     let lacks_first = source.first_id().is_some_and(|first| first <= target.trimmed_id());
     target.last_id <= source.last_id
         && (!source.max_deleted_id.is_zero() || source.has_max_deleted_id_of(target))
@@ -144,7 +143,7 @@ impl StreamCopy<'_, '_> {
         Ok(true)
     }
 
-    /// Appends the entries after the target's last id, and returns their number.
+    /// Appends the entries after the target's last id, and returns their number, including placeholders.
     async fn append(&mut self, target: &StreamInfo) -> Result<u64> {
         let (key, source) = (self.key, self.source);
         let report = &key.context.report;
@@ -155,15 +154,15 @@ impl StreamCopy<'_, '_> {
             while let Some(start) = next.filter(|start| *start <= source.last_id) {
                 // The source reads the next page while the target stores the previous one.
                 let read = read_appends(key, source, start, &mut count);
-                let (_, (parts, end)) = try_join(self.writes.flush(), read).await?;
-                let added = parts.iter().map(|part| part.count() as u64).sum::<u64>();
+                let (_, Appends { parts, entries: added, end }) = try_join(self.writes.flush(), read).await?;
                 report.advance(|progress| {
                     progress.entries += added;
                     progress.entries_left -= added.min(left);
                 });
                 report.tally().entries_behind += added;
-                (left, appended, next) = (left.saturating_sub(added), appended + added, end.next());
+                (left, next) = (left.saturating_sub(added), end.next());
                 for part in parts {
+                    appended += part.count() as u64;
                     self.writes.flush().await?;
                     self.writes.commands = part;
                 }
@@ -227,13 +226,18 @@ impl StreamCopy<'_, '_> {
     }
 }
 
-/// Reads a page from `start` on. Returns the transactions that append it, and the greatest id that they cover.
-async fn read_appends(
-    key: &Key<'_, '_>,
-    source: &StreamInfo,
-    start: EntryId,
-    count: &mut usize,
-) -> Result<(Vec<Commands>, EntryId)> {
+/// The commands that append one page.
+struct Appends {
+    /// Each fits into a transaction.
+    parts: Vec<Commands>,
+    /// The number of entries, without placeholders.
+    entries: u64,
+    /// The greatest id that the page covers.
+    end: EntryId,
+}
+
+/// Reads a page from `start` on.
+async fn read_appends(key: &Key<'_, '_>, source: &StreamInfo, start: EntryId, count: &mut usize) -> Result<Appends> {
     let page = entries::read(key, start..=source.last_id, count).await?;
     let entries = entries::parse(&page)?;
     let end = entries.get(*count - 1).map_or(source.last_id, |entry| entry.id);
@@ -263,7 +267,7 @@ async fn read_appends(
     if end < source.last_id && !entries.is_empty() {
         *count = key.next_count(entries.len(), page.0.len()).await;
     }
-    Ok((parts, end))
+    Ok(Appends { parts, entries: entries.partition_point(|entry| entry.id <= end) as u64, end })
 }
 
 /// The ids that are pending in any group, from the start of a range up to the returned id.

@@ -13,14 +13,17 @@ use crate::migrate::net::reply::Element;
 /// Stands for a greatest deleted id of 0-0 in a target that has needed XDEL: XSETID cannot restore 0-0.
 pub(super) const SMALLEST_ID: EntryId = EntryId::new(0, 1);
 
+/// The id and the hash of an entry at an end of a stream. `None`: the stream is empty.
+pub(super) type End = Option<(EntryId, u128)>;
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct StreamInfo {
     pub(crate) length: u64,
     pub(crate) last_id: EntryId,
     pub(crate) entries_added: u64,
     pub(super) max_deleted_id: EntryId,
-    /// The id and the hash of the first and of the last entry.
-    pub(super) ends: [Option<(EntryId, u128)>; 2],
+    /// The first and the last entry.
+    pub(super) ends: [End; 2],
     /// Bytes of the larger of them.
     pub(super) entry_bytes: usize,
     /// IDMP-DURATION and IDMP-MAXSIZE, if the server has them.
