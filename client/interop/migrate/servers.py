@@ -1,0 +1,163 @@
+"""Starts servers on loopback, and talks to them. Replies stay raw, because client libraries drop repeated field names."""
+
+import os
+import signal
+import socket
+import ssl
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+HOST = "127.0.0.1"
+Word = bytes | str | int | float
+# Settings of the caller must not reach the programs.
+ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("MILLSTREAM_")}
+
+
+class ReplyError(Exception):
+    """An error reply."""
+
+
+class Client:
+    def __init__(self, port: int, ca: Path | None = None) -> None:
+        self.socket = socket.create_connection((HOST, port), timeout=60)
+        if ca:
+            self.socket = ssl.create_default_context(cafile=ca).wrap_socket(self.socket, server_hostname=HOST)
+        self.file = self.socket.makefile("rb")
+
+    def __call__(self, *words: Word) -> Any:
+        return self.pipeline([words])[0]
+
+    def pipeline(self, commands: Iterable[Sequence[Word]]) -> list[Any]:
+        """Returns the replies, or raises the first error after it has read them all."""
+        encoded = [encode(words) for words in commands]
+        self.socket.sendall(b"".join(encoded))
+        replies = [self.read() for _ in encoded]
+        for reply in replies:
+            if isinstance(reply, ReplyError):
+                raise reply
+        return replies
+
+    def read(self) -> Any:
+        line = self.file.readline()
+        kind, text = line[:1], line[1:-2]
+        if kind == b"+":
+            return text
+        if kind == b"-":
+            return ReplyError(text.decode(errors="replace"))
+        if kind == b":":
+            return int(text)
+        if not kind:
+            raise ConnectionError("closed")
+        if text == b"-1":
+            return None
+        return self.file.read(int(text) + 2)[:-2] if kind == b"$" else [self.read() for _ in range(int(text))]
+
+    def info(self, section: str) -> dict[str, str]:
+        return dict(line.split(":", 1) for line in self("INFO", section).decode().splitlines() if ":" in line)
+
+
+def encode(words: Sequence[Word]) -> bytes:
+    strings = [word if isinstance(word, bytes) else str(word).encode() for word in words]
+    return b"*%d\r\n" % len(strings) + b"".join(b"$%d\r\n%s\r\n" % (len(string), string) for string in strings)
+
+
+def wait_for(what: str, condition: Callable[[], object], seconds: float = 60) -> None:
+    deadline = time.monotonic() + seconds
+    problem: Exception | None = None
+    while time.monotonic() < deadline:
+        try:
+            if condition():
+                return
+        except (OSError, ReplyError) as error:
+            problem = error
+        time.sleep(0.01)
+    raise TimeoutError(f"{what}: {problem}")
+
+
+class Server:
+    def __init__(self, process: subprocess.Popen[bytes], port: int, grpc_port: int = 0) -> None:
+        self.process, self.port, self.grpc_port = process, port, grpc_port
+        self.url = f"redis://{HOST}:{port}"
+
+    def client(self) -> Client:
+        return Client(self.port)
+
+
+def url_of(servers: Sequence[Server]) -> str:
+    return "redis://" + ",".join(f"{HOST}:{server.port}" for server in servers)
+
+
+def leader_first(nodes: Sequence[Server]) -> list[Server]:
+    return sorted(nodes, key=lambda node: node.client().info("replication")["millstream_role"] != "leader")
+
+
+class Servers(ExitStack):
+    """Kills the processes that it has started, and removes their files."""
+
+    # Below the range from which the system takes the ports of outgoing connections.
+    next_port = 21000 + os.getpid() % 40 * 100
+
+    def __init__(self) -> None:
+        super().__init__()
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+        self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
+
+    def free_port(self) -> int:
+        while True:
+            Servers.next_port += 1
+            with socket.socket() as probe:
+                try:
+                    probe.bind((HOST, Servers.next_port))
+                except OSError:
+                    continue
+            return Servers.next_port
+
+    def start(self, command: Sequence[object], **options: Any) -> subprocess.Popen[bytes]:
+        log = self.enter_context((self.folder / "log").open("ab"))
+        options = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log, "env": ENVIRONMENT} | options
+        process = subprocess.Popen([str(word) for word in command], **options)
+        self.callback(process.wait)
+        self.callback(process.kill)
+        return process
+
+    def redis(self, *options: object, program: str = "SERVERS_REDIS") -> Server:
+        """`program` is the environment variable with its path."""
+        port = self.free_port()
+        (folder := self.folder / str(port)).mkdir()
+        command = [os.environ[program], "--port", port, "--bind", HOST, "--save", "", "--dir", folder, *options]
+        server = Server(self.start(command), port)
+        wait_for("Redis starts", lambda: server.client()("PING"))
+        return server
+
+    def redis_cluster(self) -> list[Server]:
+        bus_ports = [self.free_port() for _ in range(3)]
+        primaries = [self.redis("--cluster-enabled", "yes", "--cluster-port", port) for port in bus_ports]
+        for index, (first, last) in enumerate([(0, 5000), (5001, 11000), (11001, 16383)]):
+            client = primaries[index].client()
+            client("CLUSTER", "ADDSLOTSRANGE", first, last)
+            client("CLUSTER", "SET-CONFIG-EPOCH", index + 1)
+        for primary, bus_port in zip(primaries[1:], bus_ports[1:], strict=True):
+            primaries[0].client()("CLUSTER", "MEET", HOST, primary.port, bus_port)
+        wait_for("the cluster forms", lambda: all(b"state:ok" in it.client()("CLUSTER", "INFO") for it in primaries))
+        return primaries
+
+    def nodes(self, count: int, *options: object, connect: Callable[[int], Client] = Client) -> list[Server]:
+        ports = [(self.free_port(), self.free_port(), self.free_port()) for _ in range(count)]
+        members = ",".join(f"{index + 1}={HOST}:{peer}" for index, (_, peer, _) in enumerate(ports))
+        nodes = []
+        for index, (grpc, peer, resp) in enumerate(ports):
+            command = [os.environ["MILLSTREAM_NODE"], "--node-id", index + 1, "--data-dir", self.folder / str(resp)]
+            command += ["--listen", f"{HOST}:{grpc}", "--peer-listen", f"{HOST}:{peer}", "--resp-listen", f"{HOST}:{resp}"]
+            nodes.append(Server(self.start([*command, "--initial-members", members, *options]), resp, grpc))
+        # Values need a feature level that a new cluster reaches shortly after its first write.
+        wait_for("the nodes start", lambda: all(connect(it.port)("SET", "absent", "", "XX") is None for it in nodes))
+        return nodes
+
+    def node(self) -> Server:
+        return self.nodes(1)[0]
