@@ -26,6 +26,8 @@ programs=$(dirname "$SERVERS_NODE")
 
 servers_start_redis redis --appendonly yes --appendfsync always
 redis=$SERVERS_HOST:$SERVERS_PORT redis_pid=$SERVERS_PID
+# The scrub reads all stored data at a fixed rate, with or without leases, and would hide their cost.
+export MILLSTREAM_SCRUB_BYTES=0
 servers_start_nodes nodes 3
 for i in 0 1 2; do
   if [[ $(redis-cli -p "${SERVERS_RESP_PORTS[i]}" info replication) == *millstream_role:leader* ]]; then

@@ -179,8 +179,11 @@ async fn run(cli: Cli) -> Result<(), CliError> {
             Verb::Cluster(verb) => verb.run(&client, &reach, &mut out).await,
             Verb::Backup(verb) => verb.run(&client, &mut out).await,
             Verb::Migrate(verb) => {
-                verb.run(migrate::Cluster { client: &client, endpoints: &endpoints, login: &login, timeout }, &mut out)
-                    .await
+                verb.run(
+                    migrate::Cluster { client: &client, reach: &reach, endpoints: &endpoints, login: &login, timeout },
+                    &mut out,
+                )
+                .await
             }
             Verb::Users(verb) => verb.run(&client, &mut out).await,
             Verb::Certs(verb) => verb.run(&mut out),

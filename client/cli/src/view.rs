@@ -65,7 +65,7 @@ impl View {
         addresses.filter(|address| self.asked.iter().all(|(asked, _)| asked != address)).collect()
     }
 
-    fn reports(&self) -> impl Iterator<Item = &StatusReport> {
+    pub(crate) fn reports(&self) -> impl Iterator<Item = &StatusReport> {
         self.asked.iter().filter_map(|(_, answer)| answer.as_ref().ok())
     }
 

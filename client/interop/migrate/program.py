@@ -14,7 +14,9 @@ Event = dict[str, Any]
 
 class Migration:
     def __init__(self, servers: Servers, source: str, target: str, *options: object, **variables: str) -> None:
-        command = [os.environ["MILLSTREAM_CLI"], "migrate", "--from", source, "--to", target, *options]
+        """An empty source or target stands for the cluster at --endpoints."""
+        sides = [word for side in [("--from", source), ("--to", target)] if side[1] for word in side]
+        command = [os.environ["MILLSTREAM_CLI"], "migrate", *sides, *options]
         pipe = subprocess.PIPE
         self.process = servers.start(command, stdin=pipe, stdout=pipe, stderr=pipe, env=ENVIRONMENT | variables)
         self.events: list[Event] = []

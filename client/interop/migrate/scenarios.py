@@ -158,6 +158,23 @@ def continues_after_a_leader_failure(servers: Servers, fault: signal.Signals) ->
     assert_equal(source.client(), survivor)
 
 
+def finds_the_cluster_at_the_endpoints(servers: Servers) -> None:
+    source, nodes, back = servers.redis(), leader_first(servers.nodes(3)), servers.redis()
+    endpoints = ",".join(f"{HOST}:{node.grpc_port}" for node in nodes)
+    fill(source.client())
+    Migration(servers, source.url, "", MILLSTREAM_ENDPOINTS=endpoints).end()
+    interrupted = Migration(servers, "", back.url, *FOLLOW, MILLSTREAM_ENDPOINTS=endpoints)
+    interrupted.await_passes(1)
+    interrupted.process.send_signal(signal.SIGINT)
+    interrupted.end(130, None)
+    nodes[1].client()("SET", "changed", "later")
+    nodes[1].client()("XADD", "orders", "*", "changed", "later")
+    # The command recognises its copies, although the nodes that answer are other ones.
+    nodes[0].process.kill()
+    Migration(servers, "", back.url, MILLSTREAM_ENDPOINTS=endpoints).end()
+    assert_equal(nodes[1].client(), back.client())
+
+
 def a_delayed_transaction_has_no_effect(servers: Servers) -> None:
     source, node = servers.redis(), servers.node()
     client, proxy = source.client(), servers.enter_context(DelayingProxy(node.port, b"outdated"))
@@ -337,6 +354,8 @@ def uses_tls_and_users(servers: Servers) -> None:
     # SSL_CERT_FILE replaces the CAs of the system.
     Migration(servers, *urls, *options, MILLSTREAM_FROM_PASSWORD=password, SSL_CERT_FILE=str(ca)).end()
     assert_equal(source.client(), connect(node.port))
+    login = ["--endpoints", f"{HOST}:{node.grpc_port}", "--tls-ca", ca, "--user", "admin", "--password-file", folder / "password"]
+    Migration(servers, urls[0], "", *options[:4], "--from-tls-ca", ca, *login, "--compare", MILLSTREAM_FROM_PASSWORD=password).end()
     connect(node.port)("ACL", "SETUSER", "reader", "on", f">{password}", *READ_ONLY)
     back = f"rediss://reader@{HOST}:{node.port}", servers.redis().url
     Migration(servers, *back, "--from-tls-ca", ca, MILLSTREAM_FROM_PASSWORD=password).end()
@@ -387,6 +406,7 @@ def tests() -> list[Test]:
     quick = [
         copies_changes_without_starting_again,
         replaces_a_stream_that_was_created_again_with_the_same_ids,
+        finds_the_cluster_at_the_endpoints,
         a_delayed_transaction_has_no_effect,
         resumes_after_interruptions,
         refuses_to_overwrite_other_data,

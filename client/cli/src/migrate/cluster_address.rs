@@ -3,14 +3,32 @@
 use millstream_client::Client;
 
 use crate::error::CliError;
+use crate::reach::Reach;
+use crate::view::View;
 
-/// Returns `host:port` of each node that has a Redis listener. `option` is the option that was omitted.
+/// Returns the cluster's id, and `host:port` of each member that answers and has a Redis listener, the leader first. `option` is the
+/// option that was omitted.
 ///
 /// # Errors
 ///
-/// [`CliError::Usage`] if no node advertises such an address.
-pub(super) async fn redis_addresses(_client: &Client, option: &str) -> Result<Vec<String>, CliError> {
-    Err(CliError::Usage(format!(
-        "the cluster does not advertise an address for Redis clients: set {option} redis://HOST:PORT"
-    )))
+/// [`CliError::Usage`] if no node advertises such an address, and the error of the nodes if none returns its status.
+pub(super) async fn redis_addresses(
+    client: &Client,
+    reach: &Reach,
+    option: &str,
+) -> Result<(String, Vec<String>), CliError> {
+    let view = View::when_reachable(client, reach).await?;
+    view.require_status()?;
+    if let Some(warning) = view.split_warning() {
+        return Err(CliError::Usage(warning));
+    }
+    let mut reports: Vec<_> = view.reports().filter(|report| !report.status.removed).collect();
+    reports.sort_by_key(|report| Some(report.status.node_id) != view.leader_id());
+    let addresses: Vec<String> = reports.iter().filter_map(|report| report.redis_address.clone()).collect();
+    match reports.first().filter(|_| !addresses.is_empty()) {
+        Some(first) => Ok((first.status.cluster_id.clone(), addresses)),
+        None => Err(CliError::Usage(format!(
+            "the cluster does not advertise an address for Redis clients: set {option} redis://HOST:PORT"
+        ))),
+    }
 }

@@ -12,10 +12,10 @@ use xxhash_rust::xxh3::xxh3_64;
 pub(super) const PREFIX: &str = "millstream-migrate:";
 
 /// The name of the record. It depends on the source, so that a migration from another one does not delete the copies.
-pub(super) fn record_name(source_addresses: &[String], source_database: u32) -> String {
-    let mut addresses = source_addresses.to_vec();
-    addresses.sort();
-    format!("{PREFIX}{:016x}", xxh3_64(format!("{}/{source_database}", addresses.join(",")).as_bytes()))
+pub(super) fn record_name(source_identity: &[String], source_database: u32) -> String {
+    let mut identity = source_identity.to_vec();
+    identity.sort();
+    format!("{PREFIX}{:016x}", xxh3_64(format!("{}/{source_database}", identity.join(",")).as_bytes()))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

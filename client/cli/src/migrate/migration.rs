@@ -145,7 +145,7 @@ impl<'a> Migration<'a> {
         let new = || {
             let (source, target) = (&self.source.side.servers, &self.target.side);
             let link = || Link::new(target.servers.clone(), target.database.unwrap_or(number));
-            let record = record_name(&source.addresses, number);
+            let record = record_name(&self.source.side.identity, number);
             Rc::new(Database {
                 number,
                 source: Source::new(source.clone(), number, self.source.info.is_cluster()),

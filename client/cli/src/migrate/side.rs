@@ -13,11 +13,13 @@ use super::net::tls;
 use super::url::Url;
 use crate::error::CliError;
 use crate::login::{self, Login, TlsFiles};
+use crate::reach::Reach;
 
 /// The options that all verbs have. They describe the side without a URL.
 #[derive(Clone, Copy)]
 pub(crate) struct Cluster<'a> {
     pub(crate) client: &'a Client,
+    pub(crate) reach: &'a Reach,
     pub(crate) endpoints: &'a [String],
     pub(crate) login: &'a Login,
     pub(crate) timeout: Duration,
@@ -36,6 +38,8 @@ pub(super) struct SideOptions<'a> {
 
 pub(super) struct Side {
     pub(super) servers: Servers,
+    /// What identifies the side when the command is repeated: the addresses of its URL, or the cluster's id.
+    pub(super) identity: Vec<String>,
     /// `None`: all databases.
     pub(super) database: Option<u32>,
 }
@@ -45,14 +49,15 @@ impl SideOptions<'_> {
     ///
     /// [`CliError::Usage`] for an invalid URL or file, and the errors of a call to the cluster.
     pub(super) async fn resolve(&self, cluster: Cluster<'_>) -> Result<Side, CliError> {
-        let (url, tls_files) = match self.url {
-            Some(text) => (self.explicit(text)?, self.tls),
-            None => (self.of_cluster(cluster).await?, cluster.login.tls_files()),
+        let ((cluster_id, url), tls_files) = match self.url {
+            Some(text) => ((None, self.explicit(text)?), self.tls),
+            None => (self.of_cluster(cluster).await.map(|(id, url)| (Some(id), url))?, cluster.login.tls_files()),
         };
         let Url { is_tls, user, password, addresses, database } = url;
+        let identity = cluster_id.map_or_else(|| addresses.clone(), |id| vec![id]);
         let tls = is_tls.then(|| tls::config(tls_files)).transpose()?;
         let settings = Arc::new(Settings { side: self.side, user, password, tls, timeout: cluster.timeout });
-        Ok(Side { servers: Servers { settings, addresses }, database })
+        Ok(Side { servers: Servers { settings, addresses }, identity, database })
     }
 
     fn explicit(&self, text: &str) -> Result<Url, CliError> {
@@ -73,9 +78,10 @@ impl SideOptions<'_> {
         Ok(url)
     }
 
-    async fn of_cluster(&self, cluster: Cluster<'_>) -> Result<Url, CliError> {
-        let addresses = redis_addresses(cluster.client, self.option).await?;
+    /// Returns the cluster's id, too.
+    async fn of_cluster(&self, cluster: Cluster<'_>) -> Result<(String, Url), CliError> {
+        let (id, addresses) = redis_addresses(cluster.client, cluster.reach, self.option).await?;
         let (user, password) = cluster.login.credentials_for(cluster.endpoints, &addresses)?.unzip();
-        Ok(Url { is_tls: cluster.login.tls_files().ca.is_some(), user, password, addresses, database: None })
+        Ok((id, Url { is_tls: cluster.login.tls_files().ca.is_some(), user, password, addresses, database: None }))
     }
 }
