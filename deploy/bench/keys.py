@@ -4,6 +4,7 @@ memory: bytes of resident memory for each key, in the process that has grown mos
         caches of a fixed size, and between twice and four times that number.
 idle:   CPU time of all processes in ms per second, with keys that do not expire, and after they got a TTL of a day.
 expiry: the longest latency of another client in ms, before keys expire together and while they do.
+large:  the time of each of LARGE_COMMANDS in ms, on collections with as many elements as the other measurements have keys.
 """
 
 import argparse
@@ -18,6 +19,7 @@ PIPELINE = 1000
 DAY_MS = 86_400_000
 # A server completes work that a load has left behind, such as a checkpoint, within this number of seconds.
 SETTLE_SECONDS = 5
+LARGE_COMMANDS = ["LREM list 0 absent", "SUNIONSTORE union set set", "ZUNIONSTORE union 2 sorted set", "DEL sorted"]
 
 
 class Connection:
@@ -125,9 +127,25 @@ def measure_expiry(connection: Connection, count: int, seconds: int) -> list[flo
     return latencies
 
 
+def measure_large(connection: Connection, count: int) -> list[float]:
+    for command in ["RPUSH list", "SADD set", "ZADD sorted"]:
+        score = "1 " if command.startswith("Z") else ""
+        connection.call_all(
+            f"{command} " + " ".join(f"{score}item:{number:011}" for number in range(first, min(first + 100, count)))
+            for first in range(0, count, 100)
+        )
+    times = []
+    for command in LARGE_COMMANDS:
+        time.sleep(SETTLE_SECONDS / 2)
+        started = time.perf_counter()
+        connection.call(command)
+        times.append(1000 * (time.perf_counter() - started))
+    return times
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("measurement", choices=["memory", "idle", "expiry"])
+    parser.add_argument("measurement", choices=["memory", "idle", "expiry", "large"])
     parser.add_argument("address", metavar="HOST:PORT")
     parser.add_argument("keys", type=int)
     parser.add_argument("seconds", type=int, help="duration of each observation")
@@ -139,6 +157,8 @@ def main() -> None:
         results = measure_memory(connection, args.pids, args.keys)
     elif args.measurement == "idle":
         results = measure_idle(connection, args.pids, args.keys, args.seconds)
+    elif args.measurement == "large":
+        results = measure_large(connection, args.keys)
     else:
         results = measure_expiry(connection, args.keys, args.seconds)
     print(*(f"{result:.1f}" for result in results))

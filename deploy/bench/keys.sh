@@ -8,7 +8,7 @@ source "$here/../../client/interop/redis/differential/servers.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: deploy/bench/keys.sh [--keys N] [--expiring N] [--seconds N] [memory | idle | expiry]...
+Usage: deploy/bench/keys.sh [--keys N] [--expiring N] [--seconds N] [memory | idle | expiry | large]...
 
 Measures string keys whose names and values have 16 bytes each, on Redis with `appendfsync always` and at the leader of
 three nodes. Each measurement has new servers, with their data in TMPDIR. Prints the results as Markdown.
@@ -16,8 +16,9 @@ three nodes. Each measurement has new servers, with their data in TMPDIR. Prints
   memory        the growth of the resident memory for each key; of three nodes, that of the one that has grown most
   idle          the CPU time of idle servers, with keys that do not expire, and with keys that expire in a day
   expiry        the longest latency of a client that writes and reads, before keys expire together and while they do
+  large         the time of commands that examine or delete a whole collection
 
-  --keys N      the number of keys for memory and idle [1000000]
+  --keys N      the number of keys for memory and idle, and of elements for large [1000000]
   --expiring N  the number of keys for expiry [100000]
   --seconds N   how long idle and expiry observe the servers, each time. All keys must expire within this time [10]
 
@@ -37,7 +38,7 @@ while (($# > 0)); do
       printf -v "${1#--}" %s "$2"
       shift
       ;;
-    memory | idle | expiry) measurements+=("$1") ;;
+    memory | idle | expiry | large) measurements+=("$1") ;;
     -h | --help)
       usage
       exit 0
@@ -49,7 +50,7 @@ while (($# > 0)); do
   esac
   shift
 done
-((${#measurements[@]} > 0)) || measurements=(memory idle expiry)
+((${#measurements[@]} > 0)) || measurements=(memory idle expiry large)
 
 SERVERS_DIR=$(mktemp -d -t millstream-keys.XXXXXX)
 # shellcheck disable=SC2317,SC2329 # called by the trap
@@ -121,6 +122,13 @@ for measurement in "${measurements[@]}"; do
       measure expiry "$expiring"
       add_row 1 "longest latency in $seconds s before keys expire, ms"
       add_row 2 "the same while $expiring keys expire together"
+      ;;
+    large)
+      measure large "$keys"
+      add_row 1 "LREM on $keys elements, ms"
+      add_row 2 "SUNIONSTORE of two such collections"
+      add_row 3 "ZUNIONSTORE of two"
+      add_row 4 "DEL of one"
       ;;
   esac
 done
