@@ -4,7 +4,7 @@ memory: bytes of resident memory for each key, in the process that has grown mos
         caches of a fixed size, and between twice and four times that number.
 idle:   CPU time of all processes in ms per second, with keys that do not expire, and after they got a TTL of a day.
 expiry: the longest latency of another client in ms, before keys expire together and while they do.
-large:  the time of each of LARGE_COMMANDS in ms, on collections with as many elements as the other measurements have keys.
+large:  the time of each of LARGE_COMMANDS in ms, on collections whose size is the argument `keys`.
 """
 
 import argparse
@@ -19,7 +19,8 @@ PIPELINE = 1000
 DAY_MS = 86_400_000
 # A server completes work that a load has left behind, such as a checkpoint, within this number of seconds.
 SETTLE_SECONDS = 5
-LARGE_COMMANDS = ["LREM list 0 absent", "SUNIONSTORE union set set", "ZUNIONSTORE union 2 sorted set", "DEL sorted"]
+# The unions come last, because later commands would wait for the checkpoints of their results.
+LARGE_COMMANDS = ["LREM list 0 absent", "DEL list", "SUNIONSTORE union set set", "ZUNIONSTORE union 2 sorted set"]
 
 
 class Connection:

@@ -8,7 +8,7 @@ source "$here/../../client/interop/redis/differential/servers.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: deploy/bench/keys.sh [--keys N] [--expiring N] [--seconds N] [memory | idle | expiry | large]...
+Usage: deploy/bench/keys.sh [--keys N] [--expiring N] [--elements N] [--seconds N] [memory | idle | expiry | large]...
 
 Measures string keys whose names and values have 16 bytes each, on Redis with `appendfsync always` and at the leader of
 three nodes. Each measurement has new servers, with their data in TMPDIR. Prints the results as Markdown.
@@ -18,8 +18,9 @@ three nodes. Each measurement has new servers, with their data in TMPDIR. Prints
   expiry        the longest latency of a client that writes and reads, before keys expire together and while they do
   large         the time of commands that examine or delete a whole collection
 
-  --keys N      the number of keys for memory and idle, and of elements for large [1000000]
+  --keys N      the number of keys for memory and idle [1000000]
   --expiring N  the number of keys for expiry [100000]
+  --elements N  the size of the collections for large. With a million, a union can cause an election and fail [100000]
   --seconds N   how long idle and expiry observe the servers, each time. All keys must expire within this time [10]
 
 Downloads Redis 8.8 with micromamba, unless SERVERS_REDIS names a redis-server. Builds Millstream first, unless
@@ -29,11 +30,12 @@ TEXT
 
 keys=1000000
 expiring=100000
+elements=100000
 seconds=10
 measurements=()
 while (($# > 0)); do
   case $1 in
-    --keys | --expiring | --seconds)
+    --keys | --expiring | --elements | --seconds)
       [[ ${2:-} =~ ^[1-9][0-9]{0,7}$ ]] || servers_fail "$1 needs a positive number" || exit 2
       printf -v "${1#--}" %s "$2"
       shift
@@ -124,11 +126,11 @@ for measurement in "${measurements[@]}"; do
       add_row 2 "the same while $expiring keys expire together"
       ;;
     large)
-      measure large "$keys"
-      add_row 1 "LREM on $keys elements, ms"
-      add_row 2 "SUNIONSTORE of two such collections"
-      add_row 3 "ZUNIONSTORE of two"
-      add_row 4 "DEL of one"
+      measure large "$elements"
+      add_row 1 "LREM on $elements elements, ms"
+      add_row 2 "DEL of that list"
+      add_row 3 "SUNIONSTORE of two such collections"
+      add_row 4 "ZUNIONSTORE of two"
       ;;
   esac
 done
