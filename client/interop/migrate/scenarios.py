@@ -355,7 +355,8 @@ def uses_tls_and_users(servers: Servers) -> None:
     Migration(servers, *urls, *options, MILLSTREAM_FROM_PASSWORD=password, SSL_CERT_FILE=str(ca)).end()
     assert_equal(source.client(), connect(node.port))
     login = ["--endpoints", f"{HOST}:{node.grpc_port}", "--tls-ca", ca, "--user", "admin", "--password-file", folder / "password"]
-    Migration(servers, urls[0], "", *options[:4], "--from-tls-ca", ca, *login, "--compare", MILLSTREAM_FROM_PASSWORD=password).end()
+    source_tls = [*options[:4], "--from-tls-ca", ca]
+    Migration(servers, urls[0], "", *source_tls, *login, "--compare", MILLSTREAM_FROM_PASSWORD=password).end()
     connect(node.port)("ACL", "SETUSER", "reader", "on", f">{password}", *READ_ONLY)
     back = f"rediss://reader@{HOST}:{node.port}", servers.redis().url
     Migration(servers, *back, "--from-tls-ca", ca, MILLSTREAM_FROM_PASSWORD=password).end()

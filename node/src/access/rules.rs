@@ -395,7 +395,7 @@ mod tests {
         let select = table::named("select").index;
         assert_eq!(first_arguments("-@all +select|0 +getbit|a +config|get -@write"), [(select, "0".to_owned())]);
         assert_eq!(first_arguments("-@all +select|0 -@connection"), []);
-        assert_eq!(actions("-@all +select|0 +getbit +cluster|info"), ActionSet::default());
+        assert_eq!(actions("-@all +select|0 +getbit +cluster|meet"), ActionSet::default());
     }
 
     #[test]

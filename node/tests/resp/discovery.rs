@@ -64,7 +64,7 @@ fn every_node_is_a_sentinel_that_names_the_leader_and_announces_the_next_one() {
             assert_eq!(client.ask("CLUSTER SLOTS").await, "-ERR This instance has cluster support disabled");
             let reserved = "-ERR this channel is reserved for the events of Sentinel in Millstream";
             assert_eq!(client.ask("PUBLISH +switch-master forged").await, reserved);
-            let report = cluster.client([id]).status_report(&client_address(id)).await.unwrap();
+            let report = cluster.client([id]).status_report(&client_address(id)).await.expect("a status");
             assert_eq!(report.redis_address, Some(format!("outside{id}:1637{id}")));
         }
         assert_eq!(subscriber.ask("SUBSCRIBE +switch-master").await, r#"["subscribe" "+switch-master" :1]"#);

@@ -53,7 +53,7 @@ fn commands_and_errors_are_counted_however_they_are_executed() {
         let received = request(&["INFO", "all"]).len();
         assert!(info.contains(&format!(r"total_net_input_bytes:{received}\r\ntotal_net_output_bytes:5\r\n")), "{info}");
         assert!(!info.contains("cmdstat_set") && !info.contains("errorstat_"), "{info}");
-        assert!(0.0 < field(&mut client, "used_cpu_user").await.parse::<f64>().unwrap());
+        assert!(0.0 < field(&mut client, "used_cpu_user").await.parse::<f64>().expect("a number"));
         assert_eq!(client.ask_all(&["MODULE LIST", "LATENCY LATEST", "LATENCY HISTORY command"]).await, ["[]"; 3]);
     });
 }
@@ -67,7 +67,7 @@ fn the_keyspace_section_counts_the_expiries_of_values_and_streams() {
         let lines = ["SELECT 2", "SET a 1 EX 5", "SET a 1 EX 100000", "SET b 1", "XADD s 1 a b", "EXPIRE s 300000"];
         client.ask_all(&lines).await;
         let line = field(&mut client, "db2").await;
-        let ttl_ms: u64 = line.strip_prefix("keys=3,expires=2,avg_ttl=").expect(&line).parse().unwrap();
+        let ttl_ms: u64 = line.strip_prefix("keys=3,expires=2,avg_ttl=").expect(&line).parse().expect("a number");
         assert!((199_000_000..=200_001_000).contains(&ttl_ms), "{ttl_ms}");
         client.ask_all(&["PERSIST a", "PERSIST s"]).await;
         assert_eq!(field(&mut client, "db2").await, "keys=3,expires=0,avg_ttl=0");
