@@ -4,6 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::chunked_map::ChunkedMap;
 use super::collection::{Collection, cursor_of};
 use super::record::{Record, Value};
 use super::rows::Changed;
@@ -29,7 +30,7 @@ type Dirty = BTreeMap<Name, Option<Arc<Collection>>>;
 #[derive(Debug, Default)]
 pub(super) struct Database {
     pub(super) number: u8,
-    pub(super) records: BTreeMap<Name, Record>,
+    pub(super) records: ChunkedMap<Name, Record>,
     /// The keys that expire, by that time.
     pub(super) expiries: BTreeSet<(u64, Name)>,
     /// The sum of those times.
@@ -103,7 +104,7 @@ impl Database {
 impl Deleted for Database {
     fn delete_rows(mut self, rows: &mut Rows) {
         self.dirty.keys().for_each(|name| drop(self.records.remove(name)));
-        let unchanged = self.records.into_iter().map(|(name, record)| (name, record.value.paged().cloned()));
+        let unchanged = self.records.into_entries().map(|(name, record)| (name, record.value.paged().cloned()));
         for (name, stored) in unchanged.chain(self.dirty) {
             Changed { db: self.number, name: name.bytes, stored, record: None }.write_rows(rows);
         }

@@ -87,7 +87,7 @@ impl Values {
     /// The keys of a database from a cursor on, each with its own cursor.
     pub(crate) fn scan(&self, db: u8, cursor: u64) -> impl Iterator<Item = (u64, &Blob, &Record)> {
         let from = Name { cursor, bytes: Blob::from("") };
-        let records = self.database(db).map(|database| database.records.range(from..));
+        let records = self.database(db).map(|database| database.records.iter_from(&from));
         records.into_iter().flatten().map(|(name, record)| (name.cursor, &name.bytes, record))
     }
 
