@@ -43,8 +43,9 @@ class Failover(Case):
             if path.endswith("/Batch"):
                 addresses.append(address)
                 if len(addresses) == 1:
-                    # A call without time fails like one without an answer.
-                    await unary(transport, address, path, request, 0)
+                    # The batch has been applied, but the client gets the error of a call without an answer.
+                    with cluster.frozen(cluster.ENDPOINTS.index(address) + 1):
+                        await unary(transport, address, path, request, 0.2)
             return response
 
         with mock.patch.object(Transport, "unary", lose_first_answer):
