@@ -49,8 +49,9 @@ fn the_requests_of_a_pipeline_share_one_deadline() {
     let lines = [&lines[..], &["XREADGROUP GROUP g c BLOCK 0 STREAMS in >"]].concat().repeat(500);
     let mut client = Redis::connect(&cluster, survivor);
     run(async {
-        let replies = client.ask_all(&[&["PING"], &lines[..], &["PING", "MULTI", "DEL out", "EXEC"]].concat()).await;
-        assert_eq!(replies[0], "PONG");
+        let replies =
+            client.ask_all(&[&["SELECT 0"], &lines[..], &["PING", "MULTI", "DEL out", "EXEC"]].concat()).await;
+        assert_eq!(replies[0], "OK");
         assert_eq!(replies[1..=lines.len()], vec![CLUSTERDOWN; lines.len()]);
         assert_eq!(replies[lines.len() + 1..], ["PONG", "OK", "QUEUED", CLUSTERDOWN]);
     });
@@ -67,8 +68,8 @@ fn finished_replies_are_sent_before_a_request_waits() {
     for waits in ["XADD s * a b", "XLEN s", "DBSIZE"] {
         let mut client = Redis::connect(&cluster, 2);
         run(async {
-            client.send_lines(&["PING", waits]).await;
-            assert_eq!(client.reply().await, "PONG");
+            client.send_lines(&["SELECT 0", waits]).await;
+            assert_eq!(client.reply().await, "OK");
             assert!(client.is_silent().await);
         });
     }

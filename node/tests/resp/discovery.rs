@@ -99,8 +99,12 @@ fn a_node_that_is_cut_off_fails_the_health_checks_and_names_no_leader() {
     run(async {
         let down = format!(r#"["pmessage" "[-+]sdown" "+sdown" "master mymaster outside{leader} 1637{leader}"]"#);
         assert_eq!(subscriber.reply().await, down);
-        until(&mut client, "PING", "-MASTERDOWN").await;
-        let info = client.ask("INFO replication").await;
+        let info = until(&mut client, "INFO replication", "role:slave").await;
+        let mut check = Redis::connect(&cluster, leader);
+        assert_eq!(
+            check.ask_all(&["PING"; 2]).await,
+            ["-MASTERDOWN this node reaches no leader; use another node", "PONG"]
+        );
         assert!(!info.contains("role:master") && info.contains(r"master_link_status:down\r\n"), "{info}");
         assert!(info.contains(r"connected_slaves:0\r\n"), "{info}");
         assert!(client.ask("ROLE").await.starts_with(r#"["slave" "?" :0 "connect" "#));
@@ -110,8 +114,8 @@ fn a_node_that_is_cut_off_fails_the_health_checks_and_names_no_leader() {
     });
     cluster.heal();
     run(async {
-        until(&mut client, "PING", "PONG").await;
         until(&mut client, "INFO replication", r"role:master\r\nconnected_slaves:2\r\n").await;
+        assert_eq!(Redis::connect(&cluster, leader).ask("PING").await, "PONG");
     });
 }
 

@@ -262,7 +262,7 @@ fn a_follower_knows_a_permission_that_was_just_added() {
 fn a_node_without_a_leader_decides_by_the_users_that_it_knows() {
     let mut cluster = Cluster::start(3, with_resp);
     let (leader, follower) = leader_and_follower(&cluster);
-    run(async { assert_eq!(Redis::connect(&cluster, follower).ask("ACL SETUSER ada on >pw +echo").await, "OK") });
+    run(async { assert_eq!(Redis::connect(&cluster, follower).ask("ACL SETUSER ada on >pw +ping").await, "OK") });
     cluster.kill(leader);
     cluster.kill(6 - leader - follower);
     run(async {
@@ -273,7 +273,7 @@ fn a_node_without_a_leader_decides_by_the_users_that_it_knows() {
         }
         assert_eq!(client.ask("AUTH ada pw").await, "OK", "an outdated password does not lock out the right one");
         assert!(client.ask("XLEN orders").await.starts_with("-NOPERM"));
-        assert_eq!(client.ask("ECHO a").await, r#""a""#);
+        assert_eq!(client.ask("PING").await, "PONG");
     });
 }
 

@@ -113,6 +113,8 @@ pub(crate) struct Connection {
     deadline: Deadline,
     /// The last barrier. Requests that arrived before it need no other one.
     barrier: Option<Barrier>,
+    /// No command has been executed yet.
+    is_new: bool,
     pub(crate) closing: bool,
     /// Approximate bytes held by the current requests and their replies.
     pub(crate) current_bytes: usize,
@@ -146,6 +148,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         last_write: 0,
         deadline: Deadline::default(),
         barrier: None,
+        is_new: true,
         closing: false,
         current_bytes: 0,
         server,

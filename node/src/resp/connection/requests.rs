@@ -121,9 +121,14 @@ impl Connection {
         if self.multi.is_some() && found.is_queued_by_multi() {
             return Next::Reply(self.queue(found, arguments));
         }
+        let is_first = std::mem::take(&mut self.is_new);
         let work = match self.parse(found, &arguments, self.db) {
             Err(ErrorReply(text)) => Err(Resp::Error(text)),
             Ok(Call::Reply(reply)) => Err(reply),
+            // A load balancer checks a node with PING on a new connection. Later, clients use it to check the connection.
+            Ok(Call::Local(Local::Ping)) if is_first && self.server.discovery.is_cut_off() => {
+                Err(Resp::Error("MASTERDOWN this node reaches no leader; use another node".into()))
+            }
             Ok(Call::Local(Local::Exec)) if self.permits_queued() => self.end_multi().map(Work::Transaction),
             Ok(Call::Local(local)) => {
                 self.answer_at_once(local, &arguments).map_or(Ok(Work::Call(Call::Local(local))), Err)

@@ -45,12 +45,7 @@ impl Connection {
             Local::Multi => Ok(self.begin_multi()),
             Local::Discard => Ok(self.discard()),
             Local::Unwatch => Ok(self.unwatch()),
-            Local::Ping if self.is_in_subscriber_mode() => return None,
-            // Load balancers use PING as a health check.
-            Local::Ping if self.server.discovery.is_cut_off() => {
-                Err(ErrorReply("MASTERDOWN this node reaches no leader; use another node".into()))
-            }
-            Local::Ping => local::ping(arguments),
+            Local::Ping if !self.is_in_subscriber_mode() => local::ping(arguments),
             Local::Echo => left.next().map(|text| Resp::Bulk(text.clone())),
             Local::Select => left.database().map(|db| {
                 self.db = db;
