@@ -33,13 +33,14 @@ fn the_time_limit_cannot_be_caught() {
     for work in [
         "while true do end",
         "string.find(('a'):rep(200), '.-.-.-.-.-.-.-b')",
-        "local function r() pcall(r) pcall(r) end r()",
         "local t = {} for i = 1, 40 do t = {t, t} end cjson.encode(t)",
         "local t = {} for i = 1, 40 do t = {t, t, t, t, t} end cmsgpack.pack(t)",
         "cjson.decode('[' .. ('1,'):rep(1e5) .. '1]')",
     ] {
         assert_aborts(&mut server, work, Some(20), "time limit");
     }
+    // Polls depend on the clock. One that finds Lua's stack used up aborts the script earlier, with another error.
+    assert_aborts(&mut server, "local function r() pcall(r) pcall(r) end r()", Some(20), "");
 }
 
 #[test]
