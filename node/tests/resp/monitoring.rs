@@ -78,13 +78,18 @@ fn the_keyspace_section_counts_the_expiries_of_values_and_streams() {
 fn the_latency_monitor_records_commands_above_its_threshold() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
-        config.log.simulated_sync = Some(std::time::Duration::from_millis(5));
+        config.limits.script_time_max = std::time::Duration::from_millis(20);
     });
     cluster.leader();
     run(async {
         let mut client = Redis::connect(&cluster, 1);
-        assert_eq!(client.ask_all(&["SET a 1", "LATENCY LATEST"]).await, ["OK", "[]"]);
-        assert_eq!(client.ask_all(&["CONFIG SET latency-monitor-threshold 2", "SET a 1"]).await, ["OK"; 2]);
+        // The script runs until its time limit.
+        let slow = request(&["EVAL", "while true do end", "0"]);
+        client.send(&slow).await;
+        assert!(client.reply().await.starts_with("-ERR"));
+        assert_eq!(client.ask_all(&["LATENCY LATEST", "CONFIG SET latency-monitor-threshold 10"]).await, ["[]", "OK"]);
+        client.send(&slow).await;
+        assert!(client.reply().await.starts_with("-ERR"));
         assert!(client.ask("LATENCY LATEST").await.starts_with(r#"[["command" :"#));
         assert_eq!(client.ask("LATENCY RESET command").await, ":1");
     });
