@@ -23,6 +23,7 @@ fn assert_aborts(server: &mut Server, work: &str, polls: Option<u32>, expected: 
         let reply = server.eval(&script);
         assert!(reply.starts_with(&format!("aborted: ERR {expected}")), "{script}: {reply}");
         assert_eq!(server.host.public.writes, 0, "{script}");
+        server.host.polls_left = None;
         assert_eq!(server.eval("return #('x'):rep(4e6)"), ":4000000");
     }
 }
