@@ -7161,3 +7161,661 @@ pub mod delivery_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// Request of DiagnosticsService.Explain.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExplainRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The group's name, 0 to 1,024 bytes.
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// The entry. Absent: explain the group.
+    #[prost(message, optional, tag = "3")]
+    pub id: ::core::option::Option<EntryId>,
+    /// How current the answer must be.
+    #[prost(message, optional, tag = "4")]
+    pub options: ::core::option::Option<ReadOptions>,
+}
+/// Response of DiagnosticsService.Explain. The wording of its sentences can change; programs should use `finding`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExplainResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The main finding.
+    #[prost(enumeration = "Finding", tag = "2")]
+    pub finding: i32,
+    /// English sentences, the most important one first. Names and reasons in them are quoted, with control characters escaped.
+    #[prost(string, repeated, tag = "3")]
+    pub sentences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// What to do, in one or two sentences.
+    #[prost(string, tag = "4")]
+    pub next_step: ::prost::alloc::string::String,
+    /// The consumer that has the entry or had it last, or the one that holds the group back.
+    #[prost(string, optional, tag = "5")]
+    pub consumer: ::core::option::Option<::prost::alloc::string::String>,
+    /// The entry to look at next: the one that this entry waits for, the one that holds the group back, or the id of the dead
+    /// letter in the dead-letter stream.
+    #[prost(message, optional, tag = "6")]
+    pub related_id: ::core::option::Option<EntryId>,
+    /// The number of deliveries of the entry, if it is pending or a dead letter.
+    #[prost(uint64, optional, tag = "7")]
+    pub delivery_count: ::core::option::Option<u64>,
+}
+/// Request of DiagnosticsService.Report.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportRequest {
+    /// Only streams whose names start with this. Empty: all streams.
+    #[prost(string, tag = "1")]
+    pub prefix: ::prost::alloc::string::String,
+    /// Maximum number of groups: 1 to 10,000; 0 means 1,000.
+    #[prost(uint32, tag = "2")]
+    pub count: u32,
+    /// Absent: the worst groups first, by `health`, then `waiting_ms`, then the sum of `lag` and `pending`. The node repeats such
+    /// an answer for a while if it took long to compute; see `time_ms`.
+    /// Present: the groups in the order of their names, to page through all of them. An empty cursor starts at the first.
+    #[prost(message, optional, tag = "3")]
+    pub by_name: ::core::option::Option<ReportCursor>,
+    /// How current the answer must be.
+    #[prost(message, optional, tag = "4")]
+    pub options: ::core::option::Option<ReadOptions>,
+}
+/// A position in the groups of all streams.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportCursor {
+    /// The stream of the last group that was examined. Empty: before all groups.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// That group. Absent: the position is after all groups of the stream.
+    #[prost(string, optional, tag = "2")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// A group in a report.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupReport {
+    /// The stream's name.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The group's name.
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// Its condition.
+    #[prost(enumeration = "GroupHealth", tag = "3")]
+    pub health: i32,
+    /// Entries that were not delivered yet. After deletions in the middle of the stream it can be up to 99 too high.
+    #[prost(uint64, tag = "4")]
+    pub lag: u64,
+    /// Entries that were delivered and not acknowledged, including those that wait for a retry.
+    #[prost(uint64, tag = "5")]
+    pub pending: u64,
+    /// The smallest pending id. Absent: there is none.
+    #[prost(message, optional, tag = "6")]
+    pub oldest_pending_id: ::core::option::Option<EntryId>,
+    /// Its age in milliseconds, or the time since its delivery if the age is unknown.
+    #[prost(uint64, optional, tag = "7")]
+    pub oldest_pending_ms: ::core::option::Option<u64>,
+    /// The age of the oldest entry that is pending or not delivered is at least this many milliseconds.
+    #[prost(uint64, tag = "8")]
+    pub waiting_ms: u64,
+    /// Dead letters that were not redriven, but at most the length of the dead-letter stream.
+    #[prost(uint64, tag = "9")]
+    pub dead_letters: u64,
+    /// The number of consumers.
+    #[prost(uint64, tag = "10")]
+    pub consumers: u64,
+    /// Entries that were ever appended to the stream. Its growth is the rate of appends, and the growth of
+    /// `entries_added - lag - pending` is the rate at which the group completes entries.
+    #[prost(uint64, tag = "11")]
+    pub entries_added: u64,
+}
+/// Sums over all streams and groups that match a request.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportTotals {
+    /// The number of streams.
+    #[prost(uint64, tag = "1")]
+    pub streams: u64,
+    /// The number of groups.
+    #[prost(uint64, tag = "2")]
+    pub groups: u64,
+    /// The number of groups whose condition is not OK.
+    #[prost(uint64, tag = "3")]
+    pub unhealthy_groups: u64,
+    /// Entries that were ever appended to these streams. It falls when a stream is deleted.
+    #[prost(uint64, tag = "4")]
+    pub entries_added: u64,
+    /// The sum of `lag`.
+    #[prost(uint64, tag = "5")]
+    pub lag: u64,
+    /// The sum of `pending`.
+    #[prost(uint64, tag = "6")]
+    pub pending: u64,
+    /// The sum of `dead_letters`.
+    #[prost(uint64, tag = "7")]
+    pub dead_letters: u64,
+}
+/// Response of DiagnosticsService.Report. The streams are examined one after another, so it is not one moment's state.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReportResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// In the requested order. A page by name can be empty although more follow.
+    #[prost(message, repeated, tag = "2")]
+    pub groups: ::prost::alloc::vec::Vec<GroupReport>,
+    /// Absent for a request by name.
+    #[prost(message, optional, tag = "3")]
+    pub totals: ::core::option::Option<ReportTotals>,
+    /// For a request by name: the cursor with which to continue. Absent at the end.
+    #[prost(message, optional, tag = "4")]
+    pub next: ::core::option::Option<ReportCursor>,
+    /// When the node examined the groups, in milliseconds since the Unix epoch. Compute rates with it.
+    #[prost(uint64, tag = "5")]
+    pub time_ms: u64,
+}
+/// The main finding of an explanation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Finding {
+    /// A finding that this version of the client does not know.
+    Unspecified = 0,
+    /// The stream has no such entry, and the id is greater than its last one.
+    NotAppended = 1,
+    /// The group has not reached the entry.
+    NotDelivered = 2,
+    /// A consumer has the entry.
+    InFlight = 3,
+    /// The entry is pending without a consumer, and waits for a reader or a claim.
+    Ready = 4,
+    /// The entry waits for the end of its backoff.
+    InBackoff = 5,
+    /// The entry waits for another one with the same ordering key.
+    Held = 6,
+    /// The entry has failed for good, but is not in a dead-letter stream yet.
+    Dead = 7,
+    /// The entry is in the dead-letter stream.
+    DeadLettered = 8,
+    /// The group has passed the entry, and it is not pending.
+    Acknowledged = 9,
+    /// The entry was trimmed or deleted before the group reached it, or never existed.
+    RemovedBeforeDelivery = 10,
+    /// The group has passed this id, and the stream has no such entry.
+    Removed = 11,
+    /// The group is paused. For an entry: it would be delivered otherwise.
+    Paused = 12,
+    /// The group has no lag, and no entry is stuck.
+    UpToDate = 13,
+    /// The lag of the group shrinks.
+    CatchingUp = 14,
+    /// The group reads, but its lag stays the same or grows.
+    Behind = 15,
+    /// The group has a lag and does not read, or a consumer has kept an entry for long.
+    Stuck = 16,
+}
+impl Finding {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "FINDING_UNSPECIFIED",
+            Self::NotAppended => "FINDING_NOT_APPENDED",
+            Self::NotDelivered => "FINDING_NOT_DELIVERED",
+            Self::InFlight => "FINDING_IN_FLIGHT",
+            Self::Ready => "FINDING_READY",
+            Self::InBackoff => "FINDING_IN_BACKOFF",
+            Self::Held => "FINDING_HELD",
+            Self::Dead => "FINDING_DEAD",
+            Self::DeadLettered => "FINDING_DEAD_LETTERED",
+            Self::Acknowledged => "FINDING_ACKNOWLEDGED",
+            Self::RemovedBeforeDelivery => "FINDING_REMOVED_BEFORE_DELIVERY",
+            Self::Removed => "FINDING_REMOVED",
+            Self::Paused => "FINDING_PAUSED",
+            Self::UpToDate => "FINDING_UP_TO_DATE",
+            Self::CatchingUp => "FINDING_CATCHING_UP",
+            Self::Behind => "FINDING_BEHIND",
+            Self::Stuck => "FINDING_STUCK",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "FINDING_UNSPECIFIED" => Some(Self::Unspecified),
+            "FINDING_NOT_APPENDED" => Some(Self::NotAppended),
+            "FINDING_NOT_DELIVERED" => Some(Self::NotDelivered),
+            "FINDING_IN_FLIGHT" => Some(Self::InFlight),
+            "FINDING_READY" => Some(Self::Ready),
+            "FINDING_IN_BACKOFF" => Some(Self::InBackoff),
+            "FINDING_HELD" => Some(Self::Held),
+            "FINDING_DEAD" => Some(Self::Dead),
+            "FINDING_DEAD_LETTERED" => Some(Self::DeadLettered),
+            "FINDING_ACKNOWLEDGED" => Some(Self::Acknowledged),
+            "FINDING_REMOVED_BEFORE_DELIVERY" => Some(Self::RemovedBeforeDelivery),
+            "FINDING_REMOVED" => Some(Self::Removed),
+            "FINDING_PAUSED" => Some(Self::Paused),
+            "FINDING_UP_TO_DATE" => Some(Self::UpToDate),
+            "FINDING_CATCHING_UP" => Some(Self::CatchingUp),
+            "FINDING_BEHIND" => Some(Self::Behind),
+            "FINDING_STUCK" => Some(Self::Stuck),
+            _ => None,
+        }
+    }
+}
+/// The condition of a group. A greater number is worse; a group has the worst one that applies, but a paused one is
+/// never stuck.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum GroupHealth {
+    /// A condition that this version of the client does not know.
+    Unspecified = 0,
+    /// None of the others applies.
+    Ok = 1,
+    /// The group has dead letters.
+    DeadLetters = 2,
+    /// An entry that is not processed is older than 30 s.
+    Behind = 3,
+    /// The group is paused.
+    Paused = 4,
+    /// A consumer has kept an entry for 30 s, or entries have waited that long while no consumer received any.
+    Stuck = 5,
+}
+impl GroupHealth {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "GROUP_HEALTH_UNSPECIFIED",
+            Self::Ok => "GROUP_HEALTH_OK",
+            Self::DeadLetters => "GROUP_HEALTH_DEAD_LETTERS",
+            Self::Behind => "GROUP_HEALTH_BEHIND",
+            Self::Paused => "GROUP_HEALTH_PAUSED",
+            Self::Stuck => "GROUP_HEALTH_STUCK",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "GROUP_HEALTH_UNSPECIFIED" => Some(Self::Unspecified),
+            "GROUP_HEALTH_OK" => Some(Self::Ok),
+            "GROUP_HEALTH_DEAD_LETTERS" => Some(Self::DeadLetters),
+            "GROUP_HEALTH_BEHIND" => Some(Self::Behind),
+            "GROUP_HEALTH_PAUSED" => Some(Self::Paused),
+            "GROUP_HEALTH_STUCK" => Some(Self::Stuck),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+#[cfg(feature = "services")]
+pub mod diagnostics_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Explains entries and groups, and compares all groups. The calls write nothing to the log. docs/console.md has the rules.
+    ///
+    /// An age is the time since the `ms` of an entry's id. It is unknown for ids that are no times, such as 1-0.
+    #[derive(Debug, Clone)]
+    pub struct DiagnosticsServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> DiagnosticsServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> DiagnosticsServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            DiagnosticsServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Explains the state of an entry in a group, or of the whole group. For a group that has a lag, the node compares two
+        /// samples, so the first call takes a second. The user needs the permission `xpending`.
+        /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
+        pub async fn explain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExplainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExplainResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DiagnosticsService/Explain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.DiagnosticsService", "Explain"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the groups of all streams that the user may read. The user needs the permission `xinfo|groups`.
+        pub async fn report(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReportRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReportResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DiagnosticsService/Report",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.DiagnosticsService", "Report"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "services")]
+pub mod diagnostics_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with DiagnosticsServiceServer.
+    #[async_trait]
+    pub trait DiagnosticsService: std::marker::Send + std::marker::Sync + 'static {
+        /// Explains the state of an entry in a group, or of the whole group. For a group that has a lag, the node compares two
+        /// samples, so the first call takes a second. The user needs the permission `xpending`.
+        /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
+        async fn explain(
+            &self,
+            request: tonic::Request<super::ExplainRequest>,
+        ) -> std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status>;
+        /// Lists the groups of all streams that the user may read. The user needs the permission `xinfo|groups`.
+        async fn report(
+            &self,
+            request: tonic::Request<super::ReportRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReportResponse>, tonic::Status>;
+    }
+    /// Explains entries and groups, and compares all groups. The calls write nothing to the log. docs/console.md has the rules.
+    ///
+    /// An age is the time since the `ms` of an entry's id. It is unknown for ids that are no times, such as 1-0.
+    #[derive(Debug)]
+    pub struct DiagnosticsServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> DiagnosticsServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for DiagnosticsServiceServer<T>
+    where
+        T: DiagnosticsService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millstream.v1.DiagnosticsService/Explain" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExplainSvc<T: DiagnosticsService>(pub Arc<T>);
+                    impl<
+                        T: DiagnosticsService,
+                    > tonic::server::UnaryService<super::ExplainRequest>
+                    for ExplainSvc<T> {
+                        type Response = super::ExplainResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExplainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DiagnosticsService>::explain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExplainSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DiagnosticsService/Report" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportSvc<T: DiagnosticsService>(pub Arc<T>);
+                    impl<
+                        T: DiagnosticsService,
+                    > tonic::server::UnaryService<super::ReportRequest>
+                    for ReportSvc<T> {
+                        type Response = super::ReportResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReportRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DiagnosticsService>::report(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for DiagnosticsServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millstream.v1.DiagnosticsService";
+    impl<T> tonic::server::NamedService for DiagnosticsServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}

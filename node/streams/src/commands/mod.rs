@@ -375,7 +375,7 @@ macro_rules! command_table {
                 "xpending", FIRST_RELEASE [
                 spec("xpending", -3, "readonly @stream", Parse(pending::xpending, pending::xpending_reply))
                     .keys(FIRST, READ)
-                    .rpcs(&["ConsumerGroupService/GetPending", "ConsumerGroupService/ListPending"])
+                    .rpcs(&["ConsumerGroupService/GetPending", "ConsumerGroupService/ListPending", "DiagnosticsService/Explain"])
                     .docs("stream", "5.0.0", "Returns the pending entries of a group.",
                         "key group [filters([IDLE min-idle-time:integer] start end count:integer [consumer])]"),
             ]
@@ -386,7 +386,7 @@ macro_rules! command_table {
                 #[n(0)] stream: StreamName, #[n(1)] after: Option<GroupName>, #[n(2)] count: u32
             }, "xinfo|groups", FIRST_RELEASE [
                 spec("xinfo|groups", 3, "readonly @stream", Parse(info::groups, info::groups_reply))
-                    .keys(SECOND, READ).rpcs(&["ConsumerGroupService/ListGroups"])
+                    .keys(SECOND, READ).rpcs(&["ConsumerGroupService/ListGroups", "DiagnosticsService/Report"])
                     .docs("stream", "5.0.0", "Describes the groups of a stream.", "key"),
             ]
             /// At most `count` consumers with names after `after`. Answered with [`Answer::Consumers`].
