@@ -39,16 +39,18 @@ fn append_with_retention(cluster: &Cluster, max_age_ms: u64) {
 
 fn wait_until_trimmed(cluster: &Cluster) {
     for id in cluster.running() {
-        let length =
-            || cluster.server(id).replica().with_state(|state| state.stream_info(&orders())).map(|it| it.length);
-        cluster.eventually("the entry is trimmed", || (length() == Ok(0)).then_some(()));
+        let info = || cluster.server(id).replica().with_state(|state| state.stream_info(&orders()));
+        // The stream is also empty on a node that has not applied the append yet.
+        cluster.eventually("the entry is trimmed", || info().ok().filter(|it| (it.entries_added, it.length) == (1, 0)));
     }
 }
 
 #[test]
 fn the_next_leader_fires_a_timer_and_then_writes_nothing() {
     let mut cluster = Cluster::start(3, |_| ());
-    cluster.converged();
+    // A registration is a log entry, too.
+    let is_registered = |id| cluster.server(cluster.leader()).replica().with_state(|state| state.node(id).is_some());
+    cluster.eventually("all nodes are registered", || (1..=3).all(is_registered).then_some(()));
     append_with_retention(&cluster, 1_500);
     cluster.kill(cluster.leader());
     wait_until_trimmed(&cluster);
