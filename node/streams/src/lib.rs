@@ -49,7 +49,7 @@ pub use state::describe::describe;
 pub use state::restore::RestoreError;
 pub use state::{State, rows};
 pub use stream::config::{Retention, StreamConfig, StreamDefaults};
-pub use stream::dead_letter::DEAD_LETTER_FIELDS;
+pub use stream::dead_letter::{DEAD_LETTER_FIELDS, DeadLetter};
 pub use stream::group::policy::{Backoff, Policy, PolicyCounters};
 pub use stream::idempotency::{Idempotency, IdempotencyKey, ProducerId};
 pub use stream::node_size::NodeSize;

@@ -29,8 +29,8 @@ pub struct Nack {
     /// Also release entries that are not pending, if they are in the stream (FORCE). Their delivery count starts at 0.
     #[n(5)]
     pub force: bool,
-    /// Ignore entries that were already released. Only the log entries of earlier nodes have this field, and they must
-    /// be applied as they were then. Without it, as in Redis, such an entry is counted again, gets the delivery count of
+    /// Ignore entries that were already released. The console and the log entries of earlier nodes have this field.
+    /// Without it, as in Redis, such an entry is counted again, gets the delivery count of
     /// this command, and becomes the last of the released entries.
     #[n(6)]
     pub skip_released: Option<bool>,

@@ -13,6 +13,9 @@ use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
+/// An estimate of a lag counts at most this many entries.
+pub const COUNTED_MAX: u64 = 1_000_000;
+
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct GroupInfo {
     #[n(0)]
@@ -69,6 +72,28 @@ fn may_be_live(entries: &Entries, id: EntryId) -> bool {
     entries.plan(id, id, false).next().is_some()
 }
 
+/// Estimates the number of entries after the position of a group, up to the id `end`. See [`State::estimate_lag`].
+pub(super) fn estimate_count(stream: &Stream, group: &Group, end: EntryId) -> u64 {
+    let Some(start) = group.last_id().next() else { return 0 };
+    let mut blocks = stream.entries.plan(start, end, false);
+    let mut count = blocks.next().map_or(0, |first| match (&first.stored, &first.held) {
+        (None, Some(held)) => {
+            let entries = (first.held_from..).zip(held.iter());
+            entries.filter(|(position, entry)| start <= entry.id() && !is_dead(first.dead, *position)).count() as u64
+        }
+        _ => first.live,
+    });
+    for block in blocks {
+        count += block.live;
+        if COUNTED_MAX < count {
+            let counters = stream.entries.counters();
+            let unread = counters.entries_added.saturating_sub(group.entries_read().unwrap_or(0));
+            return unread.min(counters.length).max(count);
+        }
+    }
+    count
+}
+
 impl State {
     /// Whether there are entries that were not delivered to the group. Refuses with `GroupNotFound`.
     pub fn group_has_new(&self, stream: &StreamName, group: &GroupName) -> Result<bool, Refusal> {
@@ -82,27 +107,8 @@ impl State {
     /// It reads no stored block, so it counts all entries of the block with the group's position that are not in memory: up
     /// to 99 too many. Above a million entries it stops counting and returns an upper bound.
     pub fn estimate_lag(&self, stream: &StreamName, group: &GroupName) -> Result<u64, Refusal> {
-        const COUNTED_MAX: u64 = 1_000_000;
         let (stream, group) = self.keyspace.find_group(stream, group)?;
-        let Some(start) = group.last_id().next() else { return Ok(0) };
-        let mut blocks = stream.entries.plan(start, EntryId::MAX, false);
-        let mut lag = blocks.next().map_or(0, |first| match (&first.stored, &first.held) {
-            (None, Some(held)) => {
-                let entries = (first.held_from..).zip(held.iter());
-                entries.filter(|(position, entry)| start <= entry.id() && !is_dead(first.dead, *position)).count()
-                    as u64
-            }
-            _ => first.live,
-        });
-        for block in blocks {
-            lag += block.live;
-            if COUNTED_MAX < lag {
-                let counters = stream.entries.counters();
-                let unread = counters.entries_added.saturating_sub(group.entries_read().unwrap_or(0));
-                return Ok(unread.min(counters.length).max(lag));
-            }
-        }
-        Ok(lag)
+        Ok(estimate_count(stream, group, EntryId::MAX))
     }
 
     /// When a group read with CLAIM can claim the next pending entry that is still in the stream, in milliseconds since

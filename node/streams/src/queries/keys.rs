@@ -8,7 +8,7 @@ use crate::types::value_type::ValueType;
 use crate::value::record::KEY_OVERHEAD_BYTES;
 
 /// A scan returns the streams by their incarnations, and then, from this cursor on, the other keys by their hashes.
-const FIRST_VALUE: u64 = 1 << CURSOR_BITS;
+pub const FIRST_VALUE_CURSOR: u64 = 1 << CURSOR_BITS;
 
 impl State {
     /// The log index of the last command that changed the key, or a group of its stream; `None` if the key does not exist.
@@ -73,14 +73,16 @@ impl State {
             let key = &object.info.key;
             (object.info.incarnation, (key.db() == db).then(|| (key.as_bytes(), object.properties())))
         });
-        let values = self.keyspace.values.scan(db, cursor.saturating_sub(FIRST_VALUE));
-        streams.chain(values.map(|(cursor, name, record)| (FIRST_VALUE + cursor, Some((&**name, record.properties())))))
+        let values = self.keyspace.values.scan(db, cursor.saturating_sub(FIRST_VALUE_CURSOR));
+        streams.chain(
+            values.map(|(cursor, name, record)| (FIRST_VALUE_CURSOR + cursor, Some((&**name, record.properties())))),
+        )
     }
 
     /// A cursor at about a random key of a database.
     pub(crate) fn random_cursor(&self, db: u8, random: u64) -> u64 {
         let is_stream = (random % self.key_count(db).max(1) as u64) < self.keyspace.stream_count(db) as u64;
         let place = random >> (64 - CURSOR_BITS);
-        if is_stream { place % (self.keyspace.incarnations() + 1) } else { FIRST_VALUE + place }
+        if is_stream { place % (self.keyspace.incarnations() + 1) } else { FIRST_VALUE_CURSOR + place }
     }
 }

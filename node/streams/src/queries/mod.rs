@@ -2,18 +2,23 @@
 //! returns an [`EntryPlan`], which runs after the lock on the state is released.
 
 mod entries;
+mod entry_status;
 mod groups;
 mod inspect;
 mod keys;
 mod pending;
 mod policy;
+mod report;
 mod sample;
 mod streams;
 
 pub use entries::{EntryPage, EntryPlan, RangeQuery, ReadQuery};
-pub use groups::{ConsumerInfo, GroupInfo};
+pub use entry_status::{EntryStatus, PendingStage, PendingStatus};
+pub use groups::{COUNTED_MAX, ConsumerInfo, GroupInfo};
 pub use inspect::{ConsumerDetails, GroupDetails, PendingDetails, StreamDetails};
+pub use keys::FIRST_VALUE_CURSOR;
 pub use pending::{ConsumerPending, PendingEntry, PendingPage, PendingQuery, PendingSummary};
 pub use policy::{Availability, PolicyInfo, ScheduledPage};
+pub use report::{GroupHealth, GroupReport, InFlight, LATE_MS, ReportCursor, ReportPage, ReportQuery, age_ms};
 pub use sample::{SAMPLE_VERSION, SamplePlan};
 pub use streams::{StreamInfo, StreamSummary};

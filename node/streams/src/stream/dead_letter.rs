@@ -30,14 +30,41 @@ pub(crate) fn encode(
     Fields::from_pairs(all.iter().copied()).or_else(|_| Fields::from_pairs(origin)).ok()
 }
 
+/// A dead letter of a group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeadLetter<'a> {
+    /// The id of the entry in its own stream.
+    pub id: EntryId,
+    /// The names and values of the entry. Empty if they were lost.
+    pub fields: Vec<(&'a [u8], &'a [u8])>,
+    /// The last consumer. Empty if there was none.
+    pub consumer: &'a [u8],
+    pub deliveries: u64,
+    pub reason: &'a [u8],
+}
+
+impl<'a> DeadLetter<'a> {
+    /// Reads the fields of an entry. Returns `None` unless it is a dead letter of this group.
+    pub fn parse(
+        fields: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+        stream: &StreamName,
+        group: &GroupName,
+    ) -> Option<Self> {
+        let mut fields: Vec<_> = fields.collect();
+        let (own, origin) = fields.split_last_chunk::<6>()?;
+        let [of_stream, id, of_group, consumer, deliveries, reason] = origin.map(|(_, value)| value);
+        let has_names = origin.map(|(name, _)| name) == DEAD_LETTER_FIELDS.map(str::as_bytes);
+        if !has_names || of_stream != stream.as_bytes() || of_group != group.as_bytes() {
+            return None;
+        }
+        fields.truncate(own.len());
+        let deliveries = std::str::from_utf8(deliveries).ok().and_then(|text| text.parse().ok()).unwrap_or(0);
+        Some(Self { id: std::str::from_utf8(id).ok()?.parse().ok()?, fields, consumer, deliveries, reason })
+    }
+}
+
 /// The id and the fields of the entry in a dead letter of this group. Returns `None` for any other entry.
 pub(crate) fn decode(packed: &[u8], stream: &StreamName, group: &GroupName) -> Option<(EntryId, Option<Fields>)> {
-    let all: Vec<_> = Fields::iter_packed(packed).collect();
-    let (own, origin) = all.split_last_chunk::<6>()?;
-    let [of_stream, id, of_group, ..] = origin.map(|(_, value)| value);
-    let has_names = origin.map(|(name, _)| name) == DEAD_LETTER_FIELDS.map(str::as_bytes);
-    if !has_names || of_stream != stream.as_bytes() || of_group != group.as_bytes() {
-        return None;
-    }
-    Some((std::str::from_utf8(id).ok()?.parse().ok()?, Fields::from_pairs(own.iter().copied()).ok()))
+    let letter = DeadLetter::parse(Fields::iter_packed(packed), stream, group)?;
+    Some((letter.id, Fields::from_pairs(letter.fields.iter().copied()).ok()))
 }

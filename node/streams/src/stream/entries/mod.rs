@@ -419,6 +419,19 @@ impl Entries {
         Cursor { entries: self, blocks, at: None }
     }
 
+    /// The first entry after `after` that is known without a read from the store. It is in the same block as the very first.
+    pub(crate) fn early_id_after(&self, after: EntryId) -> Option<EntryId> {
+        let start = after.next().filter(|start| *start <= self.counters.last_id)?;
+        let from = self.blocks.containing(start).map_or(start, |(first, _)| first);
+        let (_, block) = self.blocks.range(from..).find(|(_, block)| start <= block.meta.last_live)?;
+        if start <= block.meta.first_live {
+            return Some(block.meta.first_live);
+        }
+        let mut held = block.held.iter().flat_map(|held| (usize::from(block.held_from)..).zip(held.iter()));
+        let first = held.find(|(position, entry)| start <= entry.id() && !is_dead(block.meta.dead, *position));
+        Some(first.map_or(block.meta.last_live, |(_, entry)| entry.id()))
+    }
+
     /// Returns what a query needs of the blocks that overlap with a range. Newest first if `reverse`.
     pub(crate) fn plan(&self, start: EntryId, end: EntryId, reverse: bool) -> impl Iterator<Item = PlanPart> {
         let from = self.blocks.containing(start).map_or(start, |(first, _)| first);

@@ -1,0 +1,113 @@
+//! What a group knows about one entry.
+
+use super::groups::estimate_count;
+use crate::state::State;
+use crate::stream::group::Group;
+use crate::stream::group::pending::Pending;
+use crate::stream::group::queue::Stage;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::refusal::Refusal;
+
+/// The place of an id in a group. Except for `Pending`, it does not say whether the stream contains the entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum EntryStatus {
+    /// The id is greater than the last id of the stream.
+    NotAppended,
+    /// The group has not reached the id.
+    NotDelivered {
+        /// The id of the last entry that the group has read.
+        position: EntryId,
+        /// The number of entries between the two, or up to 198 more. Above [`COUNTED_MAX`](super::COUNTED_MAX) it is the lag.
+        before: u64,
+    },
+    Pending(PendingStatus),
+    /// The group has passed the id, and it is not pending.
+    Passed,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PendingStatus {
+    pub stage: PendingStage,
+    pub delivery_count: u64,
+    /// The consumer and the reason of the last failed delivery. A group keeps them only with a policy, and only until the next
+    /// delivery.
+    pub failure: Option<(Option<ConsumerName>, String)>,
+    /// The entry was redriven, so the group has its fields even if the stream has not.
+    pub is_redriven: bool,
+}
+
+/// What a pending entry waits for. Times are milliseconds since the Unix epoch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PendingStage {
+    InFlight {
+        consumer: ConsumerName,
+        delivered_ms: u64,
+    },
+    /// With a policy it waits for the next reader, and otherwise for a claim.
+    Ready,
+    Backoff {
+        until_ms: u64,
+    },
+    Held {
+        /// The entry with the same ordering key that is in progress.
+        behind: Option<EntryId>,
+    },
+    /// It waits for its append to the dead-letter stream.
+    Dead,
+}
+
+impl State {
+    /// Refuses with `StreamNotFound` and `GroupNotFound`. It reads no stored block.
+    pub fn entry_status(&self, stream: &StreamName, group: &GroupName, id: EntryId) -> Result<EntryStatus, Refusal> {
+        self.keyspace.find_stream(stream)?;
+        let (stream, group) = self.keyspace.find_group(stream, group)?;
+        Ok(if let Some(pending) = group.pending().get(id) {
+            EntryStatus::Pending(status(group, pending))
+        } else if stream.entries.counters().last_id < id {
+            EntryStatus::NotAppended
+        } else if group.last_id() < id {
+            let before = id.prev().map_or(0, |end| estimate_count(stream, group, end));
+            EntryStatus::NotDelivered { position: group.last_id(), before }
+        } else {
+            EntryStatus::Passed
+        })
+    }
+
+    /// At most `count` pending entries from the id `start` on. Refuses with `GroupNotFound`.
+    pub fn pending_statuses(
+        &self,
+        stream: &StreamName,
+        group: &GroupName,
+        start: EntryId,
+        count: usize,
+    ) -> Result<Vec<(EntryId, PendingStatus)>, Refusal> {
+        let (_, group) = self.keyspace.find_group(stream, group)?;
+        Ok(group.pending().iter_from(start).take(count).map(|pending| (pending.id, status(group, pending))).collect())
+    }
+}
+
+fn status(group: &Group, pending: &Pending) -> PendingStatus {
+    let note = group.queue().and_then(|queue| queue.note(pending.id));
+    let stage = match (group.owner_name(pending), note.map(|note| note.stage)) {
+        (Some(consumer), _) => {
+            PendingStage::InFlight { consumer: consumer.clone(), delivered_ms: pending.delivered_ms }
+        }
+        (None, None | Some(Stage::Delivered | Stage::Ready)) => PendingStage::Ready,
+        (None, Some(Stage::Backoff(until_ms))) => PendingStage::Backoff { until_ms },
+        (None, Some(Stage::Held)) => {
+            PendingStage::Held { behind: group.queue().and_then(|queue| queue.in_progress_with_key(note?.key?)) }
+        }
+        (None, Some(Stage::Dead)) => PendingStage::Dead,
+    };
+    let failure = note.and_then(|note| note.failure.as_deref());
+    // XNACK FATAL sets the count to its maximum.
+    let delivery_count =
+        failure.filter(|_| stage == PendingStage::Dead).map_or(pending.delivery_count, |it| it.deliveries);
+    PendingStatus {
+        stage,
+        delivery_count,
+        failure: failure.map(|failure| (failure.consumer.clone(), failure.reason.clone())),
+        is_redriven: note.is_some_and(|note| note.copy.is_some()),
+    }
+}

@@ -1,0 +1,226 @@
+//! How far groups are behind, and how urgent that is.
+
+use std::cmp::Reverse;
+use std::ops::Bound::{Excluded, Included, Unbounded};
+
+use super::groups::estimate_count;
+use crate::limits::BLOCK_ENTRIES;
+use crate::state::State;
+use crate::stream::Stream;
+use crate::stream::group::Group;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::refusal::Refusal;
+
+/// An entry that has waited for this many milliseconds is late.
+pub const LATE_MS: u64 = 30_000;
+/// Smaller ids are counters and not times. This time is in 2001.
+const FIRST_TIME_MS: u64 = 1_000_000_000_000;
+
+/// The condition of a group, from the best to the worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GroupHealth {
+    Ok,
+    DeadLetters,
+    /// An entry that is pending or not delivered is older than [`LATE_MS`].
+    Behind,
+    Paused,
+    /// A consumer has kept an entry for [`LATE_MS`], or entries have waited that long while no consumer received any.
+    Stuck,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupReport {
+    pub stream: StreamName,
+    pub group: GroupName,
+    pub health: GroupHealth,
+    /// Entries that were not delivered. See [`State::estimate_lag`] for the case that Redis's rules give no number.
+    pub lag: u64,
+    pub pending: u64,
+    /// The smallest pending id with its age in milliseconds, or with the time since its delivery if the id is no time.
+    pub oldest_pending: Option<(EntryId, u64)>,
+    /// A lower bound of the age of the oldest entry that is pending or not delivered, in milliseconds.
+    pub waiting_ms: u64,
+    /// Dead letters that were not redriven, but at most the length of the dead-letter stream.
+    pub dead_letters: u64,
+    pub consumers: u64,
+    /// Entries that were ever appended to the stream.
+    pub entries_added: u64,
+    /// Entries that were trimmed before the group reached them, since its last read.
+    pub missed: u64,
+    /// The delivery that began or was extended the longest time ago.
+    pub longest_delivery: Option<InFlight>,
+}
+
+/// An entry that a consumer has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InFlight {
+    pub id: EntryId,
+    pub consumer: ConsumerName,
+    /// Milliseconds since the delivery or its last extension.
+    pub idle_ms: u64,
+}
+
+/// The last stream and group that a report has examined. Without a group, it has examined all groups of the stream.
+pub type ReportCursor = (StreamName, Option<GroupName>);
+
+/// What a report has found in some streams.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ReportPage {
+    /// In the order of the names.
+    pub groups: Vec<GroupReport>,
+    /// The number of wanted streams that begin in this page.
+    pub streams: u64,
+    /// The entries that were ever appended to those streams.
+    pub entries_added: u64,
+    /// The number of streams, groups, consumers and blocks that were examined.
+    pub looks: u64,
+    /// `None` at the end.
+    pub next: Option<ReportCursor>,
+}
+
+/// Selects the streams of a [`ReportPage`], and limits its work.
+#[derive(Clone, Copy)]
+pub struct ReportQuery<'a> {
+    /// `None`: the streams of all databases.
+    pub prefix: Option<&'a StreamName>,
+    pub is_wanted: &'a dyn Fn(&StreamName) -> bool,
+    pub after: Option<&'a ReportCursor>,
+    pub groups_max: usize,
+    /// The page ends after the stream or group with which [`ReportPage::looks`] reaches this number.
+    pub looks_max: u64,
+}
+
+/// Returns the milliseconds since the time in an id; `None` if the id is not a time of the past.
+pub fn age_ms(id: EntryId, now_ms: u64) -> Option<u64> {
+    now_ms.checked_sub(id.ms).filter(|_| FIRST_TIME_MS <= id.ms)
+}
+
+impl GroupReport {
+    /// The entries that no longer wait and are not pending. Its growth is the rate at which the group completes entries.
+    pub fn completed(&self) -> u64 {
+        self.entries_added.saturating_sub(self.lag).saturating_sub(self.pending)
+    }
+
+    /// A key that sorts the worst group first. A stable sort keeps equal groups in the order of their names.
+    pub fn rank(&self) -> impl Ord + use<> {
+        Reverse((self.health, self.waiting_ms, self.lag.saturating_add(self.pending)))
+    }
+}
+
+impl State {
+    /// Refuses with `StreamNotFound` and `GroupNotFound`.
+    pub fn group_report(&self, stream: &StreamName, group: &GroupName, now_ms: u64) -> Result<GroupReport, Refusal> {
+        self.keyspace.find_stream(stream)?;
+        let (found, of_group) = self.keyspace.find_group(stream, group)?;
+        Ok(self.describe_group((stream, found), (group, of_group), now_ms, &mut 0))
+    }
+
+    /// Reports the groups of some streams. It reads no stored block.
+    pub fn report(&self, query: ReportQuery<'_>, now_ms: u64) -> ReportPage {
+        let ReportQuery { prefix, is_wanted, after, groups_max, looks_max } = query;
+        let mut page = ReportPage::default();
+        let from = after.map(|(stream, _)| stream).max(prefix).map_or(Unbounded, Included);
+        let streams = self.keyspace.streams_from(from);
+        for (name, stream) in streams.take_while(|(name, _)| prefix.is_none_or(|prefix| name.starts_with(prefix))) {
+            let first_group = match after.filter(|(last, _)| last == name) {
+                Some((_, None)) => continue,
+                Some((_, Some(group))) => Excluded(group),
+                None => Unbounded,
+            };
+            page.looks += 1;
+            if is_wanted(name) {
+                if first_group == Unbounded {
+                    page.streams += 1;
+                    page.entries_added = page.entries_added.saturating_add(stream.entries.counters().entries_added);
+                }
+                for (group, found) in stream.groups.range::<GroupName, _>((first_group, Unbounded)) {
+                    page.groups.push(self.describe_group((name, stream), (group, found), now_ms, &mut page.looks));
+                    if looks_max <= page.looks || groups_max <= page.groups.len() {
+                        return ReportPage { next: Some((name.clone(), Some(group.clone()))), ..page };
+                    }
+                }
+            }
+            if looks_max <= page.looks {
+                return ReportPage { next: Some((name.clone(), None)), ..page };
+            }
+        }
+        page
+    }
+
+    fn describe_group(
+        &self,
+        (stream_name, stream): (&StreamName, &Stream),
+        (group_name, group): (&GroupName, &Group),
+        now_ms: u64,
+        looks: &mut u64,
+    ) -> GroupReport {
+        *looks += 1;
+        let (counters, pending) = (stream.entries.counters(), group.pending());
+        let lag = counters.lag(group.entries_read(), group.last_id()).unwrap_or_else(|| {
+            let lag = estimate_count(stream, group, EntryId::MAX);
+            *looks += lag / BLOCK_ENTRIES as u64;
+            lag
+        });
+        let oldest_pending = pending.iter_from(EntryId::MIN).next().map(|first| {
+            let since_delivery_ms = first.consumer.map_or(0, |_| first.idle_ms(now_ms));
+            (first.id, age_ms(first.id, now_ms).unwrap_or(since_delivery_ms))
+        });
+        let undelivered = stream.entries.early_id_after(group.last_id());
+        let undelivered_ms = undelivered.and_then(|id| age_ms(id, now_ms));
+        let longest_delivery = pending.in_order_from(Some(0)).next().and_then(|first| {
+            Some(InFlight { id: first.id, consumer: group.owner_name(first)?.clone(), idle_ms: first.idle_ms(now_ms) })
+        });
+        let waiting_ms = oldest_pending.map(|(_, ms)| ms).max(undelivered_ms).unwrap_or(0);
+        let dead_letters = self.dead_letters(group);
+        let mut has_stopped = || {
+            // An entry in its backoff does not wait for a reader.
+            let ready = group.queue().map_or(pending.released(), |queue| queue.index.ready.len() as u64);
+            let is_late = undelivered.is_some() && undelivered_ms.is_none_or(|ms| LATE_MS <= ms)
+                || 0 < ready && LATE_MS <= waiting_ms;
+            is_late && !has_delivered_since(group, now_ms.saturating_sub(LATE_MS), looks)
+        };
+        let health = if group.is_paused() {
+            GroupHealth::Paused
+        } else if longest_delivery.as_ref().is_some_and(|delivery| LATE_MS <= delivery.idle_ms) || has_stopped() {
+            GroupHealth::Stuck
+        } else if LATE_MS <= waiting_ms {
+            GroupHealth::Behind
+        } else if 0 < dead_letters {
+            GroupHealth::DeadLetters
+        } else {
+            GroupHealth::Ok
+        };
+        let removed = counters.entries_added.saturating_sub(counters.length);
+        let is_overtaken = counters.length == 0 || group.last_id() < counters.first_id;
+        GroupReport {
+            stream: stream_name.clone(),
+            group: group_name.clone(),
+            health,
+            lag,
+            pending: pending.len(),
+            oldest_pending,
+            waiting_ms,
+            dead_letters,
+            consumers: group.consumers().len() as u64,
+            entries_added: counters.entries_added,
+            missed: group.entries_read().filter(|_| is_overtaken).map_or(0, |read| removed.saturating_sub(read)),
+            longest_delivery,
+        }
+    }
+
+    /// Several groups may share a dead-letter stream, and clients may delete from it, so no exact number is known.
+    fn dead_letters(&self, group: &Group) -> u64 {
+        let Some(row) = group.queue().and_then(|queue| queue.row()) else { return 0 };
+        let letters = row.policy.dead_letter_stream.as_ref().and_then(|name| self.keyspace.stream(name));
+        let length = letters.map_or(0, |letters| letters.entries.counters().length);
+        row.counters.dead_lettered.saturating_sub(row.counters.redriven).min(length)
+    }
+}
+
+/// Returns true if a consumer has received an entry after a time. As in Redis, a read with NOACK is no activity, so the last
+/// read counts for a consumer that has never had a pending entry.
+fn has_delivered_since(group: &Group, since_ms: u64, looks: &mut u64) -> bool {
+    let consumers = group.consumers().filter_map(|(_, number)| group.consumer(number));
+    consumers.inspect(|_| *looks += 1).any(|consumer| since_ms < consumer.active_ms().unwrap_or(consumer.seen_ms()))
+}
