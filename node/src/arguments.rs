@@ -8,9 +8,9 @@ use std::time::Duration;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use millstream_manual::Manual;
 use millstream_node::config::{
-    self, Administrator, Advertised, CheckOptions, CheckpointOptions, ClientCertificates, Config, Engine, Limits,
-    LogOptions, RaftTimes, RespMode, RespOptions, SECRET_BYTES_MIN, Secret, Security, TCP_KEEPALIVE, TlsFiles, Told,
-    TraceOptions,
+    self, Administrator, Advertised, CheckOptions, CheckpointOptions, ClientCertificates, Config, ConsoleOptions,
+    Engine, Limits, LogOptions, RaftTimes, RespMode, RespOptions, SECRET_BYTES_MIN, Secret, Security, TCP_KEEPALIVE,
+    TlsFiles, Told, TraceOptions,
 };
 use millstream_node::offline::Tool;
 use millstream_node::storage;
@@ -93,6 +93,14 @@ pub(crate) struct Arguments {
     /// Address for /livez, /readyz and /metrics over HTTP, without TLS and users; none: no server
     #[arg(long, env = "MILLSTREAM_HTTP_LISTEN", default_value = "none", value_parser = address_or_none)]
     http_listen: Listen,
+    /// Address of the console for browsers, such as 127.0.0.1:7424. It has the TLS and the users of the other ports for
+    /// clients; none: no console
+    #[arg(long, env = "MILLSTREAM_CONSOLE_LISTEN", default_value = "none", value_parser = address_or_none)]
+    console_listen: Listen,
+    /// Host names under which browsers reach the console, separated by commas. IP addresses, localhost and the advertised
+    /// hosts of this node need not be named
+    #[arg(long, env = "MILLSTREAM_CONSOLE_HOST", value_name = "NAME", value_delimiter = ',', value_parser = host_name)]
+    console_host: Vec<String>,
     /// Address of a trace collector that accepts OTLP over HTTP, such as 127.0.0.1:4318
     #[arg(long, env = "MILLSTREAM_TRACES_TO", value_name = "HOST:PORT", value_parser = address)]
     traces_to: Option<String>,
@@ -330,6 +338,15 @@ fn address(text: &str) -> Result<String, String> {
     }
 }
 
+/// An empty name matches no host. It lets an environment variable be set without a value.
+fn host_name(text: &str) -> Result<String, String> {
+    let name = text.trim();
+    match name.len() <= 253 && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte)) {
+        true => Ok(name.to_owned()),
+        false => Err("expected a host name without scheme, port and wildcards".into()),
+    }
+}
+
 /// A text that the replies of Sentinel and of the cluster protocol can contain, which separate their fields by spaces and commas.
 fn word(text: &str) -> Result<String, String> {
     let is_valid = |byte: u8| byte.is_ascii_graphic() && byte != b',';
@@ -479,6 +496,7 @@ impl Arguments {
             initial_members,
             engine,
             http_listen: self.http_listen.0,
+            console: ConsoleOptions { listen: self.console_listen.0, hosts: self.console_host },
             traces: self.traces_to.map(|collector| TraceOptions { collector, every: self.trace_every }),
             tcp_keepalive: (0 < self.tcp_keepalive).then(|| Duration::from_secs(self.tcp_keepalive)),
             limits: Limits {

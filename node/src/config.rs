@@ -13,6 +13,7 @@ use crate::types::NodeId;
 pub use advertise::{Advertised, Told, advertised, with_host_of};
 pub(crate) use conflicts::{check_initial_members, check_listeners};
 pub use security::{Administrator, ClientCertificates, SECRET_BYTES_MIN, Secret, Security, TlsFiles};
+pub(crate) use unprotected::is_console_unprotected;
 pub use unprotected::{only_encrypted, unprotected};
 
 #[derive(Debug, Clone)]
@@ -30,6 +31,7 @@ pub struct Config {
     pub peer_listen: String,
     /// `host:port` for health checks and metrics over HTTP. `None`: there is no server, and nothing is counted.
     pub http_listen: Option<String>,
+    pub console: ConsoleOptions,
     /// Traces of commands. `None`: there are none.
     pub traces: Option<TraceOptions>,
     /// `host:port` of this node as clients reach it. Followers forward calls to it, and errors that name the leader
@@ -312,6 +314,15 @@ impl std::str::FromStr for RespMode {
 /// Default of [`Config::tcp_keepalive`].
 pub const TCP_KEEPALIVE: Duration = Duration::from_secs(300);
 
+/// The console for browsers.
+#[derive(Debug, Clone, Default)]
+pub struct ConsoleOptions {
+    /// `host:port` where browsers connect. `None`: there is no console.
+    pub listen: Option<String>,
+    /// Host names under which browsers reach the console, besides those in [`Config::console_hosts`].
+    pub hosts: Vec<String>,
+}
+
 impl Config {
     /// Whether the node asks the initial members to add it.
     pub(crate) fn joins(&self) -> bool {
@@ -325,8 +336,21 @@ impl Config {
             ("--peer-listen", Some(&self.peer_listen)),
             ("--resp-listen", self.resp.listen.as_ref()),
             ("--http-listen", self.http_listen.as_ref()),
+            ("--console-listen", self.console.listen.as_ref()),
         ];
         all.into_iter().filter_map(|(flag, address)| Some((flag, address?.as_str()))).collect()
+    }
+
+    /// The host names that the console accepts besides IP addresses: `localhost`, those of the node, and the configured ones.
+    pub(crate) fn console_hosts(&self) -> Vec<String> {
+        let own = [
+            Some(&self.advertise),
+            Some(&self.peer_advertise),
+            self.resp.advertise.as_ref(),
+            self.console.listen.as_ref(),
+        ];
+        let own = own.into_iter().filter_map(|address| Some(address?.rsplit_once(':')?.0));
+        own.chain(["localhost"]).map(str::to_owned).chain(self.console.hosts.iter().cloned()).collect()
     }
 
     /// The configuration of a node without any flag: a single-node cluster on loopback, with data in `./millstream-data`.
@@ -342,6 +366,7 @@ impl Config {
             initial_members: BTreeMap::from([(1, "127.0.0.1:7421".into())]),
             engine: Engine::default(),
             http_listen: None,
+            console: ConsoleOptions::default(),
             traces: None,
             tcp_keepalive: Some(TCP_KEEPALIVE),
             limits: Limits::default(),

@@ -3,6 +3,7 @@
 mod access;
 pub mod api;
 pub mod config;
+mod console;
 mod http;
 pub mod metrics;
 pub mod network;

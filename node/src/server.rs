@@ -1,4 +1,4 @@
-//! Starts and stops a node: data directory, log, replica, and the listeners for peers, gRPC clients and Redis clients.
+//! Starts and stops a node: data directory, log, replica, and the listeners for peers and clients.
 
 use std::io;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::network::{NetworkOptions, raft_service, server_builder};
 use crate::replica::{self, Replica, ReplicaParts};
 use crate::service::{LeaderCalls, Service, operations};
 use crate::storage::{self, DataDir, DataDirError, Wal, WalError, WalOptions};
-use crate::transport::{Protocol, Role, SecureNet, Tls, TlsError, grpc};
+use crate::transport::{Protocol, Role, SecureNet, Tls, TlsError, grpc, http1};
 use crate::watch::Watch;
 use crate::world::{Incoming, Net, World, spawn};
 
@@ -110,7 +110,9 @@ impl Server {
     }
 
     async fn start_node(world: World, config: Config) -> Result<Self, StartError> {
-        let Ports { client_tls, grpc_net, resp_net, peer_tls, peer_net } = prepare(&world, &config)?;
+        let ports = prepare(&world, &config)?;
+        let all_tls: Arc<[_]> = ports.all_tls().cloned().collect();
+        let Ports { client_tls, grpc_net, resp_net, console_net, peer_net, .. } = ports;
         let must_authenticate = config.security.must_authenticate();
         let config = match config.node_id {
             0 => replica::choose_id(&World { net: peer_net.clone(), ..world.clone() }, config).await?,
@@ -138,6 +140,10 @@ impl Server {
 
         let http = match &config.http_listen {
             Some(address) => Some(listen(&world.net, address, keepalive).await?),
+            None => None,
+        };
+        let console = match &config.console.listen {
+            Some(address) => Some(listen(&console_net, address, keepalive).await?),
             None => None,
         };
 
@@ -176,11 +182,12 @@ impl Server {
         }
 
         let (stop, stopping) = watch::channel(false);
-        for tls in [client_tls, peer_tls].into_iter().flatten() {
+        for tls in all_tls.iter() {
             tls.follow_files(metrics.clone(), stopping.clone());
         }
         let options = NetworkOptions::default();
-        let service = Service::new(replica.clone(), limits, &raft_times, access).with_metrics(metrics);
+        let service =
+            Service::new(replica.clone(), limits, &raft_times, access).with_metrics(metrics).with_certificates(all_tls);
         if let Some(administrator) = config.security.administrator.clone() {
             let (service, mut stopping) = (service.clone(), stopping.clone());
             spawn(async move {
@@ -201,6 +208,7 @@ impl Server {
         });
         let commands = Arc::new(LeaderCalls(service.clone()));
         let raft = raft_service(world.clone(), replica.calls(), commands, replica.peer_context(), options.clone());
+        let console_options = crate::console::Options { hosts: config.console_hosts(), has_tls: client_tls.is_some() };
         let sender = config.traces.map(|options| {
             crate::http::send_traces(service.clone(), world.clone(), options.collector, stopping.clone())
         });
@@ -210,12 +218,16 @@ impl Server {
             crate::resp::serve(service, world, resp_options, keepalive, incoming, clients_stopping.clone())
         });
         let http_listener = http.map(|incoming| crate::http::serve(service.clone(), incoming, stopping.clone()));
+        let console_listener = console.map(|incoming| {
+            let answer = crate::console::handler(service.clone().for_streaming_calls(), console_options);
+            http1::serve(answer, crate::console::CONNECTIONS_MAX, incoming, clients_stopping.clone())
+        });
         let api = crate::api::handler(service, clients_stopping.clone()).map_err(StartError::Services)?;
         let mut listeners = vec![
             grpc::serve(server_builder(&options), grpc::handler(raft), peers, stopping),
             grpc::serve(client_builder(), api, clients, clients_stopping),
         ];
-        listeners.extend(resp_listener.into_iter().chain(http_listener).chain(sender));
+        listeners.extend(resp_listener.into_iter().chain(http_listener).chain(console_listener).chain(sender));
         Ok(Self { replica, wal, stop, listeners })
     }
 
@@ -288,6 +300,7 @@ struct Ports {
     client_tls: Option<Arc<Tls>>,
     grpc_net: Arc<dyn Net>,
     resp_net: Arc<dyn Net>,
+    console_net: Arc<dyn Net>,
     peer_tls: Option<Arc<Tls>>,
     peer_net: Arc<dyn Net>,
 }
@@ -308,7 +321,8 @@ impl Ports {
         let (grpc_net, resp_net) =
             (secure(&client_tls, None, Protocol::Grpc), secure(&client_tls, None, Protocol::Resp));
         let peer_net = secure(&peer_tls, cluster_secret.clone(), Protocol::Grpc);
-        Ok(Self { client_tls, grpc_net, resp_net, peer_tls, peer_net })
+        let console_net = secure(&client_tls, None, Protocol::Http1);
+        Ok(Self { client_tls, grpc_net, resp_net, console_net, peer_tls, peer_net })
     }
 
     fn all_tls(&self) -> impl Iterator<Item = &Arc<Tls>> {
@@ -317,8 +331,9 @@ impl Ports {
 }
 
 /// Refuses ports without authentication, unless the operator allows them. A data directory of the first release, which had no
-/// protection, stays usable.
+/// protection, stays usable, but not with an open console.
 fn check_protection(config: &Config, must_authenticate: bool, refuses_unprotected: bool) -> Result<(), StartError> {
+    let refuses_unprotected = refuses_unprotected || config::is_console_unprotected(config, must_authenticate);
     match config::unprotected(config, must_authenticate) {
         Some(problem) if !config.security.insecure && refuses_unprotected => Err(StartError::Unprotected(problem)),
         Some(problem) if !config.security.insecure => {

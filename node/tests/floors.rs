@@ -12,7 +12,7 @@ const LAYERS: [&[&str]; 9] = [
     &["storage", "network", "transport"],
     &["replica"],
     &["service"],
-    &["api", "http", "resp"],
+    &["api", "console", "http", "resp"],
     &["server", "offline", "config_file", "units", "health_check", "logging"],
     &["arguments"],
     &["main", "lib"],
@@ -36,7 +36,9 @@ const CORE_LAYERS: [&[&str]; 10] = [
 const WITHOUT_CYCLES: [&str; 5] = ["src", "streams/src", "streams/model/src", "../sim-tests/src", "../client/src"];
 
 /// Libraries and the only modules that may use them.
-const WRAPPERS: [(&str, &[&str]); 4] = [
+const WRAPPERS: [(&str, &[&str]); 6] = [
+    ("axum", &["console"]),
+    ("askama", &["console"]),
     ("openraft", &["types", "storage", "network", "replica"]),
     ("sled", &["storage"]),
     ("redb", &["storage"]),
@@ -436,6 +438,15 @@ fn modules_import_only_from_lower_layers() {
             let Some(name) = path.get(1) else { continue };
             let allowed = *name == module || layer(&LAYERS, name) < layer(&LAYERS, &module);
             assert!(allowed, "{} imports from `{name}`, which is not below `{module}`", file.path.display());
+        }
+    }
+}
+
+#[test]
+fn the_console_imports_only_from_the_service() {
+    for (_, file) in files().into_iter().filter(|(module, _)| module == "console") {
+        for name in paths(&file).filter(|path| path[0] == "crate").filter_map(|path| path.get(1)) {
+            assert!(name == "console" || name == "service", "{} imports from `{name}`", file.path.display());
         }
     }
 }

@@ -2,7 +2,9 @@
 
 mod api;
 mod cluster;
+mod console;
 mod delivery;
+mod diagnostics;
 mod docs;
 // `cargo test` does not run the tests of examples.
 #[path = "../examples/instructions/compare.rs"]

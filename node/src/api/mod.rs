@@ -1,7 +1,7 @@
 //! The gRPC API.
 //!
-//! - [`streams`], [`groups`], [`delivery`], [`batch`], [`sessions`], [`cluster`]: a file for each service, with the
-//!   conversions of its messages. [`consume`]: the streaming call of deliveries.
+//! - [`streams`], [`groups`], [`delivery`], [`diagnostics`], [`batch`], [`sessions`], [`cluster`]: a file for each service,
+//!   with the conversions of its messages. [`consume`]: the streaming call of deliveries.
 //! - [`call`]: the one handler for all calls that are one command or query of the state machine.
 //! - [`values`], [`response`]: parts of requests and responses. [`codec`]: their bytes.
 //! - [`errors`]: errors with their reasons.
@@ -16,6 +16,7 @@ mod codec;
 mod consume;
 mod credentials;
 mod delivery;
+mod diagnostics;
 mod errors;
 mod groups;
 mod health;
@@ -33,8 +34,8 @@ use std::sync::Arc;
 use millstream_proto::admin::v1::cluster_service_server;
 use millstream_proto::admin::v1::user_service_server::{self, UserServiceServer};
 use millstream_proto::v1::{
-    batch_service_server, consumer_group_service_server, delivery_service_server, session_service_server,
-    stream_service_server,
+    batch_service_server, consumer_group_service_server, delivery_service_server, diagnostics_service_server,
+    session_service_server, stream_service_server,
 };
 use tokio::sync::watch;
 
@@ -68,6 +69,7 @@ pub(crate) fn handler(service: Service, stopping: watch::Receiver<bool>) -> Resu
             .with_service_name(stream_service_server::SERVICE_NAME)
             .with_service_name(consumer_group_service_server::SERVICE_NAME)
             .with_service_name(delivery_service_server::SERVICE_NAME)
+            .with_service_name(diagnostics_service_server::SERVICE_NAME)
             .with_service_name(batch_service_server::SERVICE_NAME)
             .with_service_name(session_service_server::SERVICE_NAME)
             .with_service_name(cluster_service_server::SERVICE_NAME)
@@ -83,6 +85,7 @@ pub(crate) fn handler(service: Service, stopping: watch::Receiver<bool>) -> Resu
         .rpcs(consumer_group_service_server::SERVICE_NAME, groups::RPCS)
         .method(consume::PATH, consume::handler(&api.service, request_bytes_max, stopping))
         .rpcs(delivery_service_server::SERVICE_NAME, delivery::RPCS)
+        .rpcs(diagnostics_service_server::SERVICE_NAME, diagnostics::RPCS)
         .rpcs(batch_service_server::SERVICE_NAME, batch::RPCS)
         .rpcs(session_service_server::SERVICE_NAME, sessions::RPCS)
         .method(cluster::BACKUP, cluster::backups(api.service.replica.clone()))

@@ -434,7 +434,7 @@ impl Api {
         let more = more || fitting < found.len();
         found.truncate(fitting);
         let next_page_token = found.last().filter(|_| more).map(|last| last.stream.to_string()).unwrap_or_default();
-        let visible = found.into_iter().filter(|summary| caller.may_read(summary.stream.as_str().as_bytes()));
+        let visible = found.into_iter().filter(|summary| caller.may_read(summary.stream.as_bytes()));
         let streams = visible.map(|summary| pb::StreamSummary {
             stream: summary.stream.to_string(),
             length: summary.length,

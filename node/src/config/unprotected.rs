@@ -21,6 +21,12 @@ pub fn unprotected(config: &Config, must_authenticate: bool) -> Option<String> {
     (!problems.is_empty()).then(|| problems.join("; "))
 }
 
+/// Returns true if the console is one of the ports that [`unprotected`] names.
+pub(crate) fn is_console_unprotected(config: &Config, must_authenticate: bool) -> bool {
+    let is_open = !must_authenticate && config.security.client_tls.is_none();
+    is_open && config.console.listen.as_deref().is_some_and(|address| is_reachable(&address))
+}
+
 /// A warning if other machines reach ports for clients that have TLS, but demand neither a user nor a certificate.
 pub fn only_encrypted(config: &Config) -> Option<String> {
     let security = &config.security;
@@ -33,7 +39,7 @@ pub fn only_encrypted(config: &Config) -> Option<String> {
 
 /// The addresses for clients that other machines may reach, as text; `None` if there are none.
 fn reachable_client_ports(config: &Config) -> Option<String> {
-    let all = [Some(&config.listen), config.resp.listen.as_ref()].into_iter().flatten();
+    let all = [Some(&config.listen), config.resp.listen.as_ref(), config.console.listen.as_ref()].into_iter().flatten();
     let reachable: Vec<&str> = all.map(String::as_str).filter(is_reachable).collect();
     (!reachable.is_empty()).then(|| reachable.join(" and "))
 }

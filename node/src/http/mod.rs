@@ -8,60 +8,29 @@ mod page;
 mod text;
 mod traces;
 
-use std::convert::Infallible;
-use std::time::Duration;
-
 use bytes::Bytes;
-use futures::StreamExt;
 use http::header::{ACCEPT, ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
-use hyper::body::Incoming as Body;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::sync::watch;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinHandle;
 
 pub(crate) use traces::send_traces;
 
 use crate::service::Service;
-use crate::world::{BoxedIo, Incoming, spawn};
+use crate::transport::http1;
+use crate::world::Incoming;
 
 /// Further connections are closed.
 const CONNECTIONS_MAX: usize = 100;
-/// How long a client may take to send its request.
-const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Serves until `stop` is set.
-pub(crate) fn serve(service: Service, mut incoming: Incoming, mut stop: watch::Receiver<bool>) -> JoinHandle<()> {
-    spawn(async move {
-        let mut connections = JoinSet::new();
-        loop {
-            tokio::select! {
-                // The sender is gone only when the whole node is.
-                _ = stop.wait_for(|stop| *stop) => return,
-                Some(_) = connections.join_next() => {}
-                accepted = incoming.next() => match accepted {
-                    Some(Ok(io)) if connections.len() < CONNECTIONS_MAX => drop(connections.spawn(connection(service.clone(), io))),
-                    Some(_) => {}
-                    None => return,
-                },
-            }
-        }
-    })
-}
-
-async fn connection(service: Service, io: BoxedIo) {
-    let answer = service_fn(move |request: Request<Body>| {
+pub(crate) fn serve(service: Service, incoming: Incoming, stop: watch::Receiver<bool>) -> JoinHandle<()> {
+    let answer = move |request| {
         let service = service.clone();
-        async move { Ok::<_, Infallible>(answer(&service, &request).await) }
-    });
-    let mut server = http1::Builder::new();
-    server.timer(TokioTimer::new()).header_read_timeout(REQUEST_TIME_MAX);
-    if let Err(error) = server.serve_connection(TokioIo::new(io), answer).await {
-        tracing::debug!(%error, "an HTTP connection failed");
-    }
+        async move { answer(&service, &request).await }
+    };
+    http1::serve(answer, CONNECTIONS_MAX, incoming, stop)
 }
 
 async fn answer<B>(service: &Service, request: &Request<B>) -> Response<Full<Bytes>> {

@@ -32,6 +32,7 @@ macro_rules! enveloped {
 enveloped! {
     AppendResponse, VoteResponse, PreVoteResponse, TransferLeaderResponse, ReadIndexResponse,
     RegisterResponse, StreamAppendResponse, CompareDigestResponse, ExecuteResponse, StoredResponse, ConfirmResponse,
+    DescribeResponse,
 }
 
 pub(super) fn append_to_pb(request: AppendEntriesRequest<TypeConfig>) -> pb::AppendEntries {

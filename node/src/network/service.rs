@@ -27,6 +27,7 @@ use super::convert::{
     append_from_pb, append_response_to_pb, present_vote, stream_result_to_pb, transfer_from_pb, vote_request_from_pb,
     vote_response_to_pb,
 };
+use super::describe::NodeDescription;
 use super::digest::StateDigest;
 use super::fetch_snapshot;
 use super::identity::PeerContext;
@@ -55,6 +56,9 @@ pub trait CommandCalls: Send + Sync + 'static {
 
     /// Where a log entry is on stable storage; `None`: this node does not lead.
     fn stored(&self, log_index: u64) -> Option<Stored>;
+
+    /// Describes this node. Any node answers, not only the leader.
+    fn describe(&self) -> NodeDescription;
 }
 
 /// The service for the peer port.
@@ -387,6 +391,11 @@ impl RaftService for RaftApi {
         };
         let (here, elsewhere) = (stored.here, stored.elsewhere);
         Ok(Response::new(pb::StoredResponse { envelope: self.0.sign(from), leads, here, elsewhere }))
+    }
+
+    async fn describe(&self, request: Request<pb::DescribeRequest>) -> Result<Response<pb::DescribeResponse>, Status> {
+        let from = self.0.admit(request.get_ref().envelope.as_ref(), None)?;
+        Ok(Response::new(self.0.commands.describe().into_pb(self.0.sign(from))))
     }
 }
 

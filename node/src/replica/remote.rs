@@ -1,4 +1,4 @@
-//! Calls that this node makes to the leader when another node leads.
+//! Calls that this node makes to other nodes for its clients, mostly to the leader.
 
 use std::time::Duration;
 
@@ -8,7 +8,9 @@ use openraft::async_runtime::WatchReceiver;
 use super::handle::Replica;
 use super::leader::leadership::{leader_hint, peer_address};
 use super::outcome::{Leadership, Unavailable};
-use crate::network::{ChangeOutcome, Execute, Executed, MemberChange, MembershipError, PeerError, Stored};
+use crate::network::{
+    ChangeOutcome, Execute, Executed, MemberChange, MembershipError, NodeDescription, PeerError, Stored,
+};
 use crate::types::NodeId;
 
 impl Replica {
@@ -54,6 +56,11 @@ impl Replica {
             }
             outcome => outcome,
         }
+    }
+
+    /// Asks another member about itself; `None` if it does not answer within `deadline`.
+    pub(crate) async fn describe_peer(&self, node_id: NodeId, deadline: Duration) -> Option<NodeDescription> {
+        self.inner.peers.describe(node_id, &peer_address(&self.inner.raft, node_id)?, deadline).await.ok()
     }
 
     /// On which nodes a log entry is on stable storage, according to the leader; `None` if no leader answers.

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::{Answered, Error, Result, Service};
 use crate::network::{
-    ChangeOutcome, CommandCalls, Committed, Execute, Executed, MemberChange, MembershipError, Stored,
+    ChangeOutcome, CommandCalls, Committed, Execute, Executed, MemberChange, MembershipError, NodeDescription, Stored,
 };
 use crate::replica::{Freshness, Leadership, Unavailable};
 
@@ -33,6 +33,10 @@ impl CommandCalls for LeaderCalls {
 
     fn stored(&self, log_index: u64) -> Option<Stored> {
         self.0.replica.stored_here(log_index)
+    }
+
+    fn describe(&self) -> NodeDescription {
+        self.0.describe()
     }
 }
 

@@ -12,11 +12,14 @@
 //! - [`membership`] changes the members, on the leader or through it.
 //! - [`measure`] counts the calls.
 //! - [`consumer_times`] keeps the times of group reads that found nothing.
+//! - [`diagnostics`] explains entries and groups, and reads for the console. [`login`] keeps the users of browsers.
 
 mod batch_queue;
 mod batching;
 mod consumer_times;
+mod diagnostics;
 mod leader;
+mod login;
 mod measure;
 mod membership;
 mod pipeline;
@@ -41,13 +44,19 @@ use millstream_streams::{BlockError, Refusal};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use crate::access::{Access, Denied};
+use crate::access::Access;
+pub(crate) use crate::access::{Caller, Denied};
 use crate::config::{Limits, RaftTimes};
 use crate::metrics::Metrics;
-use crate::replica::{Committed, Freshness, LeaderHint, Leadership, Replica, Unavailable};
+pub(crate) use crate::replica::Unavailable;
+use crate::replica::{Committed, Freshness, LeaderHint, Leadership, Replica};
+use crate::transport::Tls;
 use crate::watch::Full;
 use batch_queue::BatchQueue;
+pub(crate) use diagnostics::{ClusterView, Explanation, NodeView, Report, Searched, words};
+use diagnostics::{ReportCache, Trends};
 pub(crate) use leader::LeaderCalls;
+pub(crate) use login::Login;
 pub(crate) use measure::operations;
 pub(crate) use query::Answered;
 use script_queue::Scripts;
@@ -132,6 +141,10 @@ pub(crate) struct Service {
     /// One permit for each command that waits for another node.
     remote_calls: Arc<Semaphore>,
     scripts: Arc<Scripts<Result<Committed>>>,
+    reports: Arc<ReportCache>,
+    trends: Arc<Trends>,
+    /// The TLS settings of the ports.
+    certificates: Arc<[Arc<Tls>]>,
 }
 
 impl Service {
@@ -144,9 +157,25 @@ impl Service {
         let outcome = Duration::from_millis(3 * raft.election_ms_max);
         let blocked = replica.config().resp.wait.max(outcome);
         let timeouts = Timeouts { leader: Duration::ZERO, answer: limits.call_time_max, outcome, blocked };
-        let (access, batch_queue) = (Arc::new(access), Arc::new(BatchQueue::new()));
-        let scripts = Arc::new(Scripts::new());
-        Self { replica, limits, access, metrics: None, timeouts, sessions: None, batch_queue, remote_calls, scripts }
+        Self {
+            replica,
+            limits,
+            access: Arc::new(access),
+            metrics: None,
+            timeouts,
+            sessions: None,
+            batch_queue: Arc::new(BatchQueue::new()),
+            remote_calls,
+            scripts: Arc::new(Scripts::new()),
+            reports: Arc::default(),
+            trends: Arc::new(Trends::new()),
+            certificates: Arc::new([]),
+        }
+    }
+
+    /// Reports the expiry of these certificates from now on.
+    pub(crate) fn with_certificates(self, certificates: Arc<[Arc<Tls>]>) -> Self {
+        Self { certificates, ..self }
     }
 
     /// Counts calls from now on.

@@ -1,11 +1,12 @@
 //! Encrypted and authenticated connections, below gRPC and RESP.
 //!
 //! [`SecureNet`] is a network whose connections are encrypted by [`tls`], and whose ends prove by [`secret`] that they know the
-//! secret of the cluster. The modules above see plain connections. [`grpc`] turns connections into calls.
+//! secret of the cluster. The modules above see plain connections. [`grpc`] and [`http1`] turn connections into calls.
 
 mod accept;
 mod close_notify;
 pub mod grpc;
+pub(crate) mod http1;
 mod secret;
 mod tls;
 mod validity;

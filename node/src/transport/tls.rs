@@ -58,6 +58,8 @@ pub(crate) enum Protocol {
     Grpc,
     /// It has no name in ALPN, so the port ignores what clients offer, as Redis does.
     Resp,
+    /// Browsers speak it if the port selects nothing in ALPN.
+    Http1,
 }
 
 /// The TLS settings of a port.
@@ -150,6 +152,11 @@ impl Tls {
     pub(crate) fn notes(&self) -> Vec<String> {
         let note = |expiry: Expiry<'_>| format!("{} expires at {}", expiry.path.display(), date(expiry.not_after));
         self.current().expiries(&self.files).map(note).collect()
+    }
+
+    /// When the first of the certificates in use expires, in seconds since the Unix epoch.
+    pub(crate) fn first_expiry(&self) -> Option<u64> {
+        self.current().expiries(&self.files).map(|expiry| expiry.not_after).min()
     }
 
     /// Warnings about the certificates in use that need the attention of the operator.
@@ -248,7 +255,7 @@ impl Tls {
         let (peer, local) = (io.peer(), io.local());
         let config = match protocol {
             Protocol::Grpc => self.current().grpc.clone(),
-            Protocol::Resp => self.current().resp.clone(),
+            Protocol::Resp | Protocol::Http1 => self.current().resp.clone(),
         };
         let stream = TlsAcceptor::from(config).accept(io).await.map_err(explained)?;
         Ok(BoxedIo::new(CloseNotify(stream)).at(peer, local))

@@ -30,7 +30,8 @@ pub enum RpcKind {
     /// attempt.
     #[serde(alias = "forward")]
     Execute,
-    /// A follower asks the leader where a log entry is stored. A loss has the same effect as for [`RpcKind::Execute`].
+    /// A follower asks the leader where a log entry is stored, or a node asks another to describe itself. A loss has the same
+    /// effect as for [`RpcKind::Execute`].
     Stored,
 }
 

@@ -1065,6 +1065,7 @@ async fn health_and_reflection_are_served() {
         "millstream.v1.BatchService",
         "millstream.v1.ConsumerGroupService",
         "millstream.v1.DeliveryService",
+        "millstream.v1.DiagnosticsService",
         "millstream.v1.SessionService",
         "millstream.v1.StreamService",
     ];

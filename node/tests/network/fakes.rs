@@ -13,9 +13,9 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use millstream_node::network::{
     ChangeOutcome, CommandCalls, Execute, Executed, IdentityError, JoinOutcome, JoinRequest, MemberChange,
-    MembershipError, NetworkOptions, PeerContext, RaftCalls, ReadIndexRefused, Reception, RegisterOutcome,
-    SnapshotBytes, SnapshotOffer, SnapshotSink, SnapshotSource, StateDigest, Stored, Unavailable, raft_service,
-    server_builder,
+    MembershipError, NetworkOptions, NodeDescription, PeerContext, RaftCalls, ReadIndexRefused, Reception,
+    RegisterOutcome, SnapshotBytes, SnapshotOffer, SnapshotSink, SnapshotSource, StateDigest, Stored, Unavailable,
+    raft_service, server_builder,
 };
 use millstream_node::transport::grpc;
 use millstream_node::types::{
@@ -457,5 +457,9 @@ impl CommandCalls for Idle {
 
     fn stored(&self, _: u64) -> Option<Stored> {
         None
+    }
+
+    fn describe(&self) -> NodeDescription {
+        NodeDescription::default()
     }
 }

@@ -900,6 +900,35 @@ pub struct StoredResponse {
     #[prost(uint32, tag = "4")]
     pub elsewhere: u32,
 }
+/// Request of Describe.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeRequest {
+    /// Sender and receiver.
+    #[prost(message, optional, tag = "1")]
+    pub envelope: ::core::option::Option<Envelope>,
+}
+/// Response of Describe.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeResponse {
+    /// Sender and receiver.
+    #[prost(message, optional, tag = "1")]
+    pub envelope: ::core::option::Option<Envelope>,
+    /// The version of the program.
+    #[prost(string, tag = "2")]
+    pub version: ::prost::alloc::string::String,
+    /// The index of the last applied log entry.
+    #[prost(uint64, tag = "3")]
+    pub applied_index: u64,
+    /// Free space for data, in bytes.
+    #[prost(uint64, tag = "4")]
+    pub disk_free_bytes: u64,
+    /// Resident memory of the process, in bytes.
+    #[prost(uint64, tag = "5")]
+    pub memory_bytes: u64,
+    /// When the first certificate in use expires, in seconds since the Unix epoch. Absent: the node has none.
+    #[prost(uint64, optional, tag = "6")]
+    pub certificate_expiry_s: ::core::option::Option<u64>,
+}
 /// Generated client implementations.
 #[cfg(feature = "services")]
 pub mod raft_service_client {
@@ -1399,6 +1428,33 @@ pub mod raft_service_client {
                 .insert(GrpcMethod::new("millstream.internal.v1.RaftService", "Stored"));
             self.inner.unary(req, path, codec).await
         }
+        /// Asks any node for the facts that the console shows about it. Nodes up to version 0.2.0 lack it.
+        pub async fn describe(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DescribeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.internal.v1.RaftService/Describe",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.internal.v1.RaftService", "Describe"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Asks to be added to the cluster, or only whether there is one. Has no envelope: a new node knows the addresses of the
         /// members, but not their ids.
         pub async fn join(
@@ -1575,6 +1631,14 @@ pub mod raft_service_server {
             &self,
             request: tonic::Request<super::StoredRequest>,
         ) -> std::result::Result<tonic::Response<super::StoredResponse>, tonic::Status>;
+        /// Asks any node for the facts that the console shows about it. Nodes up to version 0.2.0 lack it.
+        async fn describe(
+            &self,
+            request: tonic::Request<super::DescribeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeResponse>,
+            tonic::Status,
+        >;
         /// Asks to be added to the cluster, or only whether there is one. Has no envelope: a new node knows the addresses of the
         /// members, but not their ids.
         async fn join(
@@ -2328,6 +2392,51 @@ pub mod raft_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StoredSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.internal.v1.RaftService/Describe" => {
+                    #[allow(non_camel_case_types)]
+                    struct DescribeSvc<T: RaftService>(pub Arc<T>);
+                    impl<
+                        T: RaftService,
+                    > tonic::server::UnaryService<super::DescribeRequest>
+                    for DescribeSvc<T> {
+                        type Response = super::DescribeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DescribeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RaftService>::describe(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DescribeSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

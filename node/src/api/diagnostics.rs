@@ -1,0 +1,130 @@
+//! `millstream.v1.DiagnosticsService`.
+
+use bytes::Bytes;
+use millstream_proto::v1 as pb;
+use millstream_streams::limits::NAME_BYTES_MAX;
+use millstream_streams::redis::table;
+use millstream_streams::{GroupHealth, GroupReport, ReportCursor};
+use prost::Message;
+use tonic::Response;
+
+use super::call::{Api, Encoded, RpcResult, Rpcs};
+use super::codec::decode;
+use super::errors::{ApiError, Result};
+use super::values::{self, PAGE_DEFAULT};
+use super::{credentials, response};
+use crate::access::Caller;
+use crate::replica::Freshness;
+
+/// The bytes of a group in a report, besides its names.
+const ROW_BYTES: usize = 128;
+
+pub(super) const RPCS: Rpcs = &[
+    ("Explain", |api, caller, request| Box::pin(api.explain(caller, request))),
+    ("Report", |api, caller, request| Box::pin(api.report(caller, request))),
+];
+
+impl Api {
+    async fn explain(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
+        let pb::ExplainRequest { stream, group, id, options } = decode(request)?;
+        let (stream, group) = (values::stream(&stream)?, values::group(&group)?);
+        let caller = self.after_barrier(caller, values::freshness(options)?).await?;
+        let check = |caller: &Caller| caller.check(const { table::named("xpending") }, [stream.as_bytes()].into_iter());
+        let caller = match check(&caller) {
+            Ok(()) => caller,
+            Err(_) => {
+                credentials::permit_again(&self.service, &caller, "explain", check).await.map_err(ApiError::from)?
+            }
+        };
+        let explained = self.service.explain(&caller, (&stream, &group), id.map(values::id), true).await;
+        let explained = explained.map_err(ApiError::from)?;
+        let response = pb::ExplainResponse {
+            header: Some(self.header()),
+            finding: explained.finding.into(),
+            sentences: explained.sentences,
+            next_step: explained.next_step,
+            consumer: explained.consumer.map(|consumer| consumer.to_string()),
+            related_id: explained.related_id.map(response::id),
+            delivery_count: explained.delivery_count,
+        };
+        Ok(Response::new(response.encode_to_vec()))
+    }
+
+    async fn report(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
+        let pb::ReportRequest { prefix, count, by_name, options } = decode(request)?;
+        if NAME_BYTES_MAX < prefix.len() {
+            return Err(ApiError::too_large("prefix", NAME_BYTES_MAX as u64, "bytes").into());
+        }
+        let prefix = (!prefix.is_empty()).then(|| values::stream_in("prefix", &prefix)).transpose()?;
+        let count = values::count("count", count, PAGE_DEFAULT)? as usize;
+        let by_name = by_name.map(cursor).transpose()?;
+        let caller = self.after_barrier(caller, values::freshness(options)?).await?;
+        let mut response = pb::ReportResponse { time_ms: self.service.now_ms(), ..Default::default() };
+        if let Some(after) = by_name {
+            let page = self.service.report_by_name(&caller, prefix.as_ref(), after, count).await;
+            let (groups, mut next) = page.map_err(ApiError::from)?;
+            let fitting = self.fitting(&groups);
+            if let Some(last) = fitting.last().filter(|_| fitting.len() < groups.len()) {
+                next = Some((last.stream.clone(), Some(last.group.clone())));
+            }
+            response.groups = fitting.iter().map(group).collect();
+            response.next = next.map(|(stream, group)| pb::ReportCursor {
+                stream: stream.to_string(),
+                group: group.map(|group| group.to_string()),
+            });
+        } else {
+            let report = self.service.report(&caller, prefix.as_ref(), count).await.map_err(ApiError::from)?;
+            response.groups = self.fitting(&report.groups).iter().map(group).collect();
+            (response.totals, response.time_ms) = (Some(report.totals), report.time_ms);
+        }
+        response.header = Some(self.header());
+        Ok(Response::new(response.encode_to_vec()))
+    }
+
+    /// Passes a read barrier. Returns the caller as of the state after it, which may be newer than the first permission.
+    async fn after_barrier(&self, caller: &Caller, freshness: Freshness) -> Result<Caller> {
+        self.service.barrier(freshness).await?;
+        Ok(caller.current(&self.service.replica.users())?)
+    }
+
+    /// The first groups that fit into a response, and at least one.
+    fn fitting<'a>(&self, groups: &'a [GroupReport]) -> &'a [GroupReport] {
+        let mut bytes = 0;
+        let fits = |group: &&GroupReport| {
+            bytes += ROW_BYTES + group.stream.as_str().len() + group.group.as_str().len();
+            bytes <= self.service.limits.response_bytes_max
+        };
+        groups.get(..groups.iter().take_while(fits).count().max(1)).unwrap_or_default()
+    }
+}
+
+/// Returns `None` for the cursor before all groups.
+fn cursor(pb::ReportCursor { stream, group }: pb::ReportCursor) -> Result<Option<ReportCursor>> {
+    if stream.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some((values::stream_in("by_name.stream", &stream)?, group.as_deref().map(values::group).transpose()?)))
+}
+
+fn group(report: &GroupReport) -> pb::GroupReport {
+    let health = match report.health {
+        GroupHealth::Ok => pb::GroupHealth::Ok,
+        GroupHealth::DeadLetters => pb::GroupHealth::DeadLetters,
+        GroupHealth::Behind => pb::GroupHealth::Behind,
+        GroupHealth::Paused => pb::GroupHealth::Paused,
+        GroupHealth::Stuck => pb::GroupHealth::Stuck,
+    };
+    pb::GroupReport {
+        stream: report.stream.to_string(),
+        group: report.group.to_string(),
+        health: health.into(),
+        lag: report.lag,
+        pending: report.pending,
+        oldest_pending_id: report.oldest_pending.map(|(id, _)| response::id(id)),
+        oldest_pending_ms: report.oldest_pending.map(|(_, ms)| ms),
+        waiting_ms: report.waiting_ms,
+        dead_letters: report.dead_letters,
+        consumers: report.consumers,
+        entries_added: report.entries_added,
+    }
+}

@@ -1,0 +1,56 @@
+//! The addresses of the pages. Names are parameters and not parts of a path, because they can be anything, such as `..`.
+
+use millstream_streams::{EntryId, GroupName, Key, StreamName};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
+
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b':');
+
+pub(super) fn to(path: &str, parameters: &[(&str, &str)]) -> String {
+    let mut link = path.to_owned();
+    for (name, value) in parameters {
+        link.extend([if link.contains('?') { "&" } else { "?" }, name, "="]);
+        link.extend(percent_encode(value.as_bytes(), ESCAPED));
+    }
+    link
+}
+
+pub(super) fn stream(path: &str, stream: &StreamName) -> String {
+    to(path, &[("stream", stream.as_str())])
+}
+
+pub(super) fn group(path: &str, stream: &StreamName, group: &GroupName) -> String {
+    to(path, &[("stream", stream.as_str()), ("group", group.as_str())])
+}
+
+pub(super) fn entry(of: &StreamName, id: &EntryId) -> String {
+    to(&stream("/stream/entry", of), &[("id", &id.to_string())])
+}
+
+/// The page that explains an entry in one group.
+pub(super) fn explained(stream: &StreamName, of: &GroupName, id: &EntryId) -> String {
+    to(&group("/stream/entry", stream, of), &[("id", &id.to_string())])
+}
+
+pub(super) fn key(key: &Key) -> String {
+    to("/key", &[("key", key.as_str())])
+}
+
+/// The form of an action on one entry of a group.
+pub(super) fn entry_action(action: &str, stream: &StreamName, of: &GroupName, id: &EntryId) -> String {
+    to(&group(&to("/action", &[("do", action)]), stream, of), &[("id", &id.to_string())])
+}
+
+/// A name as the value of a form field. Browsers change line ends there, so names with control characters are escaped.
+pub(super) fn form_value(db: u8, text: &str, bytes: &[u8]) -> String {
+    match text.contains(char::is_control) || text != text.trim() {
+        true => format!("millstream://{db}/{}", percent_encode(bytes, ESCAPED)),
+        false => text.to_owned(),
+    }
+}
+
+/// Returns true for a link to a page of the console, and false for anything that could lead to another site.
+pub(super) fn is_local(link: &str) -> bool {
+    link.starts_with('/')
+        && !link.starts_with("//")
+        && link.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\')
+}

@@ -1,0 +1,99 @@
+//! A group: its explanation, its pending entries and its consumers.
+
+use askama::Template;
+use axum::response::Response;
+use millstream_streams::{Answer, ConsumerInfo, ConsumerName, EntryId, LATE_MS, PendingStage, PendingStatus, Query};
+
+use super::heads::{GroupHead, badge};
+use super::{ROWS, take_next};
+use crate::console::failure::{Failure, Result, if_permitted, sentence};
+use crate::console::frame::Frame;
+use crate::console::visit::{Visit, render};
+use crate::console::{links, text};
+use crate::service::Explanation;
+
+#[derive(Template)]
+#[template(path = "group.html")]
+struct Group<'a> {
+    frame: &'a Frame,
+    head: GroupHead,
+    explanation: Explanation,
+    pending: Vec<PendingRow>,
+    next_pending: Option<String>,
+    /// `None` if the user may not see them.
+    consumers: Option<Vec<ConsumerInfo>>,
+    next_consumers: Option<String>,
+    first_pending: Option<String>,
+    first_consumers: Option<String>,
+}
+
+struct PendingRow {
+    id: EntryId,
+    /// The class in the style sheet and the label of the stage.
+    stage: (&'static str, &'static str),
+    detail: String,
+    deliveries: u64,
+    last_failure: String,
+}
+
+impl PendingRow {
+    fn new((id, status): (EntryId, PendingStatus), now_ms: u64) -> Self {
+        let (stage, detail) = match status.stage {
+            PendingStage::InFlight { consumer, delivered_ms } => {
+                let idle_ms = now_ms.saturating_sub(delivered_ms);
+                let class = if LATE_MS <= idle_ms { "bad" } else { "info" };
+                ((class, "In flight"), format!("at {} for {}", text::name(&consumer), text::duration(idle_ms)))
+            }
+            PendingStage::Ready => (("plain", "Ready"), "without a consumer".to_owned()),
+            PendingStage::Backoff { until_ms } => {
+                (("warn", "In backoff"), format!("retry in {}", text::duration(until_ms.saturating_sub(now_ms))))
+            }
+            PendingStage::Held { behind } => {
+                (("warn", "Held"), behind.map(|id| format!("behind {id}")).unwrap_or_default())
+            }
+            PendingStage::Dead => (("bad", "Failed"), String::new()),
+        };
+        let last_failure = status.failure.map(|(_, reason)| text::line(reason.as_bytes(), 120)).unwrap_or_default();
+        Self { id, stage, detail, deliveries: status.delivery_count, last_failure }
+    }
+}
+
+pub(in crate::console) async fn show(visit: &Visit) -> Result<Response> {
+    let Visit { service, caller, frame, parameters, .. } = visit;
+    let head = GroupHead::read(visit)?;
+    let names @ (stream, group) = (&head.report.stream, &head.report.group);
+    let explanation = service.explain(caller, names, None, false).await?;
+
+    let start = parameters.optional_id("from")?;
+    let mut pending = service.pending_for(caller, names, start.unwrap_or(EntryId::MIN), ROWS + 1)?;
+    let next_pending =
+        take_next(&mut pending).map(|(id, _)| links::to(&head.link("/group"), &[("from", &id.to_string())]));
+
+    let after = parameters.all("after").next().map(ConsumerName::new).transpose();
+    let after = after.map_err(|error| Failure::invalid(sentence(error)))?;
+    let (first_pending, first_consumers) =
+        (start.map(|_| head.link("/group")), after.as_ref().map(|_| head.link("/group")));
+    let query = Query::Consumers { stream: stream.clone(), group: group.clone(), after, count: ROWS as u32 };
+    let (consumers, next_consumers) = match if_permitted(service.answer_for(caller, &query).await)?.map(|it| it.answer)
+    {
+        Some(Answer::Consumers { consumers, more }) => {
+            let last = consumers.last().filter(|_| more);
+            let next = last.map(|last| links::to(&head.link("/group"), &[("after", last.consumer.as_str())]));
+            (Some(consumers), next)
+        }
+        Some(_) => return Err(Failure::mismatched()),
+        None => (None, None),
+    };
+    let pending = pending.into_iter().map(|status| PendingRow::new(status, frame.now_ms)).collect();
+    Ok(render(&Group {
+        frame,
+        head,
+        explanation,
+        pending,
+        next_pending,
+        consumers,
+        next_consumers,
+        first_pending,
+        first_consumers,
+    }))
+}

@@ -1,0 +1,75 @@
+//! The parameters of an address, and the fields of a form.
+
+use millstream_streams::{EntryId, GroupName, StreamName};
+
+use super::failure::{Failure, Result, sentence};
+use super::links;
+
+#[derive(Debug, Default)]
+pub(super) struct Parameters(pub(super) Vec<(String, String)>);
+
+impl Parameters {
+    /// The first value with this name. It is empty if there is none.
+    pub(super) fn text(&self, name: &str) -> &str {
+        self.all(name).next().unwrap_or_default()
+    }
+
+    /// The first value with this name, unless it is empty.
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
+        Some(self.text(name)).filter(|value| !value.is_empty())
+    }
+
+    pub(super) fn all<'p>(&'p self, name: &str) -> impl Iterator<Item = &'p str> {
+        self.0.iter().filter(move |(found, _)| found == name).map(|(_, value)| value.as_str())
+    }
+
+    pub(super) fn optional_key(&self, name: &str) -> Result<Option<StreamName>> {
+        self.get(name).map(|text| StreamName::new(text).map_err(|error| Failure::invalid(sentence(error)))).transpose()
+    }
+
+    pub(super) fn stream(&self) -> Result<StreamName> {
+        self.optional_key("stream")?.ok_or_else(|| missing("stream"))
+    }
+
+    /// The name of a group can be empty, so this differs from a missing parameter.
+    pub(super) fn optional_group(&self, name: &str) -> Result<Option<GroupName>> {
+        self.all(name)
+            .next()
+            .map(|text| GroupName::new(text).map_err(|error| Failure::invalid(sentence(error))))
+            .transpose()
+    }
+
+    pub(super) fn stream_and_group(&self) -> Result<(StreamName, GroupName)> {
+        Ok((self.stream()?, self.optional_group("group")?.ok_or_else(|| missing("group"))?))
+    }
+
+    pub(super) fn optional_id(&self, name: &str) -> Result<Option<EntryId>> {
+        let invalid = |_| Failure::invalid("An entry id has the form 1798251419880-0.");
+        self.get(name).map(|text| EntryId::parse_with_seq(text.trim(), 0).map_err(invalid)).transpose()
+    }
+
+    pub(super) fn id(&self) -> Result<EntryId> {
+        self.optional_id("id")?.ok_or_else(|| missing("id"))
+    }
+
+    /// A whole number, which may have commas between its thousands. `label` names it in an error.
+    pub(super) fn number(&self, name: &str, label: &str) -> Result<Option<u64>> {
+        let parse = |text: &str| {
+            let is_grouped = text.split(',').skip(1).all(|digits| digits.len() == 3);
+            let number = text.replace(',', "").parse().ok().filter(|_| is_grouped);
+            number.ok_or_else(|| Failure::invalid(format!("{label} must be a whole number.")))
+        };
+        self.get(name).map(str::trim).filter(|text| !text.is_empty()).map(parse).transpose()
+    }
+
+    /// The address of `path` with the parameters whose names are in `kept`, followed by `added`.
+    pub(super) fn link(&self, path: &str, kept: &[&str], added: &[(&str, &str)]) -> String {
+        let kept = kept.iter().filter_map(|name| Some((*name, self.all(name).next()?)));
+        let kept = kept.filter(|(name, value)| *name == "group" || !value.is_empty());
+        links::to(path, &kept.chain(added.iter().copied()).collect::<Vec<_>>())
+    }
+}
+
+fn missing(name: &str) -> Failure {
+    Failure::invalid(format!("The address lacks the parameter \"{name}\"."))
+}

@@ -1,0 +1,247 @@
+//! Explains an entry: where it is in a group, and what it waits for.
+
+use millstream_proto::v1::Finding;
+use millstream_streams::{
+    COUNTED_MAX, ConsumerName, EntryId, EntryStatus, LATE_MS, PendingStage, PendingStatus, age_ms,
+};
+
+use super::explanation::{Explanation, GroupFacts, RESUME, rate, time_for};
+use super::words::{counted, date, duration, number};
+
+/// What is known about an entry, besides its group.
+#[derive(Debug)]
+pub(super) struct EntryFacts {
+    pub(super) id: EntryId,
+    pub(super) status: EntryStatus,
+    /// The stream contains the entry.
+    pub(super) exists: bool,
+    /// The exact number of entries that the group reads before this one, if they are few.
+    pub(super) exactly_before: Option<u64>,
+    pub(super) letter: Letter,
+}
+
+/// The result of the search for the dead letter of an entry.
+#[derive(Debug)]
+pub(super) enum Letter {
+    Absent,
+    Found {
+        id: EntryId,
+        consumer: Option<ConsumerName>,
+        deliveries: u64,
+        reason: String,
+    },
+    /// The search has examined only this many dead letters.
+    NotAmong(u64),
+    /// The user may not read the dead-letter stream.
+    NotPermitted,
+}
+
+pub(super) fn explain(entry: &EntryFacts, group: &GroupFacts) -> Explanation {
+    let id = entry.id;
+    match &entry.status {
+        EntryStatus::NotAppended => Explanation::new(
+            Finding::NotAppended,
+            format!("Entry {id} does not exist: its id is greater than the last id of the stream."),
+            "Check the id and the stream. A scheduled entry gets its id only when it is due.",
+        ),
+        EntryStatus::NotDelivered { .. } if !entry.exists => Explanation::new(
+            Finding::RemovedBeforeDelivery,
+            format!("Entry {id} was trimmed or deleted before the group reached it, or it never existed."),
+            "Append the entry again if it is needed. To prevent this, keep entries longer, or trim with ACKED.",
+        ),
+        EntryStatus::NotDelivered { before, .. } => not_delivered(entry, *before, group),
+        EntryStatus::Pending(status) => pending(entry, status, group),
+        EntryStatus::Passed => passed(entry, group),
+    }
+}
+
+fn not_delivered(entry: &EntryFacts, estimate: u64, group: &GroupFacts) -> Explanation {
+    let id = entry.id;
+    let sentence = match entry.exactly_before {
+        Some(0) => format!("Entry {id} is not delivered yet. It is the next new entry of the group."),
+        exactly => {
+            let entries = match exactly {
+                Some(count) => counted(count, "entry is", "entries are"),
+                None if COUNTED_MAX < estimate => format!("more than {} entries are", number(COUNTED_MAX)),
+                None => format!("about {} entries are", number(estimate)),
+            };
+            format!("Entry {id} is not delivered yet: {entries} before it.")
+        }
+    };
+    let age = age_ms(id, group.now_ms).map(|ms| format!("It was appended {} ago.", duration(ms)));
+    let explanation = Explanation::new(Finding::NotDelivered, sentence, "Wait for a consumer to read it.").and(age);
+    match group.trend.filter(|trend| 0 < trend.read && !group.info.paused) {
+        Some(trend) => {
+            let time = time_for(entry.exactly_before.unwrap_or(estimate), trend.read, trend);
+            let reads = format!("The group reads {} entries a second.", rate(trend.read, trend));
+            Explanation { next_step: format!("Wait about {time}, or add consumers."), ..explanation.and([reads]) }
+        }
+        None => with_obstacle(explanation, group),
+    }
+}
+
+/// Adds what keeps the group from delivering an entry that waits for a reader.
+fn with_obstacle(explanation: Explanation, group: &GroupFacts) -> Explanation {
+    if group.info.paused {
+        let explanation = explanation.and(["The group is paused, so it delivers nothing.".to_owned()]);
+        return Explanation { finding: Finding::Paused, next_step: RESUME.to_owned(), ..explanation };
+    }
+    match group.obstacle() {
+        Some(obstacle) => {
+            Explanation { next_step: obstacle.next_step.to_owned(), ..explanation.and([obstacle.sentence]) }
+        }
+        None => explanation,
+    }
+}
+
+fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Explanation {
+    let id = entry.id;
+    let mut explanation = match &status.stage {
+        PendingStage::InFlight { consumer, delivered_ms } => in_flight(id, consumer, *delivered_ms, group),
+        PendingStage::Ready if group.info.policy.is_none() => Explanation::new(
+            Finding::Ready,
+            format!(
+                "Entry {id} was released and has no consumer. Without a policy, readers of new entries do not get it."
+            ),
+            "Let a consumer claim it (XAUTOCLAIM), or set a policy, so that the server delivers it again.",
+        ),
+        PendingStage::Ready => {
+            let sentence = format!("Entry {id} is ready: the next reader of the group gets it before new entries.");
+            with_obstacle(Explanation::new(Finding::Ready, sentence, "Wait for a consumer to read it."), group)
+        }
+        PendingStage::Backoff { until_ms } => {
+            let left = duration(until_ms.saturating_sub(group.now_ms));
+            let sentence = format!("Entry {id} waits for the end of its backoff, in {left} ({}).", date(*until_ms));
+            Explanation::new(
+                Finding::InBackoff,
+                sentence,
+                "Fix the cause of the failure. The server retries the entry by itself.",
+            )
+        }
+        PendingStage::Held { behind } => {
+            let other = behind.map_or_else(|| "another entry".to_owned(), |other| format!("entry {other}"));
+            let field = group.setting(|policy| policy.ordering_key.clone()).unwrap_or_default();
+            let field = String::from_utf8_lossy(&field);
+            let sentence = format!("Entry {id} waits behind {other}, which has the same value in the field {field:?}.");
+            let next_step = format!("Explain {other}. This one follows when the earlier ones with its key are done.");
+            Explanation { related_id: *behind, ..Explanation::new(Finding::Held, sentence, next_step) }
+        }
+        PendingStage::Dead => match group.setting(|policy| policy.dead_letter_stream.clone()) {
+            Some(stream) => Explanation::new(
+                Finding::Dead,
+                format!(
+                    "Entry {id} has failed for good, and waits for its append to the dead-letter stream {stream:?}."
+                ),
+                "This usually takes 10 ms. If it lasts, check for full disks, and that the key of that stream has no other type.",
+            ),
+            None => Explanation::new(
+                Finding::Dead,
+                format!(
+                    "Entry {id} has failed for good. It stays pending, because the policy has no dead-letter stream."
+                ),
+                "Add a dead-letter stream to the policy, or acknowledge the entry to discard it.",
+            ),
+        },
+    };
+    explanation.delivery_count = Some(status.delivery_count);
+    if 0 < status.delivery_count {
+        let limit = group.setting(|policy| policy.max_deliveries).map(|max| format!(" of at most {}", number(max)));
+        let deliveries = counted(status.delivery_count, "delivery", "deliveries");
+        explanation.sentences.push(format!("It has had {deliveries}{}.", limit.unwrap_or_default()));
+    }
+    if let Some((consumer, reason)) = &status.failure {
+        explanation.sentences.push(last_failure(consumer.as_ref(), reason));
+        explanation.consumer = consumer.clone();
+    }
+    if status.is_redriven {
+        explanation.sentences.push("It was a dead letter, and was redriven.".to_owned());
+    } else if !entry.exists {
+        explanation
+            .sentences
+            .push("It was trimmed or deleted from the stream, so no consumer can get its fields again.".into());
+    }
+    if group.info.paused && explanation.finding != Finding::Paused {
+        explanation.sentences.push("The group is paused, so it delivers nothing.".to_owned());
+    }
+    explanation
+}
+
+fn in_flight(id: EntryId, consumer: &ConsumerName, delivered_ms: u64, group: &GroupFacts) -> Explanation {
+    let idle_ms = group.now_ms.saturating_sub(delivered_ms);
+    let sentence =
+        format!("Consumer {consumer:?} has had entry {id} for {}, since {}.", duration(idle_ms), date(delivered_ms));
+    let silence =
+        group.silence_ms(consumer).map(|ms| format!("That consumer has not tried to read for {}.", duration(ms)));
+    let (lease, next_step) = match group.setting(|policy| policy.lease_ms) {
+        Some(lease_ms) => (
+            format!(
+                "Its lease ends in {}, unless the consumer extends it.",
+                duration(lease_ms.saturating_sub(idle_ms))
+            ),
+            "Wait for the consumer or for the end of the lease. To retry the entry now, release it (XNACK).",
+        ),
+        None => (
+            "The group has no lease, so the entry stays there until it is acknowledged or claimed.".to_owned(),
+            match idle_ms < LATE_MS {
+                true => "Wait for the consumer to acknowledge it.",
+                false => {
+                    "Check that consumer. If it is gone, let another one claim the entry (XAUTOCLAIM), or set a policy with a \
+                     lease, so that the server delivers it again."
+                }
+            },
+        ),
+    };
+    let explanation = Explanation::new(Finding::InFlight, sentence, next_step).and(silence).and([lease]);
+    Explanation { consumer: Some(consumer.clone()), ..explanation }
+}
+
+fn last_failure(consumer: Option<&ConsumerName>, reason: &str) -> String {
+    let at = consumer.map(|consumer| format!(" at consumer {consumer:?}")).unwrap_or_default();
+    format!("Its last failure{at} was {reason:?}.")
+}
+
+fn passed(entry: &EntryFacts, group: &GroupFacts) -> Explanation {
+    let id = entry.id;
+    let doubt = match &entry.letter {
+        Letter::Found { id: letter, consumer, deliveries, reason } => {
+            let stream =
+                group.setting(|policy| Some(policy.dead_letter_stream.as_ref()?.to_string())).unwrap_or_default();
+            let after = counted(*deliveries, "delivery", "deliveries");
+            let sentence =
+                format!("Entry {id} became a dead letter after {after}. It is entry {letter} of {stream:?}.");
+            let next_step = "Fix the cause of the failure, and then redrive the dead letter (XREDRIVE).";
+            let explanation = Explanation::new(Finding::DeadLettered, sentence, next_step);
+            return Explanation {
+                consumer: consumer.clone(),
+                related_id: Some(*letter),
+                delivery_count: Some(*deliveries),
+                ..explanation.and([last_failure(consumer.as_ref(), reason)])
+            };
+        }
+        Letter::Absent => None,
+        Letter::NotAmong(count) => Some(format!(
+            "It may also be a dead letter, but it is not among the {} that are closest in time.",
+            number(*count)
+        )),
+        Letter::NotPermitted => {
+            Some("It may also be a dead letter: this user may not read the dead-letter stream.".to_owned())
+        }
+    };
+    let explanation = match entry.exists {
+        true => Explanation::new(
+            Finding::Acknowledged,
+            format!("Entry {id} is acknowledged: the group has passed it, and it is not pending."),
+            "Nothing to do. To process it again, append it again, or move the group back (XGROUP SETID).",
+        )
+        .and([
+            "It looks the same if the group was created or moved after it, or if its consumer was deleted.".to_owned()
+        ]),
+        false => Explanation::new(
+            Finding::Removed,
+            format!("The stream has no entry {id}: it was trimmed or deleted, or it never existed."),
+            "Check the id. The logs of the consumers show whether they have processed it.",
+        )
+        .and(["The group has passed this id, and keeps no record of whether it was delivered.".to_owned()]),
+    };
+    explanation.and(doubt)
+}

@@ -1,0 +1,129 @@
+//! Explains a group: whether it catches up, and what holds it back.
+
+use millstream_proto::v1::Finding;
+use millstream_streams::{GroupHealth, GroupReport, InFlight, LATE_MS};
+
+use super::explanation::{Explanation, GroupFacts, RESUME, rate, time_for};
+use super::words::{counted, duration};
+
+/// A shorter delivery is not worth a sentence.
+const SLOW_MS: u64 = 1_000;
+
+pub(super) fn explain(facts: &GroupFacts) -> Explanation {
+    let GroupReport { health, lag, missed, dead_letters, ref longest_delivery, .. } = facts.report;
+    let mut explanation = if health == GroupHealth::Paused {
+        Explanation::new(Finding::Paused, "The group is paused, so it delivers nothing.", RESUME).and([waiting(facts)])
+    } else if let Some(delivery) = longest_delivery.as_ref().filter(|delivery| LATE_MS <= delivery.idle_ms) {
+        held_back(facts, delivery)
+    } else if lag == 0 {
+        without_lag(facts)
+    } else {
+        with_lag(facts)
+    };
+    if 0 < missed {
+        let entries = counted(missed, "entry was", "entries were");
+        explanation.sentences.push(format!("{entries} trimmed or deleted before the group reached them."));
+    }
+    if 0 < dead_letters {
+        explanation.sentences.push(format!("It has {}.", counted(dead_letters, "dead letter", "dead letters")));
+        if explanation.finding == Finding::UpToDate {
+            explanation.next_step =
+                "Read the reasons of the dead letters, fix the cause, and redrive them (XREDRIVE).".into();
+        }
+    }
+    explanation
+}
+
+fn waiting(facts: &GroupFacts) -> String {
+    let GroupReport { lag, pending, .. } = facts.report;
+    format!(
+        "{} not delivered yet, and {} pending.",
+        counted(lag, "entry is", "entries are"),
+        counted(pending, "is", "are")
+    )
+}
+
+fn held_back(facts: &GroupFacts, InFlight { id, consumer, idle_ms }: &InFlight) -> Explanation {
+    let sentence =
+        format!("Consumer {consumer:?} holds the group back: it has had entry {id} for {}.", duration(*idle_ms));
+    let silence =
+        facts.silence_ms(consumer).map(|ms| format!("That consumer has not tried to read for {}.", duration(ms)));
+    let next_step = match facts.setting(|policy| policy.lease_ms) {
+        Some(_) => "Check that consumer. Release the entry (XNACK), or wait for the end of its lease.",
+        None => {
+            "Check that consumer. If it is gone, let another one claim its entries (XAUTOCLAIM), or set a policy with a lease, so \
+             that the server delivers them again."
+        }
+    };
+    let explanation = Explanation::new(Finding::Stuck, sentence, next_step).and(silence).and([waiting(facts)]);
+    Explanation { consumer: Some(consumer.clone()), related_id: Some(*id), ..explanation }
+}
+
+fn without_lag(facts: &GroupFacts) -> Explanation {
+    let GroupReport { health, pending, oldest_pending, .. } = facts.report;
+    let Some((id, age_ms)) = oldest_pending else {
+        return Explanation::new(
+            Finding::UpToDate,
+            "The group is up to date: no entry waits or is pending.",
+            "Nothing to do.",
+        );
+    };
+    let pending = counted(pending, "entry is", "entries are");
+    if health < GroupHealth::Behind {
+        let sentence = format!("The group is up to date: it has read all entries, and {pending} pending.");
+        return Explanation::new(Finding::UpToDate, sentence, "Nothing to do.");
+    }
+    let finding = if health == GroupHealth::Stuck { Finding::Stuck } else { Finding::Behind };
+    let sentence =
+        format!("The group has read all entries, but {pending} still pending, the oldest for {}.", duration(age_ms));
+    Explanation { related_id: Some(id), ..Explanation::new(finding, sentence, "Explain the oldest pending entry.") }
+}
+
+fn with_lag(facts: &GroupFacts) -> Explanation {
+    let GroupReport { health, lag, ref longest_delivery, .. } = facts.report;
+    let entries = counted(lag, "entry", "entries");
+    let slowest = longest_delivery.as_ref().filter(|delivery| SLOW_MS <= delivery.idle_ms);
+    let explanation = match (facts.trend.filter(|trend| 0 < trend.read), facts.obstacle()) {
+        (None, Some(obstacle)) => {
+            let finding = if health == GroupHealth::Stuck { Finding::Stuck } else { Finding::Behind };
+            Explanation::new(finding, format!("The group is {entries} behind."), obstacle.next_step)
+                .and([obstacle.sentence])
+        }
+        (None, None) => {
+            let sentence = match facts.trend {
+                Some(trend) => {
+                    let time = duration(trend.time.as_millis() as u64);
+                    format!("The group is {entries} behind, and has read none in the last {time}.")
+                }
+                None => format!("The group is {entries} behind. It takes a second to see whether it catches up."),
+            };
+            Explanation::new(
+                Finding::Behind,
+                sentence,
+                "Look again in a moment. If nothing changes, check the consumers.",
+            )
+        }
+        (Some(trend), obstacle) => {
+            let (read, appended) = (rate(trend.read, trend), rate(trend.appended, trend));
+            let rates = format!("It reads {read} entries a second, and {appended} arrive.");
+            // A busy group always has some lag.
+            if health < GroupHealth::Behind && lag as f64 * trend.time.as_secs_f64() <= trend.read as f64 {
+                let sentence = format!("The group keeps up: its lag of {entries} is less than a second of work.");
+                return Explanation::new(Finding::UpToDate, sentence, "Nothing to do.").and([rates]);
+            }
+            if trend.appended < trend.read {
+                let time = time_for(lag, trend.read - trend.appended, trend);
+                let next_step = format!("Wait about {time}, or add consumers to catch up sooner.");
+                let sentence = format!("The group is {entries} behind, and is catching up.");
+                Explanation::new(Finding::CatchingUp, sentence, next_step).and([rates])
+            } else {
+                let next_step = obstacle.as_ref().map_or("Add consumers, or make them faster.", |it| it.next_step);
+                let sentence = format!("The group is {entries} behind, and is not catching up.");
+                Explanation::new(Finding::Behind, sentence, next_step).and([rates]).and(obstacle.map(|it| it.sentence))
+            }
+        }
+    };
+    let Some(InFlight { id, consumer, idle_ms }) = slowest else { return explanation };
+    let sentence = format!("The slowest consumer is {consumer:?}: it has had entry {id} for {}.", duration(*idle_ms));
+    Explanation { consumer: Some(consumer.clone()), related_id: Some(*id), ..explanation.and([sentence]) }
+}

@@ -1,0 +1,23 @@
+//! Answers the questions of an operator. Nothing here writes to the log, and the caller passes a read barrier first.
+//!
+//! - [`explain`] collects the facts about an entry or a group; [`entry`] and [`group`] turn them into an [`Explanation`].
+//! - [`report`] compares the groups of all streams, and [`report_cache`] limits how often it examines very many.
+//! - [`trend`] remembers earlier lags. [`browse`] reads for the console, and [`nodes`] asks the members about themselves.
+
+mod browse;
+mod entry;
+mod explain;
+mod explanation;
+mod group;
+mod nodes;
+mod report;
+mod report_cache;
+mod trend;
+pub(crate) mod words;
+
+pub(crate) use browse::Searched;
+pub(crate) use explanation::Explanation;
+pub(crate) use nodes::{ClusterView, NodeView};
+pub(crate) use report_cache::Report;
+pub(super) use report_cache::ReportCache;
+pub(super) use trend::Trends;

@@ -1,0 +1,96 @@
+//! The console over HTTP. `client/interop/console` tests it in a browser.
+
+mod actions;
+mod pages;
+mod protection;
+
+use millstream_node::config::Config;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use crate::resp::support::with_resp;
+use crate::support::Cluster;
+
+fn with_console(config: &mut Config) {
+    with_resp(config);
+    config.console.listen = Some(format!("n{}:7424", config.node_id));
+}
+
+#[derive(Debug)]
+struct Page {
+    status: u16,
+    head: String,
+    body: String,
+}
+
+impl Page {
+    fn header(&self, name: &str) -> &str {
+        self.head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": ")).unwrap_or_default()
+    }
+
+    /// The address of the link to the next page.
+    fn next(&self) -> Option<String> {
+        let (_, rest) = self.body.split_once("rel=\"next\" href=\"")?;
+        Some(rest.split_once('"')?.0.replace("&#38;", "&"))
+    }
+
+    #[track_caller]
+    fn check(&self, status: u16, parts: &[&str]) -> &Self {
+        assert_eq!(self.status, status, "{self:#?}");
+        for part in parts {
+            assert!(self.body.contains(part), "{part:?} is not in {}", self.body);
+        }
+        self
+    }
+}
+
+/// Sends what a browser sends from a page of the console.
+struct Browser<'a> {
+    cluster: &'a Cluster,
+    node: u64,
+    cookie: String,
+}
+
+impl<'a> Browser<'a> {
+    fn new(cluster: &'a Cluster, node: u64) -> Self {
+        Self { cluster, node, cookie: String::new() }
+    }
+
+    async fn send(&self, request: &str, headers: &[&str], body: &str) -> Page {
+        let io = self.cluster.network.connect(&format!("n{}:7424", self.node)).expect("the console listens");
+        let head = [&format!("{request} HTTP/1.1"), "Connection: close", &format!("Content-Length: {}", body.len())]
+            .join("\r\n");
+        let headers: String = headers.iter().map(|header| format!("{header}\r\n")).collect();
+        let request = format!("{head}\r\nCookie: {}\r\n{headers}\r\n{body}", self.cookie);
+        let ((mut reader, mut writer), mut response) = (tokio::io::split(io), String::new());
+        // The console does not read the rest of a request that it refuses.
+        let (_, read) = tokio::join!(writer.write_all(request.as_bytes()), reader.read_to_string(&mut response));
+        read.expect("received");
+        let (head, body) = response.split_once("\r\n\r\n").expect("a head");
+        Page { status: head[9..12].parse().expect("a status"), head: head.to_owned(), body: body.to_owned() }
+    }
+
+    async fn get(&self, link: &str) -> Page {
+        self.send(&format!("GET {link}"), &["Host: localhost:7424"], "").await
+    }
+
+    async fn post(&self, link: &str, form: &str) -> Page {
+        let headers = [
+            "Host: localhost:7424",
+            "Origin: http://localhost:7424",
+            "Content-Type: application/x-www-form-urlencoded",
+        ];
+        self.send(&format!("POST {link}"), &headers, form).await
+    }
+
+    /// Executes an action, and returns the page to which it leads.
+    async fn act(&self, parameters: &str, form: &str) -> Page {
+        self.get(&format!("/action?{parameters}")).await.check(200, &["<form class=\"card form\""]);
+        self.get(self.post(&format!("/action?{parameters}"), form).await.check(303, &[]).header("location")).await
+    }
+
+    async fn log_in(&mut self, user: &str, password: &str) -> Page {
+        let page = self.post("/login", &format!("user={user}&password={password}")).await;
+        page.header("set-cookie").split(';').next().unwrap_or_default().clone_into(&mut self.cookie);
+        page
+    }
+}
