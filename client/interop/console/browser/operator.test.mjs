@@ -1,0 +1,215 @@
+// What an operator does in the console.
+
+import { once } from "node:events";
+import { createServer } from "node:http";
+
+import { expect } from "@playwright/test";
+
+import { test } from "./cluster.mjs";
+
+test.beforeEach(({ cluster }) => cluster.call("FLUSHALL"));
+
+const link = (page, name) => page.getByRole("link", { name, exact: true });
+const button = (page, name) => page.getByRole("button", { name, exact: true });
+
+test("a shared link leads through the login to its page", async ({ page, context, cluster }) => {
+  const id = await cluster.call("XADD", "orders", "*", "customer", "Ada");
+  await page.goto(cluster.url(2, `/stream/entry?stream=orders&id=${id}`));
+  await page.getByLabel("User").fill("admin");
+  await page.getByLabel("Password").fill("wrong");
+  await page.keyboard.press("Enter");
+  await expect(page.getByRole("alert")).toContainText("password is wrong");
+  await page.getByLabel("Password").fill(cluster.password);
+  await page.keyboard.press("Enter");
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText(`Entry ${id}`);
+  expect(await context.cookies()).toMatchObject([{ httpOnly: true, secure: true, sameSite: "Lax" }]);
+
+  await page.getByRole("button", { name: "Log out" }).click();
+  await page.goto(cluster.url(2, "/streams"));
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("Log in");
+});
+
+test("entries arrive in the live tail, and a search finds one", async ({ page, cluster }) => {
+  await cluster.logIn(page);
+  await expect(page.getByText("No streams yet")).toBeVisible();
+  await link(page, "Append an entry").click();
+  await page.getByLabel("Stream").fill("orders");
+  await page.getByLabel("Field").first().fill("order");
+  await page.getByLabel("Value").first().fill('{"customer":"Ada","total":12345678901234567890}');
+  await button(page, "Add a field").click();
+  await page.keyboard.type("country");
+  await page.getByLabel("Value").last().fill("GB");
+  await button(page, "Append").click();
+  await expect(page.getByText("The entry was appended.")).toBeVisible();
+  await expect(page.locator("pre")).toHaveText(['{\n  "customer": "Ada",\n  "total": 12345678901234567890\n}', "GB"]);
+  await expect(page).not.toHaveURL(/done=/);
+
+  await link(page, "orders").click();
+  const rows = page.locator("#entries tbody tr");
+  await rows.first().getByRole("link").focus();
+  for (const customer of ["Grace", "Edsger"]) await cluster.call("XADD", "orders", "*", "customer", customer);
+  await expect(rows).toHaveText([/Edsger/, /Grace/, /Ada/]);
+  await expect(rows.last().getByRole("link")).toBeFocused();
+  await expect(page.locator("[data-rate]")).toHaveText(/^(?!0\/s)[\d.]+\/s$/);
+
+  await page.keyboard.press("/");
+  await page.keyboard.type("Grace\n");
+  await expect(rows).toHaveText([/Grace/]);
+  await page.getByLabel("Value contains").clear();
+  await page.getByLabel("From a time or id").fill("10m");
+  await button(page, "Search").click();
+  await expect(rows).toHaveText([/Ada/, /Grace/, /Edsger/]);
+});
+
+test("a stuck entry is found, explained and released with the keyboard", async ({ page, cluster }) => {
+  const id = await cluster.call("XADD", "orders", "*", "customer", "Ada");
+  await cluster.call("XGROUP", "CREATE", "orders", "audit", "$");
+  await cluster.call("XGROUP", "CREATE", "orders", "shipping", "0");
+  await cluster.call("XREADGROUP", "GROUP", "shipping", "worker-2", "STREAMS", "orders", ">");
+  await cluster.call("XCLAIM", "orders", "shipping", "worker-2", 0, id, "IDLE", 600_000, "JUSTID");
+  const press = async (target) => {
+    await expect(target).toBeVisible();
+    for (let tabs = 0; !(await target.evaluate((element) => element.matches(":focus"))); tabs++) {
+      expect(tabs).toBeLessThan(40);
+      await page.keyboard.press("Tab");
+    }
+    await page.keyboard.press("Enter");
+  };
+
+  await cluster.logIn(page);
+  await expect(page.locator("#groups tbody tr")).toHaveText([/shipping.*Stuck/s, /audit.*OK/s]);
+  await press(link(page, "shipping"));
+  await expect(page.getByText(`Consumer "worker-2" holds the group back: it has had entry ${id} for 10 min`)).toBeVisible();
+  await press(link(page, `Explain entry ${id}`));
+  await expect(page.getByText("Next step Check that consumer.")).toBeVisible();
+  await press(link(page, "Release"));
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("Release this entry?");
+  await page.waitForLoadState();
+  await page.keyboard.press("Escape");
+  await expect(page.getByText("In flight", { exact: true })).toBeVisible();
+  await press(link(page, "Release"));
+  await press(button(page, "Release"));
+  await expect(page.getByText(`Entry ${id} was released and has no consumer.`)).toBeVisible();
+});
+
+test("a policy is set, and a dead letter is redriven", async ({ page, cluster }) => {
+  const id = await cluster.call("XADD", "orders", "*", "customer", "Ada");
+  await cluster.call("XGROUP", "CREATE", "orders", "billing", "0");
+  await cluster.logIn(page, "/group/policy?stream=orders&group=billing", { id: 3 });
+  await link(page, "Set a policy").click();
+  await page.getByLabel("Maximum deliveries").fill("1");
+  await button(page, "Save the policy").click();
+  await expect(page.getByRole("alert")).toContainText("needs a dead-letter stream");
+  await page.getByLabel("Dead-letter stream").fill("orders:dead");
+  await button(page, "Save the policy").click();
+  await expect(page.getByText("The policy was changed.")).toBeVisible();
+
+  await link(page, "Dead letters").click();
+  await expect(page.getByRole("heading", { name: "No dead letters" })).toBeVisible();
+  const read = () => cluster.call("XREADGROUP", "GROUP", "billing", "worker-1", "STREAMS", "orders", ">");
+  await read();
+  await cluster.call("XFAIL", "orders", "billing", "worker-1", "card declined", id);
+  await expect(page.getByText("card declined")).toBeVisible();
+  await link(page, `Redrive ${id}`).click();
+  expect(await cluster.call("XLEN", "orders:dead")).toBe(1);
+  await button(page, "Redrive").click();
+  await expect(page.getByText("1 dead letter was returned to the group.")).toBeVisible();
+  expect(await read()).toEqual([["orders", [[id, ["customer", "Ada"]]]]]);
+});
+
+test("a restricted user sees and does only what it may", async ({ page, cluster }) => {
+  for (const stream of ["orders", "salaries"]) await cluster.call("XGROUP", "CREATE", stream, `${stream}-group`, "0", "MKSTREAM");
+  await cluster.call("ACL", "SETUSER", "support", "reset", "on", ">secret", "~orders*", "+@read");
+  await cluster.logIn(page, "/", { user: "support", password: "secret" });
+  await expect(page.locator("#groups tbody tr")).toHaveText([/orders-group/]);
+  await link(page, "orders-group").click();
+  await expect(page.getByText("The group is up to date")).toBeVisible();
+  await expect(link(page, "Pause")).toHaveCount(0);
+
+  await page.goto(cluster.url(1, "/action?do=pause&stream=orders&group=orders-group"));
+  await button(page, "Pause").click();
+  await expect(page.getByRole("alert")).toContainText("no permission for 'xgroup|pause'");
+  await page.goto(cluster.url(1, "/stream?stream=salaries"));
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("No permission");
+
+  await page.goto(cluster.url(1, "/streams"));
+  await cluster.call("ACL", "DELUSER", "support");
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("Log in");
+});
+
+test("markup in names and values stays text, also after an update", async ({ page, cluster }) => {
+  const markup = (name) => `"'><img src=x onerror=alert(1)></pre></title>${name}&amp;/../?#`;
+  const [stream, group, consumer] = [`${markup("stream")}\nline`, markup("group"), markup("consumer")];
+  await cluster.call("XGROUP", "CREATE", stream, group, "0", "MKSTREAM");
+  await cluster.logIn(page, "/streams");
+  await link(page, stream.replace("\n", "\\n")).click();
+  await expect(page.getByText("The stream is empty")).toBeVisible();
+  const id = await cluster.call("XADD", stream, "*", markup("field"), markup("value"), "json", JSON.stringify([markup("json")]));
+  await cluster.call("XREADGROUP", "GROUP", group, consumer, "STREAMS", stream, ">");
+  await expect(page.locator("#entries tbody tr")).toContainText(`${markup("field")} ${markup("value")}`);
+  await expect(page.locator("main img")).toHaveCount(0);
+
+  await page.getByLabel("Value contains").fill(markup("value"));
+  await button(page, "Search").click();
+  await expect(page.getByRole("heading", { name: "1 of 1 entry matches" })).toBeVisible();
+  await link(page, id).click();
+  await expect(page.locator("pre")).toHaveText([markup("value"), JSON.stringify([markup("json")], null, 2)]);
+  await link(page, group).click();
+  await expect(page).toHaveTitle(`${group} · ${stream.replace("\n", "\\n")} · Millstream`);
+  await expect(page.locator("#consumers tbody th")).toHaveText(consumer);
+  await expect(page.locator("main img")).toHaveCount(0);
+  await link(page, "Pause").click();
+  await button(page, "Pause").click();
+  await expect(link(page, "Resume")).toBeVisible();
+});
+
+test("a page on another port cannot send a form for a user who is logged in", async ({ page, cluster }) => {
+  await cluster.logIn(page);
+  const form = `<form method="post" action="${cluster.url(1, "/action?do=append&stream=orders")}">
+    <input name="name" value="a"><input name="value" value="b"><button>Send</button></form>`;
+  const other = createServer((_, response) => response.setHeader("content-type", "text/html").end(form)).listen(0, "127.0.0.1");
+  await once(other, "listening");
+  try {
+    await page.goto(`http://127.0.0.1:${other.address().port}/`);
+    await button(page, "Send").click();
+    await expect(page.getByText("accepts no requests from other sites")).toBeVisible();
+    expect(await cluster.call("EXISTS", "orders")).toBe(0);
+  } finally {
+    other.close().closeAllConnections();
+  }
+});
+
+test("the theme is chosen and kept", async ({ page, cluster }) => {
+  await cluster.logIn(page);
+  await page.getByRole("button", { name: "dark theme" }).click();
+  await page.reload();
+  await expect(page.locator("html")).toHaveCSS("color-scheme", "dark");
+});
+
+test("the console continues through the loss of the leader, and shows it", async ({ page, context, cluster }) => {
+  const leader = await cluster.leader();
+  const follower = (leader % 3) + 1;
+  await cluster.call("XADD", "orders", "*", "customer", "Ada");
+  await cluster.logIn(page, "/stream?stream=orders", { id: follower });
+  const atLeader = await context.newPage();
+  await cluster.logIn(atLeader, "/cluster", { id: leader });
+  await expect(atLeader.getByText("3 of 3 voters work.")).toBeVisible();
+
+  await cluster.kill(leader);
+  await expect(page.getByText(`has replaced node ${leader} as the leader`)).toBeVisible();
+  await expect(atLeader.getByText("This node does not answer.")).toBeVisible();
+  await cluster.call("XADD", "orders", "*", "customer", "Grace");
+  await expect(page.locator("#entries tbody tr")).toHaveText([/Grace/, /Ada/]);
+  await link(page, "Cluster").click();
+  await expect(page.getByRole("row", { name: `Node ${leader}` })).toContainText("Unreachable");
+  await expect(page.getByText("The next failure stops the cluster.")).toBeVisible();
+
+  const third = (follower % 3) + 1;
+  await cluster.kill(third);
+  await expect(page.getByText("reaches no leader")).toBeVisible();
+  for (const id of [leader, third]) cluster.boot(id);
+  await expect(page.getByText("3 of 3 voters work.")).toBeVisible();
+  await expect(page.getByText("reaches no leader")).toHaveCount(0);
+  await expect(page.getByRole("cell", { name: /^(Certificate expires )?in (89|90) d/ })).toHaveCount(3);
+  await cluster.leader();
+});

@@ -1,0 +1,36 @@
+#!/usr/bin/env bash
+# Tests the console in headless Chromium, against three nodes with TLS and users. It installs Playwright into the user's cache
+# folder, and Debian's chromium if no browser is found. Builds Millstream unless MILLSTREAM_NO_BUILD=1.
+#
+# Usage: client/interop/console/run.sh [OPTIONS OF `playwright test`]
+#
+#   MILLSTREAM_CHROMIUM=PROGRAM   the browser [default: chromium in the PATH]
+#   MILLSTREAM_SCREENSHOTS=DIR    keeps a screenshot of every page in both themes and at the width of a phone
+set -euo pipefail
+
+suite=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=SCRIPTDIR/../../../deploy/local/cluster.sh
+source "$suite/../../../deploy/local/cluster.sh"
+# find_node reads requirements-node.txt in this folder.
+here=$suite/../redis
+# shellcheck source=SCRIPTDIR/../redis/install.sh
+source "$here/install.sh"
+# shellcheck source=SCRIPTDIR/../redis/differential/servers.sh
+source "$here/differential/servers.sh"
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+SERVERS_DIR=$work
+
+if [[ -z ${MILLSTREAM_CHROMIUM:-} ]]; then
+  servers_install chromium chromium || cluster_fail "install chromium, or set MILLSTREAM_CHROMIUM"
+  MILLSTREAM_CHROMIUM=$(command -v chromium)
+fi
+if [[ -n ${MILLSTREAM_SCREENSHOTS:-} ]]; then MILLSTREAM_SCREENSHOTS=$(realpath -m "$MILLSTREAM_SCREENSHOTS"); fi
+find_node
+node_copy "$suite/browser" "$work/browser"
+servers_build
+
+export MILLSTREAM_CHROMIUM MILLSTREAM_NODE=$SERVERS_NODE
+cd "$work/browser"
+node_modules/.bin/playwright test "$@"
