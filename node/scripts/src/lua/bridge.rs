@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use millstream_streams::format_float;
 use millstream_streams::redis::{Resp, Version};
-use mlua::{Lua, Result, Value, Variadic};
+use mlua::{Error, Lua, Result, Value, Variadic};
 
 use super::control::Control;
 use super::to_lua::ToLua;
@@ -29,37 +29,38 @@ pub(super) struct Bridge<'a> {
 }
 
 impl Bridge<'_> {
-    /// Returns the result of an operation, and whether it is an error table. Without an operation, polls the host.
-    pub(super) fn serve(&mut self, lua: &Lua, operation: Option<u8>, values: Variadic<Value>) -> Result<(Value, bool)> {
+    /// Returns the result of an operation, and whether it is an error table.
+    pub(super) fn serve(&mut self, lua: &Lua, operation: u8, values: Variadic<Value>) -> Result<(Value, bool)> {
         let reply = match (operation, &values[..]) {
-            (Some(CALL), _) => match self.request(&values)? {
+            (CALL, _) => match self.request(&values)? {
                 Ok(request) => self.host.call(&request, self.flags).map_err(|abort| self.control.abort(abort))?,
                 Err(text) => Resp::Error(text),
             },
-            (Some(CHECK_PERMISSION), _) => {
+            (CHECK_PERMISSION, _) => {
                 match self.request(&values)?.and_then(|request| self.host.is_permitted(&request)) {
                     Ok(is_permitted) => return Ok((Value::Boolean(is_permitted), false)),
                     Err(text) if text.starts_with("ERR ") => Resp::Error(text),
                     Err(text) => Resp::Error(format!("ERR {text}")),
                 }
             }
-            (Some(LOG), [level, Value::String(message)]) => {
+            (LOG, [level, Value::String(message)]) => {
                 let message = message.as_bytes();
                 let message = String::from_utf8_lossy(message.get(..LOG_BYTES_MAX).unwrap_or(&message));
                 self.host.log(number(level).unwrap_or_default() as u8, &message);
                 return Ok((Value::Nil, false));
             }
-            (Some(SET_VERSION), [version]) => {
+            (SET_VERSION, [version]) => {
                 self.version = if number(version) == Some(3.0) { Version::Three } else { Version::Two };
                 return Ok((Value::Nil, false));
             }
-            _ => return self.poll().map(|()| (Value::Nil, false)),
+            _ => return Err(Error::runtime("unknown operation")),
         };
         let value = ToLua::new(lua, self.version, &mut || self.poll()).convert(&reply)?;
         Ok((value, matches!(reply, Resp::Error(_))))
     }
 
-    fn poll(&mut self) -> Result<()> {
+    /// Aborts the script if the host reports the time limit.
+    pub(super) fn poll(&mut self) -> Result<()> {
         self.host.poll().map_err(|abort| self.control.abort(abort))
     }
 

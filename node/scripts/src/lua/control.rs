@@ -21,16 +21,16 @@ pub(super) struct Control {
 }
 
 struct Run {
-    /// The function that reaches the host. It polls the host when it is called without arguments.
-    bridge: Option<Function>,
+    /// The function that polls the host.
+    poll: Option<Function>,
     abort: Option<Abort>,
     polled_at: Instant,
     steps: u32,
 }
 
 impl Run {
-    fn new(bridge: Option<Function>) -> Self {
-        Self { bridge, abort: None, polled_at: Instant::now(), steps: 0 }
+    fn new(poll: Option<Function>) -> Self {
+        Self { poll, abort: None, polled_at: Instant::now(), steps: 0 }
     }
 }
 
@@ -39,14 +39,15 @@ impl Control {
         Self { memory_bytes_max, run: Mutex::new(Run::new(None)) }
     }
 
-    pub(super) fn start(&self, bridge: Function) {
-        *self.run.lock() = Run::new(Some(bridge));
+    /// Starts a run. `poll` must not belong to the script's Lua state, where a call fails while the stack is full.
+    pub(super) fn start(&self, poll: Function) {
+        *self.run.lock() = Run::new(Some(poll));
     }
 
     /// Ends a run, and returns its abort if it has one.
     pub(super) fn finish(&self) -> Option<Abort> {
         let mut run = self.run.lock();
-        run.bridge = None;
+        run.poll = None;
         run.abort.take()
     }
 
@@ -62,10 +63,9 @@ impl Control {
             return Ok(());
         }
         (run.steps, run.polled_at) = (0, now);
-        let bridge = run.bridge.clone();
+        let poll = run.poll.clone();
         drop(run);
-        // The call also fails if the script has used up Lua's stack. Catching that error must not avoid the poll.
-        bridge.map_or(Ok(()), |bridge| bridge.call(())).map_err(|error| self.abort(self.abort_for(&error)))
+        poll.map_or(Ok(()), |poll| poll.call(())).map_err(|error| self.abort(self.abort_for(&error)))
     }
 
     /// Aborts the script if a buffer outside Lua's heap exceeds the memory limit.

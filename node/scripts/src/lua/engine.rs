@@ -1,10 +1,11 @@
 //! Runs compiled scripts and libraries in one Lua state.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use millstream_streams::redis::{Resp, Version};
-use mlua::{Function, IntoLuaMulti, Lua, LuaOptions, StdLib, Table, Value, VmState};
+use mlua::{Error, Function, IntoLuaMulti, Lua, LuaOptions, StdLib, Table, Value, VmState};
 
 use super::bridge::Bridge;
 use super::control::{Control, message};
@@ -38,6 +39,9 @@ pub(crate) struct Invocation<'a> {
 
 pub(crate) struct Engine {
     lua: Lua,
+    /// An empty state for the function that polls the host. The interrupt outlives a request, so it reaches the
+    /// borrowed host only through a scoped function. In `lua`, that call would fail while a script's stack is full.
+    poll_lua: Lua,
     context: Arc<Context>,
     sandbox: Sandbox,
     /// The size of Lua's heap after the last complete collection.
@@ -83,7 +87,8 @@ impl Engine {
         };
         let interrupted = context.clone();
         lua.set_interrupt(move |_| interrupted.control.step().map(|()| VmState::Continue));
-        Ok(Self { live_bytes: lua.used_memory(), lua, context, sandbox })
+        let poll_lua = Lua::new_with(StdLib::NONE, LuaOptions::new())?;
+        Ok(Self { live_bytes: lua.used_memory(), lua, poll_lua, context, sandbox })
     }
 
     pub(crate) fn compile(&mut self, kind: Kind, source: &[u8], host: &mut dyn Host) -> Outcome<Chunk> {
@@ -145,21 +150,24 @@ impl Engine {
         arguments: impl FnOnce() -> mlua::Result<A>,
     ) -> Result<Ending, Abort> {
         let (lua, control) = (&self.lua, &self.context.control);
-        let mut bridge = Bridge { host, control, flags, version: Version::Two };
+        let bridge = RefCell::new(Bridge { host, control, flags, version: Version::Two });
+        let borrow_bridge = || bridge.try_borrow_mut().map_err(|_| Error::RecursiveMutCallback);
         self.context.reset();
-        let results = lua.scope(|scope| {
-            let function =
-                scope.create_function_mut(|lua, (operation, values)| bridge.serve(lua, operation, values))?;
-            control.start(function.clone());
-            lua.set_memory_limit(lua.used_memory().saturating_add(control.memory_bytes_max))?;
-            entry.call::<(bool, Value, Option<String>)>((function, arguments()?))
+        let results = self.poll_lua.scope(|poll_scope| {
+            control.start(poll_scope.create_function(|_, ()| borrow_bridge()?.poll())?);
+            lua.scope(|scope| {
+                let function =
+                    scope.create_function(|lua, (operation, values)| borrow_bridge()?.serve(lua, operation, values))?;
+                lua.set_memory_limit(lua.used_memory().saturating_add(control.memory_bytes_max))?;
+                entry.call::<(bool, Value, Option<String>)>((function, arguments()?))
+            })
         });
         let unlimited = lua.set_memory_limit(0);
         if let Some(abort) = control.finish() {
             return Err(abort);
         }
         match unlimited.and(results) {
-            Ok((true, value, _)) => Ok(Ending::Returned(value, bridge.version)),
+            Ok((true, value, _)) => Ok(Ending::Returned(value, bridge.into_inner().version)),
             Ok((false, text, position)) => {
                 let text = bytes(&text);
                 let text = text.as_deref().unwrap_or_default();

@@ -34,14 +34,26 @@ fn the_time_limit_cannot_be_caught() {
     for work in [
         "while true do end",
         "string.find(('a'):rep(200), '.-.-.-.-.-.-.-b')",
+        "local function r() pcall(r) pcall(r) end r()",
         "local t = {} for i = 1, 40 do t = {t, t} end cjson.encode(t)",
         "local t = {} for i = 1, 40 do t = {t, t, t, t, t} end cmsgpack.pack(t)",
         "cjson.decode('[' .. ('1,'):rep(1e5) .. '1]')",
     ] {
         assert_aborts(&mut server, work, Some(20), "time limit");
     }
-    // Polls depend on the clock. One that finds Lua's stack used up aborts the script earlier, with another error.
-    assert_aborts(&mut server, "local function r() pcall(r) pcall(r) end r()", Some(20), "");
+}
+
+#[test]
+fn the_time_limit_applies_while_the_stack_is_full() {
+    let mut server = Server::new();
+    // Luau allows 20,000 nested calls, and 200 through C. The loop runs at the greatest depth that does not overflow.
+    for (depth, recursion) in [(20_000, "r(n - 1)"), (200, "string.gsub('a', 'a', function() r(n - 1) end)")] {
+        server.host.polls_left = Some(3000);
+        let reply = server.eval(&format!(
+            "local function r(n) while n == 0 do end {recursion} end for n = {depth}, 0, -1 do pcall(r, n) end"
+        ));
+        assert_eq!(reply, "aborted: ERR time limit", "{recursion}");
+    }
 }
 
 #[test]
@@ -93,8 +105,10 @@ fn deep_nesting_gives_errors() {
         (" ".repeat(SOURCE_BYTES_MAX + 1), "longer than"),
     ] {
         let reply = server.eval(&script);
-        // A script is aborted if a poll is due while its stack is full.
-        assert!(reply.contains("ERR ") && reply.contains(expected), "{script:.80}: {reply}");
+        assert!(
+            !reply.starts_with("aborted") && reply.contains("ERR ") && reply.contains(expected),
+            "{script:.80}: {reply}"
+        );
     }
 }
 
