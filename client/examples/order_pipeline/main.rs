@@ -11,10 +11,13 @@
 //! again. Processing must therefore be idempotent; this program counts the repetitions.
 //!
 //! `deploy/local/run.sh --demo` starts this program with a cluster, and kills and starts nodes on its request.
+//!
+//! With `--continuous`, the program instead runs the pipeline of the module `traffic` until it is stopped.
 
 mod nodes;
 mod orders;
 mod processors;
+mod traffic;
 mod verify;
 
 use std::error::Error;
@@ -52,8 +55,11 @@ struct Arguments {
     #[arg(long, value_delimiter = ',', required = true)]
     endpoints: Vec<String>,
     /// The folder in which N.kill and N.start request that node N is killed or started (deploy/local/cluster.sh)
-    #[arg(long)]
-    cluster_dir: PathBuf,
+    #[arg(long, required_unless_present = "continuous")]
+    cluster_dir: Option<PathBuf>,
+    /// Append and process orders until the program is stopped, without killing a node and without the final checks
+    #[arg(long, conflicts_with = "cluster_dir")]
+    continuous: bool,
     /// The orders, one JSON object per line
     #[arg(long)]
     orders: PathBuf,
@@ -62,13 +68,17 @@ struct Arguments {
 #[tokio::main]
 async fn main() -> Outcome<()> {
     let arguments = Arguments::parse();
+    if arguments.continuous {
+        let options = ClientOptions { deadline: DEADLINE, ..ClientOptions::new(&arguments.endpoints) };
+        return traffic::run(Client::connect(options)?, &orders::load(&arguments.orders)?).await;
+    }
     tokio::time::timeout(TIME_MAX, run(arguments)).await.map_err(|_| format!("not done within {TIME_MAX:?}"))?
 }
 
 async fn run(arguments: Arguments) -> Outcome<()> {
     let began = Instant::now();
     let orders = orders::load(&arguments.orders)?;
-    let nodes = Nodes::new(&arguments.endpoints, arguments.cluster_dir)?;
+    let nodes = Nodes::new(&arguments.endpoints, arguments.cluster_dir.ok_or("--cluster-dir is missing")?)?;
     let connect = || {
         let options = ClientOptions { deadline: DEADLINE, ..ClientOptions::new(&arguments.endpoints) };
         Client::connect(options)
