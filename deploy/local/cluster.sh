@@ -7,7 +7,8 @@
 # ever signalled.
 #
 # Node N listens for clients at base + 10 (N-1), for peers one port above, and for Redis clients two ports above; the
-# caller may set CLUSTER_FIRST_REDIS_PORT to have node 1 listen for these elsewhere. CLUSTER_DIR holds, for each node:
+# caller may set CLUSTER_FIRST_REDIS_PORT to have node 1 listen for these elsewhere. If it sets CLUSTER_CONSOLE=true, a
+# node serves the console four ports above. CLUSTER_DIR holds, for each node:
 #   N/        its data
 #   N.log     what it said
 #   N.pid     its process id, while it runs
@@ -20,6 +21,7 @@ CLUSTER_HOST=127.0.0.1
 CLUSTER_NODES=(1 2 3)
 CLUSTER_PIDS=() # by node id; unset while a node is down
 CLUSTER_FIRST_REDIS_PORT=${CLUSTER_FIRST_REDIS_PORT:-}
+CLUSTER_CONSOLE=false
 CLUSTER_STATUS=() # one line of JSON for each member, and for each node that was removed
 
 # Passes $1 seconds. Not by sleep: if a node is killed while the shell waits for another process, the shell prints a
@@ -86,12 +88,14 @@ cluster_initial_members() {
   cluster_join "${list[@]}"
 }
 
+cluster_is_taken() { (exec 3<>"/dev/tcp/$CLUSTER_HOST/$1") 2>/dev/null; }
+
 # Prints the first port of the cluster that somebody listens at; succeeds if there is one.
 cluster_taken_port() {
   local node port
   for node in "${CLUSTER_NODES[@]}"; do
     for port in "$(cluster_client_port "$node")" "$(cluster_peer_port "$node")" "$(cluster_redis_port "$node")"; do
-      if (exec 3<>"/dev/tcp/$CLUSTER_HOST/$port") 2>/dev/null; then
+      if cluster_is_taken "$port"; then
         printf '%s' "$port"
         return 0
       fi
@@ -113,9 +117,38 @@ cluster_pick_base_port() {
 # The address for metrics of node $1, if the caller has set CLUSTER_HTTP=1.
 cluster_http_address() { printf '%s:%d' "$CLUSTER_HOST" $((CLUSTER_BASE_PORT + 10 * ($1 - 1) + 3)); }
 
+cluster_console_port() { printf '%d' $((CLUSTER_BASE_PORT + 10 * ($1 - 1) + 4)); }
+
+# Prints why one of the nodes in the arguments cannot serve the console; succeeds if there is a reason.
+cluster_console_conflict() {
+  local node port
+  for node in "$@"; do
+    port=$(cluster_console_port "$node")
+    if ((port > 65535)); then
+      printf 'port %d does not exist' "$port"
+    elif [[ $port == "$CLUSTER_FIRST_REDIS_PORT" ]]; then
+      printf 'port %d is for Redis clients' "$port"
+    elif cluster_is_taken "$port"; then
+      printf 'port %d is taken' "$port"
+    else
+      continue
+    fi
+    return 0
+  done
+  return 1
+}
+
 cluster_start_node() {
-  local node=$1 http=none
+  local node=$1 http=none console_flags=() conflict
   if [[ ${CLUSTER_HTTP:-} == 1 ]]; then http=$(cluster_http_address "$node"); fi
+  if $CLUSTER_CONSOLE; then
+    # Another program may have taken the port while the node was down.
+    if conflict=$(cluster_console_conflict "$node"); then
+      cluster_say "node $node runs without the console: $conflict"
+    else
+      console_flags=(--console-listen "$CLUSTER_HOST:$(cluster_console_port "$node")")
+    fi
+  fi
   rm -f "$CLUSTER_DIR/$node.start" "$CLUSTER_DIR/$node.kill"
   mkdir -p "$CLUSTER_DIR/$node"
   "$(cluster_binary millstream-node)" --node-id "$node" --data-dir "$CLUSTER_DIR/$node" \
@@ -125,7 +158,7 @@ cluster_start_node() {
     --advertise "$CLUSTER_HOST:$(cluster_client_port "$node")" \
     --peer-advertise "$CLUSTER_HOST:$(cluster_peer_port "$node")" \
     --initial-members "$(cluster_initial_members)" \
-    --http-listen "$http" \
+    --http-listen "$http" ${console_flags[@]+"${console_flags[@]}"} \
     </dev/null >>"$CLUSTER_DIR/$node.log" 2>&1 &
   CLUSTER_PIDS[node]=$!
   printf '%s\n' "$!" >"$CLUSTER_DIR/$node.pid"

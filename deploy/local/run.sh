@@ -7,28 +7,35 @@ source "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: deploy/local/run.sh [--demo] [--redis] [--data-dir DIR] [--base-port PORT]
+Usage: deploy/local/run.sh [--demo | --traffic] [--redis] [--no-console] [--data-dir DIR] [--base-port PORT]
 
 Builds Millstream in release mode and runs three nodes on loopback in the foreground. Ctrl-C stops them; their data
-stay, and the next start goes on with them.
+stay, and the next start goes on with them. Each node serves the console for browsers, except with --demo.
 
   --demo            run the order pipeline on a new cluster, kill and restart its leader on the way, verify, and exit
+  --traffic         run the order pipeline until Ctrl-C, to have something to watch in the console. It writes to the
+                    streams orders, orders-dead, payments, shipments and reminders, and trims them
   --redis           node 1 listens for Redis clients at their standard port, 6379
-  --data-dir DIR    where data, logs and pid files go   [env MILLSTREAM_LOCAL_DIR; millstream-data/local, with --demo
-                    millstream-data/demo, which is emptied first]
+  --no-console      leave the ports of the console free
+  --data-dir DIR    where data, logs and pid files go   [env MILLSTREAM_LOCAL_DIR; millstream-data/local, with --traffic
+                    millstream-data/traffic, with --demo millstream-data/demo, which is emptied first]
   --base-port PORT  clients reach the nodes at PORT, PORT+10 and PORT+20, peers one port above, Redis clients two ports
-                    above   [env MILLSTREAM_LOCAL_PORT; 7420]
+                    above, browsers four ports above   [env MILLSTREAM_LOCAL_PORT; 7420]
 
 The Redis ports also answer as Sentinels for "mymaster". For cluster clients, set MILLSTREAM_RESP_MODE=cluster.
 TEXT
 }
 
 demo=false
+traffic=false
+console=true
 CLUSTER_DIR=${MILLSTREAM_LOCAL_DIR:-}
 CLUSTER_BASE_PORT=${MILLSTREAM_LOCAL_PORT:-7420}
 while (($# > 0)); do
   case $1 in
     --demo) demo=true ;;
+    --traffic) traffic=true ;;
+    --no-console) console=false ;;
     --redis) CLUSTER_FIRST_REDIS_PORT=6379 ;;
     --data-dir | --base-port)
       [[ -n ${2:-} ]] || cluster_fail "$1 needs a value" || exit 2
@@ -46,6 +53,7 @@ while (($# > 0)); do
   esac
   shift
 done
+if $demo && $traffic; then cluster_fail "choose either --demo or --traffic" || exit 2; fi
 if ! [[ $CLUSTER_BASE_PORT =~ ^[1-9][0-9]{3,4}$ ]] || ((CLUSTER_BASE_PORT > 65513)); then
   cluster_fail "the base port must be a number from 1000 to 65513, not '$CLUSTER_BASE_PORT'" || exit 2
 fi
@@ -62,6 +70,8 @@ if $demo && [[ -n $CLUSTER_DIR ]] && compgen -G "$CLUSTER_DIR/[123]" >/dev/null;
   cluster_fail "the demo needs a new cluster, and $CLUSTER_DIR holds data" || exit 2
 fi
 default_dir=$CLUSTER_ROOT/millstream-data/$($demo && echo demo || echo local)
+# The pipeline trims "orders", which is also the stream of most examples.
+if $traffic; then default_dir=$CLUSTER_ROOT/millstream-data/traffic; fi
 wipe=false
 [[ -n $CLUSTER_DIR ]] || { CLUSTER_DIR=$default_dir && wipe=$demo; }
 
@@ -71,7 +81,7 @@ clean_up() {
   local status=$?
   trap - EXIT
   trap '' INT TERM
-  [[ -z $pipeline_pid ]] || kill "$pipeline_pid" 2>/dev/null || true
+  [[ -z $pipeline_pid ]] || { kill "$pipeline_pid" && wait "$pipeline_pid"; } 2>/dev/null || true
   if ((${#CLUSTER_PIDS[@]} > 0)); then
     cluster_say "stopping"
     if cluster_stop; then cluster_say "stopped; the data are in $CLUSTER_DIR"; else status=1; fi
@@ -82,18 +92,20 @@ trap clean_up EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
-if $demo; then cluster_build --example order_pipeline; else cluster_build; fi
+if $demo || $traffic; then cluster_build --example order_pipeline; else cluster_build; fi
 if $wipe && ! cluster_taken_port >/dev/null; then rm -rf "$default_dir"; fi
+if $console && ! $demo && ! conflict=$(cluster_console_conflict "${CLUSTER_NODES[@]}"); then CLUSTER_CONSOLE=true; fi
 cluster_start
 cluster_say "waiting for the nodes to agree (logs: $CLUSTER_DIR/N.log)"
 cluster_wait_agreed 60
 cluster_say ""
 cluster_print_table
 
+orders=$CLUSTER_ROOT/client/examples/order_pipeline/orders.jsonl
 if $demo; then
   cluster_say ""
   timeout --kill-after=5 240 "$(cluster_binary examples/order_pipeline)" --endpoints "$(cluster_endpoints)" \
-    --cluster-dir "$CLUSTER_DIR" --orders "$CLUSTER_ROOT/client/examples/order_pipeline/orders.jsonl" </dev/null &
+    --cluster-dir "$CLUSTER_DIR" --orders "$orders" </dev/null &
   pipeline_pid=$!
   while kill -0 "$pipeline_pid" 2>/dev/null; do
     cluster_tend
@@ -116,7 +128,28 @@ or with any client for Redis Streams, at $(cluster_redis_endpoints):
   redis-cli -p $(cluster_redis_port "${CLUSTER_NODES[0]}") XADD greetings '*' name Zoë text hello
   redis-cli -p $(cluster_redis_port "${CLUSTER_NODES[0]}") XRANGE greetings - +
 Process ids are in $CLUSTER_DIR/N.pid. Ctrl-C stops the nodes; their data stay."
+if $traffic; then
+  "$(cluster_binary examples/order_pipeline)" --continuous --endpoints "$(cluster_endpoints)" --orders "$orders" </dev/null &
+  pipeline_pid=$!
+  cluster_say "The order pipeline appends 5 to 30 orders per second to the stream \"orders\"."
+fi
+if $CLUSTER_CONSOLE; then
+  cluster_say ""
+  cluster_say "Open the console in a browser, at any node:"
+  cluster_say ""
+  for node in "${CLUSTER_NODES[@]}"; do cluster_say "    http://$CLUSTER_HOST:$(cluster_console_port "$node")/    (node $node)"; done
+  cluster_say ""
+elif $console; then
+  cluster_say ""
+  cluster_say "The nodes run without the console: $conflict. To get it, choose another --base-port."
+fi
 # Ctrl-C is the ordinary way to end, so it is no failure from here on.
 trap 'exit 0' INT TERM
-while cluster_tend; do cluster_pause 0.3; done
+while cluster_tend; do
+  if [[ -n $pipeline_pid ]] && ! kill -0 "$pipeline_pid" 2>/dev/null; then
+    pipeline_pid=
+    cluster_say "the order pipeline has ended; the nodes keep running"
+  fi
+  cluster_pause 0.3
+done
 cluster_fail "no node is left"
