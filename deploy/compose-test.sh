@@ -119,8 +119,13 @@ run_test() {
 
   local redis=(127.0.0.1:74{2,3,4}2)
   check_redis_addresses mymaster "${redis[@]}"
-  MILLSTREAM_SENTINEL_NAME=streams compose -f "$here/compose.network.yaml" up --detach --wait
+  [[ $(docker ps --format '{{.Ports}}') != *7424* ]] || cluster_fail "the console should be off by default"
+  MILLSTREAM_SENTINEL_NAME=streams MILLSTREAM_CONSOLE_HOST=streams.example.net \
+    compose -f "$here/compose.network.yaml" -f "$here/compose.console.yaml" up --detach --wait
   check_redis_addresses streams "${redis[@]}" --expect node-{1,2,3}:7379
+  python3 "$here/check_console.py" "$work/ca.pem" 127.0.0.1:74{2,3,4}4 --host streams.example.net
+  [[ $(docker ps --format '{{.Ports}}' | grep -o '[^ ]*->7424' | cut -d : -f 1 | sort -u) == 127.0.0.1 ]] ||
+    cluster_fail "the console should be published on loopback only"
   compose down
 }
 

@@ -109,6 +109,7 @@ persistence: { storageClass: fast }
 extraEnv: [{ name: MILLSTREAM_LOG, value: warn }]
 redis: { mode: cluster, sentinelName: "007", sentinelWithoutAuth: true, advertise: "$(POD_NAME).example.net:6379" }
 service: { type: LoadBalancer, annotations: { team: orders } }
+console: { enabled: true, hosts: [streams.example.net, streams] }
 podAnnotations: { team: orders }
 podLabels: { team: orders }
 imagePullSecrets: [{ name: registry }]
@@ -120,6 +121,7 @@ networkPolicy:
   enabled: true
   clients: [{ podSelector: { matchLabels: { team: shop } } }]
   monitoring: [{ namespaceSelector: { matchLabels: { team: monitoring } } }]
+  console: [{ namespaceSelector: { matchLabels: { team: ingress } } }]
 backup: { existingClaim: backups }
 podSecurityContext: { runAsUser: 1000, runAsGroup: null, fsGroup: null }
 securityContext: { runAsGroup: 2000 }
@@ -134,6 +136,13 @@ helm template "$(printf 'a%.0s' {1..53})" "$here/millstream" --values "$work/val
 # Without TLS, the command line sends a password only to these addresses: in the pods and in the job.
 (($(helm template streams "$here/millstream" | grep -c 'value: http://') == 2)) ||
   cluster_fail "without TLS, the command line would refuse to log in"
+
+# The console is off by default, and a rule for it opens nothing then.
+objects=$(helm template streams "$here/millstream" --set networkPolicy.enabled=true --set-json 'networkPolicy.console=[{"podSelector":{}}]')
+[[ ${objects,,} != *console* && $objects != *7424* ]] || cluster_fail "the console should be off by default"
+# A rule without sources would open the port to everyone.
+objects=$(helm template streams "$here/millstream" --set networkPolicy.enabled=true,console.enabled=true -s templates/networkpolicy.yaml)
+[[ $objects != *7424* ]] || cluster_fail "without networkPolicy.console, no pod should reach the console"
 
 # Runs the command line in the first pod.
 millstream() { timeout 30 bash "$work/pods/streams-millstream-0.sh" "$(cluster_binary millstream)" "$@" </dev/null; }
@@ -170,7 +179,7 @@ constants() {
 
 upgrade=(helm upgrade --install streams "$here/millstream" --set tls.existingSecret=certificate --timeout 60s
   --set readinessDelaySeconds=0 --set backup.existingClaim=backups --set redis.mode=cluster --set redis.sentinelName=streams
-  --set redis.sentinelWithoutAuth=true --set)
+  --set redis.sentinelWithoutAuth=true --set 'console.enabled=true,console.hosts={streams.example.net}' --set)
 # Whether an upgrade with a setting fails with a message.
 refuses() {
   ! "${upgrade[@]}" "$1" --dry-run=server >"$work/refusal.log" 2>&1 && grep -q "$2" "$work/refusal.log"
@@ -227,6 +236,7 @@ check_earlier_release() {
     [[ $("${template[@]}" "$contexts") == "$before" &&
       $("${template[@]}" 'jsonpath={..spec.replicas} {..readinessProbe.initialDelaySeconds}') == "4 10" ]] ||
       cluster_fail "an upgrade with $values should keep the settings and add the delay"
+    [[ $("${template[@]}" yaml) != *MILLSTREAM_CONSOLE* ]] || cluster_fail "an upgrade with $values should leave the console off"
   done
 }
 
@@ -251,5 +261,9 @@ refuses redis.mode=sentinel "must be one of"
 # pods.py replaces the name of a pod by its address.
 bash "$work/pods/streams-millstream-0.sh" "$(python3 -c 'import sys; print(sys.executable)')" "$here/../redis_addresses.py" \
   "$work/ca.crt" streams "$addresses".{1,2,3}:7379
+refuses 'console.hosts={https://streams.example.net}' "does not match pattern"
+python3 "$here/../check_console.py" "$work/ca.crt" "$addresses".{1,2,3}:7424 --host streams.example.net
+helm get notes streams | grep 'port-forward service/streams-millstream-console 7424' >/dev/null ||
+  cluster_fail "the notes should say how to reach the console"
 change 3 roll_out
 change 3 back_up_and_restore

@@ -31,6 +31,7 @@ assert open_ports(node_labels) == [7379, 7420, 7421]
 assert open_ports({**node_labels, "app.kubernetes.io/instance": "other"}) == []
 assert open_ports({"team": "shop"}) == [7379, 7420]
 assert open_ports(namespace_labels={"team": "monitoring"}) == [7480]
+assert open_ports(namespace_labels={"team": "ingress"}) == [7424]
 for job in (scale_down, backup):
     assert open_ports(job["metadata"]["labels"]) == [7379, 7420]
     assert not matches(objects["Service", "streams-millstream"]["selector"], job["metadata"]["labels"])
@@ -52,6 +53,16 @@ assert matches(
         "MILLSTREAM_SENTINEL_NAME": "007",
         "MILLSTREAM_SENTINEL_WITHOUT_AUTH": "true",
         "MILLSTREAM_RESP_ADVERTISE": "$(POD_NAME).example.net:6379",
+        "MILLSTREAM_CONSOLE_LISTEN": "0.0.0.0:7424",
+        "MILLSTREAM_CONSOLE_HOST": "streams-millstream-console.streams.svc,streams.example.net,streams",
     },
     variables,
 ), variables
+
+# The Service for clients is a load balancer here, which must not publish the console.
+assert [port["port"] for port in objects["Service", "streams-millstream"]["ports"]] == [7420, 7379]
+console = objects["Service", "streams-millstream-console"]
+assert (console["type"], console["sessionAffinity"]) == ("ClusterIP", "ClientIP"), console
+assert matches(console["selector"], node_labels)
+container_ports = {port["name"]: port["containerPort"] for port in node["spec"]["containers"][0]["ports"]}
+assert [(port["port"], container_ports[port["targetPort"]]) for port in console["ports"]] == [(7424, 7424)]

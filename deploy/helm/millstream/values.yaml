@@ -59,6 +59,14 @@ service:
   type: ClusterIP
   annotations: {}
 
+# The console for browsers, on port 7424 of each node and of the Service RELEASE-millstream-console. It has the users and the
+# certificate of the other client ports. An image of 0.2.0 has no console.
+console:
+  enabled: false
+  # Further host names under which browsers reach it, such as that of an Ingress. It always accepts localhost, IP addresses, and
+  # the names of that Service and of the pods that end in .svc.
+  hosts: []
+
 # Needs the Prometheus operator.
 podMonitor:
   enabled: false
@@ -72,6 +80,8 @@ networkPolicy:
   clients: []
   # The same for port 7480, with the metrics. Empty: no other pod.
   monitoring: []
+  # The same for port 7424, with the console. Empty: no other pod; `kubectl port-forward` needs no rule.
+  console: []
 
 backup:
   # An existing PersistentVolumeClaim for the backups. Empty: no backups are made.

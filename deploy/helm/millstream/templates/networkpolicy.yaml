@@ -31,6 +31,11 @@ spec:
               job-name: {{ include "millstream.fullname" $ }}-scale-down
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- if and (.Values.console).enabled .Values.networkPolicy.console }}
+    - ports: [{ port: 7424 }]
+      from:
+        {{- toYaml .Values.networkPolicy.console | nindent 8 }}
+    {{- end }}
     {{- /* Probes need no rule: no policy applies to the machine of a pod. */}}
     {{- with .Values.networkPolicy.monitoring }}
     - ports: [{ port: 7480 }]

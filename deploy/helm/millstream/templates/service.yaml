@@ -40,3 +40,23 @@ spec:
       port: 7421
     - name: redis
       port: 7379
+{{- if (.Values.console).enabled }}
+---
+# Separate from the Service for clients, whose type may make it public, and whose connections should not stick to a node.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "millstream.fullname" . }}-console
+  labels:
+    {{- include "millstream.labels" . | nindent 4 }}
+spec:
+  # Each node keeps its own login sessions.
+  sessionAffinity: ClientIP
+  selector:
+    {{- include "millstream.selectorLabels" . | nindent 4 }}
+  ports:
+    - name: console
+      port: 7424
+      targetPort: console
+      appProtocol: {{ if .Values.tls.existingSecret }}https{{ else }}http{{ end }}
+{{- end }}

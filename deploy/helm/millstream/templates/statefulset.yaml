@@ -85,6 +85,12 @@ spec:
             {{- include "millstream.env" . | nindent 12 }}
             - name: MILLSTREAM_ADMIN
               value: $(MILLSTREAM_USER):$(MILLSTREAM_PASSWORD)
+            {{- if (.Values.console).enabled }}
+            - name: MILLSTREAM_CONSOLE_LISTEN
+              value: 0.0.0.0:7424
+            - name: MILLSTREAM_CONSOLE_HOST
+              value: {{ prepend (.Values.console.hosts | default list) (printf "%s-console.%s.svc" $fullname .Release.Namespace) | join "," | quote }}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -100,6 +106,10 @@ spec:
               containerPort: 7379
             - name: http
               containerPort: 7480
+            {{- if (.Values.console).enabled }}
+            - name: console
+              containerPort: 7424
+            {{- end }}
           # Up to 15 minutes: a node first reads its log, or fetches its state from another one.
           startupProbe:
             httpGet:
