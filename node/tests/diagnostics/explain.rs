@@ -50,7 +50,7 @@ fn an_entry_is_explained_in_a_group_without_a_policy() {
         assert_eq!((group.consumer.as_deref(), group.related_id), (Some("ada"), Some(pb::EntryId { ms: 1, seq: 0 })));
 
         prepare(redis, &["XACK s g 1", "XNACK s g FAIL IDS 1 2", "XGROUP PAUSE s g"]).await;
-        check(&cluster, Some(1), Finding::Acknowledged, &["1-0 is acknowledged"]).await;
+        check(&cluster, Some(1), Finding::Acknowledged, &["has passed entry 1-0", "was acknowledged"]).await;
         check(&cluster, Some(2), Finding::Ready, &["was released", "is paused"]).await;
         check(&cluster, Some(3), Finding::Paused, &["is paused", "XGROUP RESUME"]).await;
         check(&cluster, None, Finding::Paused, &["XGROUP RESUME"]).await;
@@ -140,5 +140,25 @@ fn a_group_with_a_lag_is_stuck_behind_or_catching_up() {
         ] {
             assert_eq!(client(&cluster, 1).explain(request).await.expect_err("refused").code(), code);
         }
+    });
+}
+
+#[test]
+fn a_group_without_a_lag_names_what_its_pending_entries_wait_for() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let (redis, old) = (&mut Redis::connect(&cluster, 1), ms_ago(120));
+        prepare(redis, &[&format!("XADD s {old} customer a"), "XADD s * customer a", "XGROUP CREATE s g 0"]).await;
+        prepare(
+            redis,
+            &["XGROUP POLICY s g BACKOFF 600000 600000 ORDERBY customer", "XREADGROUP GROUP g ada STREAMS s >"],
+        )
+        .await;
+        prepare(redis, &[&format!("XFAIL s g ada why {old}")]).await;
+        let parts = ["2 entries are still pending. The oldest is 2 min", "1 in backoff, 1 held for an ordering key"];
+        assert_eq!(
+            check(&cluster, None, Finding::Behind, &parts).await.related_id,
+            Some(pb::EntryId { ms: old, seq: 0 })
+        );
     });
 }

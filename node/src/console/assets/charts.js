@@ -56,15 +56,15 @@ function shape(name, attributes) {
 }
 
 /**
- * A line from 0 at the bottom to the highest value at the top.
+ * A line above 0. The room above its highest value keeps a constant from looking like a limit.
  * @param {Sample[]} points
  */
 function chart(points) {
   const svg = shape("svg", { viewBox: "0 0 100 30", preserveAspectRatio: "none", "aria-hidden": "true" });
   if (points.length < 2) return svg;
   const [start, end] = [points[0][0], points[points.length - 1][0]];
-  const top = Math.max(1, ...points.map(([, value]) => value));
-  const line = points.map(([time, value]) => `${((time - start) / (end - start)) * 100},${29 - (value / top) * 26}`).join(" ");
+  const top = 1.3 * Math.max(1, ...points.map(([, value]) => value));
+  const line = points.map(([time, value]) => `${((time - start) / (end - start)) * 100},${29 - (value / top) * 29}`).join(" ");
   svg.append(shape("polygon", { points: `0,30 ${line} 100,30` }), shape("polyline", { points: line }));
   return svg;
 }

@@ -230,12 +230,11 @@ fn passed(entry: &EntryFacts, group: &GroupFacts) -> Explanation {
     let explanation = match entry.exists {
         true => Explanation::new(
             Finding::Acknowledged,
-            format!("Entry {id} is acknowledged: the group has passed it, and it is not pending."),
+            format!("The group has passed entry {id}, and it is not pending."),
             "Nothing to do. To process it again, append it again, or move the group back (XGROUP SETID).",
         )
-        .and([
-            "It looks the same if the group was created or moved after it, or if its consumer was deleted.".to_owned()
-        ]),
+        .and(["It was acknowledged, unless the group was created or moved after it, or its consumer was deleted."
+            .to_owned()]),
         false => Explanation::new(
             Finding::Removed,
             format!("The stream has no entry {id}: it was trimmed or deleted, or it never existed."),

@@ -1,10 +1,10 @@
 //! Explains a group: whether it catches up, and what holds it back.
 
 use millstream_proto::v1::Finding;
-use millstream_streams::{GroupHealth, GroupReport, InFlight, LATE_MS};
+use millstream_streams::{GroupHealth, GroupReport, InFlight, LATE_MS, PolicyInfo};
 
 use super::explanation::{Explanation, GroupFacts, RESUME, rate, time_for};
-use super::words::{counted, duration};
+use super::words::{counted, duration, number};
 
 /// A shorter delivery is not worth a sentence.
 const SLOW_MS: u64 = 1_000;
@@ -75,8 +75,29 @@ fn without_lag(facts: &GroupFacts) -> Explanation {
     }
     let finding = if health == GroupHealth::Stuck { Finding::Stuck } else { Finding::Behind };
     let sentence =
-        format!("The group has read all entries, but {pending} still pending, the oldest for {}.", duration(age_ms));
-    Explanation { related_id: Some(id), ..Explanation::new(finding, sentence, "Explain the oldest pending entry.") }
+        format!("The group has read all entries, but {pending} still pending. The oldest is {} old.", duration(age_ms));
+    let explanation = Explanation::new(finding, sentence, format!("Explain entry {id}, which is the oldest."));
+    Explanation { related_id: Some(id), ..explanation.and(stages(facts)) }
+}
+
+/// Says what the pending entries wait for.
+fn stages(facts: &GroupFacts) -> Option<String> {
+    let PolicyInfo { in_flight, ready, in_backoff, held, dead, .. } = facts.info;
+    let released = if facts.info.policy.is_none() { facts.report.pending.saturating_sub(in_flight) } else { 0 };
+    let stages = [
+        (in_flight, "in flight"),
+        (released, "released"),
+        (ready, "ready for a reader"),
+        (in_backoff, "in backoff"),
+        (held, "held for an ordering key"),
+        (dead, "failed for good"),
+    ];
+    let parts: Vec<_> = stages
+        .iter()
+        .filter(|(count, _)| 0 < *count)
+        .map(|(count, stage)| format!("{} {stage}", number(*count)))
+        .collect();
+    (!parts.is_empty()).then(|| format!("Pending: {}.", parts.join(", ")))
 }
 
 fn with_lag(facts: &GroupFacts) -> Explanation {
