@@ -113,12 +113,14 @@ servers_build() {
 }
 
 # Starts a cluster named $1 of $2 nodes. Sets SERVERS_CLIENT_PORTS and SERVERS_RESP_PORTS to the ports of their gRPC and
-# RESP servers, and SERVERS_NODE_PIDS to their processes, in order.
+# RESP servers, and SERVERS_NODE_PIDS to their processes, in order. With SERVERS_CONSOLES=1 the nodes serve consoles, at
+# SERVERS_CONSOLE_PORTS.
 servers_start_nodes() {
-  local name=$1 count=$2 node members=() clients=() peers=()
+  local name=$1 count=$2 node members=() clients=() peers=() console=()
   servers_build
   SERVERS_RESP_PORTS=()
   SERVERS_NODE_PIDS=()
+  SERVERS_CONSOLE_PORTS=()
   for ((node = 1; node <= count; node++)); do
     servers_pick_port && clients[node]=$SERVERS_PORT
     servers_pick_port && peers[node]=$SERVERS_PORT
@@ -129,11 +131,15 @@ servers_start_nodes() {
   SERVERS_CLIENT_PORTS=("${clients[@]}")
   for ((node = 1; node <= count; node++)); do
     mkdir -p "$SERVERS_DIR/$name-$node"
+    if [[ ${SERVERS_CONSOLES:-} == 1 ]]; then
+      servers_pick_port && SERVERS_CONSOLE_PORTS+=("$SERVERS_PORT")
+      console=(--console-listen "$SERVERS_HOST:$SERVERS_PORT")
+    fi
     "$SERVERS_NODE" --node-id "$node" --data-dir "$SERVERS_DIR/$name-$node" \
       --listen "$SERVERS_HOST:${clients[node]}" --advertise "$SERVERS_HOST:${clients[node]}" \
       --peer-listen "$SERVERS_HOST:${peers[node]}" --peer-advertise "$SERVERS_HOST:${peers[node]}" \
       --resp-listen "$SERVERS_HOST:${SERVERS_RESP_PORTS[node - 1]}" \
-      --initial-members "$(IFS=, && printf '%s' "${members[*]}")" \
+      --initial-members "$(IFS=, && printf '%s' "${members[*]}")" ${console[@]+"${console[@]}"} \
       </dev/null >"$SERVERS_DIR/$name-$node.log" 2>&1 &
     SERVERS_PIDS+=("$!")
     SERVERS_NODE_PIDS+=("$!")
