@@ -64,6 +64,7 @@ pub use requests::batch::*;
 pub use requests::cluster::*;
 pub use requests::deliveries::*;
 pub use requests::describe::*;
+pub use requests::diagnostics::*;
 pub use requests::groups::*;
 pub use requests::pending::*;
 pub use requests::policies::*;

@@ -9,7 +9,7 @@ use futures::TryStreamExt;
 use millstream_client::{
     AckAndDelete, Append, AutoClaim, Batch, Claim, Client, ClientOptions, ConfigureStream, Consumer, CreateGroup,
     DeleteEntries, EntryId, Error, ErrorReason, GroupPosition, InspectStream, ListPending, ListScheduled, Nack,
-    Operation, OperationResult, Policy, Range, Read, ReadGroup, Redrive, Removal, Schedule, SetLastId, Settle,
+    Operation, OperationResult, Policy, Range, Read, ReadGroup, Redrive, Removal, Report, Schedule, SetLastId, Settle,
     SettleAction, Trim,
 };
 use prost::Message;
@@ -70,6 +70,8 @@ async fn every_rpc_has_a_method() {
     let _ = client.schedule(Schedule::at("s", 1).field("f", "v")).await;
     let _ = client.list_scheduled(ListScheduled::of("s")).await;
     let _ = client.cancel_scheduled("s", [id]).await;
+    let _ = client.explain_group("s", "g").await;
+    let _ = client.report(Report::worst_first()).await;
     let shutdown = tokio::time::sleep(Duration::from_secs(1));
     let _ = Consumer::new(&client, "s", "g", "c").run_until(shutdown, async |_| Ok(())).await;
     let _ = client.close().await;

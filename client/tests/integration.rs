@@ -2,6 +2,7 @@
 
 mod calls;
 mod consumer;
+mod diagnostics;
 mod producer;
 mod retries;
 mod support;

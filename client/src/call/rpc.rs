@@ -161,6 +161,10 @@ rpcs! {
         "ListScheduled" ListScheduledRequest => ListScheduledResponse: query;
         "CancelScheduled" CancelScheduledRequest => CancelScheduledResponse: mutation;
     }
+    "millstream.v1.DiagnosticsService" pb {
+        "Explain" ExplainRequest => ExplainResponse: query;
+        "Report" ReportRequest => ReportResponse: query;
+    }
     "millstream.v1.BatchService" pb {
         "Batch" BatchRequest => BatchResponse: mutation;
     }

@@ -5,6 +5,7 @@ pub(crate) mod batch;
 pub(crate) mod cluster;
 pub(crate) mod deliveries;
 pub(crate) mod describe;
+pub(crate) mod diagnostics;
 pub(crate) mod groups;
 mod messages;
 mod pages;

@@ -4,6 +4,7 @@
 #![allow(dead_code, reason = "each test file uses a part")]
 
 pub(crate) mod delivery;
+pub(crate) mod diagnostics;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::future::Future;
@@ -17,6 +18,7 @@ use millstream_client::{Client, ClientOptions, ErrorReason};
 use millstream_proto::v1::batch_service_server::{BatchService, BatchServiceServer};
 use millstream_proto::v1::consumer_group_service_server::{ConsumerGroupService, ConsumerGroupServiceServer};
 use millstream_proto::v1::delivery_service_server::DeliveryServiceServer;
+use millstream_proto::v1::diagnostics_service_server::DiagnosticsServiceServer;
 use millstream_proto::v1::session_service_server::{SessionService, SessionServiceServer};
 use millstream_proto::v1::stream_service_server::{StreamService, StreamServiceServer};
 use millstream_proto::{admin, reasons};
@@ -65,6 +67,7 @@ struct World {
     /// Replaces the usual status.
     status: Option<admin::v1::GetStatusResponse>,
     deliveries: delivery::Deliveries,
+    diagnostics: diagnostics::Diagnostics,
 }
 
 #[derive(Clone, Default)]
@@ -114,6 +117,7 @@ impl Cluster {
                 .add_service(StreamServiceServer::new(node.clone()))
                 .add_service(ConsumerGroupServiceServer::new(node.clone()))
                 .add_service(DeliveryServiceServer::new(node.clone()))
+                .add_service(DiagnosticsServiceServer::new(node.clone()))
                 .add_service(BatchServiceServer::new(node.clone()))
                 .add_service(SessionServiceServer::new(node.clone()))
                 .add_service(admin::v1::cluster_service_server::ClusterServiceServer::new(node))
