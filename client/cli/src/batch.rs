@@ -9,6 +9,7 @@ use millstream_client::{BatchMode, Client, Error};
 use serde_json::{Value, json};
 
 use crate::error::CliError;
+use crate::escape;
 use crate::lines::Lines;
 use crate::operation::OperationVerb;
 use crate::output::Output;
@@ -86,7 +87,7 @@ fn print_refusal(number: u64, mut json: Value, error: &Error, out: &mut Output) 
         }
         other => json!({ "message": other.to_string() }),
     };
-    out.result(format!("line {number}: {error}"), json)
+    out.result(format!("line {number}: {}", escape::line(&error.to_string())), json)
 }
 
 /// The error of a refused batch, with the line of the refused operation if the server names one.

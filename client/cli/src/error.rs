@@ -4,9 +4,12 @@ use std::io;
 
 use millstream_client::{ConsumerError, Error};
 
+use crate::escape;
+
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
-    #[error(transparent)]
+    /// The message of a node can contain names.
+    #[error("{}", escape::line(&.0.to_string()))]
     Client(#[from] Error),
     /// An operation was refused, and with it the batch.
     #[error("line {line}: {error}")]

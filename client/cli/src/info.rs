@@ -10,6 +10,7 @@ use millstream_client::{
 use serde_json::{Value, json};
 
 use crate::error::CliError;
+use crate::escape;
 use crate::output::{Output, entry_as_json, fields_as_text};
 use crate::settings::{config_as_json, idempotency_as_text, retention_as_text};
 use crate::verb::{Verb, mismatch};
@@ -79,7 +80,7 @@ fn info_as_json(info: &StreamInfo) -> Value {
 fn info_as_text(info: &StreamInfo) -> String {
     let (config, producers) = (&info.config, &info.producers);
     let rows = [
-        ("stream", info.stream.clone()),
+        ("stream", escape::line(&info.stream).into_owned()),
         ("length", info.length.to_string()),
         ("bytes", info.bytes.to_string()),
         ("last id", info.last_id.to_string()),
@@ -118,7 +119,7 @@ fn group_as_text(group: &GroupDetails) -> String {
     let number = |number: Option<u64>| number.map_or("-".to_owned(), |number| number.to_string());
     let mut text = format!(
         "group           {}: after {}, read {}, lag {}, pending {}, released {}",
-        group.group,
+        escape::line(&group.group),
         group.last_delivered_id,
         number(group.entries_read),
         number(group.lag),
@@ -127,13 +128,13 @@ fn group_as_text(group: &GroupDetails) -> String {
     );
     for PendingDetails { id, consumer, delivered_ms, delivery_count } in &group.pending {
         let owner = match consumer {
-            Some(consumer) => format!("of {consumer}, delivered at {delivered_ms}"),
+            Some(consumer) => format!("of {}, delivered at {delivered_ms}", escape::line(consumer)),
             None => "given back".to_owned(),
         };
         text.push_str(&format!("\n  pending       {id} {owner}, {delivery_count} times"));
     }
     for ConsumerDetails { consumer, seen_ms, active_ms, pending_count, pending: _ } in &group.consumers {
-        let active = number(*active_ms);
+        let (consumer, active) = (escape::line(consumer), number(*active_ms));
         text.push_str(&format!(
             "\n  consumer      {consumer}: pending {pending_count}, seen {seen_ms}, active {active}"
         ));

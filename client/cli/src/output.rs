@@ -1,12 +1,15 @@
 //! Output: text for people, JSON lines for programs.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
 use base64::Engine;
 use millstream_client::{DeliveredEntry, Entry, EntryId, Redelivery, Removal};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
+
+use crate::escape;
+use crate::table::Table;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Format {
@@ -18,7 +21,7 @@ pub(crate) enum Format {
 
 /// Writes a line to stderr. Unlike `eprintln!`, it does not panic if stderr is closed.
 pub(crate) fn say(message: impl fmt::Display) {
-    let _ = writeln!(io::stderr(), "{message}");
+    let _ = writeln!(io::stderr(), "{}", escape::lines(&message.to_string()));
 }
 
 /// Returns when stdout is a pipe or a socket whose reader has closed it.
@@ -56,7 +59,7 @@ impl Source<'_> {
     /// The text before an entry.
     fn prefix(source: Option<Self>) -> String {
         let named = source.filter(|source| source.one_of_several);
-        named.map(|source| format!("{} ", source.stream)).unwrap_or_default()
+        named.map(|source| format!("{} ", escape::line(source.stream))).unwrap_or_default()
     }
 
     /// Inserts the stream as the first member of an object.
@@ -70,6 +73,7 @@ impl Source<'_> {
 /// Writes to stdout. It returns errors, including a closed pipe: Rust ignores SIGPIPE, and `println!` would panic.
 pub(crate) struct Output {
     format: Format,
+    is_terminal: bool,
     out: BufWriter<Stdout>,
     /// Collects the JSON values while `part` runs.
     part: Option<Vec<Value>>,
@@ -78,8 +82,9 @@ pub(crate) struct Output {
 impl Output {
     pub(crate) fn new(format: Option<Format>) -> Self {
         let stdout = io::stdout();
-        let format = format.unwrap_or(if stdout.is_terminal() { Format::Text } else { Format::Json });
-        Self { format, out: BufWriter::new(stdout), part: None }
+        let is_terminal = stdout.is_terminal();
+        let format = format.unwrap_or(if is_terminal { Format::Text } else { Format::Json });
+        Self { format, is_terminal, out: BufWriter::new(stdout), part: None }
     }
 
     /// Prints a result that consists of the results printed by `print`: in JSON as the array `result` of `json`, in
@@ -104,14 +109,16 @@ impl Output {
     fn json(&mut self, json: Value) -> io::Result<()> {
         match &mut self.part {
             Some(part) => part.push(json),
+            None if self.is_terminal => writeln!(self.out, "{}", escape::json(&json.to_string()))?,
             None => writeln!(self.out, "{json}")?,
         }
         Ok(())
     }
 
+    /// `text` may have several lines, so names in it must have passed [`escape::line`].
     pub(crate) fn result(&mut self, text: impl AsRef<str>, json: Value) -> io::Result<()> {
         match self.format {
-            Format::Text => writeln!(self.out, "{}", text.as_ref()),
+            Format::Text => writeln!(self.out, "{}", escape::lines(text.as_ref())),
             Format::Json => self.json(json),
         }
     }
@@ -189,32 +196,16 @@ impl Output {
             }
             return Ok(());
         }
-        let is_number: [bool; N] = std::array::from_fn(|column| rows.iter().all(|row| !row[column].is_string()));
-        let mut lines = vec![header.map(|key| key.replace('_', " "))];
-        lines.extend(rows.into_iter().map(|row| row.map(cell)));
-        let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-        let widths: [usize; N] = std::array::from_fn(width);
-        for line in &lines {
-            let mut text = String::new();
-            for ((cell, width), is_number) in line.iter().zip(widths).zip(is_number) {
-                // Writing to a string does not fail.
-                let _ = if is_number { write!(text, "{cell:>width$}  ") } else { write!(text, "{cell:<width$}  ") };
-            }
-            writeln!(self.out, "{}", text.trim_end())?;
-        }
-        Ok(())
+        self.text_table(&Table::of_values(header, rows))
+    }
+
+    /// Prints a table that has no form in JSON.
+    pub(crate) fn text_table(&mut self, table: &Table) -> io::Result<()> {
+        table.lines().try_for_each(|line| writeln!(self.out, "{line}"))
     }
 
     pub(crate) fn flush(&mut self) -> io::Result<()> {
         self.out.flush()
-    }
-}
-
-fn cell(value: Value) -> String {
-    match value {
-        Value::String(text) => text,
-        Value::Null => "-".to_owned(),
-        value => value.to_string(),
     }
 }
 
@@ -239,7 +230,7 @@ pub(crate) fn bytes_as_json(bytes: &[u8]) -> Value {
 /// Plain text is unchanged. Other text is quoted and escaped, so that a terminal does not interpret control characters.
 pub(crate) fn bytes_as_text(bytes: &[u8]) -> String {
     let Ok(text) = str::from_utf8(bytes) else { return format!("\"{}\"", bytes.escape_ascii()) };
-    let is_plain = |c: char| !c.is_whitespace() && !c.is_control() && c != '"' && c != '\\';
+    let is_plain = |c: char| !c.is_whitespace() && !escape::is_unsafe(c) && c != '"' && c != '\\';
     if !text.is_empty() && text.chars().all(is_plain) { text.to_owned() } else { format!("{text:?}") }
 }
 
@@ -255,6 +246,7 @@ mod tests {
             (b"", "\"\"", json!("")),
             (b"two words", "\"two words\"", json!("two words")),
             (b"\x1b[2J", "\"\\u{1b}[2J\"", json!("\u{1b}[2J")),
+            ("a\u{202e}b".as_bytes(), "\"a\\u{202e}b\"", json!("a\u{202e}b")),
             (b"\xff\x00", "\"\\xff\\x00\"", json!({ "$base64": "/wA=" })),
         ] {
             assert_eq!(bytes_as_text(bytes), text);

@@ -9,6 +9,7 @@ use millstream_client::{AckAndDelete, EntryId, ListPending, Operation, Operation
 use serde_json::json;
 
 use crate::error::CliError;
+use crate::escape;
 use crate::output::Output;
 use crate::parse::{self, Mode, References};
 use crate::verb::{Verb, mismatch};
@@ -193,7 +194,7 @@ fn print_summary(summary: &PendingSummary, out: &mut Output) -> io::Result<()> {
         text.push_str(&format!(", {min} to {max}"));
     }
     for pending in &summary.consumers {
-        text.push_str(&format!("\n{} {}", pending.consumer, pending.count));
+        text.push_str(&format!("\n{} {}", escape::line(&pending.consumer), pending.count));
     }
     let mut json = json!({ "count": summary.count, "min_id": min_id, "max_id": max_id, "consumers": consumers });
     if summary.more_consumers {
