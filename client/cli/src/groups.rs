@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use millstream_client::{Client, ConsumerPage, CreateGroup, GroupPage, GroupPosition, Operation, OperationResult};
+use millstream_client::{
+    Client, ConsumerPage, CreateGroup, EntryId, GroupPage, GroupPosition, Operation, OperationResult,
+};
 use serde_json::json;
 
 use crate::error::CliError;
@@ -17,9 +19,12 @@ pub(crate) enum Group {
     Create {
         stream: String,
         group: String,
-        /// Start after this id; 0 is before the first entry, $ after the last
+        /// Start after this id, or at this time; 0 is before the first entry, $ after the last
         #[arg(default_value = "$", value_parser = parse::group_position)]
         position: GroupPosition,
+        /// Deliver the entries from this time on: 10m is ten minutes ago; 2026-12-26T09:15 is local time
+        #[arg(long, value_name = "TIME", value_parser = parse::since, conflicts_with = "position")]
+        since: Option<EntryId>,
         /// Create the stream if it does not exist
         #[arg(long)]
         create_stream: bool,
@@ -33,9 +38,12 @@ pub(crate) enum Group {
     SetId {
         stream: String,
         group: String,
-        /// Continue after this id, or with new entries ($)
-        #[arg(value_parser = parse::group_position)]
-        position: GroupPosition,
+        /// Continue after this id, at this time, or with new entries ($)
+        #[arg(value_parser = parse::group_position, required_unless_present = "since")]
+        position: Option<GroupPosition>,
+        /// Deliver the entries from this time on: 10m is ten minutes ago; 2026-12-26T09:15 is local time
+        #[arg(long, value_name = "TIME", value_parser = parse::since, conflicts_with = "position")]
+        since: Option<EntryId>,
         /// Number of entries that the group counts as read, for its lag
         #[arg(long, value_name = "N")]
         entries_read: Option<u64>,
@@ -67,11 +75,15 @@ impl Group {
     }
 }
 
+fn starting_at(first: EntryId) -> GroupPosition {
+    GroupPosition::After(parse::before(first))
+}
+
 impl Verb for Group {
     fn operation(&self) -> Result<Operation, CliError> {
         Ok(match self {
-            Group::Create { stream, group, position, create_stream, entries_read } => {
-                let mut create = CreateGroup::new(stream, group, *position);
+            Group::Create { stream, group, position, since, create_stream, entries_read } => {
+                let mut create = CreateGroup::new(stream, group, since.map_or(*position, starting_at));
                 if *create_stream {
                     create = create.create_stream();
                 }
@@ -81,8 +93,10 @@ impl Verb for Group {
                 create.into()
             }
             Group::Destroy { stream, group } => Operation::delete_group(stream, group),
-            Group::SetId { stream, group, position, entries_read } => {
-                Operation::set_group_position(stream, group, *position, *entries_read)
+            Group::SetId { stream, group, position, since, entries_read } => {
+                let position = since.map(starting_at).or(*position);
+                let position = position.ok_or_else(|| CliError::Usage("a position or --since is needed".to_owned()))?;
+                Operation::set_group_position(stream, group, position, *entries_read)
             }
             Group::List { stream } => Operation::list_groups(stream, None),
             Group::Consumers { stream, group } => Operation::list_consumers(stream, group, None),
@@ -146,7 +160,7 @@ pub(crate) struct ReadGroup {
     group: String,
     /// The consumer; created if it does not exist
     consumer: String,
-    /// > for entries that were never delivered (quote it), or an id for the consumer's own pending entries after it
+    /// > for entries that were never delivered (quote it), or an id or a time for the consumer's own pending entries after it
     #[arg(value_name = "STREAM=ID", required = true, value_parser = parse::group_read_from)]
     streams: Vec<ReadFrom>,
     /// At most N entries of each stream [default: 100]

@@ -26,6 +26,7 @@ mod operation;
 mod output;
 mod parse;
 mod pending;
+mod period;
 mod policy;
 mod port;
 mod reach;
@@ -35,6 +36,7 @@ mod schedule;
 mod settings;
 mod streams;
 mod table;
+mod times;
 mod users;
 mod verb;
 mod view;
@@ -55,6 +57,7 @@ use crate::reach::Reach;
 const AFTER_HELP: &str = "\
 Exit codes: 0 done, 1 refused by the store, 2 usage, 3 unavailable or outcome unknown.
 Times have a unit: 500ms, 10s, 5m, 12h, 7d. The help of each option says what a plain number means.
+A point in time is 10m (ago), 2026-12-26 or 2026-12-26T09:15:30; it is local time unless Z or an offset follows.
 In JSON, bytes that are not UTF-8 are written {\"$base64\": \"...\"}, and fields are [name, value] pairs in their order.";
 
 /// Client of a Millstream cluster.

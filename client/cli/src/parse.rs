@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use millstream_client::{EntryId, GroupPosition, NackMode};
 
+use crate::times;
+
 /// The default client port of a node.
 const PORT: u16 = 7420;
 
@@ -35,6 +37,104 @@ pub(crate) fn id(text: &str) -> Result<EntryId, String> {
     EntryId::parse_with_seq(text, 0).map_err(|_| "expected an id: ms-seq or ms".to_owned())
 }
 
+/// An id, or a point in time in milliseconds since the Unix epoch.
+#[derive(Debug, Clone, Copy)]
+enum Point {
+    Id(EntryId),
+    Time(u64),
+}
+
+impl Point {
+    /// Text that is an id is never a time. `ms` alone gets `seq`. `others` names what else the argument may be.
+    fn parse(text: &str, seq: u64, others: &str) -> Result<Self, String> {
+        if let Ok(id) = EntryId::parse_with_seq(text, seq) {
+            return Ok(Self::Id(id));
+        }
+        let time = time(text, times::ago);
+        time.unwrap_or_else(|| Err(format!("expected {others}an id (ms-seq or ms), or {TIMES}"))).map(Self::Time)
+    }
+
+    /// The id; for a time, the id with `seq` in its millisecond.
+    fn id(self, seq: u64) -> EntryId {
+        match self {
+            Self::Id(id) => id,
+            Self::Time(ms) => EntryId::new(ms, seq),
+        }
+    }
+}
+
+const TIMES: &str = "a time such as 10m, 2026-12-26 or 2026-12-26T09:15";
+
+/// A date, or a span with a unit, which `from_now` turns into a time. `None` if the text is neither.
+fn time(text: &str, from_now: fn(Duration) -> u64) -> Option<Result<u64, String>> {
+    let span = split_time(text).and_then(|(number, unit_ms)| fractional(number, unit_ms?));
+    span.map(|span| Ok(from_now(span))).or_else(|| times::date(text))
+}
+
+/// A time, as the id with `seq` in its millisecond. Ids count only if they are times, so `10` is a missing unit.
+fn time_as_id(text: &str, seq: u64, from_now: fn(Duration) -> u64) -> Result<EntryId, String> {
+    // In 1973. Seconds since the epoch stay below it.
+    const MS_MIN: u64 = 100_000_000_000;
+    match time(text, from_now) {
+        Some(ms) => Ok(EntryId::new(ms?, seq)),
+        None => {
+            let id = EntryId::parse_with_seq(text, seq).ok().filter(|id| MS_MIN <= id.ms);
+            id.ok_or_else(|| format!("expected {TIMES}, or milliseconds since the Unix epoch"))
+        }
+    }
+}
+
+/// The first id of a time.
+pub(crate) fn since(text: &str) -> Result<EntryId, String> {
+    time_as_id(text, 0, times::ago)
+}
+
+/// The last id of a time.
+pub(crate) fn until(text: &str) -> Result<EntryId, String> {
+    time_as_id(text, u64::MAX, times::ago)
+}
+
+/// [`since`] for tickets, which lie in the future: `10m` is in ten minutes.
+pub(crate) fn due_since(text: &str) -> Result<EntryId, String> {
+    time_as_id(text, 0, times::ahead)
+}
+
+/// [`until`] for tickets.
+pub(crate) fn due_until(text: &str) -> Result<EntryId, String> {
+    time_as_id(text, u64::MAX, times::ahead)
+}
+
+/// The position from which a reader gets `first` and all later entries.
+pub(crate) fn before(first: EntryId) -> EntryId {
+    first.prev().unwrap_or(EntryId::MIN)
+}
+
+/// The position after an id, or before the entries of a time.
+pub(crate) fn position(text: &str) -> Result<EntryId, String> {
+    position_or(text, "")
+}
+
+fn position_or(text: &str, others: &str) -> Result<EntryId, String> {
+    Ok(match Point::parse(text, 0, others)? {
+        Point::Id(id) => id,
+        time => before(time.id(0)),
+    })
+}
+
+/// Milliseconds since the Unix epoch, or a date.
+pub(crate) fn unix_ms(text: &str) -> Result<u64, String> {
+    let expected = "expected milliseconds since the Unix epoch, or a date such as 2026-12-26T09:15";
+    times::date(text).unwrap_or_else(|| text.parse().map_err(|_| expected.to_owned()))
+}
+
+/// An id, or the first id of a date. A span is refused: stored in a setting, it would seem to move with the time.
+pub(crate) fn id_or_date(text: &str) -> Result<EntryId, String> {
+    match times::date(text) {
+        Some(ms) => Ok(EntryId::new(ms?, 0)),
+        None => id(text).map_err(|problem| format!("{problem}, or a date such as 2026-12-26T09:15")),
+    }
+}
+
 /// How the id of a new entry is chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NewId {
@@ -54,12 +154,12 @@ pub(crate) fn new_id(text: &str) -> Result<NewId, String> {
     }
 }
 
-/// The start of a range: `-`, an id, or `(` and an id to exclude it.
+/// The start of a range: `-`, an id or a time, with `(` before it to exclude it.
 pub(crate) fn start(text: &str) -> Result<Bound<EntryId>, String> {
     bound(text, "-", 0)
 }
 
-/// The end of a range: `+`, an id, or `(` and an id to exclude it. `ms` alone is the last id of that millisecond.
+/// The end of a range: `+`, an id or a time, with `(` before it to exclude it. `ms` alone is the last id of that millisecond.
 pub(crate) fn end(text: &str) -> Result<Bound<EntryId>, String> {
     bound(text, "+", u64::MAX)
 }
@@ -68,10 +168,11 @@ fn bound(text: &str, open: &str, seq: u64) -> Result<Bound<EntryId>, String> {
     if text == open {
         return Ok(Bound::Unbounded);
     }
-    let id = |text| EntryId::parse_with_seq(text, seq).map_err(|_| format!("expected {open}, an id or (id"));
+    let point = |text| Point::parse(text, seq, &format!("{open}, "));
     match text.strip_prefix('(') {
-        Some(text) => Ok(Bound::Excluded(id(text)?)),
-        None => Ok(Bound::Included(id(text)?)),
+        // A time is included or excluded with its whole millisecond.
+        Some(text) => Ok(Bound::Excluded(point(text)?.id(u64::MAX - seq))),
+        None => Ok(Bound::Included(point(text)?.id(seq))),
     }
 }
 
@@ -86,9 +187,9 @@ pub(crate) fn max_length(text: &str) -> Result<Threshold<u64>, String> {
     threshold(text, |number| number.parse().map_err(|_| "expected a number of entries: N or ~N".to_owned()))
 }
 
-/// `ID` or `~ID`.
+/// `ID` or `~ID`, where ID may be a time.
 pub(crate) fn min_id(text: &str) -> Result<Threshold<EntryId>, String> {
-    threshold(text, id)
+    threshold(text, |text| Ok(Point::parse(text, 0, "")?.id(0)))
 }
 
 fn threshold<T>(text: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<Threshold<T>, String> {
@@ -112,27 +213,27 @@ pub(crate) enum From {
     Last,
 }
 
-/// `STREAM=ID`, where ID may be `$` (new entries) or `+` (the last entry). The name may contain `=`.
+/// `STREAM=ID`, where ID may be a time, `$` (new entries) or `+` (the last entry). The name may contain `=`.
 pub(crate) fn read_from(text: &str) -> Result<ReadFrom, String> {
     let (stream, from) = text.rsplit_once('=').ok_or("expected STREAM=ID")?;
     let from = match from {
         "$" => From::New,
         "+" => From::Last,
-        from => From::After(id(from)?),
+        from => From::After(position_or(from, "$, +, ")?),
     };
     Ok(ReadFrom { stream: stream.to_owned(), from })
 }
 
-/// `STREAM=ID`, where ID may be `>` (entries never delivered).
+/// `STREAM=ID`, where ID may be a time or `>` (entries never delivered).
 pub(crate) fn group_read_from(text: &str) -> Result<ReadFrom, String> {
     let (stream, from) = text.rsplit_once('=').ok_or("expected STREAM=ID")?;
-    let from = if from == ">" { From::New } else { From::After(id(from)?) };
+    let from = if from == ">" { From::New } else { From::After(position_or(from, ">, ")?) };
     Ok(ReadFrom { stream: stream.to_owned(), from })
 }
 
-/// `$` or an id.
+/// `$`, an id or a time.
 pub(crate) fn group_position(text: &str) -> Result<GroupPosition, String> {
-    if text == "$" { Ok(GroupPosition::End) } else { Ok(GroupPosition::After(id(text)?)) }
+    if text == "$" { Ok(GroupPosition::End) } else { Ok(GroupPosition::After(position_or(text, "$, ")?)) }
 }
 
 const UNITS: &str = "such as 500ms, 10s, 5m, 12h or 7d";
@@ -317,6 +418,37 @@ mod tests {
         assert_eq!(end("7"), Ok(Bound::Included(at(7, u64::MAX))));
         assert_eq!(end("(7-2"), Ok(Bound::Excluded(at(7, 2))));
         assert!(start("+").is_err() && end("-").is_err() && start("(").is_err() && start("(-").is_err());
+    }
+
+    #[test]
+    fn a_time_stands_for_its_whole_millisecond() {
+        let (time, ms) = ("1970-01-01T00:00:05Z", 5_000);
+        assert_eq!((start(time), end(time)), (Ok(Bound::Included(at(ms, 0))), Ok(Bound::Included(at(ms, u64::MAX)))));
+        assert_eq!(start(&format!("({time}")), Ok(Bound::Excluded(at(ms, u64::MAX))));
+        assert_eq!(end(&format!("({time}")), Ok(Bound::Excluded(at(ms, 0))));
+        assert_eq!((since(time), until(time)), (Ok(at(ms, 0)), Ok(at(ms, u64::MAX))));
+        assert_eq!(min_id(&format!("~{time}")), Ok(Threshold { value: at(ms, 0), approximate: true }));
+        assert_eq!((id_or_date(time), unix_ms(time)), (Ok(at(ms, 0)), Ok(ms)));
+
+        let before = at(ms - 1, u64::MAX);
+        assert_eq!(group_position(time), Ok(GroupPosition::After(before)));
+        assert_eq!(read_from(&format!("s={time}")).map(|read| read.from), Ok(From::After(before)));
+        assert_eq!(group_read_from(&format!("s={time}")).map(|read| read.from), Ok(From::After(before)));
+        assert_eq!(position("1970-01-01T00:00Z"), Ok(EntryId::MIN));
+    }
+
+    #[test]
+    fn spans_count_from_now_and_ids_stay_ids() {
+        let now = times::ago(Duration::ZERO);
+        assert_eq!((since("10m"), due_since("1.5s")), (Ok(at(now - 600_000, 0)), Ok(at(now + 1_500, 0))));
+        assert_eq!((start("1h"), since("99999d")), (Ok(Bound::Included(at(now - 3_600_000, 0))), Ok(EntryId::MIN)));
+        assert_eq!((position("2026-12"), position("20261226")), (Ok(at(2026, 12)), Ok(at(20_261_226, 0))));
+        assert_eq!((start("(7"), end("(7")), (Ok(Bound::Excluded(at(7, 0))), Ok(Bound::Excluded(at(7, u64::MAX)))));
+        assert_eq!(until("1798251419880"), Ok(at(1_798_251_419_880, u64::MAX)));
+        for text in ["", "10", "2026-12", "1798251419", "-5m", "m", "1w", "yesterday", "2026-02-30"] {
+            assert!(since(text).is_err(), "{text}");
+        }
+        assert!(id_or_date("7d").is_err() && unix_ms("10m").is_err() && id("10m").is_err());
     }
 
     #[test]

@@ -12,6 +12,7 @@ use crate::error::CliError;
 use crate::escape;
 use crate::output::Output;
 use crate::parse::{self, Mode, References};
+use crate::period::Period;
 use crate::verb::{Verb, mismatch};
 
 /// The verbs on pending entries.
@@ -121,15 +122,17 @@ impl Verb for Nack {
 pub(crate) struct Pending {
     stream: String,
     group: String,
-    /// Start of the range: - or an id; (id is exclusive
+    /// Start of the range: -, an id or a time; ( before it excludes it
     #[arg(value_parser = parse::start, requires = "count")]
     start: Option<Bound<EntryId>>,
-    /// End of the range: + or an id; (id is exclusive
+    /// End of the range: +, an id or a time; ( before it excludes it
     #[arg(value_parser = parse::end)]
     end: Option<Bound<EntryId>>,
     /// At most this many entries [default with a filter: 1000]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     count: Option<u32>,
+    #[command(flatten)]
+    period: Period,
     /// Only entries of this consumer
     #[arg(long)]
     consumer: Option<String>,
@@ -140,15 +143,13 @@ pub(crate) struct Pending {
 
 impl Verb for Pending {
     fn operation(&self) -> Result<Operation, CliError> {
-        let Self { stream, group, start, end, count, consumer, min_idle } = self;
-        let wants_list = start.is_some() || consumer.is_some() || min_idle.is_some();
+        let Self { stream, group, start, end, count, period, consumer, min_idle } = self;
+        let wants_list = start.is_some() || period.is_given() || consumer.is_some() || min_idle.is_some();
         if !wants_list {
             return Ok(Operation::get_pending(stream, group));
         }
-        let mut list = ListPending::of(stream, group)
-            .start(start.unwrap_or(Bound::Unbounded))
-            .end(end.unwrap_or(Bound::Unbounded))
-            .count(count.unwrap_or(0));
+        let (start, end) = period.or(start.unwrap_or(Bound::Unbounded), end.unwrap_or(Bound::Unbounded))?;
+        let mut list = ListPending::of(stream, group).start(start).end(end).count(count.unwrap_or(0));
         if let Some(consumer) = consumer {
             list = list.consumer(consumer);
         }
@@ -219,8 +220,8 @@ pub(crate) struct Claim {
     /// Set the last delivery to this long ago, such as 5m; a plain number is milliseconds
     #[arg(long, value_name = "TIME", value_parser = parse::milliseconds, conflicts_with = "time")]
     idle: Option<Duration>,
-    /// Set the last delivery to this time, in milliseconds since the Unix epoch
-    #[arg(long, value_name = "UNIX_MS")]
+    /// Set the last delivery to this time: milliseconds since the Unix epoch, or a date such as 2026-12-26T09:15
+    #[arg(long, value_name = "UNIX_MS|DATE", value_parser = parse::unix_ms)]
     time: Option<u64>,
     /// Set the delivery count
     #[arg(long, value_name = "N")]
@@ -231,8 +232,8 @@ pub(crate) struct Claim {
     /// Print only ids and do not change the delivery count
     #[arg(long)]
     just_id: bool,
-    /// Advance the group's position to at least this id
-    #[arg(long, value_name = "ID", value_parser = parse::id)]
+    /// Advance the group's position to at least this id or time
+    #[arg(long, value_name = "ID", value_parser = parse::position)]
     last_id: Option<EntryId>,
 }
 
@@ -284,9 +285,12 @@ pub(crate) struct AutoClaim {
     /// Only entries that were not delivered for at least this long, such as 5m; a plain number is milliseconds
     #[arg(value_parser = parse::milliseconds)]
     min_idle: Duration,
-    /// Start at this id: the cursor that the previous call printed
+    /// Start at this id or time, such as the cursor that the previous call printed
     #[arg(default_value = "-", value_parser = parse::start)]
     start: Bound<EntryId>,
+    /// Start at the entries of this time, such as 10m or 2026-12-26T09:15
+    #[arg(long, value_name = "TIME", value_parser = parse::since, conflicts_with = "start")]
+    since: Option<EntryId>,
     /// Claim at most N entries [default: 100]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     count: Option<u32>,
@@ -297,8 +301,9 @@ pub(crate) struct AutoClaim {
 
 impl Verb for AutoClaim {
     fn operation(&self) -> Result<Operation, CliError> {
-        let Self { stream, group, consumer, min_idle, start, count, just_id } = self;
-        let mut claim = millstream_client::AutoClaim::new(stream, group, consumer, *min_idle).start(*start);
+        let Self { stream, group, consumer, min_idle, start, since, count, just_id } = self;
+        let start = since.map_or(*start, Bound::Included);
+        let mut claim = millstream_client::AutoClaim::new(stream, group, consumer, *min_idle).start(start);
         if let Some(count) = count {
             claim = claim.count(*count);
         }

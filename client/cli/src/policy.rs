@@ -1,6 +1,6 @@
 //! `policy`, `pause`, `resume` and `redrive`.
 
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -10,6 +10,8 @@ use serde_json::{Value, json};
 use crate::error::CliError;
 use crate::output::{Output, bytes_as_json, bytes_as_text, say};
 use crate::parse;
+use crate::period::Period;
+use crate::times;
 
 #[derive(Subcommand)]
 pub(crate) enum PolicyVerb {
@@ -175,12 +177,14 @@ pub(crate) struct Redrive {
     /// The stream with the dead letters [default: that of the policy]
     #[arg(long, value_name = "STREAM")]
     dead_letter_stream: Option<String>,
-    /// Start of the range in the dead-letter stream: - or an id; (id is exclusive
+    /// Start of the range in the dead-letter stream: -, an id or a time; ( before it excludes it
     #[arg(long, value_name = "ID", default_value = "-", value_parser = parse::start)]
     start: Bound<EntryId>,
-    /// End of the range: an id, or + for the last entry when the command starts; (id is exclusive
+    /// End of the range: an id, a time, or + for the last entry when the command starts; ( before it excludes it
     #[arg(long, value_name = "ID", default_value = "+", value_parser = parse::end)]
     end: Bound<EntryId>,
+    #[command(flatten)]
+    period: Period,
     /// Return at most N entries [default: all]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
@@ -189,9 +193,15 @@ pub(crate) struct Redrive {
 /// Dead letters that one call returns.
 const REDRIVE_PAGE: u64 = 1_000;
 
+/// Whether entries that are appended from now on can be inside a range with this end.
+fn is_open(end: Bound<EntryId>) -> bool {
+    (Bound::Unbounded, end).contains(&EntryId::new(times::ago(Duration::ZERO), 0))
+}
+
 impl Redrive {
     async fn run(self, client: &Client) -> Result<(String, Value), CliError> {
-        let Self { stream, group, dead_letter_stream, mut start, mut end, count } = self;
+        let Self { stream, group, dead_letter_stream, start, end, period, count } = self;
+        let (mut start, mut end) = period.or(start, end)?;
         let letters = match dead_letter_stream {
             Some(name) => name,
             None => {
@@ -200,13 +210,16 @@ impl Redrive {
                 policy.and_then(|policy| policy.dead_letter_stream).ok_or(CliError::Usage(problem.to_owned()))?
             }
         };
-        if end == Bound::Unbounded {
+        if is_open(end) {
             // Entries that fail again become new dead letters, which would otherwise be returned in an endless loop.
-            end = match client.get_stream(&letters).await {
-                Ok(info) => Bound::Included(info.last_id),
-                Err(error) if error.reason() == Some(ErrorReason::StreamNotFound) => Bound::Included(EntryId::MIN),
+            let last = match client.get_stream(&letters).await {
+                Ok(info) => info.last_id,
+                Err(error) if error.reason() == Some(ErrorReason::StreamNotFound) => EntryId::MIN,
                 Err(error) => return Err(error.into()),
             };
+            if (Bound::Unbounded, end).contains(&last) {
+                end = Bound::Included(last);
+            }
         }
         let (mut redriven, mut skipped, count) = (0, 0, count.unwrap_or(u64::MAX));
         loop {

@@ -10,6 +10,7 @@ use millstream_client::{Client, EntryId, Operation, OperationResult};
 use crate::error::CliError;
 use crate::output::{Output, Source, reader_gone, say};
 use crate::parse::{self, From, ReadFrom};
+use crate::period::Period;
 use crate::verb::{Verb, mismatch};
 
 /// How long one call of `tail` waits: less than the idle timeout of load balancers and firewalls.
@@ -19,17 +20,19 @@ const PAGE: u64 = 1000;
 /// The store's maximum page size.
 const PAGE_MAX: u64 = 10_000;
 
-/// Prints entries between two ids (XRANGE, XREVRANGE)
+/// Prints entries between two ids or times (XRANGE, XREVRANGE)
 #[derive(Args)]
 pub(crate) struct Range {
     /// The stream; one that does not exist is empty
     stream: String,
-    /// Start of the range: - or an id; (id is exclusive
+    /// Start of the range: -, an id or a time; ( before it excludes it
     #[arg(default_value = "-", value_parser = parse::start, requires = "end")]
     start: Bound<EntryId>,
-    /// End of the range: + or an id; (id is exclusive
+    /// End of the range: +, an id or a time; ( before it excludes it
     #[arg(default_value = "+", value_parser = parse::end)]
     end: Bound<EntryId>,
+    #[command(flatten)]
+    period: Period,
     /// Print in descending order; START is still the lower id
     #[arg(long)]
     rev: bool,
@@ -39,11 +42,12 @@ pub(crate) struct Range {
 }
 
 impl Range {
-    fn range(&self) -> millstream_client::Range {
-        let range = millstream_client::Range::of(&self.stream).start(self.start).end(self.end);
+    fn range(&self) -> Result<millstream_client::Range, CliError> {
+        let (start, end) = self.period.or(self.start, self.end)?;
+        let range = millstream_client::Range::of(&self.stream).start(start).end(end);
         let page = self.count.map_or(PAGE, |count| count.min(PAGE));
         let range = range.page_size(u32::try_from(page).unwrap_or(0));
-        if self.rev { range.reverse() } else { range }
+        Ok(if self.rev { range.reverse() } else { range })
     }
 
     /// Prints all pages.
@@ -52,7 +56,7 @@ impl Range {
         if count == 0 {
             return Ok(());
         }
-        let entries = client.range_all(self.range());
+        let entries = client.range_all(self.range()?);
         let mut entries = std::pin::pin!(entries.take(usize::try_from(count).unwrap_or(usize::MAX)));
         while let Some(entry) = entries.try_next().await? {
             out.entry(None, &entry)?;
@@ -67,7 +71,7 @@ impl Verb for Range {
             return Err(CliError::Usage(format!("a range in a batch is one page: --count 1 to {PAGE_MAX}")));
         }
         let page = self.count.and_then(|count| u32::try_from(count).ok());
-        Ok(self.range().page_size(page.unwrap_or(0)).into())
+        Ok(self.range()?.page_size(page.unwrap_or(0)).into())
     }
 
     fn print(&self, result: OperationResult, out: &mut Output) -> Result<(), CliError> {
@@ -86,7 +90,7 @@ impl Verb for Range {
 /// Prints entries after given ids (XREAD)
 #[derive(Args)]
 pub(crate) struct Read {
-    /// Entries with greater ids; $ selects entries appended after this call, + the last entry
+    /// Entries with greater ids, or from a time on, as in orders=10m; $ selects entries appended after this call, + the last entry
     #[arg(value_name = "STREAM=ID", required = true, value_parser = parse::read_from)]
     streams: Vec<ReadFrom>,
     /// At most N entries of each stream [default: 1000]
@@ -141,8 +145,11 @@ pub(crate) struct Tail {
     /// The stream; it need not exist yet
     stream: String,
     /// Start after this id instead of with new entries
-    #[arg(long, value_name = "ID", value_parser = parse::id)]
+    #[arg(long, value_name = "ID", value_parser = parse::position)]
     after: Option<EntryId>,
+    /// Start at this time: 10m is ten minutes ago; 2026-12-26 and 2026-12-26T09:15 are local time
+    #[arg(long, value_name = "TIME", value_parser = parse::since, conflicts_with = "after")]
+    since: Option<EntryId>,
 }
 
 impl Tail {
@@ -156,7 +163,8 @@ impl Tail {
     }
 
     async fn follow(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let Self { stream, mut after } = self;
+        let Self { stream, after, since } = self;
+        let mut after = since.map(parse::before).or(after);
         loop {
             let read = match after {
                 Some(id) => millstream_client::Read::new().after(&stream, id).wait(TAIL_WAIT),

@@ -1,5 +1,6 @@
 //! `schedule`: entries that are appended later.
 
+use std::ops::Bound;
 use std::time::Duration;
 
 use clap::{ArgGroup, Subcommand};
@@ -9,7 +10,7 @@ use serde_json::json;
 
 use crate::error::CliError;
 use crate::output::{Output, entry_as_json, fields_as_text};
-use crate::parse;
+use crate::{parse, period};
 
 /// The store's default page size.
 const PAGE: u32 = 1_000;
@@ -30,14 +31,21 @@ pub(crate) enum Schedule {
         /// Append the entry after this time, such as 15m; a plain number is milliseconds
         #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
         delay: Option<Duration>,
-        /// Append the entry at this time, in milliseconds since the Unix epoch; a time in the past is due at once
-        #[arg(long, value_name = "UNIX_MS")]
+        /// Append the entry at this time: milliseconds since the Unix epoch, or a date such as 2026-12-26T09:15. A time
+        /// in the past is due at once
+        #[arg(long, value_name = "UNIX_MS|DATE", value_parser = parse::unix_ms)]
         at: Option<u64>,
     },
     /// Prints the scheduled entries of a stream in the order in which they are due (XSCHEDULE LIST)
     List {
         /// The stream; one that does not exist has no scheduled entries
         stream: String,
+        /// Only entries that are due at this time or later: 10m is in ten minutes; 2026-12-26T09:15 is local time
+        #[arg(long, value_name = "TIME", value_parser = parse::due_since)]
+        since: Option<EntryId>,
+        /// Only entries that are due at this time or earlier
+        #[arg(long, value_name = "TIME", value_parser = parse::due_until)]
+        until: Option<EntryId>,
         /// At most N entries [default: all]
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
         count: Option<u32>,
@@ -65,12 +73,17 @@ impl Schedule {
                 let json = json!({ "stream": stream, "ticket": ticket, "due_ms": due_ms, "log_index": log_index });
                 out.result(ticket, json)?;
             }
-            Self::List { stream, count } => {
+            Self::List { stream, since, until, count } => {
+                period::check_order(since, until)?;
                 let list = ListScheduled::of(stream).page_size(count.map_or(PAGE, |count| count.min(PAGE)));
+                let list = list.start(since.map_or(Bound::Unbounded, Bound::Included));
                 let entries = client.list_scheduled_all(list).take(count.map_or(usize::MAX, |count| count as usize));
                 let mut entries = std::pin::pin!(entries);
                 while let Some(scheduled) = entries.try_next().await? {
                     let ticket = scheduled.ticket;
+                    if until.is_some_and(|until| until < ticket) {
+                        break;
+                    }
                     let entry = Entry { id: ticket, fields: scheduled.fields };
                     let fields = entry_as_json(&entry)["fields"].take();
                     let json = json!({ "ticket": ticket.to_string(), "due_ms": ticket.ms, "fields": fields });

@@ -28,8 +28,8 @@ pub(crate) struct Configure {
     /// Retention: keep at most N entries
     #[arg(long, value_name = "N")]
     maxlen: Option<u64>,
-    /// Retention: remove entries with smaller ids
-    #[arg(long, value_name = "ID", value_parser = parse::id)]
+    /// Retention: remove entries with smaller ids, or those before a date such as 2026-12-26
+    #[arg(long, value_name = "ID", value_parser = parse::id_or_date)]
     minid: Option<EntryId>,
     /// Retention: remove entries whose id's millisecond part is older than this: 500ms, 100s, 15m, 12h, 7d
     #[arg(long, value_name = "AGE", value_parser = parse::age)]
