@@ -14,6 +14,7 @@ mod cpu;
 mod error;
 mod escape;
 mod exec;
+mod filter;
 mod first_byte;
 mod groups;
 mod health;

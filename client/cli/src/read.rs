@@ -4,10 +4,11 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use clap::Args;
-use futures::{StreamExt, TryStreamExt};
+use futures::{FutureExt, TryStreamExt};
 use millstream_client::{Client, EntryId, Operation, OperationResult};
 
 use crate::error::CliError;
+use crate::filter::Filter;
 use crate::output::{Output, Source, reader_gone, say};
 use crate::parse::{self, From, ReadFrom};
 use crate::period::Period;
@@ -36,7 +37,9 @@ pub(crate) struct Range {
     /// Print in descending order; START is still the lower id
     #[arg(long)]
     rev: bool,
-    /// At most N entries
+    #[command(flatten)]
+    filter: Filter,
+    /// At most N entries; with --where, N that match
     #[arg(long, value_name = "N")]
     count: Option<u64>,
 }
@@ -45,21 +48,38 @@ impl Range {
     fn range(&self) -> Result<millstream_client::Range, CliError> {
         let (start, end) = self.period.or(self.start, self.end)?;
         let range = millstream_client::Range::of(&self.stream).start(start).end(end);
-        let page = self.count.map_or(PAGE, |count| count.min(PAGE));
+        let page = self.count.filter(|_| !self.filter.is_given()).map_or(PAGE, |count| count.min(PAGE));
         let range = range.page_size(u32::try_from(page).unwrap_or(0));
         Ok(if self.rev { range.reverse() } else { range })
     }
 
     /// Prints all pages.
     pub(crate) async fn run(&self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let count = self.count.unwrap_or(u64::MAX);
-        if count == 0 {
-            return Ok(());
+        tokio::select! {
+            biased;
+            outcome = self.print_pages(client, out) => outcome,
+            // A search may have nothing more to print, and would not notice the closed pipe.
+            () = reader_gone(), if self.filter.is_given() => Ok(()),
         }
-        let entries = client.range_all(self.range()?);
-        let mut entries = std::pin::pin!(entries.take(usize::try_from(count).unwrap_or(usize::MAX)));
-        while let Some(entry) = entries.try_next().await? {
-            out.entry(None, &entry)?;
+    }
+
+    async fn print_pages(&self, client: &Client, out: &mut Output) -> Result<(), CliError> {
+        let mut entries = std::pin::pin!(client.range_all(self.range()?));
+        let mut left = self.count.unwrap_or(u64::MAX);
+        while 0 < left {
+            let next = match entries.try_next().now_or_never() {
+                Some(next) => next,
+                None => {
+                    // The next match may be many pages away.
+                    out.flush()?;
+                    entries.try_next().await
+                }
+            };
+            let Some(entry) = next? else { break };
+            if self.filter.matches(&entry) {
+                out.entry(None, &entry)?;
+                left -= 1;
+            }
         }
         Ok(())
     }
@@ -67,6 +87,9 @@ impl Range {
 
 impl Verb for Range {
     fn operation(&self) -> Result<Operation, CliError> {
+        if self.filter.is_given() {
+            return Err(CliError::Usage("--where cannot be used in a batch".to_owned()));
+        }
         if self.count.is_some_and(|count| !(1..=PAGE_MAX).contains(&count)) {
             return Err(CliError::Usage(format!("a range in a batch is one page: --count 1 to {PAGE_MAX}")));
         }
@@ -150,10 +173,15 @@ pub(crate) struct Tail {
     /// Start at this time: 10m is ten minutes ago; 2026-12-26 and 2026-12-26T09:15 are local time
     #[arg(long, value_name = "TIME", value_parser = parse::since, conflicts_with = "after")]
     since: Option<EntryId>,
+    #[command(flatten)]
+    filter: Filter,
+    /// End after N entries; with --where, N that match
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    count: Option<u64>,
 }
 
 impl Tail {
-    /// Runs until the reader of stdout closes it, even if there is nothing to print.
+    /// Runs until --count is reached or the reader of stdout closes it, even if there is nothing to print.
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
         tokio::select! {
             biased;
@@ -163,7 +191,8 @@ impl Tail {
     }
 
     async fn follow(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let Self { stream, after, since } = self;
+        let Self { stream, after, since, filter, count } = self;
+        let mut left = count.unwrap_or(u64::MAX);
         let mut after = since.map(parse::before).or(after);
         loop {
             let read = match after {
@@ -182,8 +211,12 @@ impl Tail {
                 Err(error) => return Err(error.into()),
             };
             for answer in answers {
-                for entry in &answer.entries {
+                for entry in answer.entries.iter().filter(|entry| filter.matches(entry)) {
                     out.entry(None, entry)?;
+                    left -= 1;
+                    if left == 0 {
+                        return Ok(());
+                    }
                 }
                 after = Some(answer.next_after);
             }
