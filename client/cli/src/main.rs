@@ -14,6 +14,7 @@ mod cpu;
 mod error;
 mod escape;
 mod exec;
+mod explain;
 mod filter;
 mod first_byte;
 mod groups;
@@ -33,6 +34,7 @@ mod port;
 mod reach;
 mod read;
 mod record;
+mod report;
 mod schedule;
 mod settings;
 mod streams;
@@ -104,6 +106,8 @@ enum Verb {
     Batch(batch::Batch),
     Tail(read::Tail),
     Streams(streams::Streams),
+    Report(report::Report),
+    Explain(explain::Explain),
     #[command(flatten)]
     Policy(policy::PolicyVerb),
     /// Manages entries that are appended later
@@ -179,6 +183,8 @@ async fn run(cli: Cli) -> Result<(), CliError> {
             Verb::Batch(verb) => verb.run(&client, &mut out).await,
             Verb::Tail(verb) => verb.run(&client, &mut out).await,
             Verb::Streams(verb) => verb.run(&client, &mut out).await,
+            Verb::Report(verb) => verb.run(&client, &mut out).await,
+            Verb::Explain(verb) => verb.run(&client, &mut out).await,
             Verb::Policy(verb) => verb.run(&client, &mut out).await,
             Verb::Schedule(verb) => verb.run(&client, &mut out).await,
             Verb::Consume(verb) => verb.run(&client).await,

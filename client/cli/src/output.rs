@@ -106,7 +106,17 @@ impl Output {
         Ok(self.json(json)?)
     }
 
-    fn json(&mut self, json: Value) -> io::Result<()> {
+    pub(crate) fn format(&self) -> Format {
+        self.format
+    }
+
+    /// Prints text, whatever the format. It may have several lines, so names in it must have passed [`escape::line`].
+    pub(crate) fn text(&mut self, text: &str) -> io::Result<()> {
+        writeln!(self.out, "{}", escape::lines(text))
+    }
+
+    /// Prints a line of JSON, whatever the format.
+    pub(crate) fn json(&mut self, json: Value) -> io::Result<()> {
         match &mut self.part {
             Some(part) => part.push(json),
             None if self.is_terminal => writeln!(self.out, "{}", escape::json(&json.to_string()))?,
@@ -115,10 +125,9 @@ impl Output {
         Ok(())
     }
 
-    /// `text` may have several lines, so names in it must have passed [`escape::line`].
     pub(crate) fn result(&mut self, text: impl AsRef<str>, json: Value) -> io::Result<()> {
         match self.format {
-            Format::Text => writeln!(self.out, "{}", escape::lines(text.as_ref())),
+            Format::Text => self.text(text.as_ref()),
             Format::Json => self.json(json),
         }
     }
@@ -199,7 +208,7 @@ impl Output {
         self.text_table(&Table::of_values(header, rows))
     }
 
-    /// Prints a table that has no form in JSON.
+    /// Prints a table as text, whatever the format.
     pub(crate) fn text_table(&mut self, table: &Table) -> io::Result<()> {
         table.lines().try_for_each(|line| writeln!(self.out, "{line}"))
     }
