@@ -13,23 +13,23 @@ use percent_encoding::percent_decode_str;
 
 use crate::error::CliError;
 
-#[derive(Args)]
+#[derive(Args, Default)]
 pub(crate) struct Login {
     /// User, if the cluster has users. The password is in --password-file or in MILLSTREAM_PASSWORD
     #[arg(long, global = true, env = "MILLSTREAM_USER", value_name = "NAME")]
-    user: Option<String>,
+    pub(crate) user: Option<String>,
     /// File with the password of the user
     #[arg(long, global = true, env = "MILLSTREAM_PASSWORD_FILE", value_name = "FILE")]
-    password_file: Option<PathBuf>,
+    pub(crate) password_file: Option<PathBuf>,
     /// Certificates of the CAs that sign the certificates of the nodes, in PEM format. Connects with TLS
     #[arg(long, global = true, env = "MILLSTREAM_TLS_CA", value_name = "FILE")]
-    tls_ca: Option<PathBuf>,
+    pub(crate) tls_ca: Option<PathBuf>,
     /// Certificate of this client, if the nodes require one
     #[arg(long, global = true, env = "MILLSTREAM_TLS_CERT", value_name = "FILE")]
-    tls_cert: Option<PathBuf>,
+    pub(crate) tls_cert: Option<PathBuf>,
     /// Private key of that certificate
     #[arg(long, global = true, env = "MILLSTREAM_TLS_KEY", value_name = "FILE")]
-    tls_key: Option<PathBuf>,
+    pub(crate) tls_key: Option<PathBuf>,
 }
 
 impl Login {

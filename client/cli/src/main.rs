@@ -31,6 +31,7 @@ mod pending;
 mod period;
 mod policy;
 mod port;
+mod profile;
 mod reach;
 mod read;
 mod record;
@@ -48,13 +49,15 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::parser::ValueSource;
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use millstream_client::{Client, ClientOptions};
 use millstream_manual::Manual;
 
 use crate::error::CliError;
 use crate::login::Login;
 use crate::output::{Format, Output, say};
+use crate::profile::Target;
 use crate::reach::Reach;
 
 const AFTER_HELP: &str = "\
@@ -88,6 +91,10 @@ struct Global {
         value_name = "HOST[:PORT]"
     )]
     endpoints: Vec<String>,
+    /// Saved endpoints, user and TLS files; other options and their variables take precedence [default: that of
+    /// `profile use`, unless endpoints are given]
+    #[arg(long, global = true, env = "MILLSTREAM_PROFILE", value_name = "NAME")]
+    profile: Option<String>,
     /// Output format; json by default when stdout is not a terminal
     #[arg(long, global = true, value_enum)]
     output: Option<Format>,
@@ -123,6 +130,9 @@ enum Verb {
     #[command(subcommand)]
     Users(users::Users),
     Certs(certs::Certs),
+    /// Saves and selects endpoints, user and TLS files, in $XDG_CONFIG_HOME/millstream or ~/.config/millstream
+    #[command(subcommand)]
+    Profile(profile::ProfileVerb),
     /// Runs benchmarks
     #[command(subcommand)]
     Bench(bench::Bench),
@@ -135,7 +145,9 @@ enum Verb {
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let matches = Cli::command().get_matches();
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let endpoints_source = matches.value_source("endpoints").unwrap_or(ValueSource::DefaultValue);
     // The calls of a connection share its locks, so more threads would mostly wait for each other.
     let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
     let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build() {
@@ -145,7 +157,7 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let outcome = runtime.block_on(run(cli));
+    let outcome = runtime.block_on(run(cli, endpoints_source));
     // A thread may still be blocked reading stdin.
     runtime.shutdown_background();
     match outcome {
@@ -160,8 +172,11 @@ fn main() -> ExitCode {
     }
 }
 
-async fn run(cli: Cli) -> Result<(), CliError> {
-    let Global { endpoints, output, timeout, login } = cli.global;
+async fn run(cli: Cli, endpoints_source: ValueSource) -> Result<(), CliError> {
+    let Global { endpoints, profile, output, timeout, login } = cli.global;
+    // An empty variable counts as unset.
+    let profile = profile.filter(|name| !name.is_empty());
+    let target = Target { endpoints, source: endpoints_source, login, profile };
     let mut out = Output::new(output);
     if let Verb::Certs(verb) = cli.verb {
         verb.run(&mut out)?;
@@ -170,6 +185,11 @@ async fn run(cli: Cli) -> Result<(), CliError> {
     if let Verb::Manual(verb) = cli.verb {
         return Ok(verb.run(Cli::command())?);
     }
+    if let Verb::Profile(verb) = cli.verb {
+        verb.run(target, &mut out)?;
+        return Ok(out.flush()?);
+    }
+    let (endpoints, login) = target.resolve()?;
     let reach = Reach::new(&endpoints, login.connector(&endpoints)?, timeout);
     let connector = Arc::new(reach.clone());
     let options =
@@ -198,8 +218,8 @@ async fn run(cli: Cli) -> Result<(), CliError> {
                 .await
             }
             Verb::Users(verb) => verb.run(&client, &mut out).await,
-            Verb::Certs(verb) => verb.run(&mut out),
-            Verb::Manual(verb) => Ok(verb.run(Cli::command())?),
+            // These need no connection, and have run above.
+            Verb::Certs(_) | Verb::Manual(_) | Verb::Profile(_) => Ok(()),
             Verb::Bench(verb) => verb.run(&options, &mut out).await,
         }
     };
