@@ -41,6 +41,7 @@ mod settings;
 mod streams;
 mod table;
 mod times;
+mod top;
 mod users;
 mod verb;
 mod view;
@@ -114,6 +115,7 @@ enum Verb {
     Tail(read::Tail),
     Streams(streams::Streams),
     Report(report::Report),
+    Top(top::Top),
     Explain(explain::Explain),
     #[command(flatten)]
     Policy(policy::PolicyVerb),
@@ -204,6 +206,7 @@ async fn run(cli: Cli, endpoints_source: ValueSource) -> Result<(), CliError> {
             Verb::Tail(verb) => verb.run(&client, &mut out).await,
             Verb::Streams(verb) => verb.run(&client, &mut out).await,
             Verb::Report(verb) => verb.run(&client, &mut out).await,
+            Verb::Top(verb) => verb.run(&client, &options, &reach, output, &mut out).await,
             Verb::Explain(verb) => verb.run(&client, &mut out).await,
             Verb::Policy(verb) => verb.run(&client, &mut out).await,
             Verb::Schedule(verb) => verb.run(&client, &mut out).await,

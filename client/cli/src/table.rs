@@ -59,6 +59,29 @@ impl Table {
         Self::new(titles, rows.into_iter().map(|row| row.map(cell)))
     }
 
+    /// Makes the table at most `width` wide, as far as possible. It shortens the first `names` columns and omits the last
+    /// ones, but keeps two beside the names.
+    pub(crate) fn fit(mut self, width: usize, names: usize) -> Self {
+        // Names get this much before another column is omitted.
+        const NAME_WIDTH: usize = 16;
+        const NAME_WIDTH_MIN: usize = 4;
+        let total = |columns: &[Column], name_width: usize| {
+            let width_of = |(index, column): (usize, &Column)| {
+                GAP + if index < names { column.width.min(name_width) } else { column.width }
+            };
+            columns.iter().enumerate().map(width_of).sum::<usize>().saturating_sub(GAP)
+        };
+        while names + 2 < self.columns.len() && width < total(&self.columns, NAME_WIDTH) {
+            self.columns.pop();
+        }
+        let fitting = (NAME_WIDTH_MIN..=width).rev().find(|name_width| total(&self.columns, *name_width) <= width);
+        for column in self.columns.iter_mut().take(names) {
+            column.width = column.width.min(fitting.unwrap_or(NAME_WIDTH_MIN));
+            column.cells.iter_mut().for_each(|cell| shorten(cell, column.width));
+        }
+        self
+    }
+
     /// The titles, then a line for each row.
     pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
         let height = self.columns.first().map_or(0, |column| column.cells.len());
@@ -75,11 +98,32 @@ impl Table {
     }
 }
 
+/// Replaces the end of a cell that is wider than `width` with an ellipsis.
+fn shorten(cell: &mut String, width: usize) {
+    if width < cell.width() {
+        let ends = cell.char_indices().map(|(index, _)| index);
+        let end = ends.take_while(|end| cell[..*end].width() < width).last().unwrap_or(0);
+        cell.replace_range(end.., "…");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_narrow_table_shortens_names_and_omits_columns() {
+        let row = |width| {
+            let cells = [json!("注文".repeat(5)), json!(1), json!(2), json!(3)];
+            Table::of_values(["n", "a", "b", "c"], vec![cells]).fit(width, 1).lines().last().expect("a row")
+        };
+        assert_eq!(row(29), "注文注文注文注文注文  1  2  3");
+        assert_eq!(row(25), "注文注文注文注…   1  2  3");
+        assert_eq!(row(23), "注文注文注文注文…  1  2");
+        assert_eq!(row(0), "注…   1  2");
+    }
 
     #[test]
     fn wide_and_escaped_characters_keep_the_columns() {
