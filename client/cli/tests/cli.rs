@@ -9,7 +9,10 @@ use support::{Cluster, Step};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 mod delivery;
+mod diagnostics;
 mod migrate;
+mod profiles;
+mod selection;
 #[path = "../../tests/support/mod.rs"]
 mod support;
 
@@ -31,6 +34,18 @@ fn millstream_with(endpoints: &str, args: &[&str], stdin: &str) -> (i32, String,
 
 fn millstream(endpoints: &str, args: &[&str]) -> (i32, String, String) {
     millstream_with(endpoints, args, "")
+}
+
+/// The stdout of a command that succeeds. No argument contains a space.
+fn stdout(node: &str, arguments: &str) -> String {
+    let (code, stdout, stderr) = millstream(node, &arguments.split(' ').collect::<Vec<_>>());
+    assert_eq!((code, stderr.as_str()), (0, ""), "{arguments}");
+    stdout
+}
+
+/// The objects that [`stdout`] returns.
+fn json_lines(node: &str, arguments: &str) -> Vec<serde_json::Value> {
+    stdout(node, arguments).lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]

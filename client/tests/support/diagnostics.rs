@@ -14,12 +14,18 @@ pub(super) struct Diagnostics {
     /// The worst first.
     groups: Vec<pb::GroupReport>,
     reports: Vec<pb::ReportRequest>,
+    logins: Vec<String>,
 }
 
 impl Cluster {
     /// Provides the groups for Report, the worst first.
     pub(crate) fn set_groups(&self, groups: impl IntoIterator<Item = pb::GroupReport>) {
         self.world().diagnostics.groups = groups.into_iter().collect();
+    }
+
+    /// The metadata `authorization` of each call of Report; empty if it had none.
+    pub(crate) fn report_logins(&self) -> Vec<String> {
+        self.world().diagnostics.logins.clone()
     }
 
     pub(crate) fn report_requests(&self) -> Vec<pb::ReportRequest> {
@@ -95,6 +101,8 @@ impl DiagnosticsService for Node {
     }
 
     async fn report(&self, request: Request<pb::ReportRequest>) -> Result<Response<pb::ReportResponse>, Status> {
+        let login = request.metadata().get("authorization").and_then(|login| login.to_str().ok());
+        self.cluster.world().diagnostics.logins.push(login.unwrap_or_default().to_owned());
         self.step("report", None, None, |world| world.diagnostics.report(request.into_inner())).await
     }
 }

@@ -8,15 +8,8 @@ use std::time::{Duration, Instant};
 use millstream_client::ErrorReason;
 use serde_json::{Value, json};
 
-use crate::millstream;
 use crate::support::{Cluster, Step};
-
-/// The stdout of a command that succeeds. No argument contains a space.
-fn stdout(node: &str, arguments: &str) -> String {
-    let (code, stdout, stderr) = millstream(node, &arguments.split(' ').collect::<Vec<_>>());
-    assert_eq!((code, stderr.as_str()), (0, ""), "{arguments}");
-    stdout
-}
+use crate::{millstream, stdout};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_policy_is_set_shown_and_removed() {
