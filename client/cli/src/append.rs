@@ -61,7 +61,8 @@ pub(crate) struct TrimArgs {
     /// Keep at most N entries; ~N removes whole blocks only, which is cheaper
     #[arg(long, value_name = "N|~N", value_parser = parse::max_length)]
     maxlen: Option<Threshold<u64>>,
-    /// Remove entries with smaller ids, or those before a time such as 7d or 2026-12-26; ~ID removes whole blocks only, which is cheaper
+    /// Remove entries with smaller ids, or those before a time such as 7d or 2026-12-26; ~ID removes whole blocks
+    /// only, which is cheaper
     #[arg(long, value_name = "ID|~ID", value_parser = parse::min_id)]
     minid: Option<Threshold<EntryId>>,
     /// With ~N or ~ID: remove at most N entries; 0 is no limit [default: 10000]

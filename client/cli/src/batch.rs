@@ -208,6 +208,28 @@ mod tests {
     }
 
     #[test]
+    fn a_time_gives_the_same_operation_as_its_id() {
+        let operation = |line: &str| {
+            let parsed = Line::try_parse_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}: {error}"));
+            format!("{:?}", parsed.verb.verb().operation().expect(line))
+        };
+        for (with_time, with_id) in [
+            ("group create s g --since TIME", "group create s g BEFORE"),
+            ("group set-id s g --since TIME", "group set-id s g BEFORE"),
+            ("claim s g c 0 1 --last-id TIME --time TIME", "claim s g c 0 1 --last-id BEFORE --time 5000"),
+            ("autoclaim s g c 0 --since TIME", "autoclaim s g c 0 5000"),
+            ("range s --since TIME --until TIME", "range s 5000 5000"),
+            ("pending s g --since TIME --until TIME --count 9", "pending s g 5000 5000 9"),
+            ("trim s --minid TIME", "trim s --minid 5000"),
+            ("configure s --minid TIME", "configure s --minid 5000"),
+        ] {
+            let with_time = with_time.replace("TIME", "1970-01-01T00:00:05Z");
+            let with_id = with_id.replace("BEFORE", &format!("4999-{}", u64::MAX));
+            assert_eq!(operation(&with_time), operation(&with_id), "{with_time}");
+        }
+    }
+
+    #[test]
     fn invalid_lines_are_refused() {
         for line in [
             "append orders",

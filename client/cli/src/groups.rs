@@ -160,7 +160,7 @@ pub(crate) struct ReadGroup {
     group: String,
     /// The consumer; created if it does not exist
     consumer: String,
-    /// > for entries that were never delivered (quote it), or an id or a time for the consumer's own pending entries after it
+    /// > for entries that were never delivered (quote it), or an id or time for the consumer's own pending ones after it
     #[arg(value_name = "STREAM=ID", required = true, value_parser = parse::group_read_from)]
     streams: Vec<ReadFrom>,
     /// At most N entries of each stream [default: 100]

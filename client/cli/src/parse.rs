@@ -159,7 +159,8 @@ pub(crate) fn start(text: &str) -> Result<Bound<EntryId>, String> {
     bound(text, "-", 0)
 }
 
-/// The end of a range: `+`, an id or a time, with `(` before it to exclude it. `ms` alone is the last id of that millisecond.
+/// The end of a range: `+`, an id or a time, with `(` before it to exclude it. `ms` alone is the last id of that
+/// millisecond.
 pub(crate) fn end(text: &str) -> Result<Bound<EntryId>, String> {
     bound(text, "+", u64::MAX)
 }

@@ -133,6 +133,9 @@ pub(crate) struct Pending {
     count: Option<u32>,
     #[command(flatten)]
     period: Period,
+    /// The same as the argument COUNT, for use without START and END
+    #[arg(long = "count", value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with = "count")]
+    count_option: Option<u32>,
     /// Only entries of this consumer
     #[arg(long)]
     consumer: Option<String>,
@@ -143,8 +146,10 @@ pub(crate) struct Pending {
 
 impl Verb for Pending {
     fn operation(&self) -> Result<Operation, CliError> {
-        let Self { stream, group, start, end, count, period, consumer, min_idle } = self;
-        let wants_list = start.is_some() || period.is_given() || consumer.is_some() || min_idle.is_some();
+        let Self { stream, group, start, end, count, period, count_option, consumer, min_idle } = self;
+        let count = count.or(*count_option);
+        let wants_list =
+            count.is_some() || start.is_some() || period.is_given() || consumer.is_some() || min_idle.is_some();
         if !wants_list {
             return Ok(Operation::get_pending(stream, group));
         }

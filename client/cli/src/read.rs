@@ -113,7 +113,8 @@ impl Verb for Range {
 /// Prints entries after given ids (XREAD)
 #[derive(Args)]
 pub(crate) struct Read {
-    /// Entries with greater ids, or from a time on, as in orders=10m; $ selects entries appended after this call, + the last entry
+    /// Entries with greater ids, or from a time on, as in orders=10m; $ selects entries appended after this call,
+    /// + the last entry
     #[arg(value_name = "STREAM=ID", required = true, value_parser = parse::read_from)]
     streams: Vec<ReadFrom>,
     /// At most N entries of each stream [default: 1000]

@@ -52,6 +52,17 @@ async fn a_time_without_an_offset_is_in_the_local_zone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_redrive_until_the_future_ends_at_the_last_dead_letter() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    for (until, end) in [(AT, "ms: 1, seq: 18446744073709551615"), ("2999-01-01", "ms: 0, seq: 0")] {
+        stdout(&node, &format!("redrive s g --dead-letter-stream dead --until {until}"));
+        let request = cluster.delivery_requests().pop().expect("a request");
+        assert!(request.contains(end), "{request}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_filter_selects_entries_and_the_count_applies_to_them() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
