@@ -51,7 +51,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::parser::ValueSource;
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use millstream_client::{Client, ClientOptions};
 use millstream_manual::Manual;
 
@@ -149,7 +149,6 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     let matches = Cli::command().get_matches();
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let endpoints_source = matches.value_source("endpoints").unwrap_or(ValueSource::DefaultValue);
     // The calls of a connection share its locks, so more threads would mostly wait for each other.
     let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
     let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build() {
@@ -159,7 +158,7 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let outcome = runtime.block_on(run(cli, endpoints_source));
+    let outcome = runtime.block_on(run(cli, &matches));
     // A thread may still be blocked reading stdin.
     runtime.shutdown_background();
     match outcome {
@@ -174,11 +173,12 @@ fn main() -> ExitCode {
     }
 }
 
-async fn run(cli: Cli, endpoints_source: ValueSource) -> Result<(), CliError> {
+async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
     let Global { endpoints, profile, output, timeout, login } = cli.global;
-    // An empty variable counts as unset.
-    let profile = profile.filter(|name| !name.is_empty());
-    let target = Target { endpoints, source: endpoints_source, login, profile };
+    let source = |option| matches.value_source(option).unwrap_or(ValueSource::DefaultValue);
+    // An empty variable counts as unset, but `--profile "$MISSING"` must not select the default profile.
+    let profile = profile.filter(|name| !name.is_empty() || source("profile") == ValueSource::CommandLine);
+    let target = Target { endpoints, source: source("endpoints"), login, profile };
     let mut out = Output::new(output);
     if let Verb::Certs(verb) = cli.verb {
         verb.run(&mut out)?;

@@ -122,6 +122,10 @@ async fn the_credentials_of_the_default_profile_go_only_to_its_endpoints() {
     assert_eq!(home.run_with(&[("MILLSTREAM_PASSWORD", "x")], "report").0, 0);
     assert_eq!(ours.report_logins()[1], "Basic YWRhOng=");
     assert!(home.run_with(&[], "report --user bob").2.contains("a user needs a password"));
+    assert_eq!(
+        [home.run_with(&[("MILLSTREAM_PROFILE", "")], "report").0, home.run_with(&[], "report --profile=").0],
+        [0, 2]
+    );
     assert!(home.run_with(&[], "report --profile x").2.contains("there is no profile \"x\""));
 }
 
