@@ -5,8 +5,10 @@ use super::text::counted;
 
 pub(super) struct Frame {
     pub(super) node_id: u64,
-    /// `None`: this node knows no leader, or could not confirm that its data are current.
+    /// `None`: this node knows no leader.
     pub(super) leader_id: Option<u64>,
+    /// The state of this node contains all commands that were acknowledged before the request.
+    pub(super) is_current: bool,
     pub(super) term: u64,
     /// `None` without a login.
     pub(super) user: Option<String>,

@@ -68,7 +68,8 @@ impl Console {
         let (leader_id, term) = self.service.leader_and_term();
         let frame = Frame {
             node_id: self.service.node_id(),
-            leader_id: leader_id.filter(|_| is_current),
+            leader_id,
+            is_current,
             term,
             user: (!caller.is_anonymous).then(|| caller.name().to_owned()),
             notice: frame::notice(parameters.text("done"), count),

@@ -63,7 +63,7 @@ fn an_invalid_form_is_shown_again_and_changes_nothing() {
     let cluster = Cluster::start(1, with_console);
     run(async {
         let (redis, browser) = (&mut Redis::connect(&cluster, 1), Browser::new(&cluster, 1));
-        prepare(redis, &["XADD s 1 a b", "XGROUP CREATE s g 0"]).await;
+        prepare(redis, &["XADD s * a b", "XGROUP CREATE s g $"]).await;
         let state = ["XINFO STREAM s FULL", "XINFO POLICY s g"];
         let before = redis.ask_all(&state).await;
         for (action, form, status, parts) in [
@@ -77,6 +77,7 @@ fn an_invalid_form_is_shown_again_and_changes_nothing() {
             ("policy", "lease=30", 400, &["with a unit"]),
             ("policy", "deliveries=3", 400, &["needs a dead-letter stream"]),
             ("move", "to=place&place=", 400, &["Enter an id"]),
+            ("move", "to=place&place=10", 400, &["needs a unit"]),
             ("move", "to=end&place=10m", 400, &["leave that field empty"]),
             ("redrive", "", 400, &["no dead-letter stream"]),
             ("acknowledge", "", 400, &["lacks the parameter"]),

@@ -81,6 +81,7 @@ fn a_node_without_a_leader_shows_its_data_with_a_warning() {
     });
     cluster.kill(2);
     cluster.kill(3);
+    cluster.eventually("a node without a leader", || cluster.status(1).leader_id.is_none().then_some(()));
     let browser = Browser::new(&cluster, 1);
     run(browser.get("/stream?stream=s")).check(200, &["reaches no leader", "Ada"]);
     run(browser.get("/cluster")).check(200, &["No leader. Writes need 2 of the 3 voters.", "does not answer"]);

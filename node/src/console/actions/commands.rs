@@ -3,11 +3,11 @@
 use millstream_streams::limits::COUNT_MAX;
 use millstream_streams::{
     Ack, Append, Backoff, Command, EntryId, Fields, GroupPosition, Nack, NackMode, NewId, PauseGroup, Policy, Redrive,
-    References, SetGroupPosition, SetPolicy, Trim, TrimPolicy, TrimThreshold,
+    References, SetGroupPosition, SetPolicy, StreamName, Trim, TrimPolicy, TrimThreshold, age_ms,
 };
 
 use super::action::Action;
-use crate::console::failure::{Failure, Result, sentence};
+use crate::console::failure::{Failure, Result, if_permitted, sentence};
 use crate::console::pages::heads::policy_info;
 use crate::console::parameters::Parameters;
 use crate::console::visit::Visit;
@@ -54,9 +54,7 @@ pub(super) async fn command(visit: &Visit) -> Result<Command> {
                 }
                 ("start", None) => GroupPosition::After(EntryId::MIN),
                 ("end", None) => GroupPosition::End,
-                _ => GroupPosition::After(
-                    position::first_id(form.text("place"), frame.now_ms)?.prev().unwrap_or(EntryId::MIN),
-                ),
+                _ => GroupPosition::After(place(visit, &stream)?.prev().unwrap_or(EntryId::MIN)),
             };
             SetGroupPosition { stream, group, position, entries_read: None }.into()
         }
@@ -79,6 +77,20 @@ fn append(Visit { parameters, form, service, .. }: &Visit) -> Result<Append> {
         return Err(Failure::invalid(format!("An entry can have at most {}.", text::size(bytes_max as u64))));
     }
     Ok(Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None, defaults: None })
+}
+
+/// Returns the first id that a group reads after a move.
+fn place(Visit { service, caller, form, frame, .. }: &Visit, stream: &StreamName) -> Result<EntryId> {
+    let id = position::first_id(form.text("place"), frame.now_ms)?;
+    let first = if_permitted(service.stream_for(caller, stream))?.and_then(|(info, _)| info.first);
+    // `10` and `2030-01` are valid ids. They would move a group to the start, which is not what their author means.
+    let is_time = |id: EntryId| age_ms(id, u64::MAX).is_some();
+    if first.is_some_and(is_time) && !is_time(id) {
+        return Err(Failure::invalid(
+            "This is neither a recent time nor an id of this stream. A duration needs a unit, as in 10m.",
+        ));
+    }
+    Ok(id)
 }
 
 fn trim_policy(form: &Parameters, now_ms: u64) -> Result<TrimPolicy> {

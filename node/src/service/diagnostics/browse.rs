@@ -17,7 +17,7 @@ const SEARCH_ENTRIES_MAX: u64 = 100_000;
 const SEARCH_BYTES_MAX: usize = 32 << 20;
 const SEARCH_TIME_MAX: Duration = Duration::from_millis(100);
 /// The bytes of the entries that a search returns. The last entry can exceed them.
-const FOUND_BYTES_MAX: usize = 4 << 20;
+const FOUND_BYTES_MAX: usize = 1 << 20;
 /// The streams that a list examines under the lock of the state at a time.
 const STEP_STREAMS: usize = 4_000;
 
