@@ -1,5 +1,12 @@
 import js from '@eslint/js';
 import globals from 'globals';
 
+// The scripts of the console run in a browser.
+const browser = 'node/src/console/assets/*.js';
+
 // Every file that .ci/lint names, also one without an extension.
-export default [{ ...js.configs.recommended, files: ['**/!(*.*)', '**/*.{js,mjs,cjs}'], languageOptions: { globals: globals.node } }];
+export default [
+  { ...js.configs.recommended, files: ['**/!(*.*)', '**/*.{js,mjs,cjs}'] },
+  { ignores: [browser], languageOptions: { globals: globals.node } },
+  { files: [browser], languageOptions: { globals: globals.browser } },
+];

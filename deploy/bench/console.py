@@ -54,7 +54,8 @@ def fill() -> dict[str, str]:
         pipe(f"XADD large * customer c{n} payload {'x' * 80}" for n in range(500_000))
     redis("XGROUP", "CREATE", "large", "billing", "0")
     redis("XGROUP", "POLICY", "large", "billing", "DEADLETTER", "dead")
-    delivered = "".join(redis("XREADGROUP", "GROUP", "billing", f"w{n}", "COUNT", "10000", "STREAMS", "large", ">") for n in range(30))
+    reads = (redis("XREADGROUP", "GROUP", "billing", f"w{n}", "COUNT", "10000", "STREAMS", "large", ">") for n in range(30))
+    delivered = "".join(reads)
     ids = re.findall(r"^\d+-\d+$", delivered, re.MULTILINE)
     pipe(f"XFAIL large billing w{n // 10_000} declined FATAL {' '.join(ids[n : n + 1000])}" for n in range(1000, 200_000, 1000))
     redis("XACK", "large", "billing", ids[0])
@@ -143,8 +144,9 @@ def consoles() -> Iterator[None]:
 @contextmanager
 def load() -> Iterator[None]:
     """Appends with 64 clients, as fast as the cluster can."""
-    command = ["redis-benchmark", "-p", REDIS_PORT, "-c", "64", "-n", "2000000000", "-q", "XADD", "load", "MAXLEN", "~", "1000", "*", "f", "x" * 100]
-    with subprocess.Popen(["timeout", "900", *command], stdout=subprocess.DEVNULL) as process:
+    program = ["timeout", "900", "redis-benchmark", "-p", REDIS_PORT, "-c", "64", "-n", "2000000000", "-q"]
+    command = ["XADD", "load", "MAXLEN", "~", "1000", "*", "f", "x" * 100]
+    with subprocess.Popen([*program, *command], stdout=subprocess.DEVNULL) as process:
         try:
             time.sleep(2)
             yield
@@ -193,7 +195,8 @@ def main() -> None:
     print("| page | idle: median ms | longest | busy: median ms | longest |\n|---|--:|--:|--:|--:|")
     for name in pages:
         print(f"| {name} | {idle[name]} | {busy[name]} |")
-    print("\n| consoles | idle leader, % of a core | appends/s (least to most) | leader's CPU per append, µs |\n|---|--:|--:|--:|")
+    print("\n| consoles | idle leader, % of a core | appends/s (least to most) | leader's CPU per append, µs |")
+    print("|---|--:|--:|--:|")
     for name, percent in (("none", alone), ("ten", watched)):
         rates, costs = zip(*rounds[name], strict=True)
         spread = f"{statistics.median(rates):,.0f} ({min(rates):,.0f} to {max(rates):,.0f})"
