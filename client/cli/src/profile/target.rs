@@ -5,7 +5,6 @@ use clap::parser::ValueSource;
 use super::file::{Profile, Profiles};
 use crate::error::CliError;
 use crate::login::Login;
-use crate::output::say;
 
 /// The options for the connection, as they were given.
 pub(crate) struct Target {
@@ -22,7 +21,7 @@ impl Target {
     ///
     /// # Errors
     ///
-    /// [`CliError::Usage`] if the profile does not exist, or its file is damaged.
+    /// [`CliError::Usage`] if the profile does not exist, its file is damaged, or MILLSTREAM_ENDPOINTS contradicts it.
     pub(crate) fn resolve(self) -> Result<(Vec<String>, Login), CliError> {
         let has_endpoints = self.source != ValueSource::DefaultValue;
         // The credentials of the default profile are only for its own endpoints.
@@ -35,8 +34,10 @@ impl Target {
         };
         let profile = profiles.get(name)?.clone();
         if self.source == ValueSource::EnvVariable && self.endpoints != profile.endpoints {
-            // The variable is easily forgotten, and the command then changes another cluster than it names.
-            say(format_args!("millstream: MILLSTREAM_ENDPOINTS replaces the endpoints of the profile {name:?}"));
+            // The variable is easily forgotten. The command would then change another cluster than it names.
+            return Err(CliError::Usage(format!(
+                "MILLSTREAM_ENDPOINTS and the profile {name:?} name different nodes: unset the variable, or choose with --endpoints"
+            )));
         }
         let endpoints = if has_endpoints { self.endpoints } else { profile.endpoints.clone() };
         let login = complete(self.login, profile, &endpoints, std::env::var_os("MILLSTREAM_PASSWORD").is_some());

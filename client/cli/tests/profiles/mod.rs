@@ -115,9 +115,10 @@ async fn the_credentials_of_the_default_profile_go_only_to_its_endpoints() {
     }
     assert_eq!(theirs.report_logins(), [""; 5]);
 
-    // A profile that the command names is completed and replaced by other options.
     let (code, _, stderr) = home.run_with(&[("MILLSTREAM_ENDPOINTS", &their_node)], "report --profile ours");
-    assert_eq!((code, stderr.contains("MILLSTREAM_ENDPOINTS replaces")), (0, true), "{stderr}");
+    assert_eq!((code, stderr.contains("name different nodes"), theirs.report_logins().len()), (2, true, 5), "{stderr}");
+    // A profile that the command names is completed and replaced by other options.
+    home.run(&format!("report --profile ours --endpoints {their_node}"));
     assert_eq!(theirs.report_logins()[5], ADA);
     assert_eq!(home.run_with(&[("MILLSTREAM_PASSWORD", "x")], "report").0, 0);
     assert_eq!(ours.report_logins()[1], "Basic YWRhOng=");
