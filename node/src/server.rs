@@ -362,3 +362,18 @@ fn client_builder() -> Builder<TokioExecutor> {
         .max_concurrent_streams(STREAMS_MAX);
     builder
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_data_directory_of_the_first_release_may_have_open_ports_but_no_open_console() {
+        let mut config = Config { listen: "0.0.0.0:7420".into(), ..Config::single_node() };
+        config.console.listen = Some("127.0.0.1:7424".into());
+        assert!(check_protection(&config, false, false).is_ok());
+        config.console.listen = Some("0.0.0.0:7424".into());
+        assert!(matches!(check_protection(&config, false, false), Err(StartError::Unprotected(_))));
+        assert!(check_protection(&config, true, false).is_ok());
+    }
+}
