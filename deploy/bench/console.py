@@ -96,12 +96,12 @@ def connect() -> http.client.HTTPConnection:
 
 def page_times(path: str) -> str:
     """The median and the longest time of a page, as cells of a table."""
-    connection, times = connect(), []
+    times = []
     for n in range(10):
         # A node keeps a large report for ten seconds. Two of these requests need a new one.
         if path == "/" and n % 5 == 0:
             time.sleep(11)
-        times.append(get(connection, path)[0])
+        times.append(get(connect(), path)[0])
     return f"{statistics.median(times):.0f} | {max(times):.0f}"
 
 
