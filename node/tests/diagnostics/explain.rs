@@ -162,3 +162,27 @@ fn a_group_without_a_lag_names_what_its_pending_entries_wait_for() {
         );
     });
 }
+
+#[test]
+fn the_last_failure_is_known_during_the_next_delivery() {
+    let mut cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["XADD s 1 a b", "XGROUP CREATE s g 0", "XGROUP POLICY s g LEASE 600000"]).await;
+        prepare(redis, &["XREADGROUP GROUP g ada STREAMS s >", "XFAIL s g ada timeout 1"]).await;
+        prepare(redis, &["XREADGROUP GROUP g grace STREAMS s >"]).await;
+    });
+    cluster.stop(1);
+    cluster.boot(1).expect("started");
+    cluster.leader();
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        assert_eq!(redis.ask("XLEN s").await, ":1");
+        let parts = ["\"grace\" has had entry 1-0 for at least", "2 deliveries", "at consumer \"ada\" was \"timeout\""];
+        assert_eq!(check(&cluster, Some(1), Finding::InFlight, &parts).await.consumer.as_deref(), Some("grace"));
+        // The record of the failure does not keep the policy alive, and goes with it.
+        prepare(redis, &["XGROUP POLICY s g NONE", "XGROUP POLICY s g LEASE 600000"]).await;
+        let explained = check(&cluster, Some(1), Finding::InFlight, &["2 deliveries"]).await;
+        assert!(!explained.sentences.join(" ").contains("timeout"));
+    });
+}

@@ -30,8 +30,7 @@ pub enum EntryStatus {
 pub struct PendingStatus {
     pub stage: PendingStage,
     pub delivery_count: u64,
-    /// The consumer and the reason of the last failed delivery. A group keeps them only with a policy, and only until the next
-    /// delivery.
+    /// The consumer and the reason of the last failed delivery. A group keeps them only with a policy.
     pub failure: Option<(Option<ConsumerName>, String)>,
     /// The entry was redriven, so the group has its fields even if the stream has not.
     pub is_redriven: bool,

@@ -1,7 +1,8 @@
 //! What a group with a policy knows about its pending entries, besides the list of pending entries itself.
 //!
 //! An entry that waits for a delivery is pending without a consumer, like one that XNACK has released. Its [`Note`] says what it
-//! waits for. A delivered entry has a note only if it has an ordering key or was redriven. The indexes are derived from the notes.
+//! waits for. A delivered entry has a note only if it has an ordering key, has failed before or was redriven.
+//! The indexes are derived from the notes.
 
 use std::collections::BTreeSet;
 
@@ -48,7 +49,7 @@ pub(crate) struct Note {
     /// See [`Policy::key_of`].
     #[n(1)]
     pub(crate) key: Option<u64>,
-    /// Why the last delivery failed; `None` while the entry is delivered, and before its first delivery.
+    /// Why the last delivery failed; `None` if none has. It stays during the next delivery, for explanations.
     #[n(2)]
     pub(crate) failure: Option<Box<Failure>>,
     /// The fields of a redriven entry. The stream may have been trimmed, and the dead letter is deleted.
@@ -110,6 +111,8 @@ pub(crate) struct Index {
     pub(crate) dead: BTreeSet<EntryId>,
     /// The number of held entries.
     pub(crate) held: u64,
+    /// The number of entries whose notes need a policy.
+    dependent: u64,
     by_key: BTreeSet<(u64, EntryId)>,
     /// The size of the copies, as [`REDRIVEN_BYTES_MAX`](crate::limits::REDRIVEN_BYTES_MAX) counts it.
     pub(crate) copied_bytes: u64,
@@ -134,6 +137,7 @@ impl Index {
             Stage::Dead => update(&mut self.dead, id, is_added),
         }
         note.key.into_iter().for_each(|key| update(&mut self.by_key, (key, id), is_added));
+        add(&mut self.dependent, note.needs_policy().into());
         add(&mut self.copied_bytes, note.copied_bytes());
     }
 
@@ -144,6 +148,11 @@ impl Index {
 }
 
 impl Note {
+    /// Returns false if the note only records an earlier failure.
+    fn needs_policy(&self) -> bool {
+        self.stage != Stage::Delivered || self.key.is_some() || self.copy.is_some()
+    }
+
     fn copied_bytes(&self) -> u64 {
         self.copy.as_ref().map_or(0, |fields| KEPT_ENTRY_BYTES + fields.packed_len() as u64)
     }
@@ -157,6 +166,17 @@ impl Queue {
     pub(super) fn row_mut(&mut self) -> &mut Option<PolicyRow> {
         self.dirty_row = true;
         &mut self.row
+    }
+
+    /// Removes the policy and the notes. Returns false and changes nothing if an entry needs the policy.
+    pub(super) fn remove_policy(&mut self) -> bool {
+        if 0 < self.index.dependent {
+            return false;
+        }
+        let ids: Vec<_> = self.notes().map(|(id, _)| *id).collect();
+        ids.into_iter().for_each(|id| drop(self.set_note(id, None)));
+        *self.row_mut() = None;
+        true
     }
 
     pub(super) fn count(&mut self, counter: impl FnOnce(&mut PolicyCounters) -> &mut u64) {
@@ -181,7 +201,7 @@ impl Queue {
 
     /// Sets or removes the note of an entry, and returns the previous one. A note without information is not kept.
     pub(super) fn set_note(&mut self, id: EntryId, note: Option<Note>) -> Option<Note> {
-        let note = note.filter(|note| note.stage != Stage::Delivered || note.key.is_some() || note.copy.is_some());
+        let note = note.filter(|note| note.needs_policy() || note.failure.is_some());
         let old = self.notes.set(id, note);
         old.iter().for_each(|old| self.index.update(id, old, false));
         if let Some(note) = self.notes.items().get(&id) {
@@ -196,7 +216,6 @@ impl Queue {
     pub(super) fn set_stage(&mut self, id: EntryId, stage: Stage) {
         let mut note = self.note(id).cloned().unwrap_or_default();
         note.stage = stage;
-        note.failure.take_if(|_| stage == Stage::Delivered);
         self.set_note(id, Some(note));
     }
 

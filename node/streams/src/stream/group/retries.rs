@@ -56,11 +56,8 @@ impl Group {
     /// Replaces or removes the policy. Refuses a change that would lose the order of pending entries, or the entries themselves.
     pub(crate) fn set_policy(&mut self, policy: Option<&Policy>) -> Result<(), Refusal> {
         let Some(policy) = policy else {
-            if let Some(queue) = self.queue_mut() {
-                if 0 < queue.notes().len() {
-                    return Err(Refusal::invalid("policy", "cannot be removed while pending entries depend on it"));
-                }
-                *queue.row_mut() = None;
+            if self.queue_mut().is_some_and(|queue| !queue.remove_policy()) {
+                return Err(Refusal::invalid("policy", "cannot be removed while pending entries depend on it"));
             }
             return Ok(());
         };
