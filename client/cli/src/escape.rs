@@ -1,4 +1,4 @@
-//! Makes text from the store safe for terminals. Whoever may write to a stream chooses its names, fields and values.
+//! Makes text from the store safe for terminals. Any writer of a stream chooses its names, fields and values.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;

@@ -189,7 +189,7 @@ impl Service {
         Self { timeouts, sessions: Some(Sessions::default()), ..self }
     }
 
-    /// For streaming calls, whose commands have no request ids. They wait for a leader as long as a blocked read does.
+    /// For streaming calls and the console, whose commands have no request ids. They wait for a leader as long as a blocked read does.
     pub(crate) fn for_streaming_calls(self) -> Self {
         let timeout = self.timeouts.blocked;
         self.with_sessions(timeout)

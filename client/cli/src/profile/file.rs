@@ -116,7 +116,7 @@ impl Profiles {
         }
         let content = millstream_secret_file::bytes(content).map_err(|error| error.to_string())?;
         let text = str::from_utf8(content).map_err(|_| "not UTF-8")?;
-        // The full error would quote the line, into which somebody may have written a password.
+        // The full error would quote the line, which may contain a password.
         let mut profiles: Self = toml::from_str(text).map_err(|error| {
             let before = content.iter().take(error.span().map_or(0, |span| span.start));
             format!("line {}: {}", 1 + before.filter(|byte| **byte == b'\n').count(), error.message())

@@ -42,7 +42,7 @@ impl PendingRow {
             PendingStage::InFlight { consumer, delivered_ms } => {
                 let idle_ms = now_ms.saturating_sub(delivered_ms);
                 let class = if LATE_MS <= idle_ms { "bad" } else { "info" };
-                ((class, "In flight"), format!("at {} for {}", text::name(&consumer), text::duration(idle_ms)))
+                ((class, "In flight"), format!("at {}, idle for {}", text::name(&consumer), text::duration(idle_ms)))
             }
             PendingStage::Ready => (("plain", "Ready"), "without a consumer".to_owned()),
             PendingStage::Backoff { until_ms } => {

@@ -5,7 +5,7 @@ use millstream_streams::{
     COUNTED_MAX, ConsumerName, EntryId, EntryStatus, LATE_MS, PendingStage, PendingStatus, age_ms,
 };
 
-use super::explanation::{Explanation, GroupFacts, RESUME, rate, time_for};
+use super::explanation::{Explanation, GroupFacts, RESUME, rate, time_for, trend_time};
 use super::words::{counted, date, duration, number};
 
 /// What is known about an entry, besides its group.
@@ -73,7 +73,11 @@ fn not_delivered(entry: &EntryFacts, estimate: u64, group: &GroupFacts) -> Expla
     match group.trend.filter(|trend| 0 < trend.read && !group.info.paused) {
         Some(trend) => {
             let time = time_for(entry.exactly_before.unwrap_or(estimate), trend.read, trend);
-            let reads = format!("The group reads {} entries a second.", rate(trend.read, trend));
+            let reads = format!(
+                "In the last {} the group read {} entries a second.",
+                trend_time(trend),
+                rate(trend.read, trend)
+            );
             Explanation { next_step: format!("Wait about {time}, or add consumers."), ..explanation.and([reads]) }
         }
         None => with_obstacle(explanation, group),
@@ -151,7 +155,7 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
     }
     if let Some((consumer, reason)) = &status.failure {
         explanation.sentences.push(last_failure(consumer.as_ref(), reason));
-        explanation.consumer = consumer.clone();
+        explanation.consumer = explanation.consumer.or(consumer.clone());
     }
     if status.is_redriven {
         explanation.sentences.push("It was a dead letter, and was redriven.".to_owned());
@@ -168,8 +172,11 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
 
 fn in_flight(id: EntryId, consumer: &ConsumerName, delivered_ms: u64, group: &GroupFacts) -> Explanation {
     let idle_ms = group.now_ms.saturating_sub(delivered_ms);
-    let sentence =
-        format!("Consumer {consumer:?} has had entry {id} for {}, since {}.", duration(idle_ms), date(delivered_ms));
+    let sentence = format!(
+        "Consumer {consumer:?} has had entry {id} for {}, since {}.",
+        group.time_held(idle_ms),
+        date(delivered_ms)
+    );
     let silence =
         group.silence_ms(consumer).map(|ms| format!("That consumer has not tried to read for {}.", duration(ms)));
     let (lease, next_step) = match group.setting(|policy| policy.lease_ms) {

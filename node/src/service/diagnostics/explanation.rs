@@ -63,6 +63,12 @@ impl GroupFacts {
         Some(info.idle_ms).filter(|idle_ms| LATE_MS <= *idle_ms)
     }
 
+    /// For how long a consumer has had an entry. An extension of its lease resets `idle_ms`.
+    pub(super) fn time_held(&self, idle_ms: u64) -> String {
+        let bound = if self.setting(|policy| policy.lease_ms).is_some() { "at least " } else { "" };
+        format!("{bound}{}", duration(idle_ms))
+    }
+
     /// Finds what keeps the group from delivering entries, apart from a pause.
     pub(super) fn obstacle(&self) -> Option<Obstacle> {
         let obstacle = |sentence, next_step| Some(Obstacle { sentence, next_step });
@@ -96,6 +102,11 @@ impl GroupFacts {
             None
         }
     }
+}
+
+/// The time that a trend covers, as text.
+pub(super) fn trend_time(trend: Trend) -> String {
+    duration(trend.time.as_millis() as u64)
 }
 
 /// The rate of `count` entries in a trend, as text.

@@ -3,7 +3,7 @@
 use millstream_proto::v1::Finding;
 use millstream_streams::{GroupHealth, GroupReport, InFlight, LATE_MS, PolicyInfo};
 
-use super::explanation::{Explanation, GroupFacts, RESUME, rate, time_for};
+use super::explanation::{Explanation, GroupFacts, RESUME, rate, time_for, trend_time};
 use super::words::{counted, duration, number};
 
 /// A shorter delivery is not worth a sentence.
@@ -45,7 +45,7 @@ fn waiting(facts: &GroupFacts) -> String {
 
 fn held_back(facts: &GroupFacts, InFlight { id, consumer, idle_ms }: &InFlight) -> Explanation {
     let sentence =
-        format!("Consumer {consumer:?} holds the group back: it has had entry {id} for {}.", duration(*idle_ms));
+        format!("Consumer {consumer:?} holds the group back: it has had entry {id} for {}.", facts.time_held(*idle_ms));
     let silence =
         facts.silence_ms(consumer).map(|ms| format!("That consumer has not tried to read for {}.", duration(ms)));
     let next_step = match facts.setting(|policy| policy.lease_ms) {
@@ -113,7 +113,7 @@ fn with_lag(facts: &GroupFacts) -> Explanation {
         (None, None) => {
             let sentence = match facts.trend {
                 Some(trend) => {
-                    let time = duration(trend.time.as_millis() as u64);
+                    let time = trend_time(trend);
                     format!("The group is {entries} behind, and has read none in the last {time}.")
                 }
                 None => format!("The group is {entries} behind. It takes a second to see whether it catches up."),
@@ -126,7 +126,8 @@ fn with_lag(facts: &GroupFacts) -> Explanation {
         }
         (Some(trend), obstacle) => {
             let (read, appended) = (rate(trend.read, trend), rate(trend.appended, trend));
-            let rates = format!("It reads {read} entries a second, and {appended} arrive.");
+            let rates =
+                format!("In the last {} it read {read} entries a second, and {appended} arrived.", trend_time(trend));
             // A busy group always has some lag.
             if health < GroupHealth::Behind && lag as f64 * trend.time.as_secs_f64() <= trend.read as f64 {
                 let sentence = format!("The group keeps up: its lag of {entries} is less than a second of work.");
@@ -145,6 +146,7 @@ fn with_lag(facts: &GroupFacts) -> Explanation {
         }
     };
     let Some(InFlight { id, consumer, idle_ms }) = slowest else { return explanation };
-    let sentence = format!("The slowest consumer is {consumer:?}: it has had entry {id} for {}.", duration(*idle_ms));
+    let sentence =
+        format!("The slowest consumer is {consumer:?}: it has had entry {id} for {}.", facts.time_held(*idle_ms));
     Explanation { consumer: Some(consumer.clone()), related_id: Some(*id), ..explanation.and([sentence]) }
 }

@@ -1,4 +1,4 @@
-//! Recent samples of the groups that somebody has asked about. The state has no history, so this shows whether a lag shrinks.
+//! Recent samples of the groups that were explained. The state has no history, so this shows whether a lag shrinks.
 
 use std::collections::VecDeque;
 use std::num::NonZeroUsize;
