@@ -100,6 +100,8 @@ fn a_node_that_is_far_behind_gets_a_snapshot() {
         config.checkpoint.entries = 100;
         config.checkpoint.interval = Duration::from_millis(20);
         config.log.entries_kept = 50;
+        // On a slow machine, an early snapshot for the stopped node would keep the rest of the log.
+        config.log.bytes_kept_for_transfer = 0;
     });
     let leader = cluster.leader();
     let behind = if leader == 3 { 2 } else { 3 };
@@ -144,10 +146,7 @@ fn a_node_whose_disk_was_wiped_is_kept_out() {
     let leader = cluster.leader();
     run(async { append(&cluster.client([1, 2, 3]), "orders", 0).await });
     // Every node must be known before one can be recognised as an impostor.
-    cluster.eventually("known nodes", || {
-        let status = cluster.status(leader);
-        status.members.iter().all(|member| !member.client_address.is_empty()).then_some(())
-    });
+    cluster.registered();
     cluster.converged();
 
     let wiped = if leader == 1 { 2 } else { 1 };
@@ -166,10 +165,7 @@ fn a_node_whose_disk_was_wiped_is_kept_out() {
 fn a_follower_answers_as_the_leader_does() {
     let cluster = Cluster::start(3, |_| ());
     let leader = cluster.leader();
-    cluster.eventually("known nodes", || {
-        let status = cluster.status(leader);
-        status.members.iter().all(|member| !member.client_address.is_empty()).then_some(())
-    });
+    cluster.registered();
     cluster.converged();
     let follower = if leader == 1 { 2 } else { 1 };
     run(async {

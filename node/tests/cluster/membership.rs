@@ -273,10 +273,7 @@ fn unsafe_membership_changes_are_refused() {
     let change = |add: &[u64], remove: &[u64]| {
         run(client.change_voters(add.iter().copied(), remove.iter().copied(), Duration::ZERO)).expect_err("refused")
     };
-    cluster.eventually("known nodes", || {
-        let status = cluster.status(leader);
-        status.members.iter().all(|member| !member.client_address.is_empty()).then_some(())
-    });
+    cluster.registered();
 
     refused(change(&[9], &[]), ErrorReason::MemberNotFound, "node 9");
     refused(change(&[], &[9]), ErrorReason::MemberNotFound, "node 9");

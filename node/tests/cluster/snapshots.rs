@@ -99,7 +99,8 @@ fn a_node_that_joins_under_load_needs_one_snapshot() {
     let leader = cluster.leader();
     let client = cluster.client([1, 2, 3]);
     run(fill(&client, megabytes * 16, 64 << 10));
-    cluster.eventually("a purged log", || (1 < cluster.status(leader).first_log_index).then_some(()));
+    // Any of them may lead when the new node arrives.
+    cluster.eventually("purged logs", || (1..=3).all(|id| 1 < cluster.status(id).first_log_index).then_some(()));
 
     let clients = || (0..4).map(|_| cluster.client([1, 2, 3])).collect();
     let tell = |when: &str, times: &[Duration]| {

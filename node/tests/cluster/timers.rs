@@ -48,9 +48,7 @@ fn wait_until_trimmed(cluster: &Cluster) {
 #[test]
 fn the_next_leader_fires_a_timer_and_then_writes_nothing() {
     let mut cluster = Cluster::start(3, |_| ());
-    // A registration is a log entry, too.
-    let is_registered = |id| cluster.server(cluster.leader()).replica().with_state(|state| state.node(id).is_some());
-    cluster.eventually("all nodes are registered", || (1..=3).all(is_registered).then_some(()));
+    cluster.registered();
     append_with_retention(&cluster, 1_500);
     cluster.kill(cluster.leader());
     wait_until_trimmed(&cluster);

@@ -8,11 +8,8 @@ use crate::support::{Cluster, run};
 #[test]
 fn every_page_of_a_follower_shows_markup_as_text_and_writes_nothing() {
     let cluster = Cluster::start(3, with_console);
-    let leader = cluster.leader();
+    let leader = cluster.registered();
     let follower = leader % 3 + 1;
-    cluster.eventually("all nodes are registered", || {
-        cluster.status(leader).members.iter().all(|member| !member.client_address.is_empty()).then_some(())
-    });
     run(async {
         let redis = &mut Redis::connect(&cluster, leader);
         for line in [

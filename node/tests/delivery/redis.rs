@@ -75,6 +75,7 @@ fn a_consumer_at_its_limit_passes_the_entry_to_the_next_reader() {
 #[test]
 fn a_blocked_reader_of_a_paused_group_writes_nothing_until_it_is_resumed() {
     let cluster = Cluster::start(1, with_resp);
+    cluster.registered();
     run(async {
         let [mut client, mut ada] = [(); 2].map(|()| Redis::connect(&cluster, 1));
         create_group(&mut client, "LEASE 60000").await;

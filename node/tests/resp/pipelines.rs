@@ -61,7 +61,7 @@ async fn entries_of_pipeline(cluster: &Cluster, node: u64, leader: u64) -> u64 {
 #[test]
 fn a_mixed_pipeline_takes_one_entry_at_the_leader_and_at_a_follower() {
     let cluster = Cluster::start(3, with_resp);
-    let leader = cluster.leader();
+    let leader = cluster.registered();
     cluster.converged();
     for node in [leader, leader % 3 + 1] {
         let entries = run(entries_of_pipeline(&cluster, node, leader));
@@ -106,6 +106,7 @@ fn a_refused_request_does_not_affect_the_others() {
 #[test]
 fn small_writes_of_several_connections_share_entries() {
     let cluster = Cluster::start(1, with_resp);
+    cluster.registered();
     run(async {
         let mut clients: Vec<Redis> = (0..64).map(|_| Redis::connect(&cluster, 1)).collect();
         let before = cluster.status(1).last_log_index;

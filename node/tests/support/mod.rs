@@ -276,6 +276,14 @@ impl Cluster {
         })
     }
 
+    /// Waits until all members have registered, and returns the leader. The nodes then write no log entries of their own.
+    pub(crate) fn registered(&self) -> u64 {
+        self.eventually("registration of all members", || {
+            let status = self.status(self.leader());
+            status.members.iter().all(|member| !member.client_address.is_empty()).then_some(status.node_id)
+        })
+    }
+
     /// Waits until the running nodes have applied the same log, and returns its last index.
     pub(crate) fn converged(&self) -> u64 {
         self.eventually("equal states", || {
