@@ -638,6 +638,12 @@ mod tests {
         assert_eq!(config.initial_members, members.into());
         let tls = read("tls-cert = \"a\"\ntls-key = \"b\"\ntls-ca = \"c\"", &[]).unwrap().security;
         assert!(tls.client_tls.is_some() && tls.peer_tls == tls.client_tls);
+        for hosts in [r#"["a.example", "b.example"]"#, r#""a.example, b.example""#] {
+            assert_eq!(
+                read(&format!("console-host = {hosts}"), &[]).unwrap().console.hosts,
+                ["a.example", "b.example"]
+            );
+        }
         assert!(read("join = true\nnode-id = 4", &[]).unwrap().initial_members.is_empty());
     }
 
@@ -691,6 +697,8 @@ mod tests {
             ("heartbeat-ms = \"fast\"", "heartbeat-ms: expected a number of milliseconds"),
             ("engine = \"rocksdb\"", "engine: "),
             ("heartbeat-ms = 1.5", "heartbeat-ms: expected a string or a whole number"),
+            ("listen = [\"a:1\"]", "listen: expected a string or a whole number"),
+            ("console-host = [\"https://a.example\"]", "console-host: expected a host name"),
             ("join = 1", "join: expected true or false"),
             ("node_id = 1", "unknown key node_id; the key is node-id"),
             ("colour = 1", "unknown key colour"),

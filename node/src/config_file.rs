@@ -50,6 +50,9 @@ fn text_of(arg: &Arg, value: &Value) -> Result<String, String> {
         _ if is_switch(arg) => Err("expected true or false".to_owned()),
         Value::String(text) => Ok(text.clone()),
         Value::Integer(number) => Ok(number.to_string()),
+        Value::Array(items) if arg.get_value_delimiter().is_some() && !items.is_empty() => {
+            Ok(items.iter().map(|item| text_of(arg, item)).collect::<Result<Vec<_>, _>>()?.join(","))
+        }
         // Members with their addresses.
         Value::Table(table) => {
             let pairs = table.iter().map(|(key, value)| Ok(format!("{key}={}", text_of(arg, value)?)));
