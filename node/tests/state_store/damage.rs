@@ -239,6 +239,8 @@ fn a_value_that_the_engine_accepts_is_still_verified() {
     store.commit(vec![put(b"row", "value"), put(b"wide", pattern(100_000, 0))]).expect("commits");
     drop((dir, store));
     {
+        // sled's threads may keep the file locked for a moment after it was closed.
+        std::fs::File::open(main_file(directory.path(), Engine::Sled)).and_then(|file| file.lock()).expect("unlocked");
         let config = sled::Config::new().path(directory.path().join("1/sled")).segment_size(8 << 20);
         let tree = config.open().and_then(|db| db.open_tree("rows")).expect("sled opens");
         for (nth, row) in tree.iter().enumerate() {
