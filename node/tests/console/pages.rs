@@ -129,3 +129,24 @@ fn lists_and_searches_continue_on_further_pages() {
         }
     });
 }
+
+#[test]
+fn a_search_ends_at_its_limit_and_is_continued() {
+    let cluster = Cluster::start(1, with_console);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["XADD s 1 customer Ada"]).await;
+        // These are more bytes than one search examines.
+        let large = format!("XADD s 2-* text {}", "x".repeat(1_000_000));
+        for _ in 0..36 {
+            prepare(redis, &[&large]).await;
+        }
+        let browser = Browser::new(&cluster, 1);
+        let mut page = browser.get("/stream?stream=s&field=customer").await;
+        page.check(200, &["No match in", "Continue the search"]);
+        while let Some(next) = page.next() {
+            page = browser.get(&next).await;
+        }
+        page.check(200, &["Ada"]);
+    });
+}
