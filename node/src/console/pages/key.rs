@@ -3,9 +3,10 @@
 use askama::Template;
 use axum::response::{IntoResponse, Redirect, Response};
 use bytes::Bytes;
+use millstream_streams::ValueType;
 
 use super::ROWS;
-use super::redis::{KeyFacts, Kind, flatten, query};
+use super::redis::{KeyFacts, flatten, query};
 use crate::console::failure::{Failure, Result};
 use crate::console::frame::Frame;
 use crate::console::json::Value;
@@ -44,20 +45,20 @@ pub(in crate::console) async fn show(visit: &Visit) -> Result<Response> {
     let next_index = (end < facts.length).then(|| end.to_string());
     let next_cursor = |reply: &[Bytes]| reply.first().map(label).filter(|cursor| cursor != "0");
     let (columns, rows, next): (_, Vec<(String, Bytes)>, _) = match facts.kind {
-        Kind::Stream => return Ok(Redirect::to(&links::stream("/stream", &key)).into_response()),
-        Kind::String => {
+        ValueType::Stream => return Ok(Redirect::to(&links::stream("/stream", &key)).into_response()),
+        ValueType::String => {
             (("", "Value"), read("GET", &[]).await?.into_iter().map(|it| (String::new(), it)).collect(), None)
         }
-        Kind::List => {
+        ValueType::List => {
             let elements = read("LRANGE", &[&from, &to]).await?;
             (("Index", "Element"), (start..end).map(text::number).zip(elements).collect(), next_index)
         }
-        Kind::SortedSet => {
+        ValueType::SortedSet => {
             let reply = read("ZRANGE", &[&from, &to, "WITHSCORES"]).await?;
             let members = reply.as_chunks().0.iter().map(|[member, score]| (label(score), member.clone()));
             (("Score", "Member"), members.collect(), next_index)
         }
-        Kind::Hash => {
+        ValueType::Hash => {
             let reply = read("HSCAN", &[&from, "COUNT", &count]).await?;
             let fields = reply.get(1..).unwrap_or_default().as_chunks().0.iter();
             (
@@ -66,7 +67,7 @@ pub(in crate::console) async fn show(visit: &Visit) -> Result<Response> {
                 next_cursor(&reply),
             )
         }
-        Kind::Set => {
+        ValueType::Set => {
             let reply = read("SSCAN", &[&from, "COUNT", &count]).await?;
             (("", "Member"), reply.iter().skip(1).map(|it| (String::new(), it.clone())).collect(), next_cursor(&reply))
         }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use millstream_streams::redis::call::Call;
 use millstream_streams::redis::{Resp, dispatch};
-use millstream_streams::{Command, Key, Reply, format_float};
+use millstream_streams::{Command, Key, Reply, ValueType, format_float};
 
 use crate::console::failure::{Failure, Result};
 use crate::console::text;
@@ -47,21 +47,11 @@ pub(super) fn flatten(reply: Resp) -> Vec<Bytes> {
 /// What a list of keys shows about one.
 pub(super) struct KeyFacts {
     pub(super) key: Key,
-    pub(super) kind: Kind,
+    pub(super) kind: ValueType,
     /// The bytes of a string, or the elements of a collection.
     pub(super) length: u64,
     /// Milliseconds until the key expires.
     pub(super) ttl_ms: Option<u64>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    String,
-    Hash,
-    List,
-    Set,
-    SortedSet,
-    Stream,
 }
 
 impl KeyFacts {
@@ -69,12 +59,12 @@ impl KeyFacts {
     pub(super) async fn read(visit: &Visit, key: Key) -> Result<Option<Self>> {
         let ask = async |command: &str| query(visit, key.db(), &[command.as_bytes(), key.as_bytes()]).await;
         let (kind, length) = match ask("TYPE").await? {
-            Resp::Simple("string") => (Kind::String, "STRLEN"),
-            Resp::Simple("hash") => (Kind::Hash, "HLEN"),
-            Resp::Simple("list") => (Kind::List, "LLEN"),
-            Resp::Simple("set") => (Kind::Set, "SCARD"),
-            Resp::Simple("zset") => (Kind::SortedSet, "ZCARD"),
-            Resp::Simple("stream") => (Kind::Stream, "XLEN"),
+            Resp::Simple("string") => (ValueType::String, "STRLEN"),
+            Resp::Simple("hash") => (ValueType::Hash, "HLEN"),
+            Resp::Simple("list") => (ValueType::List, "LLEN"),
+            Resp::Simple("set") => (ValueType::Set, "SCARD"),
+            Resp::Simple("zset") => (ValueType::SortedSet, "ZCARD"),
+            Resp::Simple("stream") => (ValueType::Stream, "XLEN"),
             _ => return Ok(None),
         };
         let number = |reply| if let Resp::Integer(number) = reply { u64::try_from(number).ok() } else { None };
@@ -93,22 +83,22 @@ impl KeyFacts {
 
     pub(super) fn kind_name(&self) -> &'static str {
         match self.kind {
-            Kind::String => "String",
-            Kind::Hash => "Hash",
-            Kind::List => "List",
-            Kind::Set => "Set",
-            Kind::SortedSet => "Sorted set",
-            Kind::Stream => "Stream",
+            ValueType::String => "String",
+            ValueType::Hash => "Hash",
+            ValueType::List => "List",
+            ValueType::Set => "Set",
+            ValueType::SortedSet => "Sorted set",
+            ValueType::Stream => "Stream",
         }
     }
 
     pub(super) fn size(&self) -> String {
         match self.kind {
-            Kind::String => text::size(self.length),
-            Kind::Hash => text::counted(self.length, "field", "fields"),
-            Kind::List => text::counted(self.length, "element", "elements"),
-            Kind::Set | Kind::SortedSet => text::counted(self.length, "member", "members"),
-            Kind::Stream => text::counted(self.length, "entry", "entries"),
+            ValueType::String => text::size(self.length),
+            ValueType::Hash => text::counted(self.length, "field", "fields"),
+            ValueType::List => text::counted(self.length, "element", "elements"),
+            ValueType::Set | ValueType::SortedSet => text::counted(self.length, "member", "members"),
+            ValueType::Stream => text::counted(self.length, "entry", "entries"),
         }
     }
 
