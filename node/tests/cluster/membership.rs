@@ -189,6 +189,11 @@ fn retrying_an_interrupted_change_does_not_report_success_early() {
             changed = replica.change_voters(&add, &remove, Duration::from_secs(30)) => changed.expect("changed"),
         }
     });
+    // A repeat is refused as not ready until the first step is committed.
+    cluster.eventually("commit of the first step", || {
+        let status = cluster.status(leader);
+        (status.last_log_index <= status.applied_index).then_some(())
+    });
     run(replica.change_voters(&add, &remove, Duration::from_secs(30))).expect("a repeat goes on with it");
     assert_eq!((votes(&cluster, leader, 4), votes(&cluster, leader, others[0])), (Some(true), None));
     let before = cluster.status(leader).last_log_index;
