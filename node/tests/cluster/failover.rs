@@ -71,7 +71,6 @@ fn acknowledged_entries_and_groups_survive_the_leaders_death() {
 #[test]
 fn data_survives_a_crash_of_all_nodes() {
     let mut cluster = Cluster::start(3, |config| config.checkpoint.entries = 100);
-    cluster.leader();
     let mut ids = Vec::new();
     run(async {
         let client = cluster.client([1]);
@@ -145,8 +144,6 @@ fn a_node_whose_disk_was_wiped_is_kept_out() {
     let mut cluster = Cluster::start(3, |_| ());
     let leader = cluster.leader();
     run(async { append(&cluster.client([1, 2, 3]), "orders", 0).await });
-    // Every node must be known before one can be recognised as an impostor.
-    cluster.registered();
     cluster.converged();
 
     let wiped = if leader == 1 { 2 } else { 1 };
@@ -165,8 +162,6 @@ fn a_node_whose_disk_was_wiped_is_kept_out() {
 fn a_follower_answers_as_the_leader_does() {
     let cluster = Cluster::start(3, |_| ());
     let leader = cluster.leader();
-    cluster.registered();
-    cluster.converged();
     let follower = if leader == 1 { 2 } else { 1 };
     run(async {
         let answers = |node: u64| {
@@ -213,7 +208,6 @@ fn apply_waits_for_checkpoints() {
         config.checkpoint.dirty_bytes_max = 1;
         config.checkpoint.interval = Duration::from_millis(5);
     });
-    cluster.leader();
     let client = cluster.client([1]);
     for number in 0..20 {
         let before = cluster.status(1).applied_index;
@@ -235,7 +229,6 @@ fn proposals_above_the_byte_limit_are_refused() {
         config.checkpoint.dirty_bytes = 1;
         config.checkpoint.interval = Duration::from_millis(100);
     });
-    cluster.leader();
     let replica = cluster.server(1).replica();
     let append = |n: usize| core::Append {
         stream: core::StreamName::new("orders").expect("a good name"),

@@ -7,7 +7,6 @@ use millstream_streams::limits::{COMMAND_BYTES_MAX, ENTRY_BYTES_MAX};
 /// A cluster of three whose nodes take entries as large as any may be.
 fn cluster() -> Cluster {
     let cluster = Cluster::start(3, |config| config.limits.entry_bytes_max = ENTRY_BYTES_MAX);
-    cluster.registered();
     cluster
 }
 

@@ -238,9 +238,6 @@ fn a_removed_node_detects_its_removal() {
     let leader = cluster.leader();
     let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
     let client = cluster.client([leader]);
-    let knows_all =
-        |id: u64| cluster.server(id).replica().with_state(|state| (1..=3).all(|member| state.node(member).is_some()));
-    cluster.eventually("members that know each other", || (1..=3).all(knows_all).then_some(()));
     // One is away when it is removed, so its own log says nothing of it; the other may still hear of it.
     cluster.kill(others[0]);
     cluster.join(4, |_| ()).expect("it starts");
@@ -278,7 +275,6 @@ fn unsafe_membership_changes_are_refused() {
     let change = |add: &[u64], remove: &[u64]| {
         run(client.change_voters(add.iter().copied(), remove.iter().copied(), Duration::ZERO)).expect_err("refused")
     };
-    cluster.registered();
 
     refused(change(&[9], &[]), ErrorReason::MemberNotFound, "node 9");
     refused(change(&[], &[9]), ErrorReason::MemberNotFound, "node 9");
@@ -352,10 +348,8 @@ fn raw(cluster: &Cluster, id: u64) -> Clients {
 #[test]
 fn a_follower_forwards_changes_of_the_members() {
     let mut cluster = Cluster::start(3, |_| ());
+    let leader = cluster.leader();
     cluster.join(4, |_| ()).expect("it starts");
-    let leader = cluster.eventually("a leader that all know", || {
-        cluster.status(1).leader_id.filter(|leader| (2..=3).all(|id| cluster.status(id).leader_id == Some(*leader)))
-    });
     let follower = leader % 3 + 1;
     run(async {
         let mut c = raw(&cluster, follower).cluster;
@@ -384,8 +378,7 @@ fn a_forwarded_change_needs_a_current_permission() {
     let leader = cluster.leader();
     let follower = leader % 3 + 1;
     let client = cluster.client([leader]);
-    // Users need a feature level, which the leader learns from the first answers of the others.
-    cluster.eventually("a user", || run(client.set_user("ada", ["on", ">pw", "+@all"])).ok());
+    run(client.set_user("ada", ["on", ">pw", "+@all"])).expect("created");
     cluster.converged();
     let transfer = || {
         let mut request = tonic::Request::new(admin::TransferLeaderRequest { node_id: leader });
@@ -406,7 +399,6 @@ fn a_forwarded_change_needs_a_current_permission() {
 #[test]
 fn a_node_that_has_not_caught_up_gets_no_vote_yet() {
     let mut cluster = Cluster::start(1, |_| ());
-    cluster.leader();
     let client = cluster.client([1]).with_deadline(Duration::from_secs(2));
     run(async { client.append(Append::to("orders").field("number", "0")).await.expect("appended") });
     cluster.join(2, |_| ()).expect("it starts");
@@ -539,7 +531,6 @@ fn members(cluster: &Cluster, seen_by: u64) -> BTreeMap<String, (u64, bool)> {
 #[test]
 fn a_new_node_joins_a_cluster_that_was_created_without_it() {
     let mut cluster = Cluster::start(1, |_| ());
-    cluster.leader();
     cluster.join(2, chooses_its_id).expect("it starts");
     let second = cluster.eventually("a second voter", || {
         members(&cluster, 1).get(&peer(2)).filter(|(_, voter)| *voter).map(|(id, _)| *id)
@@ -551,7 +542,6 @@ fn a_new_node_joins_a_cluster_that_was_created_without_it() {
 fn nodes_choose_their_ids_and_join_by_themselves() {
     let mut cluster = Cluster::start(3, chooses_its_id);
     let client = cluster.client([1, 2, 3]);
-    cluster.leader();
     run(client.append(Append::to("orders").field("number", "1"))).expect("appended");
     let initial: BTreeMap<_, _> = (1..=3).map(|id| (peer(id), (id, true))).collect();
     assert_eq!(members(&cluster, 1), initial, "the initial members have their ids");

@@ -78,7 +78,6 @@ fn finished_replies_are_sent_before_a_request_waits() {
 #[test]
 fn a_client_that_half_closes_gets_all_its_work_done() {
     let cluster = Cluster::start(1, with_resp);
-    cluster.leader();
     let mut client = Redis::connect(&cluster, 1);
     run(async {
         let pair = |n: u64| [request(&["XADD", "s", &n.to_string(), "a", "b"]), request(&["XLEN", "s"])].concat();

@@ -89,7 +89,6 @@ fn overload_is_refused_without_effect_while_other_clients_are_served() {
         config.limits.proposal_bytes_max = 1 << 20;
     };
     let cluster = Cluster::start_on(1, adjust, |_| Arc::new(disk.clone()));
-    cluster.leader();
     disk.0.store(true, Ordering::SeqCst);
     run(async {
         let names: Vec<String> = (0..PRODUCERS).map(|n| format!("s{n}")).collect();

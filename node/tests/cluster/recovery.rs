@@ -24,12 +24,6 @@ fn succeed(data_dir: &Path, arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).expect("text")
 }
 
-/// Waits until each of the three nodes knows the data directories of all.
-fn all_registered(cluster: &Cluster) {
-    let knows_all = |id| cluster.server(id).replica().with_state(|state| state.nodes().count() == 3);
-    cluster.eventually("members that know each other", || (1..=3).all(knows_all).then_some(()));
-}
-
 fn lose_disks(cluster: &mut Cluster, nodes: [u64; 2]) {
     nodes.iter().for_each(|id| cluster.kill(*id));
     nodes.iter().for_each(|id| wipe(&cluster.data_dir(*id)));
@@ -38,7 +32,6 @@ fn lose_disks(cluster: &mut Cluster, nodes: [u64; 2]) {
 #[test]
 fn empty_nodes_form_no_cluster_beside_the_survivor() {
     let mut cluster = Cluster::start(3, |_| ());
-    all_registered(&cluster);
     lose_disks(&mut cluster, [1, 2]);
     (1..=2).for_each(|id| cluster.boot(id).expect("it starts"));
     for id in 1..=2 {
@@ -52,7 +45,6 @@ fn empty_nodes_form_no_cluster_beside_the_survivor() {
 #[test]
 fn a_cluster_starts_without_one_member_and_reports_if_that_one_has_another_cluster() {
     let mut cluster = Cluster::start(3, |_| ());
-    all_registered(&cluster);
     cluster.kill(3);
     lose_disks(&mut cluster, [1, 2]);
     (1..=2).for_each(|id| cluster.boot(id).expect("it starts"));
@@ -81,7 +73,6 @@ fn one_survivor_becomes_a_new_cluster() {
             (config.engine, config.checkpoint.entries) = (engine, 40);
         };
         let mut cluster = Cluster::start(3, configure);
-        all_registered(&cluster);
         let mut client = Redis::connect(&cluster, 3);
         const QUERIES: [&str; 3] = ["XRANGE orders - +", "XPENDING orders billing", "XINFO GROUPS orders"];
         let before = run(async {
@@ -137,7 +128,6 @@ fn one_survivor_becomes_a_new_cluster() {
 #[test]
 fn a_backup_contains_entries_that_the_node_did_not_know_to_be_committed() {
     let mut cluster = Cluster::start(3, with_resp);
-    all_registered(&cluster);
     let leader = cluster.leader();
     let mut client = Redis::connect(&cluster, leader);
     assert_eq!(run(client.ask("XADD orders 1 a b")), "\"1-0\"");

@@ -154,7 +154,6 @@ fn the_log_is_purged_behind_the_checkpoint_of_a_backup() {
         small(config);
         config.checkpoint.log_bytes = u64::MAX;
     });
-    cluster.leader();
     let client = cluster.client([1]);
     run(fill(&client, 64, 64 << 10));
     assert_eq!(cluster.status(1).checkpoint_index, 0, "none is due");

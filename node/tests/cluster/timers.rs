@@ -48,7 +48,6 @@ fn wait_until_trimmed(cluster: &Cluster) {
 #[test]
 fn the_next_leader_fires_a_timer_and_then_writes_nothing() {
     let mut cluster = Cluster::start(3, |_| ());
-    cluster.registered();
     append_with_retention(&cluster, 1_500);
     cluster.kill(cluster.leader());
     wait_until_trimmed(&cluster);

@@ -8,7 +8,7 @@ use crate::support::{Cluster, run};
 #[test]
 fn every_page_of_a_follower_shows_markup_as_text_and_writes_nothing() {
     let cluster = Cluster::start(3, with_console);
-    let leader = cluster.registered();
+    let leader = cluster.leader();
     let follower = leader % 3 + 1;
     run(async {
         let redis = &mut Redis::connect(&cluster, leader);

@@ -87,9 +87,7 @@ impl Call {
 async fn prepare(cluster: &Cluster, node: u64, policy: &str, entries: u64) -> Redis {
     let mut redis = Redis::connect(cluster, node);
     assert_eq!(redis.ask("XGROUP CREATE s g 0 MKSTREAM").await, "OK");
-    while redis.ask(&format!("XGROUP POLICY s g {policy}")).await.contains("did not answer yet") {
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    assert_eq!(redis.ask(&format!("XGROUP POLICY s g {policy}")).await, "OK");
     for id in 1..=entries {
         redis.ask(&format!("XADD s {id} field value")).await;
     }

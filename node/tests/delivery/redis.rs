@@ -1,7 +1,5 @@
 //! Unchanged Redis clients get retries, dead letters and scheduled entries.
 
-use std::time::Duration;
-
 use crate::resp::support::{Redis, blocked, with_resp};
 use crate::support::{Cluster, run};
 
@@ -15,10 +13,7 @@ fn delivery(ids: &[&str]) -> String {
 
 async fn create_group(client: &mut Redis, policy: &str) {
     assert_eq!(client.ask("XGROUP CREATE s g 0 MKSTREAM").await, "OK");
-    // The leader refuses the command until it has heard from all members.
-    while client.ask(&format!("XGROUP POLICY s g {policy}")).await.contains("did not answer yet") {
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    assert_eq!(client.ask(&format!("XGROUP POLICY s g {policy}")).await, "OK");
     assert!(client.ask("XINFO POLICY s g").await.starts_with(r#"["has-policy" :1"#));
 }
 
@@ -75,7 +70,6 @@ fn a_consumer_at_its_limit_passes_the_entry_to_the_next_reader() {
 #[test]
 fn a_blocked_reader_of_a_paused_group_writes_nothing_until_it_is_resumed() {
     let cluster = Cluster::start(1, with_resp);
-    cluster.registered();
     run(async {
         let [mut client, mut ada] = [(); 2].map(|()| Redis::connect(&cluster, 1));
         create_group(&mut client, "LEASE 60000").await;

@@ -31,7 +31,7 @@ async fn check(cluster: &Cluster, id: Option<u64>, finding: Finding, parts: &[&s
 #[test]
 fn an_entry_is_explained_in_a_group_without_a_policy() {
     let cluster = Cluster::start(3, with_resp);
-    let leader = cluster.registered();
+    let leader = cluster.leader();
     run(async {
         let redis = &mut Redis::connect(&cluster, leader);
         prepare(redis, &["XADD s 1 a b", "XADD s 2 a b", "XADD s 3 a b", "XADD s 4 a b", "XGROUP CREATE s g 0"]).await;

@@ -26,7 +26,6 @@ fn filled(engine: Engine) -> Cluster {
         small_node(config);
         config.engine = engine;
     });
-    cluster.leader();
     let client = cluster.client([1]);
     run(async {
         client

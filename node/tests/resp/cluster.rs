@@ -13,7 +13,6 @@ fn followers(cluster: &Cluster) -> Vec<u64> {
 #[test]
 fn any_node_takes_any_command() {
     let cluster = Cluster::start(3, with_resp);
-    cluster.leader();
     run(async {
         let mut clients: Vec<Redis> = (1..=3).map(|id| Redis::connect(&cluster, id)).collect();
         assert_eq!(clients[0].ask("XGROUP CREATE s g 0 MKSTREAM").await, "OK");
@@ -44,7 +43,6 @@ fn any_node_takes_any_command() {
 #[test]
 fn blocked_clients_are_served_in_order_across_nodes() {
     let cluster = Cluster::start(3, with_resp);
-    cluster.leader();
     run(async {
         let mut clients: Vec<Redis> = (1..=3).map(|id| Redis::connect(&cluster, id)).collect();
         clients[0].ask("XGROUP CREATE s g $ MKSTREAM").await;

@@ -47,7 +47,6 @@ fn a_group_is_read_and_acknowledged_in_both_versions_of_the_protocol() {
 #[test]
 fn writes_of_a_pipeline_share_a_log_entry_and_are_answered_in_order() {
     let cluster = Cluster::start(1, with_resp);
-    cluster.registered();
     run(async {
         let mut client = Redis::connect(&cluster, 1);
         client.ask("XADD s 1 a b").await;

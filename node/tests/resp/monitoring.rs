@@ -13,7 +13,6 @@ async fn field(client: &mut Redis, name: &str) -> String {
 #[test]
 fn commands_and_errors_are_counted_however_they_are_executed() {
     let cluster = Cluster::start(1, with_resp);
-    cluster.leader();
     run(async {
         let mut client = Redis::connect(&cluster, 1);
         client.ask("SET a 1").await;
@@ -61,7 +60,6 @@ fn commands_and_errors_are_counted_however_they_are_executed() {
 #[test]
 fn the_keyspace_section_counts_the_expiries_of_values_and_streams() {
     let cluster = Cluster::start(1, with_resp);
-    cluster.leader();
     run(async {
         let mut client = Redis::connect(&cluster, 1);
         let lines = ["SELECT 2", "SET a 1 EX 5", "SET a 1 EX 100000", "SET b 1", "XADD s 1 a b", "EXPIRE s 300000"];
@@ -80,7 +78,6 @@ fn the_latency_monitor_records_commands_above_its_threshold() {
         with_resp(config);
         config.limits.script_time_max = std::time::Duration::from_millis(20);
     });
-    cluster.leader();
     run(async {
         let mut client = Redis::connect(&cluster, 1);
         // The script runs until its time limit.

@@ -6,7 +6,6 @@ use crate::support::{Cluster, run};
 #[test]
 fn a_transaction_is_one_log_entry() {
     let cluster = Cluster::start(1, with_resp);
-    cluster.registered();
     run(async {
         let mut client = Redis::connect(&cluster, 1);
         client.ask("XGROUP CREATE s g 0 MKSTREAM").await;

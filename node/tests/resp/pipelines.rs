@@ -61,8 +61,7 @@ async fn entries_of_pipeline(cluster: &Cluster, node: u64, leader: u64) -> u64 {
 #[test]
 fn a_mixed_pipeline_takes_one_entry_at_the_leader_and_at_a_follower() {
     let cluster = Cluster::start(3, with_resp);
-    let leader = cluster.registered();
-    cluster.converged();
+    let leader = cluster.leader();
     for node in [leader, leader % 3 + 1] {
         let entries = run(entries_of_pipeline(&cluster, node, leader));
         // The requests may arrive in several pieces.
@@ -82,7 +81,6 @@ fn a_request_with_a_large_reply_is_completed_before_the_next_one() {
 #[test]
 fn pipelines_are_not_written_to_the_log_while_a_member_may_lack_them() {
     let mut cluster = Cluster::start(3, with_resp);
-    cluster.converged();
     (1..=3).for_each(|id| cluster.stop(id));
     // These nodes have not heard from the third one since their start.
     (1..=2).for_each(|id| cluster.boot(id).expect("started"));
@@ -106,7 +104,6 @@ fn a_refused_request_does_not_affect_the_others() {
 #[test]
 fn small_writes_of_several_connections_share_entries() {
     let cluster = Cluster::start(1, with_resp);
-    cluster.registered();
     run(async {
         let mut clients: Vec<Redis> = (0..64).map(|_| Redis::connect(&cluster, 1)).collect();
         let before = cluster.status(1).last_log_index;

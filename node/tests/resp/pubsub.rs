@@ -278,7 +278,6 @@ fn channels_need_permissions_and_losing_one_disconnects_the_subscriber() {
 #[test]
 fn a_slow_subscriber_is_disconnected_and_others_continue() {
     let cluster = Cluster::start(1, with_resp);
-    cluster.leader();
     run(async {
         // Each message counts once for each subscription, so few messages exceed the limit.
         let mut slow = Redis::connect(&cluster, 1);
@@ -300,7 +299,6 @@ fn a_slow_subscriber_is_disconnected_and_others_continue() {
 #[test]
 fn a_subscription_beyond_a_limit_is_refused_as_a_whole() {
     let cluster = Cluster::start(1, with_resp);
-    cluster.leader();
     run(async {
         let (mut client, long) = (Redis::connect(&cluster, 1), "x".repeat(1_025));
         for line in [format!("SUBSCRIBE a {long}"), format!("PUBLISH {long} x")] {

@@ -109,19 +109,25 @@ fn users_are_described_and_changed_as_in_redis() {
 
 #[test]
 fn an_administrator_makes_authentication_required() {
-    let cluster = Cluster::start(3, |config| {
+    let mut cluster = Cluster::prepare(3, |config| {
         with_resp(config);
         let password = Secret::new("root password");
         config.security.administrator = Some(Administrator { name: "root".into(), password });
     });
+    let no_auth = "-NOAUTH Authentication required.";
+    // One node alone cannot create the administrator.
+    cluster.boot(2).expect("it starts");
+    let mut stranger = Redis::connect(&cluster, 2);
     run(async {
-        let no_auth = "-NOAUTH Authentication required.";
-        let mut stranger = Redis::connect(&cluster, 2);
         assert_eq!(stranger.ask("XADD s * a b").await, no_auth);
         assert!(stranger.ask("HELLO 3").await.starts_with("-NOAUTH HELLO must be called"));
         assert!(stranger.ask("AUTH default x").await.starts_with("-LOADING"), "before there is an administrator");
         assert_eq!(stranger.ask(&format!("XADD s * a {}", "b".repeat(70_000))).await, no_auth);
         assert_eq!(stranger.ask("XADD s").await, "-ERR wrong number of arguments for 'xadd' command");
+    });
+    cluster.boot(1).expect("it starts");
+    cluster.boot(3).expect("it starts");
+    run(async {
         let mut admin = Redis::connect(&cluster, 3);
         // The administrator is created when all members have answered.
         for _ in 0..200 {
@@ -156,7 +162,7 @@ fn an_administrator_makes_authentication_required() {
 fn users_can_change_while_a_member_is_gone() {
     let mut cluster = Cluster::start(3, |_| {});
     let client = cluster.client([1, 2]);
-    cluster.eventually("a user", || run(client.set_user("alice", ["on", ">leaked", "+@all"])).ok());
+    run(client.set_user("alice", ["on", ">leaked", "+@all"])).expect("created");
     cluster.kill(3);
     // The others have never heard of it since they started.
     for id in [1, 2] {
@@ -211,10 +217,9 @@ fn grpc_calls_name_their_user() {
     });
 }
 
-/// The leader and a follower of three nodes that can change their users.
+/// The leader and a follower of three nodes that have stored users.
 fn leader_and_follower(cluster: &Cluster) -> (u64, u64) {
-    let client = cluster.client([1, 2, 3]);
-    cluster.eventually("a user", || run(client.set_user("first", ["off"])).ok());
+    run(cluster.client([1, 2, 3]).set_user("first", ["off"])).expect("created");
     let leader = cluster.leader();
     (leader, leader % 3 + 1)
 }

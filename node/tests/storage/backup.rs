@@ -141,7 +141,6 @@ fn a_backup_under_load_becomes_a_new_cluster() {
 #[test]
 fn a_backup_contains_values_and_scripts() {
     let (cluster, new) = (Cluster::start(1, with_resp), &mut Cluster::prepare(1, with_resp));
-    cluster.leader();
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("backup");
     let members: String = (0..1_000).map(|number| format!(" {number} m{number}")).collect();
@@ -161,7 +160,6 @@ fn a_backup_contains_values_and_scripts() {
 #[test]
 fn an_invalid_backup_is_refused_and_leaves_no_files() {
     let cluster = Cluster::start(1, |_| ());
-    cluster.leader();
     let client = cluster.client([1]);
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("backup");
@@ -214,7 +212,6 @@ fn a_restore_fills_an_existing_directory_without_replacing_it() {
     use std::os::unix::fs::MetadataExt;
 
     let cluster = Cluster::start(1, |_| ());
-    cluster.leader();
     let client = cluster.client([1]);
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("backup");

@@ -273,7 +273,6 @@ fn small_node(config: &mut Config) {
 #[test]
 fn a_node_with_a_damaged_log_refuses_to_start() {
     let mut cluster = Cluster::start(3, small_node);
-    cluster.leader();
     crate::support::run(fill(&cluster.client([1, 2, 3])));
     cluster.converged();
     cluster.kill(2);
@@ -320,7 +319,6 @@ fn heals(engine: Engine, adjust: impl Fn(&mut Config)) {
         config.engine = engine;
         adjust(config);
     });
-    cluster.leader();
     let client = cluster.client([1, 2, 3]);
     crate::support::run(fill(&client));
     cluster.converged();
@@ -356,7 +354,6 @@ fn with_damaged_bodies(adjust: impl Fn(&mut Config)) -> Cluster {
         config.engine = Engine::Sled;
         adjust(config);
     });
-    cluster.leader();
     crate::support::run(fill(&cluster.client([1, 2, 3])));
     cluster.converged();
     cluster.stop(2);
@@ -404,7 +401,6 @@ fn the_scrub_repeats_and_finds_damage_in_a_log() {
         small_node(config);
         config.checks.scrub_bytes_per_second = 1 << 30;
     });
-    cluster.leader();
     crate::support::run(fill(&cluster.client([1])));
     cluster.eventually("a round of the scrub", || (1 < cluster.status(1).scrub.rounds).then_some(()));
     let wal = cluster.data_dir(1).join("wal");

@@ -340,7 +340,7 @@ fn three_nodes_accept_writes_while_two_have_free_space() {
         |id| Arc::new(disks[id as usize - 1].clone()) as Arc<dyn Fs>,
     );
     let disk = |id: u64| &disks[id as usize - 1];
-    let leader = cluster.registered();
+    let leader = cluster.leader();
     let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
     let client = cluster.client([1, 2, 3]);
     run(async {

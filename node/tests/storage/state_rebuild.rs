@@ -34,7 +34,6 @@ fn node(engine: Engine, entries_kept: u64) -> Cluster {
         config.checkpoint.entries = 50;
         config.log.entries_kept = entries_kept;
     });
-    cluster.leader();
     append(&cluster.client([1]), 0..230);
     cluster
 }

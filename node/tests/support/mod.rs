@@ -21,6 +21,7 @@ use millstream_node::server::{Server, StartError};
 use millstream_node::world::{
     Abort, BoxedIo, Connect, Fs, Incoming, Net, OnAnswer, OnRequest, ProcessAbort, RpcKind, RpcTap, World,
 };
+use millstream_streams::levels::FEATURE_LEVEL;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tonic::transport::{Channel, Endpoint};
@@ -121,7 +122,7 @@ struct Running {
 }
 
 impl Cluster {
-    /// Starts `nodes` nodes. `adjust` may change each configuration.
+    /// Starts `nodes` nodes, and waits until their cluster is formed. `adjust` may change each configuration.
     pub(crate) fn start(nodes: u64, adjust: impl Fn(&mut Config)) -> Self {
         Self::start_on(nodes, adjust, |_| World::real().fs)
     }
@@ -132,7 +133,19 @@ impl Cluster {
         for id in 1..=nodes {
             cluster.boot(id).expect("the node starts");
         }
+        cluster.wait_until_formed();
         cluster
+    }
+
+    /// Waits until all members have registered and have applied that. Before then, the nodes write log entries of their own, and
+    /// the leader refuses commands that a member might not support.
+    fn wait_until_formed(&self) {
+        self.eventually("registration of all members", || {
+            let status = self.status(self.leader());
+            let all_registered = status.members.iter().all(|member| !member.client_address.is_empty());
+            (all_registered && status.feature_level == Some(FEATURE_LEVEL)).then_some(())
+        });
+        self.converged();
     }
 
     /// Nodes that are not started yet.
@@ -273,14 +286,6 @@ impl Cluster {
                 [Some(leader)] if self.running.contains_key(&leader) => Some(leader),
                 _ => None,
             }
-        })
-    }
-
-    /// Waits until all members have registered, and returns the leader. The nodes then write no log entries of their own.
-    pub(crate) fn registered(&self) -> u64 {
-        self.eventually("registration of all members", || {
-            let status = self.status(self.leader());
-            status.members.iter().all(|member| !member.client_address.is_empty()).then_some(status.node_id)
         })
     }
 

@@ -69,7 +69,6 @@ fn a_cursor_continues_on_another_node() {
 #[test]
 fn grpc_reaches_binary_names_and_other_databases_by_their_text_form() {
     let cluster = Cluster::start(1, with_resp);
-    cluster.leader();
     let client = cluster.client([1]);
     run(async {
         client.append(Append::to("millstream://3/a%FF").field("f", "v")).await.expect("appended");

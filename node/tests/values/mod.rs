@@ -11,7 +11,6 @@ use crate::support::{Cluster, run};
 fn three_nodes() -> (Cluster, u64, [u64; 2]) {
     let cluster = Cluster::start(3, with_resp);
     let leader = cluster.leader();
-    cluster.converged();
     (cluster, leader, [leader % 3 + 1, (leader + 1) % 3 + 1])
 }
 

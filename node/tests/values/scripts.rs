@@ -44,7 +44,6 @@ fn a_script_over_a_limit_has_no_effect_and_readers_never_see_its_writes() {
         config.limits.script_time_max = Duration::from_millis(1_500);
     });
     let leader = cluster.leader();
-    cluster.converged();
     let term = cluster.status(leader).term;
     run(async {
         let [mut client, mut reader] = [(); 2].map(|()| Redis::connect(&cluster, leader));
@@ -87,7 +86,6 @@ fn a_flag_disables_scripts() {
         with_resp(config);
         config.limits.allows_scripts = false;
     });
-    cluster.leader();
     for request in ["EVAL return 0", "FCALL f 0", "SCRIPT LOAD return"] {
         assert_eq!(ask(&cluster, 1, request), "-ERR scripts are disabled by --no-scripts");
     }
