@@ -93,12 +93,7 @@ fn one_survivor_becomes_a_new_cluster() {
         assert!(String::from_utf8_lossy(&in_use.stderr).contains("is in use by another process"));
         (1..=3).for_each(|id| cluster.kill(id));
 
-        // In this process, the threads of the log and the store finish their writes after a kill.
-        let files = cluster.eventually("the end of all writes", || {
-            let files = image(&survivor);
-            std::thread::sleep(std::time::Duration::from_secs(1));
-            (image(&survivor) == files).then_some(files)
-        });
+        let files = image(&survivor);
         let report = succeed(&survivor, &["backup", "last.backup"]);
         assert!(report.contains("may be missing: writes that other nodes acknowledged"), "{report}");
         assert_eq!(tool(&survivor, &["backup", "last.backup"]).status.code(), Some(2), "a backup is not replaced");

@@ -1,7 +1,6 @@
 //! `millstream-node verify` and `dump`: their output for an intact and for a damaged directory, and that they change
 //! neither.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -52,17 +51,6 @@ fn filled(engine: Engine) -> Cluster {
     cluster
 }
 
-/// Returns the files when the threads of the killed node have ended: they run in this process.
-fn quiet(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    loop {
-        let before = image(path);
-        std::thread::sleep(std::time::Duration::from_millis(300));
-        if image(path) == before {
-            return before;
-        }
-    }
-}
-
 fn verify(path: &Path) -> Report {
     offline::verify(&World::real(), path, None, &mut |_, _| ()).expect("can be checked")
 }
@@ -97,7 +85,7 @@ fn verify_accepts_an_intact_directory_and_does_not_change_it() {
         assert!(matches!(used, Some(ToolError::DataDir(DataDirError::InUse { .. }))), "{used:?}");
 
         cluster.kill(1);
-        let before = quiet(&path);
+        let before = image(&path);
         let report = verify(&path);
         assert_eq!(damage(&report), [], "{engine:?}");
         assert!(report.fine, "{report:#?}");
@@ -187,7 +175,6 @@ fn a_state_that_was_installed_may_be_ahead_of_its_log() {
     let mut cluster = filled(Engine::Memory);
     cluster.kill(1);
     let path = cluster.data_dir(1);
-    quiet(&path);
     let wal = path.join("wal");
     let older = image(&wal);
     cluster.boot(1).expect("it starts");

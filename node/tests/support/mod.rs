@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
@@ -19,7 +20,8 @@ use millstream_node::config::Config;
 use millstream_node::replica::Status;
 use millstream_node::server::{Server, StartError};
 use millstream_node::world::{
-    Abort, BoxedIo, Connect, Fs, Incoming, Net, OnAnswer, OnRequest, ProcessAbort, RpcKind, RpcTap, World,
+    Abort, BoxedIo, Connect, FlushTask, Fs, Incoming, Job, Net, OnAnswer, OnRequest, ProcessAbort, RpcKind, RpcTap,
+    Spawn, ThreadSpawn, World,
 };
 use millstream_streams::levels::FEATURE_LEVEL;
 use parking_lot::Mutex;
@@ -82,6 +84,21 @@ impl Abort for UnlessKilled {
     }
 }
 
+/// Keeps the threads of a node's log, so that a test can wait for their end.
+#[derive(Default)]
+struct LogThreads(Mutex<Vec<JoinHandle<()>>>);
+
+impl Spawn for LogThreads {
+    fn spawn_flusher(&self, task: Box<dyn FlushTask>) -> io::Result<()> {
+        self.0.lock().push(std::thread::Builder::new().spawn(move || task.run())?);
+        Ok(())
+    }
+
+    fn blocking(&self, job: Job) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        ThreadSpawn.blocking(job)
+    }
+}
+
 impl Net for Port {
     fn listen(&self, address: &str) -> Pin<Box<dyn Future<Output = io::Result<Incoming>> + Send>> {
         let (sender, mut accepted) = mpsc::unbounded_channel();
@@ -119,6 +136,17 @@ struct Running {
     runtime: tokio::runtime::Runtime,
     server: Server,
     killed: Arc<AtomicBool>,
+    threads: Arc<LogThreads>,
+}
+
+impl Running {
+    /// Cancels the node's tasks, and returns the threads that may still run.
+    fn kill(self) -> Arc<LogThreads> {
+        self.killed.store(true, Ordering::SeqCst);
+        self.runtime.shutdown_timeout(TIMEOUT);
+        drop(self.server);
+        self.threads
+    }
 }
 
 impl Cluster {
@@ -223,15 +251,19 @@ impl Cluster {
         let (net, fs) = (Arc::new(Port(self.network.clone())), self.disks.get(&id).cloned());
         let real = World::real();
         let rpc = Arc::new(Lossy { from: id, cuts: self.cuts.clone() });
-        let world = World { net, fs: fs.unwrap_or_else(|| real.fs.clone()), abort, rpc, ..real };
+        let threads = Arc::new(LogThreads::default());
+        let world =
+            World { net, fs: fs.unwrap_or_else(|| real.fs.clone()), abort, rpc, spawn: threads.clone(), ..real };
         let server = runtime.block_on(Server::start(world, self.configs[&id].clone()));
         match server {
             Ok(server) => {
-                self.running.insert(id, Running { runtime, server, killed });
+                self.running.insert(id, Running { runtime, server, killed, threads });
                 Ok(())
             }
             Err(error) => {
-                runtime.shutdown_background();
+                killed.store(true, Ordering::SeqCst);
+                runtime.shutdown_timeout(TIMEOUT);
+                self.wait_until_closed(id, &threads);
                 Err(error)
             }
         }
@@ -239,18 +271,31 @@ impl Cluster {
 
     /// Ends a node as `kill -9` does, without a checkpoint.
     pub(crate) fn kill(&mut self, id: u64) {
-        let Running { runtime, server, killed } = self.running.remove(&id).expect("it runs");
-        killed.store(true, Ordering::SeqCst);
-        runtime.shutdown_timeout(TIMEOUT);
-        drop(server);
+        let threads = self.running.remove(&id).expect("it runs").kill();
+        self.wait_until_closed(id, &threads);
     }
 
     /// Shuts a node down.
     pub(crate) fn stop(&mut self, id: u64) {
-        let Running { runtime, server, killed } = self.running.remove(&id).expect("it runs");
+        let Running { runtime, server, killed, threads } = self.running.remove(&id).expect("it runs");
         runtime.block_on(server.shutdown()).expect("it stops cleanly");
         killed.store(true, Ordering::SeqCst);
         runtime.shutdown_timeout(TIMEOUT);
+        self.wait_until_closed(id, &threads);
+    }
+
+    /// Waits until a node that has ended no longer writes to its directory. The threads of the log and of sled outlive its runtime.
+    fn wait_until_closed(&self, id: u64, threads: &LogThreads) {
+        self.eventually("end of the log's threads", || {
+            threads.0.lock().iter().all(JoinHandle::is_finished).then_some(())
+        });
+        for generation in std::fs::read_dir(self.data_dir(id).join("state")).into_iter().flatten().flatten() {
+            // sled holds a lock on this file for as long as it is open.
+            if let Ok(file) = std::fs::File::open(generation.path().join("sled/db")) {
+                self.eventually("end of sled's threads", || file.try_lock().ok());
+                file.unlock().expect("unlocked");
+            }
+        }
     }
 
     /// Loses all calls between these nodes.
@@ -344,8 +389,8 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        for id in self.running() {
-            self.kill(id);
+        for node in std::mem::take(&mut self.running).into_values() {
+            node.kill();
         }
     }
 }
