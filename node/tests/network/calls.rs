@@ -10,6 +10,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::network::fakes::{FETCHED, Fake, Me, Node, Plain, Source, Wire, endless, entry, log_id, meta, patterned};
+use crate::support::free_port;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use http_body::Frame;
@@ -622,8 +623,8 @@ async fn a_dead_peer_is_unreachable_and_comes_back() {
 #[tokio::test]
 async fn a_peer_that_hangs_costs_no_more_than_the_deadline() {
     // Accepts connections and sends nothing, as behind a broken switch.
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
+    let address = format!("127.0.0.1:{}", free_port());
+    let listener = tokio::net::TcpListener::bind(&address).await.unwrap();
     let hangs = tokio::spawn(async move {
         let mut held = Vec::new();
         loop {
@@ -720,7 +721,7 @@ async fn an_error_with_invalid_details_is_returned() {
             }
             Box::pin(async { Ok(response) })
         });
-        let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+        let address = format!("127.0.0.1:{}", free_port());
         let incoming = World::real().net.listen(&address).await.unwrap();
         let (_running, stop) = tokio::sync::watch::channel(false);
         grpc::serve(server_builder(&options()), handler, incoming, stop);
@@ -731,7 +732,7 @@ async fn an_error_with_invalid_details_is_returned() {
 
 #[tokio::test]
 async fn a_command_without_a_connection_was_not_sent() {
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let free = format!("127.0.0.1:{}", free_port());
     let command = &millstream_streams::OpenSession::default().into();
     let call = Execute { request: None, command, users_at: 0, wait: Duration::ZERO, queue_timeout: None };
     let sent = peers(Me::new(1)).execute(2, &free, &call, Duration::from_secs(2)).await;

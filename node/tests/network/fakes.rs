@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::io;
-use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -31,6 +30,8 @@ use openraft::vote::RaftLeaderId;
 use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 use tokio::sync::{Notify, watch};
+
+use crate::support::free_port;
 
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(term, 1), index)
@@ -368,8 +369,7 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) async fn start(me: Me, fake: Fake, options: &NetworkOptions) -> Self {
-        let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        Self::start_at(free.to_string(), me, fake, options).await
+        Self::start_at(format!("127.0.0.1:{}", free_port()), me, fake, options).await
     }
 
     pub(crate) async fn start_at(address: String, me: Me, fake: Fake, options: &NetworkOptions) -> Self {

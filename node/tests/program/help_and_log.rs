@@ -10,19 +10,13 @@ use std::time::{Duration, Instant, SystemTime};
 use millstream_client::{Client, ClientOptions, NodeRole};
 
 use crate::security::tls::{Ca, DAY};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::support::{TIMEOUT, free_port};
 
 fn node(directory: &tempfile::TempDir, arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_millstream-node"));
     command.arg("--data-dir").arg(directory.path().join("data")).args(["--resp-listen", "none"]).args(arguments);
     command.env_remove("MILLSTREAM_LOG").stdin(Stdio::null()).stderr(Stdio::piped());
     command
-}
-
-/// A free port of the loopback.
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("bound").port()
 }
 
 #[test]

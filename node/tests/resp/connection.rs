@@ -1,10 +1,10 @@
 //! Connections to the RESP server: unusual requests, limits, and how connections end.
 
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::time::Duration;
 
 use super::support::{Redis, request, with_resp};
-use crate::support::{Cluster, TIMEOUT, client_address, peer, run};
+use crate::support::{Cluster, TIMEOUT, client_address, free_port, peer, run};
 use millstream_node::config::Config;
 use millstream_node::server::Server;
 use millstream_node::world::World;
@@ -162,11 +162,6 @@ fn a_request_that_is_too_large_is_answered_and_the_next_ones_are_done() {
         assert_eq!(client.reply().await, "-ERR Protocol error: invalid bulk length");
         assert_eq!(client.reply().await, "closed");
     });
-}
-
-/// A free port.
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("an address").port()
 }
 
 /// Seconds until Linux probes the peer of a connection to `port`.

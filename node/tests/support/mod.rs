@@ -413,6 +413,19 @@ pub(crate) fn peer(id: u64) -> String {
     format!("n{id}:7421")
 }
 
+/// A port of the loopback at which nobody listens.
+pub(crate) fn free_port() -> u16 {
+    let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
+    socket.set_reuseaddr(true).expect("an option");
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    let port = socket.local_addr().expect("an address").port();
+    // While this socket is open, Linux gives its port to no other test, but lets a listener that names the port bind it.
+    if cfg!(target_os = "linux") {
+        std::mem::forget(socket);
+    }
+    port
+}
+
 /// Runs a future with a time limit.
 pub(crate) fn run<T>(work: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread()
