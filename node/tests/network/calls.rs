@@ -40,11 +40,17 @@ use tonic::transport::{Channel, Endpoint};
 const SOON: Duration = Duration::from_secs(10);
 
 fn options() -> NetworkOptions {
-    NetworkOptions { answer_timeout: Duration::from_millis(400), ..NetworkOptions::default() }
+    NetworkOptions::default()
 }
 
+/// Options for tests in which a timeout must expire.
 fn impatient() -> NetworkOptions {
-    NetworkOptions { snapshot_idle_timeout: Duration::from_millis(500), ..options() }
+    let (answer_timeout, snapshot_idle_timeout) = (Duration::from_millis(400), Duration::from_millis(500));
+    NetworkOptions { answer_timeout, snapshot_idle_timeout, ..options() }
+}
+
+fn impatient_peers() -> Arc<Peers> {
+    Peers::new(World::real(), Arc::new(Me::new(1)), impatient())
 }
 
 fn rpc(ms: u64) -> RPCOption {
@@ -119,8 +125,8 @@ async fn at_most_two_small_requests_are_unanswered() {
         ([LARGE, LARGE, 100, LARGE, 100, LARGE, 100, 100], 5),
         ([100, 0, 0, 100, 100, 100, 100, 100], 2),
     ] {
-        let node = Node::start(Me::new(2), Fake { hold_back: 9, ..Fake::default() }, &options()).await;
-        let peers = peers(Me::new(1));
+        let node = Node::start(Me::new(2), Fake { hold_back: 9, ..Fake::default() }, &impatient()).await;
+        let peers = impatient_peers();
         let mut client = client(&peers, 2, &node.address).await;
         let request = move |index: u64| {
             let entries = match sizes[index as usize] {
@@ -155,8 +161,8 @@ async fn a_conflict_and_a_higher_vote_end_the_stream() {
 
 #[tokio::test]
 async fn an_idle_stream_is_kept() {
-    let node = Node::start(Me::new(2), Fake::default(), &options()).await;
-    let peers = peers(Me::new(1));
+    let node = Node::start(Me::new(2), Fake::default(), &impatient()).await;
+    let peers = impatient_peers();
     let mut client = client(&peers, 2, &node.address).await;
     let (send, requests) = tokio::sync::mpsc::channel(1);
     let requests = tokio_stream::wrappers::ReceiverStream::new(requests);
@@ -164,7 +170,7 @@ async fn an_idle_stream_is_kept() {
     let mut answers = client.stream_append(requests, rpc(150)).await.unwrap();
     for index in 0..2 {
         if index == 1 {
-            let idle = timeout(options().answer_timeout * 3, answers.next()).await;
+            let idle = timeout(impatient().answer_timeout * 3, answers.next()).await;
             assert!(idle.is_err(), "nothing was asked, nothing may be answered: {idle:?}");
         }
         send.send(append(index)).await.unwrap();
@@ -193,8 +199,8 @@ async fn no_connection_is_opened_before_the_first_request() {
 
 #[tokio::test]
 async fn a_follower_that_does_not_answer_is_given_up() {
-    let node = Node::start(Me::new(2), Fake { hold_back: 100, ..Fake::default() }, &options()).await;
-    let peers = peers(Me::new(1));
+    let node = Node::start(Me::new(2), Fake { hold_back: 100, ..Fake::default() }, &impatient()).await;
+    let peers = impatient_peers();
     let mut client = client(&peers, 2, &node.address).await;
 
     let begin = Instant::now();
@@ -203,7 +209,7 @@ async fn a_follower_that_does_not_answer_is_given_up() {
     let answer = timeout(SOON, answers.next()).await.unwrap().unwrap();
 
     assert!(is_unreachable(&answer), "{answer:?}");
-    assert!(begin.elapsed() < options().answer_timeout * 3, "took {:?}", begin.elapsed());
+    assert!(begin.elapsed() < impatient().answer_timeout * 3, "took {:?}", begin.elapsed());
     assert_eq!(answers.next().await, None);
 }
 
@@ -405,7 +411,7 @@ async fn a_cancelled_snapshot_is_not_installed() {
 async fn a_transfer_resumes_after_a_broken_connection() {
     let node = Node::start(Me::new(2), Fake::default(), &impatient()).await;
     let wire = Wire::to(&node).await;
-    let peers = Peers::new(World::real(), Arc::new(Me::new(1)), impatient());
+    let peers = impatient_peers();
     let mut client = client(&peers, 2, &wire.address).await;
 
     let length = 64 << 20;
@@ -430,7 +436,7 @@ async fn a_transfer_resumes_after_a_broken_connection() {
 async fn a_slow_installation_succeeds_and_a_silent_peer_times_out() {
     let fake = Fake { install_time: Duration::from_millis(1_500), ..Fake::default() };
     let node = Node::start(Me::new(2), fake, &impatient()).await;
-    let peers = Peers::new(World::real(), Arc::new(Me::new(1)), impatient());
+    let peers = impatient_peers();
     let mut client = client(&peers, 2, &node.address).await;
     let sent = client.full_snapshot(Vote::new_committed(3, 1), snapshot(9), std::future::pending(), rpc(200));
     timeout(SOON, sent).await.unwrap().expect("three times as long as silence is borne");
@@ -496,7 +502,7 @@ async fn a_fetch_resumes_by_id_after_a_broken_connection() {
     const LENGTH: u64 = 24 << 20;
     let node = Node::start(Me::new(2), Fake { fetched: Some(LENGTH), ..Fake::default() }, &options()).await;
     let wire = Arc::new(Wire::to(&node).await);
-    let peers = Peers::new(World::real(), Arc::new(Me::new(1)), impatient());
+    let peers = impatient_peers();
     let bytes = Arc::default();
     let shared = |break_at| Shared { bytes: Arc::clone(&bytes), break_at, wire: wire.clone() };
 
@@ -634,10 +640,10 @@ async fn a_peer_that_hangs_costs_no_more_than_the_deadline() {
     let peers = peers(Me::new(1));
     let mut network = client(&peers, 2, &address).await;
 
-    let begin = Instant::now();
-    let answer = network.vote(ballot(), rpc(400)).await;
+    // Timers expire in their order, however late this thread runs.
+    let answer = timeout(Duration::from_millis(400), network.vote(ballot(), rpc(400))).await;
+    let answer = answer.expect("openraft's own deadline is later");
     assert!(is_unreachable(&answer), "{answer:?}");
-    assert!(begin.elapsed() < Duration::from_millis(400), "openraft's own deadline is later");
 
     let mut heart = heartbeat_client(&peers, 2, &address).await;
     let begin = Instant::now();
@@ -661,9 +667,9 @@ async fn a_peer_that_hangs_costs_no_more_than_the_deadline() {
 
 #[tokio::test]
 async fn silently_broken_connections_are_replaced() {
-    let node = Node::start(Me::new(2), Fake::default(), &options()).await;
+    let node = Node::start(Me::new(2), Fake::default(), &impatient()).await;
     let wire = Wire::to(&node).await;
-    let peers = peers(Me::new(1));
+    let peers = impatient_peers();
     let mut network = client(&peers, 2, &wire.address).await;
     let mut heart = heartbeat_client(&peers, 2, &wire.address).await;
     let (send, requests) = tokio::sync::mpsc::channel(1);
@@ -680,16 +686,16 @@ async fn silently_broken_connections_are_replaced() {
     wire.cut();
     let begin = Instant::now();
     while beat().await.is_err() {
-        assert!(begin.elapsed() < options().silence_max * 2, "heartbeats should pass again");
+        assert!(begin.elapsed() < impatient().silence_max * 2, "heartbeats should pass again");
     }
-    assert!(options().silence_max <= begin.elapsed(), "one late heartbeat is no reason to dial");
+    assert!(impatient().silence_max <= begin.elapsed(), "one late heartbeat is no reason to dial");
 
     send.send(append(1)).await.unwrap();
-    let answer = timeout(options().answer_timeout * 2, answers.next()).await.expect("given up").unwrap();
+    let answer = timeout(impatient().answer_timeout * 2, answers.next()).await.expect("given up").unwrap();
     assert!(is_unreachable(&answer), "{answer:?}");
     drop(answers);
     let answers = network.stream_append(stream::iter([append(1)]), rpc(150)).await.unwrap();
-    let answers: Vec<_> = timeout(options().answer_timeout, answers.collect()).await.expect("dialled anew");
+    let answers: Vec<_> = timeout(impatient().answer_timeout, answers.collect()).await.expect("dialled anew");
     assert_eq!(answers, [Ok(Ok(Some(log_id(3, 1))))]);
 }
 

@@ -321,7 +321,11 @@ pub(crate) const FETCHED: u64 = (2 << 20) + 5;
 
 /// Byte `i` of every snapshot.
 pub(crate) fn patterned(offset: u64, length: usize) -> Vec<u8> {
-    (offset..offset + length as u64).map(|i| (i % 251) as u8).collect()
+    // Repeating a period is far faster than computing each byte in a build without optimisation.
+    let period: Vec<u8> = (offset..offset + 251).map(|i| (i % 251) as u8).collect();
+    let mut bytes = period.repeat(length.div_ceil(251));
+    bytes.truncate(length);
+    bytes
 }
 
 /// Longer than any test waits.

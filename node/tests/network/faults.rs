@@ -51,7 +51,7 @@ impl RpcTap for Once {
 
 /// A node, and node 1's client for it, with a fault in the first call of this kind.
 async fn tapped(kind: RpcKind, request: OnRequest, answer: OnAnswer) -> (Node, PeerNetwork) {
-    let options = NetworkOptions { answer_timeout: Duration::from_millis(600), ..NetworkOptions::default() };
+    let options = NetworkOptions { answer_timeout: Duration::from_millis(1_500), ..NetworkOptions::default() };
     let node = Node::start(Me::new(2), Fake::default(), &options).await;
     let tap = Arc::new(Once(Mutex::new(Some((kind, request, answer))), AtomicUsize::new(0)));
     let peers = Peers::new(World { rpc: tap, ..World::real() }, Arc::new(Me::new(1)), options);
@@ -81,7 +81,7 @@ async fn vote(client: &mut PeerNetwork, ms: u64) -> bool {
 async fn a_request_or_its_response_can_be_lost() {
     for (request, answer, arrived) in [(OnRequest::Drop, OnAnswer::Pass, 0), (OnRequest::Pass, OnAnswer::Drop, 1)] {
         let (node, mut client) = tapped(RpcKind::Vote, request, answer).await;
-        assert!(!vote(&mut client, 400).await);
+        assert!(!vote(&mut client, 1_500).await);
         assert_eq!(votes(&node), arrived);
         assert!(vote(&mut client, 5_000).await, "only the first is lost");
     }
@@ -97,12 +97,12 @@ async fn a_late_call_arrives_after_its_caller_has_given_up() {
 
 #[tokio::test]
 async fn a_delayed_response_arrives_or_times_out() {
-    for (ms, in_time) in [(5_000, true), (150, false)] {
-        let (node, mut client) = tapped(RpcKind::Vote, OnRequest::Pass, OnAnswer::Delay(LATE)).await;
+    for (ms, delay, in_time) in [(5_000, LATE, true), (1_500, SOON, false)] {
+        let (node, mut client) = tapped(RpcKind::Vote, OnRequest::Pass, OnAnswer::Delay(delay)).await;
         let begin = Instant::now();
         assert_eq!(vote(&mut client, ms).await, in_time);
         // openraft's timeout for a call is three quarters of the given time.
-        assert!(begin.elapsed() >= (Duration::from_millis(ms) * 3 / 4).min(LATE));
+        assert!(begin.elapsed() >= (Duration::from_millis(ms) * 3 / 4).min(delay));
         assert_eq!(votes(&node), 1);
     }
 }
