@@ -1,13 +1,15 @@
 //! The largest commands: what a leader accepts reaches every node, and what it refuses is not in any log.
 
-use crate::support::{Cluster, run};
+use crate::support::{Cluster, run, with_stable_leader};
 use millstream_client::{Append, Batch, Client, Error, ErrorReason};
 use millstream_streams::limits::{COMMAND_BYTES_MAX, ENTRY_BYTES_MAX};
 
 /// A cluster of three whose nodes take entries as large as any may be.
 fn cluster() -> Cluster {
-    let cluster = Cluster::start(3, |config| config.limits.entry_bytes_max = ENTRY_BYTES_MAX);
-    cluster
+    Cluster::start(3, |config| {
+        with_stable_leader(config);
+        config.limits.entry_bytes_max = ENTRY_BYTES_MAX;
+    })
 }
 
 /// An entry of size `bytes`, including the name of its field.

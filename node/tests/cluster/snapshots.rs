@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::support::{Cluster, peer, run};
+use crate::support::{Cluster, peer, run, with_stable_leader};
 use futures::TryStreamExt;
 use millstream_client::{Append, Client, Freshness, Range};
 use millstream_node::config::{Config, Engine};
@@ -95,12 +95,16 @@ fn a_node_that_joins_under_load_needs_one_snapshot() {
     let megabytes = wanted.unwrap_or(16);
     // A measurement needs a constant load.
     let entries = if wanted.is_some() { u64::MAX } else { LOAD_ENTRIES };
-    let mut cluster = Cluster::start(3, small);
+    // A new leader has kept no log for a transfer, so it may have to send another snapshot.
+    let configure = |config: &mut Config| {
+        small(config);
+        with_stable_leader(config);
+    };
+    let mut cluster = Cluster::start(3, configure);
     let leader = cluster.leader();
     let client = cluster.client([1, 2, 3]);
     run(fill(&client, megabytes * 16, 64 << 10));
-    // Any of them may lead when the new node arrives.
-    cluster.eventually("purged logs", || (1..=3).all(|id| 1 < cluster.status(id).first_log_index).then_some(()));
+    cluster.eventually("a purged log", || (1 < cluster.status(leader).first_log_index).then_some(()));
 
     let clients = || (0..4).map(|_| cluster.client([1, 2, 3])).collect();
     let tell = |when: &str, times: &[Duration]| {
@@ -116,7 +120,7 @@ fn a_node_that_joins_under_load_needs_one_snapshot() {
         before
     });
     let load = Load::start(clients(), entries);
-    cluster.join(4, small).expect("it starts");
+    cluster.join(4, configure).expect("it starts");
     let begun = Instant::now();
     run(client.add_learner(4, peer(4))).expect("added");
     run(client.with_deadline(Duration::from_secs(60)).change_voters([4], [], Duration::from_secs(30)))
