@@ -124,9 +124,17 @@ fn a_late_acknowledgement_fails_although_the_consumer_has_the_entry_again() {
         // The end of the lease also frees the window.
         let mut last = call.receive(1, 0).await.0.remove(0);
         assert_eq!(summary(&last), (1, 2));
-        redis.ask("XGROUP POLICY s g LEASE 60000").await;
-        while let Ok(mut received) = tokio::time::timeout(Duration::from_millis(300), call.receive(1, 0)).await {
-            last = received.0.remove(0);
+        // The deliveries end while the group is paused. The one after that has a long lease.
+        redis.ask("XGROUP PAUSE s g").await;
+        while !redis.ask("XINFO POLICY s g").await.contains(r#" "in-flight" :0"#) {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        let pending = redis.ask("XPENDING s g - + 1").await;
+        let (_, deliveries) = pending.trim_end_matches(']').rsplit_once(':').expect("a pending entry");
+        let deliveries: u64 = deliveries.parse().expect("a number");
+        redis.ask_all(&["XGROUP POLICY s g LEASE 60000", "XGROUP RESUME s g"]).await;
+        while last.delivery_count <= deliveries {
+            last = call.receive(1, 0).await.0.remove(0);
         }
         call.send(settle(&first, Ack, ""));
         call.send(settle(&last, Ack, ""));
