@@ -390,6 +390,13 @@ def follows_a_redis_cluster_while_a_slot_moves(servers: Servers) -> None:
     assert_equal(clients, node.client())
 
 
+def refuses_two_nodes_of_one_cluster(servers: Servers) -> None:
+    first, second = servers.nodes(2)
+    for node in (first, second):
+        wait_for("the cluster has an id", lambda node=node: node.client().info("replication")["millstream_cluster_id"])
+    assert "the same" in Migration(servers, first.url, second.url, "--replace").end(2, None).stderr
+
+
 Test = tuple[str, Callable[[Servers], None], bool]
 
 
@@ -415,6 +422,7 @@ def tests() -> list[Test]:
         the_comparison_finds_each_difference,
         reports_what_millstream_cannot_store,
         uses_tls_and_users,
+        refuses_two_nodes_of_one_cluster,
     ]
     others = [
         follows_millstream_under_load_on_the_way_back,

@@ -74,12 +74,11 @@ fn each_address_of_a_side_is_tried_and_reported() {
 #[test]
 fn sides_that_do_not_fit_together_are_refused() {
     let url = |info: &str| format!("redis://{}", server_with_info(info));
-    let member = |id: u8| format!("millstream_member{id}:id={id},address=node-{id}:7420,voter=true,stored=?\r\n");
-    let node = |others: [u8; 2]| url(&format!("redis_version:8.8.0\r\n{}", others.map(member).concat()));
+    let node = |run_id: u8| url(&format!("redis_version:8.8.0\r\nrun_id:{run_id}\r\nmillstream_cluster_id:c\r\n"));
     let redis = url("redis_version:7.0.0\r\nrun_id:a\r\n");
     for (from, to, expected) in [
         (&redis, &redis, "are the same"),
-        (&node([2, 3]), &node([1, 3]), "are the same"),
+        (&node(1), &node(2), "are the same"),
         (&redis, &format!("{redis}/1"), "--from must name one"),
         (&redis, &url("redis_version:7.0.0\r\ncluster_enabled:1\r\n"), "not the target"),
         (&url("redis_version:6.2.6\r\n"), &redis, "Redis 7.0"),

@@ -149,6 +149,7 @@ fn replication(server: &Server) -> String {
         Leadership::NoLeader => 0,
     };
     let info = [
+        ("millstream_cluster_id", status.cluster_id.to_string()),
         ("millstream_node_id", status.node_id.to_string()),
         ("millstream_role", role.to_owned()),
         ("millstream_leader_id", leader.to_string()),

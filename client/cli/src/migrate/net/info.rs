@@ -31,14 +31,8 @@ impl Info {
 
     /// Whether both replies come from one server, or from two nodes of one Millstream cluster.
     pub(crate) fn is_same_server(&self, other: &Info) -> bool {
-        let is_equal = |name| self.get(name).is_some() && self.get(name) == other.get(name);
-        // A node lists the other members with their ids and addresses.
-        is_equal("run_id") || self.members().any(|own| other.members().any(|member| member == own))
-    }
-
-    fn members(&self) -> impl Iterator<Item = &str> {
-        let members = self.0.lines().filter_map(|line| line.strip_prefix("millstream_member")?.split_once(':'));
-        members.filter_map(|(_, member)| Some(member.split_once(",voter=")?.0))
+        let is_equal = |name| self.get(name).is_some_and(|id| !id.is_empty() && other.get(name) == Some(id));
+        is_equal("run_id") || is_equal("millstream_cluster_id")
     }
 
     /// The major and minor version of Redis whose commands the server has.
