@@ -397,6 +397,18 @@ def refuses_two_nodes_of_one_cluster(servers: Servers) -> None:
     assert "the same" in Migration(servers, first.url, second.url, "--replace").end(2, None).stderr
 
 
+def keeps_the_copies_when_the_source_restarts_empty(servers: Servers) -> None:
+    source, node = servers.redis(), servers.node()
+    source.client().pipeline([("XADD", "s", "1-1", "a", 1), ("SET", "k", 1)])
+    migration = Migration(servers, source.url, node.url, *FOLLOW)
+    migration.await_passes()
+    source.process.kill()
+    source.process.wait()
+    servers.start(source.process.args)
+    assert "has restarted" in migration.end(1, None).stderr
+    assert node.client()("EXISTS", "s", "k") == 2
+
+
 Test = tuple[str, Callable[[Servers], None], bool]
 
 
@@ -422,6 +434,7 @@ def tests() -> list[Test]:
         the_comparison_finds_each_difference,
         reports_what_millstream_cannot_store,
         uses_tls_and_users,
+        keeps_the_copies_when_the_source_restarts_empty,
         refuses_two_nodes_of_one_cluster,
     ]
     others = [

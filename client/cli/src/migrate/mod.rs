@@ -178,6 +178,7 @@ impl Migrate {
             url: self.from.as_deref(),
             password_file: self.from_password_file.as_deref(),
             tls: TlsFiles::new(&self.from_tls_ca, &self.from_tls_cert, &self.from_tls_key),
+            may_restart: false,
         }
     }
 
@@ -189,6 +190,7 @@ impl Migrate {
             url: self.to.as_deref(),
             password_file: self.to_password_file.as_deref(),
             tls: TlsFiles::new(&self.to_tls_ca, &self.to_tls_cert, &self.to_tls_key),
+            may_restart: true,
         }
     }
 }

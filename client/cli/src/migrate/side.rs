@@ -34,6 +34,8 @@ pub(super) struct SideOptions<'a> {
     pub(super) url: Option<&'a str>,
     pub(super) password_file: Option<&'a Path>,
     pub(super) tls: TlsFiles<'a>,
+    /// Whether the migration continues after a restart of a Redis on this side.
+    pub(super) may_restart: bool,
 }
 
 pub(super) struct Side {
@@ -56,7 +58,8 @@ impl SideOptions<'_> {
         let Url { is_tls, user, password, addresses, database } = url;
         let identity = cluster_id.map_or_else(|| addresses.clone(), |id| vec![id]);
         let tls = is_tls.then(|| tls::config(tls_files)).transpose()?;
-        let settings = Arc::new(Settings { side: self.side, user, password, tls, timeout: cluster.timeout });
+        let run_ids = (!self.may_restart).then(Default::default);
+        let settings = Arc::new(Settings { side: self.side, user, password, tls, timeout: cluster.timeout, run_ids });
         Ok(Side { servers: Servers { settings, addresses }, identity, database })
     }
 

@@ -1,11 +1,13 @@
 //! One connection, which concurrent tasks share.
 
+use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use millstream_client::BoxedIo;
+use parking_lot::Mutex;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufWriter};
@@ -33,6 +35,8 @@ pub(crate) struct Settings {
     pub(crate) tls: Option<Arc<ClientConfig>>,
     /// The time limit for connecting, and for silence of the server while a reply is due.
     pub(crate) timeout: Duration,
+    /// The `run_id` of the first Redis at each address. `None`: a server may restart.
+    pub(crate) run_ids: Option<Mutex<HashMap<String, String>>>,
 }
 
 type Responder = oneshot::Sender<Vec<Reply>>;
@@ -168,7 +172,7 @@ impl Peer {
         Ok(BoxedIo::new(tokio_rustls::TlsConnector::from(config.clone()).connect(name, stream).await?))
     }
 
-    /// Authenticates, selects the database, and refuses a replica.
+    /// Authenticates, selects the database, and refuses a replica or a source that has restarted.
     async fn greet(
         &self,
         input: &mut Input<impl AsyncRead + Unpin>,
@@ -195,7 +199,23 @@ impl Peer {
         if info.is_replica() && !info.is_cluster() {
             return Err(self.unavailable("it is a replica, whose data may be outdated; name the primary"));
         }
-        Ok(())
+        self.check_not_restarted(&info)
+    }
+
+    /// Redis may lose data in a restart, and the next pass would delete their copies, which may be the only ones left.
+    fn check_not_restarted(&self, info: &Info) -> Result<()> {
+        let (Some(run_ids), Some(run_id)) = (&self.settings.run_ids, info.get("run_id")) else { return Ok(()) };
+        if info.is_millstream() || info.is_replica() {
+            return Ok(());
+        }
+        if run_ids.lock().entry(self.address.clone()).or_insert_with(|| run_id.to_owned()) == run_id {
+            return Ok(());
+        }
+        Err(Error::Refused(format!(
+            "{}: the server has restarted or was replaced, and may have lost data. Check it with --compare: the same \
+             command continues, and deletes from the target what the source now lacks",
+            self.name
+        )))
     }
 
     async fn ask(
