@@ -372,6 +372,10 @@ def follows_a_redis_cluster_while_a_slot_moves(servers: Servers) -> None:
             except ReplyError as error:
                 assert str(error).startswith("MOVED"), error
     assert sum(client("DBSIZE") for client in clients) == 200
+    # The source has no such database.
+    node.client().pipeline([("SELECT", 1), ("SET", "other", 1)])
+    Migration(servers, primaries[1].url, node.url, "--dry-run").end(verdict=None)
+    node.client()("FLUSHALL")
     assert "not the target" in Migration(servers, node.url, primaries[0].url).end(2, None).stderr
     migration = Migration(servers, primaries[1].url, node.url, *FOLLOW)
     migration.await_passes()
@@ -409,6 +413,17 @@ def keeps_the_copies_when_the_source_restarts_empty(servers: Servers) -> None:
     assert node.client()("EXISTS", "s", "k") == 2
 
 
+def copies_all_databases_of_a_valkey_cluster(servers: Servers) -> None:
+    primaries, node = servers.redis_cluster("--cluster-databases", 16, program="SERVERS_VALKEY"), servers.node()
+    # The slot of "b" belongs to the first primary, and that of "a" to the last one.
+    primaries[0].client()("SET", "b", "zero")
+    primaries[2].client().pipeline([("SELECT", 5), ("SET", "a", "five")])
+    assert Migration(servers, primaries[0].url, node.url).end().all("verdict")[0]["keys"] == 2
+    Migration(servers, f"{primaries[0].url}/5", f"{node.url}/6").end()
+    replies = node.client().pipeline([("GET", "b"), ("SELECT", 5), ("GET", "a"), ("SELECT", 6), ("GET", "a")])
+    assert replies[::2] == [b"zero", b"five", b"five"]
+
+
 Test = tuple[str, Callable[[Servers], None], bool]
 
 
@@ -443,6 +458,7 @@ def tests() -> list[Test]:
         copies_entries_and_elements_of_very_different_sizes,
         keys_that_expire_meanwhile_are_no_difference,
         follows_a_redis_cluster_while_a_slot_moves,
+        copies_all_databases_of_a_valkey_cluster,
     ]
     return found + [(it.__name__, it, it in quick) for it in quick + others]
 

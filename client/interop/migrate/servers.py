@@ -135,9 +135,10 @@ class Servers(ExitStack):
         wait_for("Redis starts", lambda: server.client()("PING"))
         return server
 
-    def redis_cluster(self) -> list[Server]:
+    def redis_cluster(self, *options: object, program: str = "SERVERS_REDIS") -> list[Server]:
         bus_ports = [self.free_port() for _ in range(3)]
-        primaries = [self.redis("--cluster-enabled", "yes", "--cluster-port", port) for port in bus_ports]
+        options = ("--cluster-enabled", "yes", *options)
+        primaries = [self.redis("--cluster-port", port, *options, program=program) for port in bus_ports]
         for index, (first, last) in enumerate([(0, 5000), (5001, 11000), (11001, 16383)]):
             client = primaries[index].client()
             client("CLUSTER", "ADDSLOTSRANGE", first, last)

@@ -68,7 +68,7 @@ impl<'a> Migration<'a> {
         if from.is_none() && to.is_some() {
             return usage("--to names a database, so --from must name one, too");
         }
-        if source.info.is_cluster() && from.is_some_and(|number| number != 0) {
+        if source.info.is_cluster() && !source.info.is_valkey() && from.is_some_and(|number| number != 0) {
             return usage("a Redis Cluster has only the database 0");
         }
         if source.info.is_same_server(&target.info) && to.is_none_or(|to| Some(to) == from) {
@@ -123,14 +123,21 @@ impl<'a> Migration<'a> {
 
     /// The selected databases that have keys in the source, or that may have copies in the target.
     async fn database_numbers(&self) -> Result<BTreeSet<u32>> {
-        if self.source.side.database.is_some() || self.source.info.is_cluster() {
-            return Ok([self.first_number()].into());
+        if let Some(number) = self.source.side.database {
+            return Ok([number].into());
         }
         let database = self.database(0);
-        let mut numbers = used_databases(&database.source.link_for(b"")).await?;
+        database.source.refresh().await?;
+        // The pass over database 0 notices slots that move, which could hide a database from the loop below.
+        let mut numbers = BTreeSet::from_iter(self.source.info.is_cluster().then_some(0));
+        for primary in database.source.primaries() {
+            numbers.extend(used_databases(&primary).await?);
+        }
         numbers.extend(self.written.borrow().iter());
-        for number in used_databases(&database.target).await? {
-            if !numbers.contains(&number) && refusal(&self.database(number).source.link_for(b"")).await?.is_none() {
+        for number in &used_databases(&database.target).await? - &numbers {
+            let source = &self.database(number).source;
+            source.refresh().await?;
+            if refusal(&source.link_for(b"")).await?.is_none() {
                 numbers.insert(number);
             }
         }

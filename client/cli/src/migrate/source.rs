@@ -22,6 +22,8 @@ pub(super) enum Source {
 
 pub(super) struct Cluster {
     seeds: Servers,
+    /// Only a cluster of Valkey has other databases than 0.
+    database: u32,
     /// Reaches any node, and is asked for the slots.
     any_node: RefCell<Rc<Link>>,
     slots: RefCell<Slots>,
@@ -32,13 +34,13 @@ pub(super) struct Cluster {
 
 impl Source {
     pub(super) fn new(servers: Servers, database: u32, is_cluster: bool) -> Self {
-        let link = Rc::new(Link::new(servers.clone(), database));
         if !is_cluster {
-            return Source::Single(link);
+            return Source::Single(Rc::new(Link::new(servers, database)));
         }
         Source::Cluster(Box::new(Cluster {
+            any_node: RefCell::new(Rc::new(Link::new(servers.clone(), 0))),
             seeds: servers,
-            any_node: RefCell::new(link),
+            database,
             slots: RefCell::default(),
             refreshed: Mutex::default(),
             primaries: RefCell::default(),
@@ -115,7 +117,8 @@ impl Cluster {
     }
 
     fn link(&self, address: &str) -> Rc<Link> {
-        let new = || Rc::new(Link::new(Servers { addresses: vec![address.to_owned()], ..self.seeds.clone() }, 0));
+        let servers = || Servers { addresses: vec![address.to_owned()], ..self.seeds.clone() };
+        let new = || Rc::new(Link::new(servers(), self.database));
         self.primaries.borrow_mut().entry(address.to_owned()).or_insert_with(new).clone()
     }
 }

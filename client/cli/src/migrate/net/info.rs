@@ -19,6 +19,10 @@ impl Info {
         self.get("millstream_version").is_some()
     }
 
+    pub(crate) fn is_valkey(&self) -> bool {
+        self.get("valkey_version").is_some()
+    }
+
     /// Whether the keys are spread over several servers. Every node of Millstream serves all keys.
     pub(crate) fn is_cluster(&self) -> bool {
         self.get("cluster_enabled") == Some("1") && !self.is_millstream()
