@@ -20,7 +20,7 @@ pub(super) fn record_name(source_identity: &[String], source_database: u32) -> S
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mark {
-    /// The copy is incomplete. If it is a stream, the migration has appended no id above this one.
+    /// The copy is incomplete. The migration has appended no id above this one, which is 0-0 for other types than streams.
     Copying(EntryId),
     /// The digest of the key when the migration last wrote it.
     Copied(u128),
@@ -38,7 +38,7 @@ impl Mark {
     /// Whether the key is as the migration has left it. `last_id` is that of a stream.
     pub(super) fn matches(self, digest: u128, last_id: Option<EntryId>) -> bool {
         match self {
-            Mark::Copying(bound) => last_id.is_none_or(|last_id| last_id <= bound),
+            Mark::Copying(bound) => last_id.map_or(bound.is_zero(), |last_id| last_id <= bound),
             Mark::Copied(recorded) => recorded == digest,
         }
     }
@@ -63,6 +63,8 @@ mod tests {
         assert!(stored(Mark::Copied(u128::MAX)).matches(u128::MAX, None) && !stored(Mark::Copied(1)).matches(2, None));
         let copying = stored(Mark::Copying(EntryId::new(5, 1)));
         assert!(copying.matches(0, Some(EntryId::new(5, 1))) && !copying.matches(0, Some(EntryId::new(5, 2))));
+        assert!(!copying.matches(0, None), "a value has replaced the stream");
+        assert!(stored(Mark::Copying(EntryId::MIN)).matches(0, None));
     }
 
     #[test]
