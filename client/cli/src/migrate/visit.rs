@@ -161,6 +161,8 @@ impl<'a, 'out> Visit<'a, 'out> {
                 stream::copy::copy(key, (own, source.expiry_ms), copy).await?
             }
             Content::Value(own) if target.is_none_or(|target| target.mark() != source.mark()) => {
+                // The value may fit into its first page, which is read without a reservation.
+                key.reserve(own.bytes).await;
                 value::copy(key, own.kind, source.expiry_ms).await?;
                 true
             }
