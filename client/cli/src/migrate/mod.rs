@@ -128,10 +128,16 @@ pub(crate) struct Migrate {
     /// Private key of that certificate
     #[arg(long, value_name = "FILE", requires = "to_tls_cert")]
     to_tls_key: Option<PathBuf>,
+    // A URL whose option was forgotten must not reach an error of clap either.
+    #[arg(hide = true)]
+    unexpected: Vec<OsString>,
 }
 
 impl Migrate {
     pub(crate) async fn run(&self, cluster: Cluster<'_>, out: &mut Output) -> Result<(), CliError> {
+        if !self.unexpected.is_empty() {
+            return Err(CliError::Usage("an argument has no option; a URL needs --from or --to".to_owned()));
+        }
         let usage = |error| CliError::Usage(format!("cannot handle signals: {error}"));
         let mut interrupt = signal(SignalKind::interrupt()).map_err(usage)?;
         let mut terminate = signal(SignalKind::terminate()).map_err(usage)?;

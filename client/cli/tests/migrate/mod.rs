@@ -45,6 +45,7 @@ fn invalid_options_of_a_migration_are_refused_without_showing_passwords() {
         (&valid, "--to-password-file=/does/not/exist", "/does/not/exist"),
         (&valid, "--delete-others", "--replace"),
         (&valid, "--quick-finish", "--follow"),
+        (&valid, &valid, "a URL needs --from or --to"),
     ] {
         let (code, stderr) = migrate(&["--from", from, "--to", &valid, option]);
         assert!(code == 2 && stderr.contains(expected) && !stderr.contains("s3cret"), "{code} {stderr}");
