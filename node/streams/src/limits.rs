@@ -57,6 +57,8 @@ pub const LOOKS_MAX: u64 = 100_000;
 /// A request of a pipeline is large from this number of examined entries, groups and consumers on. Less than
 /// [`COUNT_MAX`] and [`PLAN_BLOCKS_MAX`], so that every request that reaches one of those is large.
 pub const PIPELINE_LARGE_LOOKS: u64 = 1_000;
+/// A pipeline ends when it has flushed this many bytes of values or copied as many of streams: 16 MiB. A checkpoint can then free them.
+pub const PIPELINE_UNCOUNTED_BYTES_MAX: u64 = 16 << 20;
 /// Streams in one enforcement of retention.
 pub const RETENTION_STREAMS_MAX: usize = 1_000;
 /// Entries that one enforcement of retention deletes from all its streams together: limits the time for which it blocks

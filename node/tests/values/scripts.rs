@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{ask, three_nodes};
 use crate::resp::support::{Redis, request, with_resp};
-use crate::support::{Cluster, run};
+use crate::support::{Cluster, TIMEOUT, run};
 
 async fn eval(client: &mut Redis, script: &str) -> String {
     client.send(&request(&["EVAL", script, "0"])).await;
@@ -78,6 +78,35 @@ fn each_call_of_a_script_needs_the_permission_of_the_caller() {
         assert!(denied.contains("User shop has no permissions to run the 'del' command"), "{denied}");
     });
     assert_eq!(ask(&cluster, first, "KEYS *"), r#"["shop:a"]"#);
+}
+
+#[test]
+fn the_limit_on_memory_does_not_stop_a_transaction_with_scripts_halfway() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        assert_eq!(client.ask("CONFIG SET maxmemory 1000").await, "OK");
+        let lines = ["MULTI", "SETRANGE a 2000 x", "SET b 1", "EVAL return(redis.call('INCR','b')) 0", "EXEC"];
+        assert_eq!(client.ask_all(&lines).await[4], "[:2001 OK :2]");
+        assert!(eval(&mut client, "return redis.call('INCR', 'b')").await.starts_with("-OOM"));
+    });
+}
+
+#[test]
+fn a_script_cannot_hide_its_memory_by_flushing_it() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.limits.script_time_max = TIMEOUT;
+    });
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        // The copies share their bytes, so the test needs little memory and time.
+        assert_eq!(client.ask("SETRANGE a 8388607 x").await, ":8388608");
+        let script = "for i = 1, 40 do redis.call('SELECT', 0) redis.call('COPY', 'a', 'b', 'DB', 1) \
+                      redis.call('SELECT', 1) redis.call('FLUSHDB') end";
+        let reply = eval(&mut client, script).await;
+        assert!(reply.contains("adds more than 268435456 bytes"), "{reply}");
+    });
 }
 
 #[test]

@@ -9,7 +9,7 @@ use millstream_streams::redis::arguments::{ErrorReply, Parsed};
 use millstream_streams::redis::call::{Call, Operation};
 use millstream_streams::redis::local::{self, Local};
 use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, encode};
-use millstream_streams::{Command, Refusal, SCRIPTS_DB};
+use millstream_streams::{Command, Refusal, SCRIPTS_DB, TransactionMemory};
 
 use crate::access::{Access, Account, Denied, RefusedIn};
 use crate::config::Limits;
@@ -19,6 +19,15 @@ use crate::replica::{Interrupted, Sandbox};
 const EFFECTS_MAX: usize = 50_000;
 const EFFECT_BYTES_MAX: usize = 12 << 20;
 
+/// The limits of a request, and the memory at its start. All scripts of a transaction share them.
+#[derive(Clone, Copy)]
+pub(super) struct Start {
+    /// By the monotonic clock.
+    pub(super) deadline: Duration,
+    pub(super) is_out_of_memory: bool,
+    pub(super) memory: TransactionMemory,
+}
+
 pub(super) struct ScriptHost<'a, 's> {
     sandbox: &'a mut Sandbox<'s>,
     account: &'a Account,
@@ -26,12 +35,9 @@ pub(super) struct ScriptHost<'a, 's> {
     limits: &'a Limits,
     /// SELECT changes it until the script ends.
     db: u8,
-    /// By the monotonic clock.
-    deadline: Duration,
+    start: Start,
     /// As in Redis, the limit on memory refuses only the first write of a script, so that no script ends halfway.
     has_written: bool,
-    /// The memory of all values before the first command that may add to it, in bytes.
-    memory_before: Option<u64>,
     /// For commands that choose at random.
     seed: u64,
     interrupted: Option<Interrupted>,
@@ -55,21 +61,10 @@ impl<'a, 's> ScriptHost<'a, 's> {
         access: &'a Access,
         limits: &'a Limits,
         db: u8,
-        deadline: Duration,
+        start: Start,
     ) -> Self {
-        let seed = deadline.as_nanos() as u64;
-        Self {
-            sandbox,
-            account,
-            access,
-            limits,
-            db,
-            deadline,
-            has_written: false,
-            memory_before: None,
-            seed,
-            interrupted: None,
-        }
+        let seed = start.deadline.as_nanos() as u64;
+        Self { sandbox, account, access, limits, db, start, has_written: false, seed, interrupted: None }
     }
 
     /// Fails if the round must end.
@@ -115,8 +110,8 @@ impl<'a, 's> ScriptHost<'a, 's> {
 
     /// Stops a script that has added too much memory. A short command such as SETRANGE can add megabytes.
     fn check_growth(&mut self) -> Result<(), Abort> {
-        let used = self.sandbox.state().map(|state| state.value_memory().0).map_err(|why| self.interrupt(why))?;
-        if used <= *self.memory_before.get_or_insert(used) + VALUE_GROWTH_BYTES_MAX {
+        let memory = self.start.memory;
+        if !self.sandbox.state().map(|state| memory.has_grown_too_much(state)).map_err(|why| self.interrupt(why))? {
             return Ok(());
         }
         Err(Abort(format!(
@@ -160,7 +155,7 @@ impl Host for ScriptHost<'_, '_> {
             Ok(_) => return Ok(Resp::Error(not_allowed().0)),
             Err(ErrorReply(text)) => return Ok(Resp::Error(text)),
         };
-        let may_grow = matches!(operation.commands.first(), Some(Command::WriteValues(write)) if write.may_grow);
+        let may_grow = operation.commands.first().is_some_and(Command::may_add_values);
         if may_grow && !self.has_written && !flags.allow_oom && self.is_out_of_memory() {
             return Ok(encode::refused(&Refusal::OutOfMemory));
         }
@@ -190,12 +185,11 @@ impl Host for ScriptHost<'_, '_> {
     }
 
     fn is_out_of_memory(&mut self) -> bool {
-        // After an error, the next command fails in the same way.
-        self.sandbox.state().is_ok_and(|state| state.is_out_of_memory())
+        self.start.is_out_of_memory
     }
 
     fn poll(&mut self) -> Result<(), Abort> {
-        if self.sandbox.poll() < self.deadline {
+        if self.sandbox.poll() < self.start.deadline {
             return Ok(());
         }
         let ms = self.limits.script_time_max.as_millis();

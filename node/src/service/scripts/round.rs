@@ -8,11 +8,11 @@ use bytes::{Bytes, BytesMut};
 use millstream_scripts::{Abort, Interpreter, REPLY_BYTES_MAX};
 use millstream_streams::redis::{Resp, Version};
 use millstream_streams::{
-    Batch, Batched, Command, Outcome, Pipelined, Refusal, Reply, RunScript, ScriptRun, Tried, ValueError,
-    encode_outcome,
+    Batch, Batched, Command, Outcome, Pipelined, Refusal, Reply, RunScript, ScriptRun, TransactionMemory, Tried,
+    ValueError, encode_outcome,
 };
 
-use super::host::ScriptHost;
+use super::host::{ScriptHost, Start};
 use crate::access::{Access, Users};
 use crate::config::Limits;
 use crate::replica::{Interrupted, Sandbox};
@@ -116,31 +116,39 @@ impl<'a, 's> Round<'a, 's> {
         Ok(Tried { outcome: Ok(Pipelined { results }.into()), entries, is_large: false })
     }
 
-    /// Executes an operation or a transaction. All its scripts together have one time limit.
+    /// Executes an operation or a transaction. All its commands together have one limit of time and one of memory.
     fn command(&mut self, command: &Command) -> Done {
         let deadline = self.sandbox.poll() + self.limits.script_time_max;
+        let state = self.sandbox.state()?;
+        let start =
+            Start { deadline, is_out_of_memory: state.is_out_of_memory(), memory: TransactionMemory::begin(state) };
         let Command::Batch(Batch { operations, guards, .. }) = command else {
-            return self.operation(command, deadline);
+            return self.operation(command, start);
         };
         let now_ms = self.sandbox.now_ms();
         if let Err(refusal) = command.check().and(self.sandbox.state()?.check_guards(guards, now_ms)) {
             return Ok(without_entries(Err(refusal)));
         }
+        if start.is_out_of_memory && operations.iter().any(Command::may_add_values) {
+            return Ok(without_entries(Err(Refusal::OutOfMemory)));
+        }
         let (mut results, mut entries) = (Vec::new(), Vec::new());
         for operation in operations {
-            let tried = self.operation(operation, deadline)?;
+            let tried = self.operation(operation, start)?;
             results.push(tried.outcome);
             entries.extend(tried.entries);
         }
         Ok(Tried { outcome: Ok(Batched { results }.into()), entries, is_large: false })
     }
 
-    fn operation(&mut self, operation: &Command, deadline: Duration) -> Done {
+    fn operation(&mut self, operation: &Command, start: Start) -> Done {
         self.sandbox.poll();
         let (effects, _) = self.sandbox.size();
         let tried = match operation {
-            Command::RunScript(run) => without_entries(Ok(self.script(run, deadline)?.into())),
-            Command::WriteValues(write) if write.may_grow && self.sandbox.state()?.is_out_of_memory() => {
+            Command::RunScript(run) => without_entries(Ok(self.script(run, start)?.into())),
+            _ if operation.may_add_values()
+                && (start.is_out_of_memory || start.memory.is_exhausted(self.sandbox.state()?)) =>
+            {
                 without_entries(Err(Refusal::OutOfMemory))
             }
             operation => self.sandbox.execute(operation)?,
@@ -158,12 +166,12 @@ impl<'a, 's> Round<'a, 's> {
         Ok(tried)
     }
 
-    fn script(&mut self, run: &RunScript, deadline: Duration) -> Result<ScriptRun, Interrupted> {
+    fn script(&mut self, run: &RunScript, start: Start) -> Result<ScriptRun, Interrupted> {
         let version = if run.is_resp3 { Version::Three } else { Version::Two };
         let (request, (effects, _)) = (run.request.iter().map(Bytes::from).collect::<Vec<_>>(), self.sandbox.size());
         let executed = match self.users.get(&run.user) {
             Some(account) if self.limits.allows_scripts => {
-                let mut host = ScriptHost::new(self.sandbox, account, self.access, self.limits, run.db, deadline);
+                let mut host = ScriptHost::new(self.sandbox, account, self.access, self.limits, run.db, start);
                 let executed = self.interpreter.execute(&request, version, &mut host);
                 host.finish()?;
                 executed

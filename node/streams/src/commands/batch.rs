@@ -4,9 +4,10 @@ use super::Command;
 use super::Outcome;
 use super::apply::{Apply, Context, Stop};
 use super::nesting::{decode_operation_results, decode_operations};
+use super::transaction_memory::TransactionMemory;
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
-use crate::limits::{BATCH_GUARDS_MAX, BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, VALUE_GROWTH_BYTES_MAX};
+use crate::limits::{BATCH_GUARDS_MAX, BATCH_IDS_MAX, BATCH_OPERATIONS_MAX};
 use crate::state::State;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
@@ -132,21 +133,28 @@ pub(super) fn delivered<'a>(commands: &'a [Command], results: &'a [Outcome]) -> 
     done.filter_map(|(command, result)| Some(command.delivered(result.as_ref().ok()?))).flatten().collect()
 }
 
+impl Command {
+    /// Returns true if the limit on the memory of values applies to this operation.
+    pub fn may_add_values(&self) -> bool {
+        matches!(self, Command::WriteValues(write) if write.may_grow)
+    }
+}
+
 impl Batch {
     /// As in Redis, the limit on the memory of values refuses the whole transaction, and does not stop one halfway.
     fn continue_on_error(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
-        let may_grow = |each: &Command| matches!(each, Command::WriteValues(write) if write.may_grow);
         let ignored_before = context.ignores_memory_limit;
-        let checks_memory = !ignored_before && self.operations.iter().any(may_grow);
+        let checks_memory = !ignored_before && self.operations.iter().any(Command::may_add_values);
         if checks_memory && context.state.is_out_of_memory() {
             return Err(Refusal::OutOfMemory.into());
         }
-        let used_max = checks_memory.then(|| context.state.value_memory().0 + VALUE_GROWTH_BYTES_MAX);
-        let run = |each: &Command| {
-            if let Some(used_max) = used_max {
-                context.ignores_memory_limit = context.state.value_memory().0 <= used_max;
+        let memory = checks_memory.then(|| TransactionMemory::begin(context.state));
+        context.ignores_memory_limit = true;
+        let run = |each: &Command| match memory {
+            Some(memory) if each.may_add_values() && memory.is_exhausted(context.state) => {
+                Ok(Err(Refusal::OutOfMemory))
             }
-            each.run(context)
+            _ => each.run(context),
         };
         let results: Result<_, BlockError> = self.operations.iter().map(run).collect();
         context.ignores_memory_limit = ignored_before;

@@ -42,6 +42,10 @@ impl Apply for DeleteAll {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<AllDeleted, Stop> {
-        Ok(AllDeleted { streams: context.state.keyspace.flush(self.db, context.changes) })
+        let state = &mut *context.state;
+        let (used_before, _) = state.value_memory();
+        let streams = state.keyspace.flush(self.db, context.changes);
+        state.uncounted_bytes = state.uncounted_bytes.wrapping_add(used_before - state.value_memory().0);
+        Ok(AllDeleted { streams })
     }
 }

@@ -57,6 +57,7 @@ mod set_last_id;
 mod set_policy;
 mod settle;
 mod subscribers;
+mod transaction_memory;
 mod trim;
 pub mod values;
 
@@ -78,6 +79,7 @@ pub use schedule::Due;
 pub use scripts::{ScriptOutcome, Trial, Tried};
 pub use settle::{SettleAction, Settlement};
 pub use subscribers::SubscriberCount;
+pub use transaction_memory::TransactionMemory;
 pub use values::ReadValues;
 
 macro_rules! command_table {

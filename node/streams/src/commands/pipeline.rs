@@ -5,7 +5,9 @@ use super::apply::{Apply, Context, Stop};
 use super::nesting::{decode_request_results, decode_requests};
 use super::{Command, batch};
 use crate::encoding::digest::Summary;
-use crate::limits::{BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, LOOKS_MAX, PIPELINE_LARGE_LOOKS};
+use crate::limits::{
+    BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, LOOKS_MAX, PIPELINE_LARGE_LOOKS, PIPELINE_UNCOUNTED_BYTES_MAX,
+};
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
@@ -17,7 +19,8 @@ use crate::types::refusal::Refusal;
 /// reached the limits of one command. It also ends at a large request, whose reply may be incomplete, so that the
 /// caller can complete it before the next request is applied: before that request if it is a query and not the first,
 /// and otherwise after it. A request is large if it reaches the limit in bytes, or examines
-/// [`PIPELINE_LARGE_LOOKS`](crate::limits::PIPELINE_LARGE_LOOKS) objects.
+/// [`PIPELINE_LARGE_LOOKS`](crate::limits::PIPELINE_LARGE_LOOKS) objects. Finally, it ends at
+/// [`PIPELINE_UNCOUNTED_BYTES_MAX`](crate::limits::PIPELINE_UNCOUNTED_BYTES_MAX).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Pipeline {
     /// At least one request: a batch, or an operation that may stand in a batch. Together they have at most as many
@@ -70,7 +73,7 @@ impl Apply for Pipeline {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Pipelined, Stop> {
-        let full_budget = context.budget;
+        let (full_budget, uncounted_before) = (context.budget, context.state.uncounted_bytes);
         let (mut looks, mut bytes) = (0, 0);
         let mut results = Vec::with_capacity(self.requests.len());
         for request in &self.requests {
@@ -86,6 +89,9 @@ impl Apply for Pipeline {
             results.push(outcome);
             (looks, bytes) = (looks + used.looks, bytes + used.bytes);
             if is_large || LOOKS_MAX <= looks || full_budget.bytes_left().is_some_and(|bytes_max| bytes_max <= bytes) {
+                break;
+            }
+            if PIPELINE_UNCOUNTED_BYTES_MAX <= context.state.uncounted_bytes.wrapping_sub(uncounted_before) {
                 break;
             }
         }

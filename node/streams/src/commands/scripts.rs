@@ -175,6 +175,7 @@ impl Command {
 pub struct Trial {
     meta: Meta,
     command_bytes: u64,
+    uncounted_bytes: u64,
     bytes_max: u64,
 }
 
@@ -191,7 +192,8 @@ impl State {
     /// Starts a trial at the time `now_ms`, which must not be before the state's clock. `bytes_max` limits the entries of each
     /// command.
     pub fn begin_trial(&mut self, now_ms: u64, bytes_max: u64) -> Trial {
-        let trial = Trial { meta: self.meta.clone(), command_bytes: self.command_bytes, bytes_max };
+        let (command_bytes, uncounted_bytes) = (self.command_bytes, self.uncounted_bytes);
+        let trial = Trial { meta: self.meta.clone(), command_bytes, uncounted_bytes, bytes_max };
         self.meta.clock_ms = now_ms;
         self.keyspace.begin();
         trial
@@ -222,7 +224,8 @@ impl State {
             self.keyspace.values.commit();
         }
         self.keyspace.rollback();
-        (self.meta, self.command_bytes) = (trial.meta, trial.command_bytes);
+        (self.meta, self.command_bytes, self.uncounted_bytes) =
+            (trial.meta, trial.command_bytes, trial.uncounted_bytes);
     }
 
     /// The outcome that a request gets without being executed: the recorded one, or the refusal of its session. `None`: the

@@ -9,7 +9,7 @@ use millstream_streams::limits::{STRING_BYTES_MAX, VALUE_GROWTH_BYTES_MAX};
 use millstream_streams::redis::arguments::ErrorReply;
 use millstream_streams::redis::call::{self, Call, Executed, Operation};
 use millstream_streams::redis::{Execution, Resp, Version, dispatch, table};
-use millstream_streams::{Command, Key, NoBlocks, Outcome, Proposal, Refusal, Reply, State, WriteValues};
+use millstream_streams::{Command, Key, NoBlocks, Outcome, Pipeline, Proposal, Refusal, Reply, State, WriteValues};
 
 const FILES: [&str; 6] = [
     include_str!("keys.txt"),
@@ -175,5 +175,53 @@ fn a_transaction_exceeds_the_limit_on_memory_only_by_a_fixed_amount() {
     let fitting = VALUE_GROWTH_BYTES_MAX as usize / STRING_BYTES_MAX;
     let copies: Vec<_> = (0..2 * fitting).map(|n| format!("COPY a copy{n}")).collect();
     let outcomes = machine.exec(&copies).expect("applied");
-    assert_eq!(outcomes.iter().position(|outcome| *outcome == Err(Refusal::OutOfMemory)), Some(fitting));
+    assert_eq!(before_out_of_memory(&outcomes), Some(fitting));
+}
+
+/// The number of outcomes before the first refusal for a lack of memory.
+fn before_out_of_memory(outcomes: &[Outcome]) -> Option<usize> {
+    outcomes.iter().position(|outcome| *outcome == Err(Refusal::OutOfMemory))
+}
+
+#[test]
+fn flushed_values_count_as_used_until_their_transaction_ends() {
+    let mut machine = Machine::new();
+    machine.limit_memory(2 * STRING_BYTES_MAX as u64);
+    let fitting = VALUE_GROWTH_BYTES_MAX as usize / STRING_BYTES_MAX;
+    let fill = format!("SETRANGE a {} x", STRING_BYTES_MAX - 1);
+    let outcomes = machine.exec(&[&fill, "FLUSHDB"].repeat(fitting + 2)).expect("applied");
+    assert_eq!(before_out_of_memory(&outcomes), Some(2 * fitting));
+    assert_eq!(machine.ask("SET a 1"), "+OK");
+}
+
+#[test]
+fn a_transaction_can_replace_all_values_whatever_their_size() {
+    let mut machine = Machine::new();
+    machine.ask(&format!("SETRANGE a {} x", STRING_BYTES_MAX - 1));
+    let copies = 2 * VALUE_GROWTH_BYTES_MAX as usize / STRING_BYTES_MAX;
+    (0..copies).for_each(|n| assert_eq!(machine.ask(&format!("COPY a copy{n}")), ":1"));
+    machine.limit_memory(machine.state.value_memory().0);
+    assert_eq!(before_out_of_memory(&machine.exec(&["FLUSHDB", "SET a 1", "SET b 1"]).expect("applied")), None);
+}
+
+#[test]
+fn copies_of_streams_count_as_used_until_their_transaction_ends() {
+    let mut machine = Machine::new();
+    machine.limit_memory(1 << 20);
+    machine.ask(&format!("XADD s 1 f {}", "x".repeat(STRING_BYTES_MAX)));
+    let fitting = VALUE_GROWTH_BYTES_MAX as usize / STRING_BYTES_MAX;
+    let outcomes = machine.exec(&vec!["COPY s copy REPLACE"; fitting + 2]).expect("applied");
+    assert_eq!(before_out_of_memory(&outcomes), Some(fitting));
+}
+
+#[test]
+fn a_pipeline_ends_when_only_a_checkpoint_can_free_its_memory() {
+    let fill = format!("SETRANGE a {} x", STRING_BYTES_MAX - 1);
+    for (lines, applied) in [([&fill, "FLUSHDB"], 4), (["COPY s copy REPLACE"; 2], 2), ([&fill, "DEL a"], 10)] {
+        let mut machine = Machine::new();
+        machine.ask(&format!("XADD s 1 f {}", "x".repeat(STRING_BYTES_MAX)));
+        let requests = lines.repeat(5).into_iter().map(|line| parse(line).expect("valid").to_command()).collect();
+        let Ok(Reply::Pipelined(pipelined)) = machine.apply(Pipeline { requests }.into()).0 else { panic!("refused") };
+        assert_eq!(pipelined.results.len(), applied, "{lines:?}");
+    }
 }

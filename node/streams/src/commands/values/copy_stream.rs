@@ -10,12 +10,16 @@ use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
+/// The approximate memory of a copied entry, pending entry, consumer or group besides its fields, in bytes.
+const ITEM_BYTES: u64 = 128;
+
 /// The entries, settings and groups of a stream, without policies, scheduled entries and idempotency keys.
 pub(super) struct StreamCopy {
     entries: Vec<Entry>,
     counters: Counters,
     config: StreamConfig,
     groups: Vec<(GroupName, Group)>,
+    memory_bytes: u64,
 }
 
 impl StreamCopy {
@@ -37,7 +41,8 @@ impl StreamCopy {
         let groups: Vec<_> =
             stream.groups.iter().zip(incarnations).map(|((name, it), n)| (name.clone(), it.copy(n))).collect();
         groups.iter().for_each(|_| _ = keyspace.next_incarnation());
-        Ok(StreamCopy { entries, counters, config, groups })
+        let memory_bytes = counters.bytes + ITEM_BYTES * (counters.length + in_groups);
+        Ok(StreamCopy { entries, counters, config, groups, memory_bytes })
     }
 
     /// Creates the stream, whose key must not exist.
@@ -52,5 +57,6 @@ impl StreamCopy {
         context.state.keyspace.set_expiry(name, expires_at_ms, context.index);
         // These bytes are not part of the command, so the state does not count them otherwise.
         context.state.command_bytes += bytes;
+        context.state.uncounted_bytes = context.state.uncounted_bytes.wrapping_add(self.memory_bytes);
     }
 }
