@@ -167,7 +167,10 @@ impl Command {
         }
         let reply = match self.apply(context) {
             Ok(reply) => reply,
-            Err(Stop::Refused(refusal)) => return Ok(Err(refusal)),
+            Err(Stop::Refused(refusal)) => {
+                context.budget.note_refusal(&refusal);
+                return Ok(Err(refusal));
+            }
             Err(Stop::Failed(error)) => return Err(error),
         };
         // The payloads of a batch were collected after each operation, since the next one could delete the entries.

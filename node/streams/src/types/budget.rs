@@ -5,6 +5,7 @@
 //! the actual work is counted, in the same way on every replica.
 
 use crate::limits::{LOOKS_MAX, REPLY_BYTES_MAX};
+use crate::types::refusal::{Refusal, ValueError};
 
 /// Bytes of a row in an answer besides its name: approximately its size in a response.
 const ROW_BYTES: u64 = 64;
@@ -113,6 +114,14 @@ impl Budget {
 
     pub(crate) fn spend_on_values(&mut self, bytes: u64) {
         self.value_bytes_left = self.value_bytes_left.saturating_sub(bytes);
+    }
+
+    /// Halves the bytes for values if a command was refused for the size of its reply. That reply was built up to the limit, and
+    /// a transaction must not repeat this work for each of its commands.
+    pub(crate) fn note_refusal(&mut self, refusal: &Refusal) {
+        if *refusal == ValueError::ReplyTooLarge.into() {
+            self.value_bytes_left /= 2;
+        }
     }
 
     /// Counts a look and returns true, unless the limit is reached.

@@ -225,3 +225,13 @@ fn a_pipeline_ends_when_only_a_checkpoint_can_free_its_memory() {
         assert_eq!(pipelined.results.len(), applied, "{lines:?}");
     }
 }
+
+#[test]
+fn a_reply_that_is_too_large_halves_the_limit_for_the_rest_of_its_transaction() {
+    let mut machine = Machine::new();
+    machine.ask(&format!("SADD s {}", "x".repeat(1_000_000)));
+    let lines = ["SRANDMEMBER s -17", "SRANDMEMBER s -9", "SRANDMEMBER s -4"];
+    let outcomes = machine.exec(&lines).expect("applied");
+    assert_eq!(outcomes.iter().map(Result::is_ok).collect::<Vec<_>>(), [false, false, true]);
+    assert!(machine.exec(&lines[1..]).expect("applied").iter().all(Result::is_ok));
+}
