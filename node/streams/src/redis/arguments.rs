@@ -4,7 +4,8 @@
 
 use bytes::Bytes;
 
-use crate::limits::DATABASES;
+use crate::limits::{DATABASES, NAME_BYTES_MAX};
+use crate::types::blob::Blob;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, DEFAULT_DB, GroupName, Key, NameError, StreamName};
 pub use crate::types::number::parse_integer as number;
@@ -157,6 +158,14 @@ impl<'r> Arguments<'r> {
     /// The key with this name in the database of the request.
     pub fn key_named(&self, name: &[u8]) -> Parsed<Key> {
         Key::from_bytes(self.db, name).map_err(invalid_name)
+    }
+
+    /// Takes the pattern of KEYS or of a scan. Its length is limited, because the time of each match grows with it.
+    pub(super) fn pattern(&mut self) -> Parsed<Blob> {
+        match self.next()? {
+            pattern if pattern.len() <= NAME_BYTES_MAX => Ok(pattern.into()),
+            _ => Err(ErrorReply::err(format!("a pattern may have {NAME_BYTES_MAX} bytes at most in Millstream"))),
+        }
     }
 
     pub fn group(&mut self) -> Parsed<GroupName> {

@@ -235,3 +235,14 @@ fn a_reply_that_is_too_large_halves_the_limit_for_the_rest_of_its_transaction() 
     assert_eq!(outcomes.iter().map(Result::is_ok).collect::<Vec<_>>(), [false, false, true]);
     assert!(machine.exec(&lines[1..]).expect("applied").iter().all(Result::is_ok));
 }
+
+#[test]
+fn a_pattern_has_a_limit() {
+    let mut machine = Machine::new();
+    machine.exec(&["HSET h f v", "SADD s a", "ZADD z 1 a"]).expect("applied");
+    assert_eq!(machine.ask(&format!("SSCAN s 0 MATCH {}", "?".repeat(1_024))), "*2 $1 0 *0");
+    for request in ["KEYS", "SCAN 0 MATCH", "HSCAN h 0 MATCH", "SSCAN s 0 MATCH", "ZSCAN z 0 MATCH"] {
+        let reply = machine.ask(&format!("{request} {}", "?".repeat(1_025)));
+        assert_eq!(reply, "-ERR a pattern may have 1024 bytes at most in Millstream");
+    }
+}

@@ -214,7 +214,7 @@ fn scan(request: &mut Request<'_>) -> Parsed<KeyRead> {
 }
 
 fn keys(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Call> {
-    Ok(Call::Keys { db: arguments.db(), pattern: arguments.next()?.into() })
+    Ok(Call::Keys { db: arguments.db(), pattern: arguments.pattern()? })
 }
 
 /// The reply within MULTI, where one step of a scan covers all keys.

@@ -286,7 +286,7 @@ impl<'r> Request<'r> {
                     .filter(|it| 0 < *it)
                     .ok_or_else(ErrorReply::syntax)? as u32;
             } else if self.take_option("MATCH", 1) {
-                scan.pattern = Some(self.blob()?);
+                scan.pattern = Some(self.pattern()?);
             } else if !take_other(self)? {
                 return Err(match self.take_word("NOVALUES") {
                     true => ErrorReply::err("NOVALUES option can only be used in HSCAN"),
