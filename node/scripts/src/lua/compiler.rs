@@ -28,7 +28,8 @@ pub(super) fn compile<E>(
     }
     let (sender, receiver) = mpsc::channel();
     thread::scope(|scope| {
-        let work = move || sender.send(Compiler::new().compile(source)).is_ok();
+        // From level 1 on, Luau joins constant strings. A short script can then take gigabytes, outside of its limits.
+        let work = move || sender.send(Compiler::new().set_optimization_level(0).compile(source)).is_ok();
         let builder = thread::Builder::new().name("lua-compiler".into()).stack_size(STACK_BYTES);
         if let Err(error) = builder.spawn_scoped(scope, work) {
             return Ok(Err(format!("{name}: the compiler did not start: {error}")));
@@ -48,5 +49,18 @@ impl Bytecode {
     pub(super) fn load(&self, lua: &Lua, name: &str, globals: Table) -> mlua::Result<Function> {
         let chunk = lua.load(&self.0).set_name(format!("@{name}"));
         chunk.set_mode(ChunkMode::Binary).set_environment(globals).into_function()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytecode_grows_only_with_the_source() {
+        let items: String = (0..1_000).map(|n| format!("a..'{n}',")).collect();
+        let source = format!("local a = '{}' return {{{items}}}", "w".repeat(4_000));
+        let compiled = compile("test", source.as_bytes(), || Ok::<_, ()>(())).expect("not aborted").expect("valid");
+        assert!(compiled.0.len() < 4 * source.len(), "{} bytes", compiled.0.len());
     }
 }
