@@ -110,6 +110,15 @@ fn a_script_cannot_hide_its_memory_by_flushing_it() {
 }
 
 #[test]
+fn a_script_does_not_wait_for_replicas() {
+    let cluster = Cluster::start(1, with_resp);
+    assert_eq!(ask(&cluster, 1, "EVAL return{redis.call('WAIT',1,0),redis.call('WAITAOF',1,1,0)} 0"), "[:0 [:0 :0]]");
+    for call in ["'WAIT',1,'a'", "'WAITAOF',1,1,'a'"] {
+        assert!(ask(&cluster, 1, &format!("EVAL return(redis.pcall({call})) 0")).starts_with("-ERR"), "{call}");
+    }
+}
+
+#[test]
 fn a_flag_disables_scripts() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);

@@ -4,7 +4,8 @@
 local native = ...
 
 local error, pcall, xpcall, select, type, tostring, rawget = error, pcall, xpcall, select, type, tostring, rawget
-local find, match, sub, sort, resume = string.find, string.match, string.sub, table.sort, coroutine.resume
+local find, gsub, match, sub = string.find, string.gsub, string.match, string.sub
+local sort, resume = table.sort, coroutine.resume
 
 -- The operations of bridge.rs, and its function for the current run.
 local CALL, CHECK_PERMISSION, LOG, SET_VERSION = 1, 2, 3, 4
@@ -154,7 +155,7 @@ function globals.table.sort(list, compare)
     sort(list, compare or less)
 end
 
-globals.string = pick(string, "byte char format gmatch gsub len lower match rep reverse sub upper")
+globals.string = pick(string, "byte char format gmatch len lower match rep reverse sub upper")
 globals.string.gfind = string.gmatch
 
 -- Luau's search for plain text takes quadratic time and cannot be interrupted.
@@ -163,6 +164,18 @@ function globals.string.find(text, pattern, start, plain)
         return native.find(text, pattern, start)
     end
     return find(text, pattern, start, plain)
+end
+
+local function unescape(character)
+    return not find(character, "[%d%%]") and character
+end
+
+-- In a replacement, Lua 5.1 accepts % before any character.
+function globals.string.gsub(text, pattern, replacement, count)
+    if type(replacement) == "string" and find(replacement, "%", 1, true) then
+        replacement = gsub(replacement, "%%(.)", unescape)
+    end
+    return gsub(text, pattern, replacement, count)
 end
 
 getmetatable("").__index = globals.string

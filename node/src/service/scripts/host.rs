@@ -98,7 +98,10 @@ impl<'a, 's> ScriptHost<'a, 's> {
             Call::Local(Local::Command(subcommand)) => describe::answer(subcommand, arguments.rest())?,
             // A script does not wait, and no disk has its writes yet.
             Call::Local(Local::Wait) => arguments.integer().and(arguments.integer()).map(|_| Resp::Integer(0))?,
-            Call::Local(Local::WaitAof) => Resp::Array(vec![Resp::Integer(0); 2]),
+            Call::Local(Local::WaitAof) => {
+                (0..3).try_for_each(|_| arguments.integer().map(drop))?;
+                Resp::Array(vec![Resp::Integer(0); 2])
+            }
             Call::Local(Local::Select) => {
                 self.db = arguments.database()?;
                 Resp::OK
