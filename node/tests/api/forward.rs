@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::support::{Clients, Network, append_to, check_refused, eventually, field, id, new_entries, seconds};
+use crate::support::Directory;
 use millstream_node::config::Config;
 use millstream_node::replica::{LeaderHint, Leadership};
 use millstream_node::server::Server;
@@ -16,7 +17,7 @@ use tonic::Request;
 struct Cluster {
     network: Network,
     servers: BTreeMap<u64, Server>,
-    _directory: tempfile::TempDir,
+    _directory: Directory,
 }
 
 fn address(id: u64) -> String {
@@ -26,7 +27,7 @@ fn address(id: u64) -> String {
 impl Cluster {
     /// Starts three nodes and waits until all know the same leader and its address for clients.
     async fn start() -> Self {
-        let directory = tempfile::tempdir().expect("a directory");
+        let directory = Directory::new();
         let network = Network::default();
         let peer = |id: u64| format!("n{id}:7421");
         let mut servers = BTreeMap::new();
@@ -38,7 +39,7 @@ impl Cluster {
             (config.listen, config.advertise) = (address(id), address(id));
             (config.peer_listen, config.peer_advertise) = (peer(id), peer(id));
             config.initial_members = (1..=3).map(|id| (id, peer(id))).collect();
-            let world = World { net: Arc::new(network.clone()), ..World::real() };
+            let world = World { net: Arc::new(network.clone()), ..directory.world() };
             servers.insert(id, Server::start(world, config).await.expect("the node starts"));
         }
         let cluster = Self { network, servers, _directory: directory };

@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::support::{
     Clients, Network, Node, TIMEOUT, append_to, error_details, eventually, field, id, new_entries, op, seconds,
 };
+use crate::support::Directory;
 use millstream_node::config::Config;
 use millstream_node::replica::Leadership;
 use millstream_node::server::Server;
@@ -182,7 +183,7 @@ async fn of_users(seen: &mut Seen) {
 
 /// One of three members runs alone and never finds a leader.
 async fn of_a_member_without_others(seen: &mut Seen) {
-    let node = Node::start_alone(World::real(), |config| {
+    let node = Node::start_alone(Directory::world, |config| {
         config.node_id = 2;
         config.initial_members = (1..=3).map(|id| (id, format!("n{id}:7421"))).collect();
     })
@@ -194,7 +195,7 @@ async fn of_a_member_without_others(seen: &mut Seen) {
 /// A leader whose commands do not reach a majority in time, and a command that a follower received from another follower.
 async fn of_a_cluster(seen: &mut Seen) {
     let network = Network::default();
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = Directory::new();
     let address = |id: u64| format!("n{id}:7420");
     let peer = |id: u64| format!("n{id}:7421");
     let mut servers = BTreeMap::new();
@@ -207,7 +208,7 @@ async fn of_a_cluster(seen: &mut Seen) {
         (config.peer_listen, config.peer_advertise) = (peer(id), peer(id));
         config.initial_members = (1..=2).map(|id| (id, peer(id))).collect();
         config.limits.call_time_max = Duration::from_millis(1_000);
-        let world = World { net: Arc::new(network.clone()), ..World::real() };
+        let world = World { net: Arc::new(network.clone()), ..directory.world() };
         let server = Server::start(world, config).await.expect("the node starts");
         servers.insert(id, server);
     }
@@ -252,7 +253,7 @@ async fn of_a_cluster(seen: &mut Seen) {
 async fn of_a_dying_node(seen: &mut Seen) {
     let disk = crate::wal::support::Disk::default();
     let (world, aborts) = crate::wal::support::world(&disk, true);
-    let node = Node::start_in(world, |config| config.limits.call_time_max = Duration::from_millis(500)).await;
+    let node = Node::start_in(|_| world, |config| config.limits.call_time_max = Duration::from_millis(500)).await;
     let mut c = node.clients.clone();
     c.append("s", "x").await;
     disk.fail_syncs.store(true, Ordering::SeqCst);
@@ -275,9 +276,6 @@ async fn of_a_full_disk(seen: &mut Seen) {
     let node = Node::start(|config| config.log.reserve_bytes = u64::MAX / 2).await;
     let mut c = node.clients.clone();
     seen.refused(c.streams.append(append("s", None)).await, "DISK_FULL", &[("nodes", "1")]);
-    // It writes checkpoints continuously, so it must stop before its directory is removed.
-    let Node { server, .. } = node;
-    server.shutdown().await.expect("cleanly");
 }
 
 #[tokio::test]

@@ -28,6 +28,8 @@ use tonic::transport::{Channel, Endpoint};
 use tonic_types::StatusExt;
 use tower::util::BoxCloneService;
 
+use crate::support::Directory;
+
 /// A test fails if it waits longer for any event.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -148,17 +150,17 @@ pub struct Node {
     pub server: Server,
     pub network: Network,
     pub clients: Clients,
-    _directory: tempfile::TempDir,
+    _directory: Directory,
 }
 
 impl Node {
     /// Starts it and waits until it leads and is registered. After that the log does not change by itself.
     pub async fn start(adjust: impl FnOnce(&mut Config)) -> Self {
-        Self::start_in(World::real(), adjust).await
+        Self::start_in(Directory::world, adjust).await
     }
 
     /// Starts a node in a modified environment.
-    pub async fn start_in(world: World, adjust: impl FnOnce(&mut Config)) -> Self {
+    pub async fn start_in(world: impl FnOnce(&Directory) -> World, adjust: impl FnOnce(&mut Config)) -> Self {
         let node = Self::start_alone(world, adjust).await;
         eventually("a leader that has introduced itself", || {
             let leads = matches!(node.server.replica().leadership(), Leadership::Leader { .. });
@@ -169,14 +171,14 @@ impl Node {
     }
 
     /// Starts it without waiting.
-    pub async fn start_alone(world: World, adjust: impl FnOnce(&mut Config)) -> Self {
-        let directory = tempfile::tempdir().expect("a directory");
+    pub async fn start_alone(world: impl FnOnce(&Directory) -> World, adjust: impl FnOnce(&mut Config)) -> Self {
+        let directory = Directory::new();
         let network = Network::default();
         let mut config = Config::single_node();
         config.data_dir = directory.path().join("data");
         adjust(&mut config);
         let address = config.advertise.clone();
-        let world = World { net: Arc::new(network.clone()), ..world };
+        let world = World { net: Arc::new(network.clone()), ..world(&directory) };
         let server = Server::start(world, config).await.expect("the node starts");
         let clients = Clients::connect(&network, &address);
         Self { server, network, clients, _directory: directory }

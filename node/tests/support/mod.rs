@@ -2,6 +2,7 @@
 
 #![allow(dead_code, reason = "each test file uses a part")]
 
+mod abort;
 pub(crate) mod fs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,13 +21,16 @@ use millstream_node::config::Config;
 use millstream_node::replica::Status;
 use millstream_node::server::{Server, StartError};
 use millstream_node::world::{
-    Abort, BoxedIo, Connect, FlushTask, Fs, Incoming, Job, Net, OnAnswer, OnRequest, ProcessAbort, RpcKind, RpcTap,
-    Spawn, ThreadSpawn, World,
+    BoxedIo, Connect, FlushTask, Fs, Incoming, Job, Net, OnAnswer, OnRequest, RpcKind, RpcTap, Spawn, ThreadSpawn,
+    World,
 };
 use millstream_streams::levels::FEATURE_LEVEL;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tonic::transport::{Channel, Endpoint};
+
+pub(crate) use self::abort::Directory;
+use self::abort::UnlessKilled;
 
 /// A test fails if it waits longer for any event.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -70,17 +74,6 @@ impl RpcTap for Lossy {
 
     fn answer(&self, _: RpcKind, _: u64) -> OnAnswer {
         OnAnswer::Pass
-    }
-}
-
-/// Ends the tests if a node aborts, unless the node is being killed: that cancels its tasks.
-struct UnlessKilled(Arc<AtomicBool>);
-
-impl Abort for UnlessKilled {
-    fn abort(&self, reason: &str) {
-        if !self.0.load(Ordering::SeqCst) {
-            ProcessAbort.abort(reason);
-        }
     }
 }
 

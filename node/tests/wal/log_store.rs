@@ -19,6 +19,8 @@ use openraft::vote::RaftLeaderId;
 use openraft::{RaftLogReader, RaftSnapshotBuilder};
 use proptest::prelude::*;
 
+use crate::support::Directory;
+
 // --- openraft's own suite ---
 
 /// The smallest state machine that passes openraft's suite.
@@ -90,10 +92,10 @@ struct OnDisk {
     options: WalOptions,
 }
 
-impl StoreBuilder<TypeConfig, LogStore, Shared, (tempfile::TempDir, Wal)> for OnDisk {
-    async fn build(&self) -> Result<((tempfile::TempDir, Wal), LogStore, Shared), openraft::StorageError<TypeConfig>> {
-        let directory = tempfile::tempdir().expect("a temporary directory");
-        let wal = Wal::open(&World::real(), &directory.path().join("wal"), self.options.clone()).expect("opens");
+impl StoreBuilder<TypeConfig, LogStore, Shared, (Directory, Wal)> for OnDisk {
+    async fn build(&self) -> Result<((Directory, Wal), LogStore, Shared), openraft::StorageError<TypeConfig>> {
+        let directory = Directory::new();
+        let wal = Wal::open(&directory.world(), &directory.path().join("wal"), self.options.clone()).expect("opens");
         let log = wal.group(0);
         Ok(((directory, wal), log, Shared::default()))
     }
@@ -122,8 +124,8 @@ fn openraft_suite_from_files() {
 fn the_error_for_purged_entries_comes_late() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
     runtime.expect("a runtime").block_on(async {
-        let directory = tempfile::tempdir().expect("a temporary directory");
-        let wal = Wal::open(&World::real(), &directory.path().join("wal"), tight()).expect("opens");
+        let directory = Directory::new();
+        let wal = Wal::open(&directory.world(), &directory.path().join("wal"), tight()).expect("opens");
         let mut log = wal.group(0);
         let entries: Vec<_> = (0..4).map(|index| entry(1, index, 0)).collect();
         log.append(entries.clone(), openraft::storage::IOFlushed::noop()).await.expect("appends");
@@ -303,10 +305,10 @@ fn check(model: &Model, seen: &Seen) {
     assert_eq!(seen.durable, model.next().saturating_sub(1), "all is durable after a barrier");
 }
 
-async fn reopen(wal: Wal, path: &Path, options: &WalOptions) -> (Wal, LogStore) {
+async fn reopen(wal: Wal, world: &World, path: &Path, options: &WalOptions) -> (Wal, LogStore) {
     wal.close().await;
     drop(wal);
-    let wal = Wal::open(&World::real(), path, options.clone()).expect("opens again");
+    let wal = Wal::open(world, path, options.clone()).expect("opens again");
     let log = wal.group(0);
     (wal, log)
 }
@@ -317,24 +319,24 @@ proptest! {
     #[test]
     fn every_state_is_the_same_after_reopening(steps in prop::collection::vec(step(), 1..40)) {
         run(async {
-            let directory = tempfile::tempdir().expect("a temporary directory");
+            let directory = Directory::new();
             let path = directory.path().join("wal");
             for options in [tight(), WalOptions { tail_bytes_max: 1000, ..tight() }] {
                 let path = path.join(options.tail_bytes_max.to_string());
-                let mut wal = Wal::open(&World::real(), &path, options.clone()).expect("opens");
+                let mut wal = Wal::open(&directory.world(), &path, options.clone()).expect("opens");
                 let (mut log, mut model) = (wal.group(0), Model::default());
                 for step in &steps {
                     take(step, &mut model, &mut log).await;
                     if matches!(step, Step::Reopen) {
                         let before = look(&mut log).await;
                         check(&model, &before);
-                        (wal, log) = reopen(wal, &path, &options).await;
+                        (wal, log) = reopen(wal, &directory.world(), &path, &options).await;
                         assert_eq!(look(&mut log).await, before);
                     }
                 }
                 let before = look(&mut log).await;
                 check(&model, &before);
-                let (_wal, mut log) = reopen(wal, &path, &options).await;
+                let (_wal, mut log) = reopen(wal, &directory.world(), &path, &options).await;
                 assert_eq!(look(&mut log).await, before);
             }
         });
