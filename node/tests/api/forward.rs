@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::support::{Clients, Network, append_to, check_refused, eventually, field, id, new_entries, seconds};
-use crate::support::Directory;
+use crate::support::{Directory, with_stable_leader};
 use millstream_node::config::Config;
 use millstream_node::replica::{LeaderHint, Leadership};
 use millstream_node::server::Server;
@@ -26,7 +26,7 @@ fn address(id: u64) -> String {
 
 impl Cluster {
     /// Starts three nodes and waits until all know the same leader and its address for clients.
-    async fn start() -> Self {
+    async fn start(adjust: impl Fn(&mut Config)) -> Self {
         let directory = Directory::new();
         let network = Network::default();
         let peer = |id: u64| format!("n{id}:7421");
@@ -39,6 +39,7 @@ impl Cluster {
             (config.listen, config.advertise) = (address(id), address(id));
             (config.peer_listen, config.peer_advertise) = (peer(id), peer(id));
             config.initial_members = (1..=3).map(|id| (id, peer(id))).collect();
+            adjust(&mut config);
             let world = World { net: Arc::new(network.clone()), ..directory.world() };
             servers.insert(id, Server::start(world, config).await.expect("the node starts"));
         }
@@ -75,7 +76,7 @@ impl Cluster {
 
 #[tokio::test]
 async fn a_follower_forwards_writes_and_serves_reads() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::start(with_stable_leader).await;
     let (leader, follower) = cluster.leader_and_follower();
     let mut c = cluster.clients(follower);
     let append = pb::AppendRequest { fields: vec![field("f", "v")], ..append_to("orders") };
@@ -106,7 +107,7 @@ async fn a_follower_forwards_writes_and_serves_reads() {
 
 #[tokio::test]
 async fn large_entries_and_many_calls_at_once_go_through() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::start(with_stable_leader).await;
     let (_, follower) = cluster.leader_and_follower();
     let c = cluster.clients(follower);
     let value = "v".repeat(900 << 10);
@@ -129,7 +130,7 @@ async fn large_entries_and_many_calls_at_once_go_through() {
 
 #[tokio::test]
 async fn a_forwarded_blocking_read_ends_when_the_client_disconnects() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::start(with_stable_leader).await;
     let (leader, follower) = cluster.leader_and_follower();
     let c = cluster.clients(follower);
     c.create_group("orders", "billing").await;
@@ -165,7 +166,7 @@ async fn a_forwarded_blocking_read_ends_when_the_client_disconnects() {
 
 #[tokio::test]
 async fn a_call_is_forwarded_only_once() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::start(with_stable_leader).await;
     let (leader, follower) = cluster.leader_and_follower();
     let mut c = cluster.clients(follower);
     let mut forwarded = Request::new(pb::OpenSessionRequest {});
@@ -177,7 +178,7 @@ async fn a_call_is_forwarded_only_once() {
 
 #[tokio::test]
 async fn the_deadline_of_the_client_is_forwarded() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::start(with_stable_leader).await;
     let (leader, follower) = cluster.leader_and_follower();
     cluster.clients(follower).create_group("orders", "billing").await;
     let mut request =
@@ -192,7 +193,7 @@ async fn the_deadline_of_the_client_is_forwarded() {
 
 #[tokio::test]
 async fn when_the_leader_stops_followers_find_the_next() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start(|_| ()).await;
     let (leader, follower) = cluster.leader_and_follower();
     let mut c = cluster.clients(follower);
     c.create_group("orders", "billing").await;
@@ -231,7 +232,7 @@ async fn when_the_leader_stops_followers_find_the_next() {
 async fn numbered_writes_through_a_follower_survive_the_leader() {
     const WRITERS: u64 = 8;
     const WRITES: u64 = 40;
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start(|_| ()).await;
     let (leader, follower) = cluster.leader_and_follower();
     let c = cluster.clients(follower);
     let session_id = c.sessions.clone().open_session(pb::OpenSessionRequest {}).await.expect("opened");
