@@ -87,6 +87,7 @@ impl Checkpoints {
     /// Records the bytes of changes in the state. Call it while the state is locked.
     pub(crate) fn set_dirty(&self, bytes: u64) {
         self.backpressure.set_dirty(bytes);
+        self.free_space.set_dirty(bytes);
         if self.dirty_bytes_due() <= bytes {
             self.due.notify_one();
         }

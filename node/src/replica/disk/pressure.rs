@@ -70,6 +70,7 @@ pub(crate) fn watch_space(shared: &Arc<Subsystems>, raft: &Raft, mut ready: watc
                 biased;
                 stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
                 () = tokio::time::sleep(interval) => {}
+                () = shared.free_space.check_due.notified() => {}
             }
             let (checked, done) = oneshot::channel();
             let checking = shared.clone();

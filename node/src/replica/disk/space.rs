@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use crate::config::Engine;
 use crate::replica::checkpoint::backpressure::Backpressure;
@@ -29,6 +30,8 @@ const LAST_SHARE: u64 = 16;
 /// Once below a mark, a node is above it again only with this share of the reserve more: it would cross it back and
 /// forth otherwise.
 const SLACK_SHARE: u64 = 8;
+/// The free space is checked whenever the changed state has grown by 1/N of the reserve.
+const CHECK_SHARE: u64 = 16;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Level {
@@ -52,6 +55,10 @@ pub(crate) struct FreeSpace {
     store_waits: AtomicBool,
     /// Other nodes without free space, by their last message. A std lock, held for moments.
     without: Mutex<BTreeSet<NodeId>>,
+    /// The changed state, in steps of [`CHECK_SHARE`].
+    dirty_steps: AtomicU64,
+    /// Requests a check before its time.
+    pub(super) check_due: Notify,
 }
 
 impl FreeSpace {
@@ -59,7 +66,17 @@ impl FreeSpace {
         let level = AtomicU8::new(Level::Enough as u8);
         let (short_of_disk, store_waits) = (AtomicBool::new(false), AtomicBool::new(false));
         let (free_bytes, without) = (AtomicU64::new(u64::MAX), Mutex::default());
-        Self { reserve_bytes, level, free_bytes, short_of_disk, store_waits, without }
+        let (dirty_steps, check_due) = (AtomicU64::new(0), Notify::new());
+        Self { reserve_bytes, level, free_bytes, short_of_disk, store_waits, without, dirty_steps, check_due }
+    }
+
+    /// Notes the bytes of changed state. Between two timed checks, fast clients could add more of it than a checkpoint has space
+    /// for, and without a checkpoint the node can free nothing.
+    pub(crate) fn set_dirty(&self, bytes: u64) {
+        let steps = bytes.checked_div(self.reserve_bytes / CHECK_SHARE).unwrap_or(0);
+        if self.dirty_steps.swap(steps, Ordering::Relaxed) < steps {
+            self.check_due.notify_one();
+        }
     }
 
     fn level(&self) -> Level {
@@ -210,6 +227,8 @@ fn free_bytes(shared: &Shared) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
+
     use super::*;
 
     #[test]
@@ -235,6 +254,15 @@ mod tests {
         let unguarded = FreeSpace::new(0);
         unguarded.judge(0, false, || 0);
         assert!(!unguarded.is_short() && !unguarded.is_short_of_disk());
+    }
+
+    #[test]
+    fn a_check_is_due_whenever_the_changed_state_has_grown_by_a_share_of_the_reserve() {
+        let free_space = FreeSpace::new(1_600);
+        for (dirty, is_due) in [(99, false), (100, true), (199, false), (450, true), (10, false), (100, true)] {
+            free_space.set_dirty(dirty);
+            assert_eq!(free_space.check_due.notified().now_or_never().is_some(), is_due, "{dirty}");
+        }
     }
 
     #[test]
