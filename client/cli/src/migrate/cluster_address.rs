@@ -1,22 +1,40 @@
 //! The addresses at which the cluster at `--endpoints` serves Redis clients.
 
+use std::time::Duration;
+
 use millstream_client::Client;
 
 use crate::error::CliError;
 use crate::reach::Reach;
 use crate::view::View;
 
+/// Time between two requests for the id of a new cluster.
+const PAUSE: Duration = Duration::from_millis(50);
+
 /// Returns the cluster's id, and `host:port` of each member that answers and has a Redis listener, the leader first. `option` is the
 /// option that was omitted.
 ///
 /// # Errors
 ///
-/// [`CliError::Usage`] if no node advertises such an address, and the error of the nodes if none returns its status.
+/// [`CliError::Usage`] if no node advertises such an address, [`CliError::Migration`] if the cluster has no id in time, and the
+/// error of the nodes if none returns its status.
 pub(super) async fn redis_addresses(
     client: &Client,
     reach: &Reach,
     option: &str,
 ) -> Result<(String, Vec<String>), CliError> {
+    // A new cluster gets its id shortly after its first election. A later migration needs that id to recognise its copies.
+    loop {
+        match ask(client, reach, option).await? {
+            (id, addresses) if !id.is_empty() => return Ok((id, addresses)),
+            _ if reach.may_wait() => tokio::time::sleep(PAUSE).await,
+            _ => return Err(CliError::Migration { message: "the cluster is not formed yet".to_owned(), exit_code: 3 }),
+        }
+    }
+}
+
+/// The id is empty if the cluster has none yet.
+async fn ask(client: &Client, reach: &Reach, option: &str) -> Result<(String, Vec<String>), CliError> {
     let view = View::when_reachable(client, reach).await?;
     view.require_status()?;
     if let Some(warning) = view.split_warning() {
