@@ -46,7 +46,8 @@ pub(super) async fn visit(context: &Context<'_>, database: &Database, step: Step
     let mut outcome = retry(context.timeout, attempt).await;
     for _ in 1..ATTEMPTS {
         if matches!(outcome, Err(Error::Changed(_) | Error::Rejected(_))) {
-            outcome = retry(context.timeout, attempt).await;
+            // An attempt that fails on a read does not wait for its last write, so this one must.
+            outcome = retry(context.timeout, async |_| attempt(true).await).await;
         }
     }
     context.report.advance(|progress| progress.keys += 1);
