@@ -411,7 +411,7 @@ pub(crate) fn peer(id: u64) -> String {
     format!("n{id}:7421")
 }
 
-/// A port of the loopback at which nobody listens.
+/// Returns an unused loopback port.
 pub(crate) fn free_port() -> u16 {
     let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
     socket.set_reuseaddr(true).expect("an option");
