@@ -23,5 +23,7 @@ pub const WITH_POLICIES: u32 = 7;
 pub const WITH_VALUES: u32 = 8;
 /// The addresses of the nodes for Redis clients.
 pub const WITH_REDIS_ADDRESSES: u32 = 9;
+/// All formats that version 0.4.0 adds.
+pub const VERSION_0_4: u32 = 10;
 /// The level of this version.
-pub const FEATURE_LEVEL: u32 = WITH_REDIS_ADDRESSES;
+pub const FEATURE_LEVEL: u32 = VERSION_0_4;
