@@ -67,6 +67,17 @@ pub enum Engine {
     Memory,
 }
 
+impl Engine {
+    /// The name in flags and in the status. Data directories contain it, so it must never change.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Sled => "sled",
+            Self::Redb => "redb",
+            Self::Memory => "memory",
+        }
+    }
+}
+
 impl std::str::FromStr for Engine {
     type Err = String;
 

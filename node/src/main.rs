@@ -100,12 +100,13 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     let config = arguments.config()?;
     let (listen, peer_listen) = (config.listen.clone(), config.peer_listen.clone());
     let resp_listen = config.resp.listen.clone().unwrap_or_else(|| "none".into());
+    let engine = config.engine.name();
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
 
     let server = Server::start(world, config).await.map_err(|error| error.to_string())?;
     let node_id = server.replica().position().node_id;
-    tracing::info!(node_id, listen, peer_listen, resp_listen, "millstream-node is up");
+    tracing::info!(node_id, listen, peer_listen, resp_listen, engine, "millstream-node is up");
 
     let failure = tokio::select! {
         _ = terminate.recv() => None,

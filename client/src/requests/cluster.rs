@@ -23,6 +23,15 @@ pub struct StatusReport {
     /// The address at which Redis clients reach the node: `host:port`. `None` if it serves none. Nodes up to version 0.2.0
     /// report none.
     pub redis_address: Option<String>,
+    /// The node's storage engine: `sled`, `redb` or `memory`. Nodes up to version 0.3.0 report none.
+    pub engine: Option<String>,
+    /// The node's wall clock minus the time on which the clocks of a majority of the voters agree, in milliseconds. Positive:
+    /// the node is ahead. More than 2,000 in either direction is a problem. Nodes up to version 0.3.0 report none.
+    pub clock_offset_ms: Option<i64>,
+    /// The cluster's replicated time minus the time on which the clocks of a majority of the voters agree, in milliseconds.
+    /// Positive: the cluster's time is ahead. More than 2,000 in either direction is a problem. Nodes up to version 0.3.0
+    /// report none.
+    pub cluster_time_offset_ms: Option<i64>,
 }
 
 impl Client {
@@ -42,8 +51,14 @@ impl Client {
         let response = self.send_once(&address, &*request, Instant::now() + self.deadline).await?;
         let extension = admin::StatusExtension::decode(&*response).map_err(|error| rpc::undecodable(false, &error))?;
         let status = admin::GetStatusRequest::response(response)?;
-        let redis_address = Some(extension.redis_address).filter(|address| !address.is_empty());
-        Ok(StatusReport { status, members_of_other_clusters: extension.members_of_other_clusters, redis_address })
+        Ok(StatusReport {
+            status,
+            members_of_other_clusters: extension.members_of_other_clusters,
+            redis_address: Some(extension.redis_address).filter(|address| !address.is_empty()),
+            engine: Some(extension.engine).filter(|engine| !engine.is_empty()),
+            clock_offset_ms: extension.clock_offset_ms,
+            cluster_time_offset_ms: extension.cluster_time_offset_ms,
+        })
     }
 
     /// Adds a node that was started with `millstream-node --join` as a learner, and returns the members. A learner

@@ -204,6 +204,9 @@ fn status(status: replica::Status) -> (pb::GetStatusResponse, pb::StatusExtensio
         store_format: _,
         redis_address,
         members_of_other_clusters,
+        engine,
+        clock_offset_ms,
+        cluster_time_offset_ms,
     } = status;
     let role = match role {
         Role::Leader => pb::NodeRole::Leader,
@@ -240,5 +243,8 @@ fn status(status: replica::Status) -> (pb::GetStatusResponse, pb::StatusExtensio
     let mut extension = pb::StatusExtension::default();
     extension.members_of_other_clusters = members_of_other_clusters;
     extension.redis_address = redis_address.unwrap_or_default();
+    extension.engine = engine.name().to_owned();
+    extension.clock_offset_ms = Some(clock_offset_ms);
+    extension.cluster_time_offset_ms = Some(cluster_time_offset_ms);
     (status, extension)
 }

@@ -10,6 +10,7 @@ use super::handle::Replica;
 use super::integrity::digests::Comparison;
 use super::integrity::scrub::ScrubStatus;
 use super::outcome::Leadership;
+use crate::config::Engine;
 use crate::storage::LogCounts;
 use crate::types::NodeId;
 
@@ -94,6 +95,29 @@ pub struct Status {
     pub store_format: u32,
     /// The address at which Redis clients reach this node.
     pub redis_address: Option<String>,
+    /// The storage engine of this node.
+    pub engine: Engine,
+    /// This node's wall clock minus the time on which the clocks of a majority of the voters agree, in milliseconds.
+    /// Positive: this node is ahead.
+    pub clock_offset_ms: i64,
+    /// The cluster's replicated time minus the time on which the clocks of a majority of the voters agree, in milliseconds.
+    /// Positive: the cluster's time is ahead.
+    pub cluster_time_offset_ms: i64,
+}
+
+impl Status {
+    /// A larger offset of a clock or of the cluster's time, in either direction, is a problem. The command line and the
+    /// alerts in `deploy/prometheus` have the same limit.
+    pub const OFFSET_MS_MAX: u64 = 2_000;
+
+    /// How many more voters can fail while a majority still answers the leader. `None` without a leader, because only
+    /// the leader finds out which members answer.
+    pub fn failures_tolerated(&self) -> Option<usize> {
+        self.leader_id?;
+        let voters = || self.members.iter().filter(|member| member.voter);
+        let majority = voters().count() / 2 + 1;
+        Some(voters().filter(|voter| voter.is_connected).count().saturating_sub(majority))
+    }
 }
 
 impl Replica {
@@ -110,10 +134,12 @@ impl Replica {
     pub fn status(&self) -> Status {
         let shared = &self.inner.shared;
         let metrics = self.inner.raft.metrics().borrow_watched().clone();
-        let (applied_index, state_digest) = {
+        let (applied_index, state_digest, state_ms) = {
             let machine = shared.machine();
-            (machine.applied_index(), machine.state.digest())
+            (machine.applied_index(), machine.state.digest(), machine.state.clock_ms())
         };
+        // The state's clock stands still between commands, so it is no problem if it is behind the wall clock.
+        let state_ahead_ms = state_ms.saturating_sub(shared.world.clock.wall_ms());
         let identities = shared.identities().clone();
         let lease = shared.config.raft.lease();
         let voters: Vec<NodeId> = metrics.membership_config.voter_ids().collect();
@@ -172,6 +198,9 @@ impl Replica {
             feature_level: matches!(leadership, Leadership::Leader { .. }).then(|| self.feature_level()),
             store_format: if shared.blocks.store().needs_migration() { 1 } else { 2 },
             redis_address: shared.config.resp.advertise.clone(),
+            engine: shared.config.engine,
+            clock_offset_ms: 0,
+            cluster_time_offset_ms: i64::try_from(state_ahead_ms).unwrap_or(i64::MAX),
         }
     }
 }

@@ -1501,7 +1501,7 @@ pub struct DeleteAllResponse {
     /// The answering node and the log index of its state.
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<ResponseHeader>,
-    /// Number of deleted streams.
+    /// Number of deleted keys, including those that are not streams.
     #[prost(uint64, tag = "2")]
     pub streams: u64,
     /// The position of the command in the log.
@@ -1873,7 +1873,7 @@ pub mod stream_service_client {
                 .insert(GrpcMethod::new("millstream.v1.StreamService", "ListStreams"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes a stream with its entries and groups (DEL).
+        /// Deletes a stream with its entries and groups, or a key of another type with that name (DEL).
         pub async fn delete_stream(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteStreamRequest>,
@@ -2023,7 +2023,7 @@ pub mod stream_service_server {
             tonic::Response<super::ListStreamsResponse>,
             tonic::Status,
         >;
-        /// Deletes a stream with its entries and groups (DEL).
+        /// Deletes a stream with its entries and groups, or a key of another type with that name (DEL).
         async fn delete_stream(
             &self,
             request: tonic::Request<super::DeleteStreamRequest>,

@@ -118,7 +118,7 @@ impl StateDir {
         let damaged = || StoreError::corrupt("the file CURRENT of the state is damaged");
         let content = world.fs.read(&pointer)?;
         let (number, name) = parse_pointer(&content).ok_or_else(damaged)?;
-        let engine = ENGINES.into_iter().find(|engine| name_of(*engine) == name).ok_or_else(damaged)?;
+        let engine = ENGINES.into_iter().find(|engine| engine.name() == name).ok_or_else(damaged)?;
         Ok(Some((number, engine)))
     }
 
@@ -128,7 +128,7 @@ impl StateDir {
         if let Ok(current) = Self::current(world, path) {
             return current.map(|(_, engine)| engine);
         }
-        let has = |number: u64, engine| world.fs.exists(&path.join(number.to_string()).join(name_of(engine)));
+        let has = |number: u64, engine: Engine| world.fs.exists(&path.join(number.to_string()).join(engine.name()));
         let newest_first = generations(world, path).ok()?.into_iter().rev();
         newest_first
             .flat_map(|number| ENGINES.map(|engine| (number, engine)))
@@ -139,7 +139,7 @@ impl StateDir {
     pub fn check_engine(world: &World, path: &Path, engine: Engine) -> Result<(), StoreError> {
         match Self::current(world, path) {
             Ok(Some((_, found))) if found != engine => {
-                Err(StoreError::OtherEngine { found: name_of(found).to_owned(), wanted: name_of(engine) })
+                Err(StoreError::OtherEngine { found: found.name().to_owned(), wanted: engine.name() })
             }
             _ => Ok(()),
         }
@@ -324,7 +324,7 @@ impl Generation {
     }
 
     fn open(world: &World, directory: PathBuf, number: u64, engine: Engine) -> Result<Self, StoreError> {
-        let rows = directory.join(name_of(engine));
+        let rows = directory.join(engine.name());
         world.fs.create_dir_all(&rows)?;
         world.fs.sync_dir(&directory)?;
         let engine: Box<dyn RawStore> = match engine {
@@ -414,22 +414,13 @@ impl StateStore for Generation {
 
 const ENGINES: [Engine; 3] = [Engine::Sled, Engine::Redb, Engine::Memory];
 
-/// The names are on disk: never change one.
-fn name_of(engine: Engine) -> &'static str {
-    match engine {
-        Engine::Sled => "sled",
-        Engine::Redb => "redb",
-        Engine::Memory => "memory",
-    }
-}
-
 fn write_pointer(world: &World, path: &Path, number: u64, engine: Engine) -> Result<(), StoreError> {
     Ok(world.fs.write_atomically(&path.join(CURRENT), pointer_to(number, engine).as_bytes())?)
 }
 
 /// The content of `CURRENT`.
 fn pointer_to(number: u64, engine: Engine) -> String {
-    checked(&format!("{number} {}", name_of(engine)))
+    checked(&format!("{number} {}", engine.name()))
 }
 
 fn write_batches(world: &World, directory: &Path, number: u64) -> Result<(), StoreError> {
@@ -459,12 +450,12 @@ fn parse_pointer(content: &[u8]) -> Option<(u64, &str)> {
 }
 
 fn read_pointer(content: &[u8], engine: Engine) -> Result<u64, StoreError> {
-    let pointer = parse_pointer(content).filter(|(_, name)| ENGINES.iter().any(|known| name_of(*known) == *name));
+    let pointer = parse_pointer(content).filter(|(_, name)| ENGINES.iter().any(|known| known.name() == *name));
     let Some((number, found)) = pointer else {
         return Err(StoreError::corrupt("the file CURRENT of the state is damaged"));
     };
-    if found != name_of(engine) {
-        return Err(StoreError::OtherEngine { found: found.to_owned(), wanted: name_of(engine) });
+    if found != engine.name() {
+        return Err(StoreError::OtherEngine { found: found.to_owned(), wanted: engine.name() });
     }
     Ok(number)
 }

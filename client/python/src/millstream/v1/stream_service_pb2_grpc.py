@@ -188,7 +188,7 @@ class StreamServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def DeleteStream(self, request, context):
-        """Deletes a stream with its entries and groups (DEL).
+        """Deletes a stream with its entries and groups, or a key of another type with that name (DEL).
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
