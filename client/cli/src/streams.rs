@@ -147,7 +147,7 @@ impl Streams {
     }
 }
 
-/// Removes a stream with its entries and groups (DEL)
+/// Removes a stream with its entries and groups, or a key of another type with that name (DEL)
 #[derive(Args)]
 pub(crate) struct DeleteStream {
     stream: String,
@@ -166,10 +166,10 @@ impl Verb for DeleteStream {
     }
 }
 
-/// Removes all streams (FLUSHALL)
+/// Removes all keys of all databases: streams, strings, hashes, lists, sets and sorted sets (FLUSHALL)
 #[derive(Args)]
 pub(crate) struct DeleteAll {
-    /// Confirm that all streams are to be removed
+    /// Confirm that all keys are to be removed, including those that are not streams
     #[arg(long, required = true)]
     yes: bool,
 }
@@ -181,8 +181,9 @@ impl Verb for DeleteAll {
 
     fn print(&self, result: OperationResult, out: &mut Output) -> Result<(), CliError> {
         let OperationResult::DeleteAll(done) = result else { return Err(mismatch()) };
-        let json = json!({ "streams": done.streams, "log_index": done.receipt.log_index });
-        out.result(format!("deleted {} streams", done.streams), json)?;
+        // `streams` counts keys of all types, too. It remains for the scripts that read it.
+        let json = json!({ "keys": done.streams, "streams": done.streams, "log_index": done.receipt.log_index });
+        out.result(format!("deleted {} keys", done.streams), json)?;
         Ok(())
     }
 }

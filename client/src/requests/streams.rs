@@ -193,10 +193,10 @@ impl Response for pb::DeleteStreamResponse {
     }
 }
 
-/// The result of deleting all streams (FLUSHALL).
+/// The result of deleting all keys (FLUSHALL).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AllDeleted {
-    /// Number of deleted streams.
+    /// Number of deleted keys, including those that are not streams.
     pub streams: u64,
     /// The position of the command in the log.
     pub receipt: Receipt,
@@ -275,12 +275,13 @@ impl Client {
         self.send(pb::ListStreamsRequest { prefix: prefix.into(), page_size: 0, page_token, options: None }).await
     }
 
-    /// Removes a stream with its entries and groups.
+    /// Removes a stream with its entries and groups, or a key of another type with that name.
     pub async fn delete_stream(&self, stream: impl Into<String>) -> Result<StreamDeleted, Error> {
         self.send(messages::delete_stream(stream)).await
     }
 
-    /// Removes all streams. Sessions are kept.
+    /// Removes all keys of all databases: streams, and also the strings, hashes, lists, sets and sorted sets of Redis
+    /// clients. Sessions, users and scripts are kept.
     pub async fn delete_all(&self) -> Result<AllDeleted, Error> {
         self.send(pb::DeleteAllRequest::default()).await
     }
