@@ -7,6 +7,7 @@ use clap::Subcommand;
 use millstream_client::{Client, Member};
 use serde_json::{Value, json};
 
+use crate::dangers::dangers;
 use crate::error::CliError;
 use crate::health::Health;
 use crate::output::{Output, say};
@@ -16,7 +17,7 @@ use crate::view::View;
 
 #[derive(Subcommand)]
 pub(crate) enum Cluster {
-    /// Shows the role, lag and health of every member. The digests of two nodes are comparable at the same applied
+    /// Shows the role, lag, health, storage engine and clock offset of every member. The digests of two nodes are comparable at the same applied
     /// index
     Status,
     Health(Health),
@@ -123,8 +124,9 @@ async fn remove(client: &Client, view: &View, node_ids: &[u64], out: &mut Output
 }
 
 fn status(view: &View, out: &mut Output) -> Result<(), CliError> {
-    let rows = view.lines().into_iter().map(|line| -> [Value; 11] {
-        let status = line.status.as_ref();
+    let rows = view.lines().into_iter().map(|line| -> [Value; 14] {
+        let report = line.report.as_ref();
+        let status = report.map(|report| &report.status);
         [
             line.node_id.into(),
             line.role.into(),
@@ -136,6 +138,9 @@ fn status(view: &View, out: &mut Output) -> Result<(), CliError> {
             status.map(|status| status.durable_index).into(),
             status.map(|status| status.state_digest.as_str()).into(),
             status.map(|status| status.version.as_str()).into(),
+            report.and_then(|report| report.engine.as_deref()).into(),
+            report.and_then(|report| report.clock_offset_ms).into(),
+            report.and_then(|report| report.cluster_time_offset_ms).into(),
             line.error.into(),
         ]
     });
@@ -150,11 +155,18 @@ fn status(view: &View, out: &mut Output) -> Result<(), CliError> {
         "durable_index",
         "digest",
         "version",
+        "engine",
+        "clock_offset_ms",
+        "cluster_time_offset_ms",
         "error",
     ];
     let printed = out.table(header, rows.collect()).and_then(|()| out.flush());
-    if let Some(warning) = view.split_warning() {
-        say(format_args!("\nWARNING: {warning}."));
+    let warnings = view.split_warning().map_or_else(|| dangers(view), |warning| vec![warning]);
+    if !warnings.is_empty() {
+        say("");
+    }
+    for warning in warnings {
+        say(format_args!("WARNING: {warning}."));
     }
     printed?;
     view.require_status()

@@ -4,25 +4,31 @@ use clap::Args;
 use millstream_client::Member;
 use serde_json::json;
 
+use crate::dangers::dangers;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::view::View;
 
 const AFTER_HELP: &str = "\
 Exit codes:
-  0  healthy: the cluster has a leader, and no member has a problem
-  1  degraded: it serves, but a member is down, behind, short of disk space or has another state;
+  0  healthy: the cluster has a leader, and there is no problem
+  1  degraded: it serves, but a member is down, behind, short of disk space or has another state,
+     or it has three or more members and would not survive the loss of a voter,
+     or a node's clock or the cluster's time is more than 2 s off;
      or unknown: the nodes refuse to return their status to this user
   2  wrong usage
   3  unavailable: no node answers, or none knows a leader;
      or split: the nodes belong to different clusters";
+
+/// Log entries by which a healthy member may lag, unless an option says otherwise.
+const LAG_MAX: u64 = 2_000;
 
 /// Checks whether the cluster serves and all members are healthy, for scripts and monitoring
 #[derive(Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Health {
     /// Maximum number of log entries by which a healthy member may lag
-    #[arg(long, value_name = "N", default_value_t = 2_000)]
+    #[arg(long, value_name = "N", default_value_t = LAG_MAX)]
     max_lag: u64,
 }
 
@@ -36,6 +42,11 @@ enum Verdict {
 }
 
 impl Health {
+    /// The problems that `cluster health` prints without options.
+    pub(crate) fn problems(view: &View) -> Vec<String> {
+        Self { max_lag: LAG_MAX }.judge(view).1
+    }
+
     pub(crate) fn run(self, view: &View, out: &mut Output) -> Result<(), CliError> {
         let (verdict, problems) = self.judge(view);
         let (name, exit_code) = match verdict {
@@ -69,6 +80,7 @@ impl Health {
         }
         let mut problems: Vec<_> = view.members().iter().filter_map(|member| self.problem_of(view, member)).collect();
         problems.extend(state_problems(view));
+        problems.extend(dangers(view));
         if view.leader_id().is_none() {
             problems.insert(0, "no node that answers knows a leader".to_owned());
             return (Verdict::Unavailable, problems);
@@ -123,7 +135,7 @@ mod tests {
     #[test]
     fn a_member_with_a_problem_degrades_the_cluster() {
         check(&view(3, &[]), Verdict::Healthy, &[]);
-        check(&view(3, &[3]), Verdict::Degraded, &["node 3 does not answer the leader"]);
+        check(&view(5, &[3]), Verdict::Degraded, &["node 3 does not answer the leader"]);
 
         let mut cluster = view(3, &[]);
         report(&mut cluster, 1).status.members[1].matched_index = Some(94);
@@ -137,6 +149,27 @@ mod tests {
         report(&mut cluster, 2).status.state_digest = "other".to_owned();
         let problems = ["the states differ: at index 1024", "nodes 1 and 2 have different digests at log index 0"];
         check(&cluster, Verdict::Degraded, &problems);
+    }
+
+    #[test]
+    fn a_cluster_that_would_not_survive_a_failure_is_degraded() {
+        let mut cluster = view(2, &[]);
+        report(&mut cluster, 1).status.members[1].voter = false;
+        let problems = [
+            "the cluster would not survive the loss of a voter: 1 of 3 members votes and answers",
+            "node 2 has no vote until `millstream cluster promote 2`",
+            "node 3 has no vote until `millstream cluster promote 3`",
+        ];
+        check(&cluster, Verdict::Degraded, &problems);
+    }
+
+    #[test]
+    fn a_wrong_clock_degrades_the_cluster() {
+        let mut cluster = view(3, &[]);
+        report(&mut cluster, 3).clock_offset_ms = Some(-3_000);
+        let problem = "the clock of node 3 is 3s behind the clocks of the majority: see \"Clocks\" in \
+                       docs/operations/troubleshooting.md";
+        check(&cluster, Verdict::Degraded, &[problem]);
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod certs;
 mod cluster;
 mod consume;
 mod cpu;
+mod dangers;
 mod error;
 mod escape;
 mod exec;

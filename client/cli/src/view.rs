@@ -21,7 +21,7 @@ pub(crate) struct Line {
     pub(crate) health: &'static str,
     /// Entries of the leader's log that the node is not known to have.
     pub(crate) lag: Option<u64>,
-    pub(crate) status: Option<NodeStatus>,
+    pub(crate) report: Option<StatusReport>,
     pub(crate) error: Option<String>,
 }
 
@@ -180,8 +180,8 @@ impl View {
     }
 
     fn line(&self, address: &str, answer: &Result<StatusReport, Error>) -> Line {
-        let status = match answer {
-            Ok(report) => &report.status,
+        let report = match answer {
+            Ok(report) => report,
             Err(error) => {
                 let member = self.members().iter().find(|member| member.client_address == address);
                 let line = self.unanswered(member, address, error.to_string());
@@ -193,6 +193,7 @@ impl View {
                 };
             }
         };
+        let status = &report.status;
         let (role, health) = match status.removed {
             true => ("removed", "not_serving"),
             false => (role(status.role()), if status.leader_id == 0 { "not_serving" } else { "serving" }),
@@ -203,7 +204,7 @@ impl View {
             address: address.to_owned(),
             health,
             lag: self.lag(status.node_id),
-            status: Some(status.clone()),
+            report: Some(report.clone()),
             error: None,
         };
         match self.has_other_cluster(status) {
@@ -220,7 +221,7 @@ impl View {
             address: address.to_owned(),
             health: if member.and_then(|member| member.answers) == Some(true) { "running" } else { "down" },
             lag: member.and_then(|member| self.lag(member.node_id)),
-            status: None,
+            report: None,
             error: Some(error),
         };
         match line.node_id {
@@ -266,7 +267,7 @@ impl View {
 }
 
 /// How many of the running voters the cluster can lose.
-fn spare(running: usize, voters: usize) -> i64 {
+pub(crate) fn spare(running: usize, voters: usize) -> i64 {
     running as i64 - (voters / 2 + 1) as i64
 }
 

@@ -307,6 +307,29 @@ async fn cluster_health_has_an_exit_code_for_each_verdict() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn health_status_and_top_report_three_members_with_one_voter() {
+    let member = |node_id| Member { node_id, voter: node_id == 1, answers: Some(true), ..Member::default() };
+    let members = (1..=3).map(member).collect();
+    let cluster = Cluster::default();
+    let role = NodeRole::Leader.into();
+    cluster.set_status(NodeStatus { node_id: 1, role, leader_id: 1, members, ..Default::default() });
+    let node = cluster.start_tcp().await;
+    let danger = "the cluster would not survive the loss of a voter: 1 of 3 members votes and answers";
+    let (code, stdout, _) = millstream(&node, &["cluster", "health", "--output", "text"]);
+    assert!(code == 1 && stdout.starts_with(&format!("degraded: node 1 leads; members: 3\n  {danger}\n")), "{stdout}");
+    let (code, _, stderr) = millstream(&node, &["cluster", "status"]);
+    assert!(code == 0 && stderr.contains(&format!("WARNING: {danger}.")), "{stderr}");
+    let (code, stdout, _) = millstream(&node, &["top", "--iterations", "1", "--output", "text"]);
+    assert!(code == 0 && stdout.contains(&format!("WARNING: {danger}\n")), "{stdout}");
+}
+
+#[test]
+fn the_help_of_delete_all_names_all_that_it_deletes() {
+    let (code, stdout, _) = millstream("127.0.0.1:1", &["delete-all", "--help"]);
+    assert!(code == 0 && stdout.starts_with("Removes all keys of all databases: streams, strings, hashes"), "{stdout}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn two_clusters_are_reported_prominently() {
     let endpoints = [member("new", 1, 1, false).await, member("old", 2, 0, true).await].join(",");
     let warning = "THE NODES BELONG TO DIFFERENT CLUSTERS: node 1 in cluster new; node 2 in cluster old. Do not delete";

@@ -148,8 +148,9 @@ mod tests {
         screen.overview.nodes = Nodes::of(&view(1, &[2]));
         screen.record(Ok(page(3_000, &[("orders", 1_200, 107), ("注文", 1_001, 7)]))).expect("a report");
         assert_eq!(
-            drawn(&mut screen, 80, 12),
+            drawn(&mut screen, 80, 13),
             [
+                "node 2 does not answer the leader",
                 "node 1 leads; streams 2, groups 2, not ok 0",
                 "in/s 100, out/s 50, lag 114, pending 0, dead letters 0",
                 "",

@@ -3,6 +3,7 @@
 use millstream_client::{Error, ErrorReason};
 use serde_json::{Value, json};
 
+use crate::health::Health;
 use crate::table::Align::{Left, Right};
 use crate::table::Table;
 use crate::view::{Line, View};
@@ -23,7 +24,7 @@ pub(super) struct Node {
 
 impl Node {
     fn of(line: Line, view: &View) -> Self {
-        let status = line.status.as_ref().filter(|_| line.health != "other_cluster");
+        let status = line.report.as_ref().map(|report| &report.status).filter(|_| line.health != "other_cluster");
         let is_this = |node_id: &u64| Some(*node_id) == line.node_id;
         let is_full = view.statuses().any(|status| status.nodes_without_room.iter().any(is_this));
         let is_voter = view.members().iter().any(|member| member.voter && is_this(&member.node_id));
@@ -45,8 +46,8 @@ pub(super) struct Nodes {
     pub(super) leader_id: Option<u64>,
     /// The user lacks the permission to see the status.
     pub(super) is_denied: bool,
-    /// What is wrong with the cluster as a whole.
-    pub(super) problem: Option<String>,
+    /// What is wrong with the cluster.
+    pub(super) problems: Vec<String>,
 }
 
 impl Nodes {
@@ -62,11 +63,14 @@ impl Nodes {
             a.id.is_some() && a.id == b.id && a.health != "other_cluster" && b.health != "other_cluster"
         });
         let leader_id = view.leader_id();
-        let problem = match view.require_status() {
-            Err(error) => Some(error.to_string()),
-            Ok(()) => view.split_warning().or_else(|| leader_id.is_none().then(|| "there is no leader".to_owned())),
+        let problems = match view.require_status() {
+            Err(error) => vec![error.to_string()],
+            Ok(()) if leader_id.is_none() => {
+                vec![view.split_warning().unwrap_or_else(|| "there is no leader".to_owned())]
+            }
+            Ok(()) => Health::problems(view),
         };
-        Self { rows, leader_id, is_denied: false, problem }
+        Self { rows, leader_id, is_denied: false, problems }
     }
 
     pub(super) fn table(&self) -> Table {
@@ -115,7 +119,14 @@ mod tests {
         view.asked.push(("localhost:7420".to_owned(), view.asked[0].1.clone()));
         view.asked.swap(0, 3);
         let nodes = Nodes::of(&view);
-        assert_eq!((nodes.leader_id, &nodes.problem), (Some(1), &None));
+        assert_eq!(nodes.leader_id, Some(1));
+        let problems = [
+            "node 2 has a nearly full disk",
+            "node 3 does not answer the leader",
+            "the cluster would not survive the loss of a voter: 2 of 4 members vote and answer",
+            "node 4 has no vote until `millstream cluster promote 4`",
+        ];
+        assert_eq!(nodes.problems, problems);
         assert_eq!(
             nodes.table().lines().collect::<Vec<_>>(),
             [
@@ -133,7 +144,7 @@ mod tests {
         let mut cluster = view(2, &[1, 3]);
         let survivor = &mut report(&mut cluster, 2).status;
         (survivor.role, survivor.leader_id) = (NodeRole::Candidate.into(), 0);
-        assert_eq!(Nodes::of(&cluster).problem.as_deref(), Some("there is no leader"));
-        assert!(Nodes::of(&view(1, &[1, 2])).problem.is_some_and(|problem| problem.starts_with("no node answered")));
+        assert_eq!(Nodes::of(&cluster).problems, ["there is no leader"]);
+        assert!(Nodes::of(&view(1, &[1, 2])).problems[0].starts_with("no node answered"));
     }
 }

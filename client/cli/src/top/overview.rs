@@ -48,7 +48,7 @@ impl Overview {
     pub(super) fn problems(&self) -> Vec<String> {
         let effect = if self.groups.is_some() { "the groups are out of date" } else { "no groups yet" };
         let of_groups = self.error.as_ref().map(|error| format!("{effect}, retrying: {error}"));
-        self.nodes.problem.iter().chain(&of_groups).map(|problem| escape::line(problem).into_owned()).collect()
+        self.nodes.problems.iter().chain(&of_groups).map(|problem| escape::line(problem).into_owned()).collect()
     }
 
     /// The titles and a line for each node, or the reason why there are none.
