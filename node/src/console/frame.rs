@@ -10,6 +10,8 @@ pub(super) struct Frame {
     /// The state of this node contains all commands that were acknowledged before the request.
     pub(super) is_current: bool,
     pub(super) term: u64,
+    /// Sentences about what endangers the cluster.
+    pub(super) warnings: Vec<String>,
     /// `None` without a login.
     pub(super) user: Option<String>,
     /// The result of the action that has led to this page.

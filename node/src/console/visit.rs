@@ -71,6 +71,7 @@ impl Console {
             leader_id,
             is_current,
             term,
+            warnings: self.service.warnings_for(&caller),
             user: (!caller.is_anonymous).then(|| caller.name().to_owned()),
             notice: frame::notice(parameters.text("done"), count),
             now_ms: self.service.now_ms(),

@@ -1,9 +1,11 @@
 //! What the pages show, and that they write nothing.
 
+use std::time::Duration;
+
 use super::{Browser, with_console};
 use crate::diagnostics::prepare;
 use crate::resp::support::Redis;
-use crate::support::{Cluster, run};
+use crate::support::{Cluster, peer, run};
 
 #[test]
 fn every_page_of_a_follower_shows_markup_as_text_and_writes_nothing() {
@@ -82,6 +84,56 @@ fn a_node_without_a_leader_shows_its_data_with_a_warning() {
     let browser = Browser::new(&cluster, 1);
     run(browser.get("/stream?stream=s")).check(200, &["reaches no leader", "Ada"]);
     run(browser.get("/cluster")).check(200, &["No leader. Writes need 2 of the 3 voters.", "does not answer"]);
+}
+
+/// Waits until a page of a node has all `parts`. On a busy machine, a member can miss a heartbeat at any time.
+fn wait_for(cluster: &Cluster, browser: &Browser<'_>, link: &str, parts: &[&str]) -> String {
+    cluster.eventually(&format!("{parts:?} in {link}"), || {
+        let body = run(browser.get(link)).body;
+        parts.iter().all(|part| body.contains(part)).then_some(body)
+    })
+}
+
+#[test]
+fn every_page_shows_that_a_node_is_down() {
+    let mut cluster = Cluster::start(3, with_console);
+    let lines = ["XADD s 1 a b", "XGROUP CREATE s g 0", "ACL SETUSER reader on >secret ~* +@read"];
+    run(prepare(&mut Redis::connect(&cluster, 1), &lines));
+    let down = cluster.leader() % 3 + 1;
+    cluster.kill(down);
+    let silent = format!("Node {down} does not answer the leader.");
+    let parts =
+        ["dot warn", "The cluster is degraded.", &silent, "the loss of a voter: 2 of 3 members vote and answer."];
+    for node in cluster.running() {
+        let mut browser = Browser::new(&cluster, node);
+        for link in ["/", "/streams", "/keys", "/cluster", "/group?stream=s&group=g", "/action?do=append", "/missing"] {
+            wait_for(&cluster, &browser, link, &parts);
+        }
+        run(browser.log_in("reader", "secret")).check(303, &[]);
+        let body =
+            wait_for(&cluster, &browser, "/", &["The cluster is degraded.", "need the permission cluster|status"]);
+        assert!(!body.contains(&silent), "{body}");
+    }
+    cluster.boot(down).expect("it starts");
+    for node in 1..=3 {
+        let body = wait_for(&cluster, &Browser::new(&cluster, node), "/", &["dot good"]);
+        assert!(!body.contains("degraded"), "{body}");
+    }
+}
+
+#[test]
+fn three_members_are_degraded_until_all_of_them_vote() {
+    let mut cluster = Cluster::start(1, with_console);
+    let client = cluster.client([1]);
+    for id in [2, 3] {
+        cluster.join(id, with_console).expect("it starts");
+        run(client.add_learner(id, peer(id))).expect("added");
+    }
+    let browser = Browser::new(&cluster, 1);
+    wait_for(&cluster, &browser, "/", &["1 of 3 members votes and answers.", "millstream cluster promote 3"]);
+    wait_for(&cluster, &browser, "/cluster", &["Only one node votes."]);
+    run(client.change_voters([2, 3], [], Duration::from_secs(30))).expect("promoted");
+    wait_for(&cluster, &browser, "/", &["dot good"]);
 }
 
 #[test]

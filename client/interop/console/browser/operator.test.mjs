@@ -200,6 +200,8 @@ test("the console continues through the loss of the leader, and shows it", async
   await expect(atLeader.getByText("This node does not answer.")).toBeVisible();
   await cluster.call("XADD", "orders", "*", "customer", "Grace");
   await expect(page.locator("#entries tbody tr")).toHaveText([/Grace/, /Ada/]);
+  await expect(page.locator("#warning")).toContainText(`Node ${leader} does not answer the leader.`);
+  await expect(page.locator("#warning")).toContainText("would not survive the loss of a voter");
   await link(page, "Cluster").click();
   await expect(page.getByRole("row", { name: `Node ${leader}` })).toContainText("Unreachable");
   await expect(page.getByText("The next failure stops the cluster.")).toBeVisible();
@@ -210,6 +212,7 @@ test("the console continues through the loss of the leader, and shows it", async
   for (const id of [leader, third]) cluster.boot(id);
   await expect(page.getByText("3 of 3 voters work.")).toBeVisible();
   await expect(page.getByText("reaches no leader")).toHaveCount(0);
+  await expect(page.getByText("The cluster is degraded.")).toHaveCount(0);
   await expect(page.getByRole("cell", { name: /^(Certificate expires )?in (89|90) d/ })).toHaveCount(3);
   await cluster.leader();
 });

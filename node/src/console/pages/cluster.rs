@@ -37,7 +37,10 @@ impl Cluster<'_> {
         let working = voters.iter().filter(|node| node.is_connected).count();
         match (self.frame.leader_id, working.saturating_sub(voters.len() / 2 + 1)) {
             (None, _) => format!("No leader. Writes need {} of the {} voters.", voters.len() / 2 + 1, voters.len()),
-            (Some(_), _) if voters.len() == 1 => "A single node. Its data have no replica.".to_owned(),
+            (Some(_), _) if self.cluster.nodes.len() == 1 => "A single node. Its data have no replica.".to_owned(),
+            (Some(_), _) if voters.len() == 1 => {
+                "Only one node votes. Writes are acknowledged from its disk alone.".to_owned()
+            }
             (Some(_), 0) => format!("{working} of {} voters work. The next failure stops the cluster.", voters.len()),
             (Some(_), spare) => {
                 format!("{working} of {} voters work. The cluster survives the loss of {spare}.", voters.len())

@@ -3,6 +3,7 @@
 //! - [`explain`] collects the facts about an entry or a group; [`entry`] and [`group`] turn them into an [`Explanation`].
 //! - [`report`] compares the groups of all streams, and [`report_cache`] limits how often it examines very many.
 //! - [`trend`] remembers earlier lags. [`browse`] reads for the console, and [`nodes`] asks the members about themselves.
+//! - [`warnings`] says what endangers the cluster.
 
 mod browse;
 mod entry;
@@ -13,6 +14,7 @@ mod nodes;
 mod report;
 mod report_cache;
 mod trend;
+mod warnings;
 pub(crate) mod words;
 
 pub(crate) use browse::Searched;
