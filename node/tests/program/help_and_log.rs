@@ -153,6 +153,7 @@ fn a_running_node_reports_its_health_and_changes_its_log_filter() {
     assert!(ask("CONFIG SET loglevel wrong").starts_with("-ERR"));
     assert_eq!(ask("CONFIG SET loglevel warning"), "+OK\r\n");
     assert!(ask("CONFIG GET loglevel").contains("warning"));
+    assert_eq!(ask("CONFIG SET maxmemory-policy noeviction notify-keyspace-events Ex"), "+OK\r\n");
 
     let stopped = Command::new("kill").arg(running.id().to_string()).status().expect("it ends");
     assert!(stopped.success() && running.wait().expect("it ends").success());
@@ -161,7 +162,10 @@ fn a_running_node_reports_its_health_and_changes_its_log_filter() {
     let mut log = String::new();
     running.stderr.take().expect("piped").read_to_string(&mut log).expect("text");
     let lines: Vec<serde_json::Value> = log.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
-    assert!(lines.iter().any(|line| line["message"] == "millstream-node is up" && line["node_id"] == 1), "{log}");
+    let up = lines.iter().find(|line| line["message"] == "millstream-node is up").expect("it has started");
+    assert_eq!((&up["node_id"], &up["engine"]), (&1.into(), &"sled".into()));
+    let warnings = lines.iter().filter(|line| line["message"] == "CONFIG SET has no effect on this parameter");
+    assert_eq!(warnings.map(|line| &line["parameter"]).collect::<Vec<_>>(), ["notify-keyspace-events"], "{log}");
     assert!(!log.contains("stopping"), "information is no longer logged: {log}");
 }
 

@@ -11,6 +11,26 @@ async fn field(client: &mut Redis, name: &str) -> String {
 }
 
 #[test]
+fn used_memory_reaches_maxmemory_exactly_when_values_are_refused() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        let number = async |client: &mut Redis, name| field(client, name).await.parse::<u64>().expect("a number");
+        assert_eq!(client.ask("CONFIG SET maxmemory 10000 maxmemory-policy allkeys-lru").await, "OK");
+        assert_eq!(client.ask("CONFIG GET maxmemory-policy").await, r#"["maxmemory-policy" "noeviction"]"#);
+        assert_eq!(field(&mut client, "maxmemory_policy").await, "noeviction");
+        let value = "v".repeat(6_000);
+        client.ask_all(&[format!("XADD s * f {value}").as_str(); 3]).await;
+        for (key, is_full) in [("a", false), ("b", false), ("c", true)] {
+            let used = number(&mut client, "used_memory").await;
+            assert_eq!(number(&mut client, "maxmemory").await < used, is_full, "{used} bytes before {key}");
+            assert_eq!(client.ask(&format!("SET {key} {value}")).await.starts_with("-OOM"), is_full);
+        }
+        assert!(1_000_000 < number(&mut client, "used_memory_rss").await);
+    });
+}
+
+#[test]
 fn commands_and_errors_are_counted_however_they_are_executed() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

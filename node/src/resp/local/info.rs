@@ -68,6 +68,7 @@ fn server(server: &Server) -> String {
         ("redis_version", REDIS_VERSION.into()),
         ("redis_mode", mode(server).into()),
         ("millstream_version", env!("CARGO_PKG_VERSION").into()),
+        ("millstream_engine", server.service.replica.config().engine.name().into()),
         ("os", std::env::consts::OS.into()),
         ("arch_bits", usize::BITS.to_string()),
         ("process_id", std::process::id().to_string()),
@@ -87,11 +88,12 @@ fn clients(server: &Server) -> String {
     ])
 }
 
+/// As in Redis, `used_memory` is the number that `maxmemory` limits: alerts divide one by the other.
 fn memory(server: &Server) -> String {
-    let (used, (of_values, limit)) = (resident_bytes(), server.service.replica.with_state(State::value_memory));
+    let (of_values, limit) = server.service.replica.with_state(State::value_memory);
     lines(&[
-        ("used_memory", used.to_string()),
-        ("used_memory_rss", used.to_string()),
+        ("used_memory", of_values.to_string()),
+        ("used_memory_rss", resident_bytes().to_string()),
         ("mem_clients_normal", server.clients.held().to_string()),
         ("used_memory_dataset", of_values.to_string()),
         ("maxmemory", limit.to_string()),

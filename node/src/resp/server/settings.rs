@@ -1,6 +1,7 @@
 //! CONFIG GET and SET, for the parameters that clients and their test suites use. Most describe the node and cannot be changed.
-//! A few can be set, because programs do so, and have no effect. These have one: those of streams
-//! ([`stream_settings`](super::stream_settings)), the level of the log, and those of the slow log and the latency monitor.
+//! Some can be set, because programs do so, and have no effect: see [`WITHOUT_EFFECT`] and [`IGNORED`]. These have one: those
+//! of streams ([`stream_settings`](super::stream_settings)), the level of the log, and those of the slow log and the latency
+//! monitor.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -16,14 +17,13 @@ use millstream_streams::{NodeSize, StreamDefaults};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::stream_settings::StreamSettings;
-use crate::config::{RespMode, RespOptions};
+use crate::config::{Limits, RespMode, RespOptions};
 use crate::watch::UNREAD_BYTES_MAX;
 use crate::world::{LOG_FILTER, Logging};
 
-/// Parameters that can be set without effect, with their initial values. They concern Redis's encodings, events, evictions,
-/// dumps and background work.
+/// Parameters that can be set without effect, with their initial values. They tune Redis's encodings and background work, so
+/// no client relies on their effect.
 const WITHOUT_EFFECT: &[(&str, &str)] = &[
-    ("busy-reply-threshold", "5000"),
     ("hash-max-listpack-entries", "512"),
     ("hash-max-listpack-value", "64"),
     ("hash-max-ziplist-entries", "512"),
@@ -37,10 +37,6 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("list-compress-depth", "0"),
     ("list-max-listpack-size", "-2"),
     ("list-max-ziplist-size", "-2"),
-    ("lua-time-limit", "5000"),
-    ("maxmemory-policy", "noeviction"),
-    ("notify-keyspace-events", ""),
-    ("save", ""),
     ("set-max-intset-entries", "512"),
     ("set-max-listpack-entries", "128"),
     ("set-max-listpack-value", "64"),
@@ -48,6 +44,19 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("zset-max-listpack-value", "64"),
     ("zset-max-ziplist-entries", "128"),
     ("zset-max-ziplist-value", "64"),
+];
+
+/// The two names of the time that a script may take, in milliseconds.
+const SCRIPT_TIME: [&str; 2] = ["busy-reply-threshold", "lua-time-limit"];
+
+/// Parameters that promise a behaviour that a node does not have, with what it does instead. CONFIG SET accepts them, because
+/// frameworks set them at their start, and logs a warning. CONFIG GET still returns the value that describes the node.
+const IGNORED: [(&str, &str); 5] = [
+    (SCRIPT_TIME[0], "--script-time-ms limits the time of a script"),
+    (SCRIPT_TIME[1], "--script-time-ms limits the time of a script"),
+    ("maxmemory-policy", "keys are never evicted; at maxmemory, commands that add values are refused"),
+    ("notify-keyspace-events", "no keyspace notifications are sent"),
+    ("save", "no RDB files are written; every write is in the log, and `millstream backup` writes a backup"),
 ];
 
 const NODE_BYTES: &str = "stream-node-max-bytes";
@@ -105,7 +114,10 @@ impl Settings {
             ("appendonly", "yes"),
             ("cluster-enabled", if options.mode == RespMode::Cluster { "yes" } else { "no" }),
             ("databases", "16"),
+            ("maxmemory-policy", "noeviction"),
+            ("notify-keyspace-events", ""),
             ("requirepass", ""),
+            ("save", ""),
             ("timeout", "0"),
         ];
         let fixed = fixed.iter().chain(WITHOUT_EFFECT).map(|(name, value)| (*name, (*value).to_owned()));
@@ -116,6 +128,14 @@ impl Settings {
             latency_ms: AtomicU64::new(0),
             logging,
         }
+        .with_limits(&Limits::default())
+    }
+
+    /// Describes these limits of the node.
+    pub(crate) fn with_limits(self, limits: &Limits) -> Self {
+        let script_ms = limits.script_time_max.as_millis();
+        self.settings().extend(SCRIPT_TIME.map(|name| (name, script_ms.to_string())));
+        self
     }
 
     /// Adds a parameter that cannot be changed.
@@ -143,6 +163,7 @@ impl Settings {
     pub(crate) fn set(&self, pairs: &[(&[u8], &[u8])]) -> Result<(), String> {
         let mut settings = self.settings();
         let (mut changes, mut filter) = (Vec::new(), None);
+        let mut ignored = BTreeMap::new();
         for (name, value) in pairs {
             let name = String::from_utf8_lossy(name).to_lowercase();
             let mut value = String::from_utf8_lossy(value).into_owned();
@@ -150,10 +171,17 @@ impl Settings {
                 filter = Some(value);
                 continue;
             }
+            let failed = |why: &str| Err(format!("CONFIG SET failed (possibly related to argument '{name}') - {why}"));
+            if let Some((known, reason)) = IGNORED.into_iter().find(|(known, _)| *known == name) {
+                let is_true = settings.get(known).is_some_and(|current| current.eq_ignore_ascii_case(&value));
+                if ignored.insert(known, (!is_true).then_some(reason)).is_some() {
+                    return failed("duplicate parameter");
+                }
+                continue;
+            }
             let Some((known, current)) = settings.get_key_value(name.as_str()) else {
                 return Err(format!("Unknown option or number of arguments for CONFIG SET - '{name}'"));
             };
-            let failed = |why: &str| Err(format!("CONFIG SET failed (possibly related to argument '{name}') - {why}"));
             if changes.iter().any(|(earlier, _)| earlier == known) {
                 return failed("duplicate parameter");
             }
@@ -177,6 +205,11 @@ impl Settings {
         if let Some(level) = filter {
             let failed = |why| format!("CONFIG SET failed (possibly related to argument '{LOG_LEVEL}') - {why}");
             self.logging.set_filter(filter_of(&level)?).map_err(failed)?;
+        }
+        for (parameter, reason) in ignored {
+            if let Some(reason) = reason {
+                tracing::warn!(parameter, reason, "CONFIG SET has no effect on this parameter");
+            }
         }
         settings.extend(changes);
         self.slow_us.store(number(&settings, SLOW_US), Ordering::Relaxed);
@@ -287,6 +320,23 @@ mod tests {
         assert!(settings.set(&[(b"no-such", b"1")]).is_err());
         assert_eq!(settings.set(&[(b"list-max-ziplist-size", b"4")]), Ok(()));
         assert_eq!(get("stream-idmp-*"), [("stream-idmp-duration", "100"), ("stream-idmp-maxsize", "100")].map(owned));
+    }
+
+    #[test]
+    fn a_parameter_that_would_mislead_is_accepted_and_keeps_its_true_value() {
+        let settings = Settings::new(&RespOptions::default(), Arc::new(FixedLogging));
+        for (name, value, shown) in [
+            ("maxmemory-policy", "allkeys-lru", "noeviction"),
+            ("notify-keyspace-events", "Ex", ""),
+            ("save", "60 1", ""),
+            ("lua-time-limit", "60000", "1000"),
+            ("busy-reply-threshold", "0", "1000"),
+        ] {
+            let pair = (name.as_bytes(), value.as_bytes());
+            assert_eq!(settings.set(&[pair]), Ok(()));
+            assert_eq!(settings.get([name.as_bytes()].into_iter()), [owned((name, shown))]);
+            assert!(settings.set(&[pair, pair]).expect_err("refused").ends_with("duplicate parameter"));
+        }
     }
 
     fn owned((name, value): (&str, &str)) -> (String, String) {
