@@ -45,6 +45,8 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
     vec![
         Family::gauge("build_info", "The version of the node; always 1")
             .row([("version", env!("CARGO_PKG_VERSION"))], 1.0),
+        Family::gauge("engine_info", "The storage engine of the node; always 1")
+            .row([("engine", status.engine.name())], 1.0),
         Family::gauge("is_leader", "Whether the node leads").value(f64::from(leads)),
         Family::gauge("has_leader", "Whether the node knows a leader that can serve calls")
             .value(f64::from(has_leader)),
@@ -59,6 +61,12 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
         Family::gauge("members", "Members of the cluster")
             .row([("role", "voter")], members(true))
             .row([("role", "learner")], members(false)),
+        Family::gauge("failures_tolerated", "Voters that can still fail while the cluster serves. Only with a leader")
+            .rows(status.failures_tolerated().map(|count| ([] as [(&str, &str); 0], count as f64))),
+        Family::gauge("clock_offset_seconds", "The node's clock minus the time of a majority of the voters")
+            .value(status.clock_offset_ms as f64 / 1_000.0),
+        Family::gauge("cluster_time_offset_seconds", "The cluster's time minus the time of a majority of the voters")
+            .value(status.cluster_time_offset_ms as f64 / 1_000.0),
         Family::gauge("members_of_other_clusters", "Members that belong to another cluster than this node")
             .value(status.members_of_other_clusters.len() as f64),
         Family::gauge("member_lag_entries", "Log entries that a member does not have yet. Only on the leader").rows(

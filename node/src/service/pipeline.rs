@@ -10,8 +10,10 @@ impl Service {
     /// Executes the first commands, at least one, in one log entry; each has the outcome that it would have had alone. The
     /// caller must execute the others again. If the entry as a whole is refused, the commands may still succeed one by one.
     pub(crate) async fn execute_pipeline(&self, caller: &Caller, commands: Vec<Command>) -> Result<Vec<Committed>> {
-        let measured = self.measure("batch");
-        measured.end(self.execute_together(caller, commands).await)
+        let measured = self.measure_pipeline(&commands);
+        let result = self.execute_together(caller, commands).await;
+        measured.end(&result);
+        result
     }
 
     /// Executes commands like [`Service::execute_pipeline`], but does not count the call.

@@ -5,14 +5,14 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use futures::StreamExt;
 use millstream_client::{Append, CreateGroup, EntryId, GroupPosition, ReadGroup};
-use millstream_node::config::TraceOptions;
+use millstream_node::config::{Engine, TraceOptions};
 use millstream_node::world::{BoxedIo, Net};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::resp::support::{Redis, with_resp};
 use crate::security::tls::Ca;
-use crate::support::{Cluster, Port, run};
+use crate::support::{Cluster, Port, client_address, run};
 
 const ADDRESS: &str = "metrics:1";
 
@@ -57,6 +57,8 @@ fn a_node_reports_its_health_and_metrics() {
         for line in [
             "millstream_is_leader 1.0",
             "millstream_members{role=\"voter\"} 1.0",
+            "millstream_failures_tolerated 0.0",
+            "millstream_clock_offset_seconds 0.0",
             "millstream_calls_total{operation=\"append\",outcome=\"ok\"} 3",
             "millstream_calls_total{operation=\"append\",outcome=\"refused\"} 1",
             "millstream_calls_total{operation=\"range\",outcome=\"ok\"} 1",
@@ -114,6 +116,59 @@ fn a_node_reports_refusals_changes_of_users_and_the_expiry_of_certificates() {
             "millstream_certificate_expiry_timestamp_seconds{port=\"peers\",kind=\"ca\"} 67090118400.0",
         ];
         assert_metrics(&cluster, &expected).await;
+    });
+}
+
+#[test]
+fn the_status_info_and_the_metrics_name_the_engine() {
+    for (engine, name) in [(Engine::Redb, "redb"), (Engine::Memory, "memory")] {
+        let cluster = Cluster::start(1, |config| {
+            with_resp(config);
+            config.http_listen = Some(ADDRESS.into());
+            config.engine = engine;
+        });
+        run(async {
+            let report = cluster.client([1]).status_report(&client_address(1)).await.expect("a status");
+            assert_eq!((report.engine.as_deref(), report.clock_offset_ms), (Some(name), Some(0)));
+            assert!(report.cluster_time_offset_ms.is_some());
+            let info = Redis::connect(&cluster, 1).ask("INFO server").await;
+            assert!(info.contains(&format!(r"\nmillstream_engine:{name}\r")), "{info}");
+            assert_metrics(&cluster, &[&format!("millstream_engine_info{{engine=\"{name}\"}} 1.0")]).await;
+        });
+    }
+}
+
+#[test]
+fn each_command_of_a_pipeline_counts_once_under_its_own_operation() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+    });
+    run(async {
+        let mut redis = Redis::connect(&cluster, 1);
+        assert_eq!(redis.ask("XGROUP CREATE s g 0 MKSTREAM").await, "OK");
+        let round = [
+            "XADD s * a b",
+            "XADD s 0-1 a b",
+            "XRANGE s - +",
+            "XRANGE missing - +",
+            "XREADGROUP GROUP g c STREAMS s >",
+            "XTRIM s MAXLEN 0",
+        ];
+        let before = cluster.status(1).last_log_index;
+        redis.ask_all(&round.repeat(20)).await;
+        assert!(cluster.status(1).last_log_index - before < 60, "the commands have shared entries");
+        let expected = [
+            "millstream_calls_total{operation=\"append\",outcome=\"ok\"} 20",
+            "millstream_calls_total{operation=\"append\",outcome=\"refused\"} 20",
+            "millstream_calls_total{operation=\"range\",outcome=\"ok\"} 40",
+            "millstream_calls_total{operation=\"read_group\",outcome=\"ok\"} 20",
+            "millstream_calls_total{operation=\"trim\",outcome=\"ok\"} 20",
+            "millstream_call_seconds_count{operation=\"trim\"} 20",
+        ];
+        assert_metrics(&cluster, &expected).await;
+        let (_, text) = ask(&cluster, "GET /metrics").await;
+        assert!(!text.contains("operation=\"batch\""), "{text}");
     });
 }
 
