@@ -95,3 +95,56 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 65m
         exp_samples: [{ labels: '{alertname="MillstreamGroupPaused"}', value: 1 }]
+  # Member 3 is no target any more, and the leader changes while it is down.
+  - interval: 15s
+    input_series:
+      - { series: 'millstream_member_answers{instance="a", member="2"}', values: "1x6 stale" }
+      - { series: 'millstream_member_answers{instance="a", member="3"}', values: "1x3 0x2 stale" }
+      - { series: 'millstream_member_answers{instance="b", member="3"}', values: "_x7 0x5 1x5" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 105s, exp_samples: [{ value: 0 }] }
+      - expr: 'count by (alertname, member) (ALERTS{alertstate="firing"})'
+        eval_time: 2m
+        exp_samples: [{ labels: '{alertname="MillstreamMemberDown", member="3"}', value: 1 }]
+      - { expr: "count(ALERTS) or vector(0)", eval_time: 4m, exp_samples: [{ value: 0 }] }
+  # Only a cluster of three or more members is expected to survive a failure.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_members{namespace="one-voter", instance="a", role="voter"}', values: "1x10" }
+      - { series: 'millstream_members{namespace="one-voter", instance="a", role="learner"}', values: "2x10" }
+      - { series: 'millstream_failures_tolerated{namespace="one-voter", instance="a"}', values: "0x10" }
+      - { series: 'millstream_members{namespace="one-down", instance="b", role="voter"}', values: "3x10" }
+      - { series: 'millstream_failures_tolerated{namespace="one-down", instance="b"}', values: "0x10" }
+      - { series: 'millstream_members{namespace="healthy", instance="c", role="voter"}', values: "3x10" }
+      - { series: 'millstream_failures_tolerated{namespace="healthy", instance="c"}', values: "1x10" }
+      - { series: 'millstream_members{namespace="two", instance="d", role="voter"}', values: "2x10" }
+      - { series: 'millstream_failures_tolerated{namespace="two", instance="d"}', values: "0x10" }
+      - { series: 'millstream_members{namespace="two", instance="e", role="voter"}', values: "2x10" }
+      - { series: 'millstream_failures_tolerated{namespace="two", instance="e"}', values: "0x10" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 4m, exp_samples: [{ value: 0 }] }
+      - expr: 'count by (alertname, namespace) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="MillstreamNoFailureTolerated", namespace="one-voter"}', value: 1 }
+          - { labels: '{alertname="MillstreamNoFailureTolerated", namespace="one-down"}', value: 1 }
+  # Offsets beyond 2 s in both directions. A single node that lags does not describe the time of its cluster.
+  - interval: 15s
+    input_series:
+      - { series: 'millstream_clock_offset_seconds{instance="ahead"}', values: "2.5x10" }
+      - { series: 'millstream_clock_offset_seconds{instance="behind"}', values: "-2.5x10" }
+      - { series: 'millstream_clock_offset_seconds{instance="right"}', values: "2 -2 2 -2 2 -2 2 -2 2 -2" }
+      - { series: 'millstream_cluster_time_offset_seconds{namespace="ahead", instance="a"}', values: "3600x10" }
+      - { series: 'millstream_cluster_time_offset_seconds{namespace="ahead", instance="b"}', values: "3600x10" }
+      - { series: 'millstream_cluster_time_offset_seconds{namespace="behind", instance="c"}', values: "-2.5x10" }
+      - { series: 'millstream_cluster_time_offset_seconds{namespace="right", instance="d"}', values: "2x10" }
+      - { series: 'millstream_cluster_time_offset_seconds{namespace="right", instance="e"}', values: "3600x10" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 45s, exp_samples: [{ value: 0 }] }
+      - expr: 'count by (alertname, namespace, instance) (ALERTS{alertstate="firing"})'
+        eval_time: 90s
+        exp_samples:
+          - { labels: '{alertname="MillstreamClockOffset", instance="ahead"}', value: 1 }
+          - { labels: '{alertname="MillstreamClockOffset", instance="behind"}', value: 1 }
+          - { labels: '{alertname="MillstreamClusterTimeOffset", namespace="ahead"}', value: 1 }
+          - { labels: '{alertname="MillstreamClusterTimeOffset", namespace="behind"}', value: 1 }

@@ -11,6 +11,24 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: "A cluster of three serves while two nodes run. Look at the log of this one."
+      # Also for a node that Prometheus still reaches, or that is no longer among its targets.
+      - alert: MillstreamMemberDown
+        expr: max by (job, namespace, app_kubernetes_io_instance, member) (millstream_member_answers) == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Member {{ $labels.member }} does not answer the leader"
+          description: "Start its node, or restore its network. If it is lost, replace it: see docs/operations/membership.md."
+      - alert: MillstreamNoFailureTolerated
+        expr: |
+          max by (job, namespace, app_kubernetes_io_instance) (
+            millstream_failures_tolerated and sum without (role) (millstream_members) >= 3
+          ) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster has three or more members, but would not survive the loss of a voter"
+          description: "`millstream cluster health` names the members that are down or have no vote. Start the former, and give the latter a vote with `millstream cluster promote`."
       - alert: MillstreamNoLeader
         expr: |
           max by (job, namespace, app_kubernetes_io_instance) (millstream_has_leader) == 0
@@ -37,6 +55,20 @@ groups:
         annotations:
           summary: "Member {{ $labels.member }} lacks {{ $value }} entries of the log"
           description: "It does not count for the majority. Its disk or network may be too slow."
+      - alert: MillstreamClockOffset
+        expr: millstream_clock_offset_seconds > 2 or millstream_clock_offset_seconds < -2
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from the clocks of the majority by {{ $value | humanizeDuration }}"
+          description: "A positive difference means that it is ahead. Check its time synchronization, and see 'Clocks' in docs/operations/troubleshooting.md."
+      - alert: MillstreamClusterTimeOffset
+        expr: min by (job, namespace, app_kubernetes_io_instance) (abs(millstream_cluster_time_offset_seconds)) > 2
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster's time differs from the clocks of the majority by {{ $value | humanizeDuration }}"
+          description: "Expiry, leases and scheduled entries follow that time. If it is ahead, `millstream cluster reset-time` sets it back. See 'Clocks' in docs/operations/troubleshooting.md."
       - alert: MillstreamDiskSpace
         expr: millstream_disk_free_bytes < 1073741824
         for: 5m

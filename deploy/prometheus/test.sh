@@ -83,6 +83,9 @@ millstream read-group billing worker-1 'orders=>' --count 1
 ask 'count(up{job="millstream"} == 1) == 3' 'sum(millstream_is_leader) == 1' \
   'max(millstream_group_pending_entries{group="billing"}) == 1' 'redis_stream_length{stream="orders"} == 2' \
   'redis_stream_group_messages_pending{group="billing"} == 1'
+ask 'count(millstream_failures_tolerated == 1) == 3' 'count(millstream_engine_info{engine="sled"}) == 3' \
+  'count(abs(millstream_clock_offset_seconds) <= 2) == 3' 'count(abs(millstream_cluster_time_offset_seconds) <= 2) == 3' \
+  'redis_memory_used_bytes / redis_memory_max_bytes < 0.001'
 ask --dashboard "$here/grafana.json"
 
 cluster_status
@@ -94,8 +97,9 @@ touch "$CLUSTER_DIR/$leader.kill"
 cluster_tend
 cluster_say "waiting for the next leader"
 ask 'count(up{job="millstream"} == 1) == 2' 'sum(millstream_is_leader) == 1' 'count(ALERTS{alertname="MillstreamNodeDown"}) == 1' \
-  'absent(ALERTS{alertname!="MillstreamNodeDown", alertstate="firing"})'
+  "ALERTS{alertname=\"MillstreamMemberDown\", member=\"$leader\"}" 'ALERTS{alertname="MillstreamNoFailureTolerated"}' \
+  'absent(ALERTS{alertname!~"Millstream(Node|Member)Down", alertstate="firing"})'
 touch "$CLUSTER_DIR/$leader.start"
 cluster_tend
-ask 'count(up{job="millstream"} == 1) == 3' 'absent(ALERTS{alertname="MillstreamNodeDown"})'
+ask 'count(up{job="millstream"} == 1) == 3' 'absent(ALERTS{alertname=~"Millstream(NodeDown|MemberDown|NoFailureTolerated)"})'
 cluster_say "the metrics, the alerts and the dashboard work"
