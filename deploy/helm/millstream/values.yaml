@@ -29,13 +29,15 @@ persistence:
   # Default: that of Kubernetes. Each write waits for an fsync on a majority of the volumes.
   storageClass: ""
 
-# A node with 10 million entries of 100 bytes needs up to 700 MiB; see docs/operations/sizing.md.
+# The limit fits the defaults of a node: 700 MiB with 10 million entries of 100 bytes, twice the 1 GiB of maxmemory for values that
+# are not streams, and 512 MiB for Redis connections. Raise it together with maxmemory. The request fits a node that has only
+# streams. See docs/operations/sizing.md.
 resources:
   requests:
     cpu: 500m
     memory: 1Gi
   limits:
-    memory: 2Gi
+    memory: 4Gi
 
 # A restarted node is ready no sooner than this, and only when it has caught up. A rollout stops the next node after that.
 readinessDelaySeconds: 10

@@ -1,8 +1,12 @@
-//! The reference has every flag of the node with its default, and the troubleshooting page quotes only messages that exist.
+//! The reference has every flag of the node with its default, the troubleshooting page quotes only messages that exist, and the
+//! Helm chart has enough memory for the defaults.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+
+use millstream_node::config::RespOptions;
+use millstream_streams::limits::VALUE_MEMORY_BYTES_DEFAULT;
 
 const REFERENCE: &str = include_str!("../../../docs/reference.md");
 const TROUBLESHOOTING: &str = include_str!("../../../docs/operations/troubleshooting.md");
@@ -56,4 +60,17 @@ fn quoted_messages_exist() {
     let missing: Vec<_> =
         rows.iter().flat_map(|row| row[0].split("`, `")).filter(|message| !sources.contains(message)).collect();
     assert!(missing.is_empty(), "no message of the node contains {missing:?}");
+}
+
+/// Otherwise Kubernetes would kill a node before it refuses a value or closes a client.
+#[test]
+fn the_memory_limit_of_the_chart_fits_the_default_limits_of_a_node() {
+    /// Caches, buffers and the index of 10 million entries.
+    const STREAMS_BYTES: u64 = 700 << 20;
+    let values = include_str!("../../../deploy/helm/millstream/values.yaml");
+    let (_, limit) = values.split_once("\n  limits:\n    memory: ").expect("a limit");
+    let gibibytes: u64 = limit.split_once("Gi\n").expect("a unit").0.parse().expect("a number");
+    // A checkpoint keeps the versions of the values that it writes.
+    let needed = STREAMS_BYTES + 2 * VALUE_MEMORY_BYTES_DEFAULT + RespOptions::default().clients_bytes_max as u64;
+    assert!(needed <= gibibytes << 30, "a node needs {} MiB", needed >> 20);
 }
