@@ -123,6 +123,15 @@ class Calls(Case):
             self.assertRaises(m.UnavailableError, m.Consumer(client, self.stream, "g", print).run)
         self.assertEqual(self.numbers(), [0])
 
+    async def test_a_write_waits_for_the_session_of_another_call_only_until_its_own_timeout(self):
+        async with m.AsyncClient(m.Options(endpoints=unused_address(), timeout=30)) as client:
+            opening = asyncio.create_task(client.append(self.stream, {"n": "0"}))
+            await asyncio.sleep(0)
+            with self.assertRaises(m.UnavailableError):
+                await client.call(streams.DeleteStreamRequest(stream=self.stream), streams.DeleteStreamResponse, timeout=0.1)
+            self.assertFalse(opening.done())
+            opening.cancel()
+
     def test_invalid_input_is_refused_and_changes_nothing(self):
         client, stream = self.client, self.stream
         bad_fields = [{}, None, "ab", ["ab"], {"n": 1}, {"n": "\ud800"}, [("a", "b", "c")], {"n": bytes(5 << 20)}]

@@ -30,7 +30,13 @@ class Consumer(Case):
                 letters = sorted(self.client.range(self.dead), key=lambda letter: letter.text("n"))
                 self.assertEqual(
                     [(letter.text("dead-letter-reason"), letter.text("dead-letter-deliveries")) for letter in letters],
-                    [("x" + "é" * 511, "2"), ("malformed", "1"), ("KeyError", "2"), ("SystemExit(3)", "2"), ("?", "2")],
+                    [
+                        ("ValueError: x" + "é" * 505, "2"),
+                        ("malformed", "1"),
+                        ("KeyError", "2"),
+                        ("RuntimeError: SystemExit(3)", "2"),
+                        ("ValueError: ?", "2"),
+                    ],
                 )
                 self.assertRaises(m.ClosedError, consumer.run)
                 errors.clear()
@@ -40,6 +46,29 @@ class Consumer(Case):
                 consumer.stop()
             running.result()
         self.assertEqual((sorted(processed), self.info().in_flight), (list(range(6)), 0))
+
+    async def test_an_asyncio_consumer_refuses_a_blocking_handler(self):
+        self.set_policy(max_deliveries=1, dead_letter_stream=self.dead)
+        self.fill(3)
+        client, seen = self.connect_async(), []
+
+        def blocking(delivery):
+            seen.append(delivery)
+
+        self.assertRaises(m.InvalidArgumentError, m.AsyncConsumer, client, self.stream, "g", blocking)
+        # Only its result shows that this one is blocking.
+        with self.assertRaises(m.InvalidArgumentError):
+            await m.AsyncConsumer(client, self.stream, "g", lambda delivery: blocking(delivery)).run()
+        self.assertEqual((len(seen), self.info().in_flight, self.info().dead_lettered), (1, 0, 0))
+
+        async def handle(delivery, found):
+            found.append(delivery)
+            if len(found) == 4:
+                consumer.stop()
+
+        consumer = m.AsyncConsumer(client, self.stream, "g", lambda delivery: handle(delivery, seen) if seen else None)
+        await consumer.run()
+        self.assertEqual((len(seen), self.info().dead_lettered), (4, 0))
 
     def test_blocking_handlers_run_concurrently_and_can_use_the_client(self):
         self.set_policy()

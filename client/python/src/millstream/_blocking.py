@@ -2,6 +2,7 @@
 
 import functools
 import inspect
+import os
 import signal
 import threading
 from collections.abc import Callable, Coroutine, Iterator, Sequence
@@ -29,18 +30,17 @@ def _blocking(method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, 
 
     @functools.wraps(method)
     def blocking(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return wait(self._loop, method(self._inner, *args, **kwargs))
+        return wait(method(self._inner, *args, **kwargs))
 
     return blocking
 
 
 class Client:
-    """The blocking form of `AsyncClient`. Create it after a fork, not before."""
+    """The blocking form of `AsyncClient`. In the child of a fork, it opens connections and a session of its own."""
 
     def __init__(self, options: Options | str | Sequence[str] | None = None) -> None:
         """Takes the options, or only the endpoints. Without an argument it uses `Options.from_env`."""
         self._inner = AsyncClient(options)
-        self._loop = background_loop()
         self.options = self._inner.options
 
     def __enter__(self) -> "Client":
@@ -51,7 +51,7 @@ class Client:
 
     def call(self, request: Message, response_type: type[Response], *, timeout: float | None = None) -> Response:
         """See `AsyncClient.call`."""
-        return wait(self._loop, self._inner.call(request, response_type, timeout=timeout))
+        return wait(self._inner.call(request, response_type, timeout=timeout))
 
     close = _blocking(AsyncClient.close)
     append = _blocking(AsyncClient.append)
@@ -76,7 +76,6 @@ class Producer:
     def __init__(
         self, client: Client, stream: str, *, max_entries: int = 10_000, max_bytes: int = 32 << 20, timeout: float = 60.0
     ) -> None:
-        self._loop = client._loop
         self._inner = AsyncProducer(client._inner, stream, max_entries=max_entries, max_bytes=max_bytes, timeout=timeout)
 
     def __enter__(self) -> "Producer":
@@ -87,15 +86,15 @@ class Producer:
 
     def send(self, fields: Fields) -> Future[EntryId]:
         """Queues an entry, and blocks while the queue is full. Returns the future of its id, whose callbacks must not block."""
-        return wait(self._loop, self._inner._enqueue(fields))
+        return wait(self._inner._enqueue(fields))
 
     def flush(self) -> None:
         """Waits for the results of all entries sent before. Raises the first error of an entry since the last flush."""
-        wait(self._loop, self._inner.flush())
+        wait(self._inner.flush())
 
     def close(self) -> None:
         """Refuses further entries, flushes, and closes the session."""
-        wait(self._loop, self._inner.close())
+        wait(self._inner.close())
 
 
 class Consumer:
@@ -126,7 +125,7 @@ class Consumer:
                 result.close()
                 raise TypeError("the handler returned a coroutine; use AsyncConsumer")
 
-        self._loop, self._workers = client._loop, Workers()
+        self._workers: Workers
         self._inner = AsyncConsumer(
             client._inner,
             stream,
@@ -146,11 +145,14 @@ class Consumer:
         In the main thread, the first SIGINT or SIGTERM calls `stop`. A second signal has its previous effect.
         """
         with _on_first_signal(self.stop):
-            wait(self._loop, self._run())
+            wait(self._run())
 
     async def _run(self) -> None:
         # A second run is refused, and must not end the threads of the first.
         is_first = not self._inner._has_run
+        if is_first:
+            self._workers = Workers()
+            self.name = self._inner._name_in_this_process()
         try:
             await self._inner.run()
         finally:
@@ -159,11 +161,12 @@ class Consumer:
 
     def stop(self) -> None:
         """Starts a shutdown: waiting entries are released, running handlers finish, and `run` returns. Any thread may call it."""
-        self._loop.call_soon_threadsafe(self._inner.stop)
+        background_loop().call_soon_threadsafe(self._inner.stop)
 
 
 @contextmanager
 def _on_first_signal(action: Callable[[], None]) -> Iterator[None]:
+    process_id = os.getpid()
     is_main = threading.current_thread() is threading.main_thread()
     previous = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM) if is_main}
 
@@ -171,9 +174,13 @@ def _on_first_signal(action: Callable[[], None]) -> Iterator[None]:
         for number, handler in previous.items():
             signal.signal(number, signal.SIG_DFL if handler is None else handler)
 
-    def handle(*_: object) -> None:
+    def handle(number: int, _: object) -> None:
         restore()
-        action()
+        if os.getpid() == process_id:
+            action()
+        else:
+            # The child of a fork has inherited this handler, but the consumer does not run there.
+            signal.raise_signal(number)
 
     for number in previous:
         signal.signal(number, handle)

@@ -1,6 +1,7 @@
 """Unary calls with retries, and the sessions that make the retry of a write safe."""
 
 import asyncio
+import os
 import time
 from contextlib import suppress
 from typing import TypeVar
@@ -75,6 +76,12 @@ class Calls:
         self._transport = transport
         self._session: _Session | None = None
         self._opening = asyncio.Lock()
+        self._process_id = os.getpid()
+
+    def _forget_inherited_session(self) -> None:
+        """Two processes in one session would use the same sequences, and get the results of each other's writes."""
+        if self._process_id != os.getpid():
+            self._process_id, self._session, self._opening = os.getpid(), None, asyncio.Lock()
 
     async def call(self, request: Message, response_type: type[Response], timeout: float) -> Response:
         method = _METHODS.get(request.DESCRIPTOR.full_name) if isinstance(request, Message) else None
@@ -114,18 +121,26 @@ class Calls:
                 session.unfinished.remove(sequence)
 
     async def _usable_session(self, deadline: float) -> _Session:
+        self._forget_inherited_session()
         # An exhausted session is not closed, because calls still use it. It expires on the server.
         if self._session is None or self._session.is_exhausted():
-            async with self._opening:
+            try:
+                await asyncio.wait_for(self._opening.acquire(), deadline - time.monotonic())
+            except asyncio.TimeoutError:
+                raise UnavailableError("the time limit passed while another call opened the session") from None
+            try:
                 if self._session is None or self._session.is_exhausted():
                     body = await _exchange(self._transport, session_service_pb2.OpenSessionRequest(), deadline, writes=False)
                     self._session = _Session(session_service_pb2.OpenSessionResponse.FromString(body).session_id)
+            finally:
+                self._opening.release()
         return self._session
 
-    async def close(self) -> None:
+    async def close(self, timeout: float) -> None:
         """Closes the session. If that fails, the session expires on the server."""
+        self._forget_inherited_session()
         session, self._session = self._session, None
         if session is not None:
             request = session_service_pb2.CloseSessionRequest(session_id=session.id)
             with suppress(MillstreamError):
-                await _exchange(self._transport, request, time.monotonic() + CLOSE_SECONDS, writes=False)
+                await _exchange(self._transport, request, time.monotonic() + min(timeout, CLOSE_SECONDS), writes=False)

@@ -43,7 +43,7 @@ class AsyncClient:
     async def close(self) -> None:
         """Closes the session and the connections. Stop consumers and close producers first."""
         try:
-            await self._calls.close()
+            await self._calls.close(self.options.timeout)
         finally:
             self._transport.close()
 

@@ -1,6 +1,9 @@
 """The consumer for asyncio. The blocking consumer wraps it."""
 
 import asyncio
+import dis
+import inspect
+import itertools
 import logging
 import os
 import secrets
@@ -12,7 +15,7 @@ from contextlib import suppress
 
 from . import _convert as convert
 from ._client import AsyncClient
-from ._errors import ClosedError, OutcomeUnknownError, encoding, invalid
+from ._errors import ClosedError, InvalidArgumentError, OutcomeUnknownError, encoding, invalid
 from ._failure import Failure, pauses
 from ._transport import Stream
 from ._types import Action, Delivery, Settlement
@@ -35,16 +38,43 @@ def _reason(error: BaseException) -> str:
     text = ""
     with suppress(Exception):
         text = str(error)
+    if not text:
+        text = type(error).__name__
+    elif not isinstance(error, Reject):
+        text = f"{type(error).__name__}: {text}"
     # The cut can split a character.
-    return (text or type(error).__name__).encode(errors="replace")[:REASON_BYTES_MAX].decode(errors="ignore")
+    return text.encode(errors="replace")[:REASON_BYTES_MAX].decode(errors="ignore")
+
+
+def _blocking_handler() -> InvalidArgumentError:
+    return invalid("handler", "must be a coroutine function or return an awaitable; Consumer takes a blocking function")
+
+
+def _returns_only_constants(handler: object) -> bool:
+    """Returns True for a plain function that cannot return an awaitable, such as one without a return statement.
+
+    Other plain functions can be right: lambdas and decorators often return the coroutine of another function.
+    """
+    function = handler.__func__ if inspect.ismethod(handler) else handler
+    if not inspect.isfunction(function) or function.__code__.co_flags & (inspect.CO_COROUTINE | inspect.CO_GENERATOR):
+        return False
+    return all(
+        before.opname == "LOAD_CONST" and not instruction.is_jump_target
+        for before, instruction in itertools.pairwise(dis.get_instructions(function))
+        if instruction.opname == "RETURN_VALUE"
+    )
+
+
+def _default_name() -> str:
+    return f"{socket.gethostname()}-{os.getpid()}-{secrets.token_hex(3)}"
 
 
 class AsyncConsumer:
     """Passes the entries of a group to a handler, and extends their leases until the handler ends.
 
-    If the handler returns, the entry is acknowledged. If it raises an exception, the delivery fails with the text of the
-    exception, and the group's policy decides about a retry. An entry can be processed again if its lease expires, for example
-    during a long outage. A handler must not block the event loop, which extends the leases.
+    If the handler returns, the entry is acknowledged. If it raises an exception, the delivery fails with the type and the text
+    of the exception, and the group's policy decides about a retry. An entry can be processed again if its lease expires, for
+    example during a long outage. A handler must not block the event loop, which extends the leases.
     """
 
     def __init__(
@@ -67,7 +97,11 @@ class AsyncConsumer:
         """
         if not callable(handler):
             raise invalid("handler", "must be callable")
-        self.name = f"{socket.gethostname()}-{os.getpid()}-{secrets.token_hex(3)}" if name is None else name
+        if _returns_only_constants(handler):
+            raise _blocking_handler()
+        self.name = _default_name() if name is None else name
+        # The process for which the default name was made.
+        self._named_in = os.getpid() if name is None else None
         self._transport, self._timeout, self._handler = client._transport, client.options.timeout, handler
         self._concurrency = convert.check_count("concurrency", concurrency, WINDOW_ENTRIES_MAX)
         self._grace = convert.check_seconds("grace", grace, allow_zero=True)
@@ -80,7 +114,7 @@ class AsyncConsumer:
                 max_entries=convert.check_count("max_entries", window, WINDOW_ENTRIES_MAX),
                 max_bytes=convert.check_count("max_bytes", max_bytes, 2**63),
             )
-        self._has_run = self._abandoning = False
+        self._has_run = self._abandoning = self._has_blocking_handler = False
         self._stopping = asyncio.Event()
         # Set when the state that a shutdown waits for may have changed.
         self._changed = asyncio.Event()
@@ -97,15 +131,24 @@ class AsyncConsumer:
         self._extending: set[int] = set()
         self._drained = False
 
+    def _name_in_this_process(self) -> str:
+        """Returns the name. Each child of a fork gets a default name of its own."""
+        if self._named_in not in (None, os.getpid()):
+            self._named_in = os.getpid()
+            self.name = self._start.consumer = _default_name()
+        return self.name
+
     async def run(self) -> None:
         """Consumes until `stop`, and reconnects without a time limit. Cancelling it cancels the handlers.
 
         Raises UnavailableError if the first connection fails for `Options.timeout`, RefusedError if a node refuses the call
         (as after the deletion of the group), and OutcomeUnknownError if results are still unconfirmed that long after a stop.
+        If the handler returns something that cannot be awaited, this releases the entry, stops, and raises InvalidArgumentError.
         """
         if self._has_run:
             raise ClosedError("a consumer runs only once")
         self._has_run = True
+        self._name_in_this_process()
         connection, stopping = asyncio.create_task(self._stay_connected()), asyncio.create_task(self._stopping.wait())
         connection.add_done_callback(lambda _: self._changed.set())
         try:
@@ -116,6 +159,8 @@ class AsyncConsumer:
             self._abandon_handlers()
             with suppress(asyncio.TimeoutError):
                 await asyncio.wait_for(self._wait_until_settled(connection), self._timeout)
+            if self._has_blocking_handler:
+                raise _blocking_handler()
             if connection.done():
                 connection.result()
             if unconfirmed := sum(settlement.action is not Action.RELEASE for settlement in self._unconfirmed.values()):
@@ -157,25 +202,25 @@ class AsyncConsumer:
             address = self._transport.address
             call = self._transport.stream(address, PATH)
             try:
-                await self._serve(call)
+                await self._serve(call, self._timeout if first_deadline is None else first_deadline - time.monotonic())
             except Failure as failure:
                 if self._call is not None:
                     first_deadline, delays = None, pauses()
-                if not failure.retryable or (first_deadline is not None and time.monotonic() >= first_deadline):
+                pause = max(next(delays), failure.retry_delay)
+                if not failure.retryable or (first_deadline is not None and time.monotonic() + pause >= first_deadline):
                     raise failure.error(maybe_applied=False) from None
                 log.log(logging.DEBUG if self._call is None else logging.WARNING, "reconnecting after: %s", failure)
-                pause = max(next(delays), failure.retry_delay)
                 self._transport.move_on(address, failure.metadata.get("leader_address"))
             finally:
                 call.cancel()
                 self._forget_call()
             await asyncio.sleep(pause)
 
-    async def _serve(self, call: Stream) -> None:
-        """Processes the responses of one call until it fails."""
+    async def _serve(self, call: Stream, timeout: float) -> None:
+        """Processes the responses of one call until it fails. The first one must arrive within `timeout`."""
         call.send(pb.ConsumeRequest(start=self._start).SerializeToString())
         # A node can answer pings without serving calls. The cancelled call raises a retryable failure.
-        time_limit = asyncio.get_running_loop().call_later(self._timeout, call.cancel)
+        time_limit = asyncio.get_running_loop().call_later(timeout, call.cancel)
         try:
             message = await call.receive()
         finally:
@@ -253,7 +298,14 @@ class AsyncConsumer:
 
     async def _handle(self, delivery: Delivery) -> None:
         try:
-            await self._handler(delivery)
+            result: object = self._handler(delivery)
+            if not inspect.isawaitable(result):
+                # A failure would make each entry of the stream a dead letter.
+                self._has_blocking_handler = True
+                self.stop()
+                self._settle(delivery, Action.RELEASE)
+                return
+            await result
         except Reject as error:
             self._settle(delivery, Action.REJECT, _reason(error))
         # A handler also raises CancelledError if it awaits a task that was cancelled.

@@ -1,6 +1,7 @@
 """The batching producer for asyncio. The blocking producer wraps it."""
 
 import asyncio
+import os
 from collections import deque
 from concurrent.futures import Future
 from dataclasses import dataclass
@@ -9,6 +10,7 @@ from . import _convert as convert
 from ._calls import Calls
 from ._client import AsyncClient
 from ._errors import ClosedError, InvalidArgumentError, OutcomeUnknownError, Reason, encoding, refusal
+from ._process import keep
 from ._types import EntryId, Fields
 from .v1 import batch_service_pb2 as batches
 from .v1 import stream_service_pb2 as streams
@@ -16,6 +18,26 @@ from .v1 import stream_service_pb2 as streams
 BATCH_ENTRIES_MAX = 1_000
 # Well below the 4 MiB that a node accepts in a request. A larger entry is sent alone.
 BATCH_BYTES_MAX = 1 << 20
+
+
+class _Result(Future[EntryId]):
+    """The future of an entry. Only the process that has queued the entry completes it."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._process_id = os.getpid()
+
+    def _check_process(self) -> None:
+        if self._process_id != os.getpid() and not self.done():
+            raise OutcomeUnknownError("the entry was sent before a fork, and only the parent gets its result")
+
+    def result(self, timeout: float | None = None) -> EntryId:
+        self._check_process()
+        return super().result(timeout)
+
+    def exception(self, timeout: float | None = None) -> BaseException | None:
+        self._check_process()
+        return super().exception(timeout)
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +65,11 @@ class AsyncProducer:
         # In a session of its own, each batch declares all earlier ones complete. The server then refuses a late attempt of an
         # abandoned batch, which would break the order.
         self._calls = Calls(client._transport)
+        self._closed = False
+        self._start_empty()
+
+    def _start_empty(self) -> None:
+        self._process_id = os.getpid()
         self._queue: deque[_Queued] = deque()
         self._bytes = 0
         self._accepted = self._finished = 0
@@ -50,7 +77,12 @@ class AsyncProducer:
         self._progress = asyncio.Event()
         self._sender: asyncio.Task[None] | None = None
         self._first_error: Exception | None = None
-        self._closed = False
+
+    def _forget_inherited_entries(self) -> None:
+        """The parent of a fork appends the entries that it has queued."""
+        if self._process_id != os.getpid():
+            keep((self._sender, self._admission))
+            self._start_empty()
 
     async def __aenter__(self) -> "AsyncProducer":
         return self
@@ -67,6 +99,7 @@ class AsyncProducer:
 
     async def flush(self) -> None:
         """Waits for the results of all entries sent before. Raises the first error of an entry since the last flush."""
+        self._forget_inherited_entries()
         async with self._admission:
             accepted = self._accepted
         while self._finished < accepted:
@@ -84,15 +117,16 @@ class AsyncProducer:
             await self.flush()
         finally:
             if self._finished == self._accepted:
-                await self._calls.close()
+                await self._calls.close(self._timeout)
 
     async def _enqueue(self, fields: Fields) -> Future[EntryId]:
         if self._closed:
             raise ClosedError("the producer is closed")
+        self._forget_inherited_entries()
         with encoding():
             append = streams.AppendRequest(stream=self._stream, fields=convert.to_fields(fields))
         operation = batches.BatchOperation(append=append)
-        queued = _Queued(operation, operation.ByteSize(), Future())
+        queued = _Queued(operation, operation.ByteSize(), _Result())
         # A running future cannot be cancelled.
         queued.result.set_running_or_notify_cancel()
         # The lock is fair, so waiting entries keep their order.

@@ -1,35 +1,79 @@
 """The threads of the blocking interface: one event loop for the process, and workers for handlers."""
 
 import asyncio
-import functools
 import os
 import queue
+import selectors
+import sys
 import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
 from typing import Any, TypeVar
 
+from ._process import uses_gevent
+
 T = TypeVar("T")
 
-_starting = threading.Lock()
-
-
-@functools.cache
-def _loop_of(process_id: int) -> asyncio.AbstractEventLoop:
-    # The key is the process id, because the child of a fork does not inherit the thread.
-    loop = asyncio.new_event_loop()
-    threading.Thread(target=loop.run_forever, name="millstream-loop", daemon=True).start()
-    return loop
+# The key is the process id, because the child of a fork does not inherit the thread.
+_loops: dict[int, asyncio.AbstractEventLoop] = {}
 
 
 def background_loop() -> asyncio.AbstractEventLoop:
-    with _starting:
-        return _loop_of(os.getpid())
+    """Returns the loop of this process, and starts it at the first call."""
+    process_id = os.getpid()
+    if process_id not in _loops:
+        # A lock could be inherited while it is held, or be created before gevent patches the locks.
+        loop = asyncio.SelectorEventLoop(_selector(process_id))
+        if _loops.setdefault(process_id, loop) is loop:
+            threading.Thread(target=_run, args=[loop], name="millstream-loop", daemon=True).start()
+        else:
+            loop.close()
+    return _loops[process_id]
 
 
-def wait(loop: asyncio.AbstractEventLoop, coroutine: Coroutine[Any, Any, T]) -> T:
-    """Runs a coroutine in `loop` and returns its result. An interruption of the caller cancels it."""
-    if threading.current_thread().name == "millstream-loop":
+def _selector(process_id: int) -> selectors.BaseSelector:
+    # gevent replaces the base class, perhaps after this module was imported.
+    class Selector(selectors.DefaultSelector):
+        def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+            events = super().select(timeout)
+            # A greenlet survives a fork. The loop must not repeat the work of the parent in the child.
+            if os.getpid() != process_id:
+                threading.Event().wait()
+            return events
+
+    return Selector()
+
+
+def _run(loop: asyncio.AbstractEventLoop) -> None:
+    if uses_gevent():
+        _hide_from_other_greenlets(loop)
+    loop.run_forever()
+
+
+def _hide_from_other_greenlets(loop: asyncio.AbstractEventLoop) -> None:
+    """asyncio has one running loop for all greenlets of a thread. Code that finds one, such as Django's, refuses to block."""
+    greenlet = sys.modules["greenlet"]
+    own, outer = greenlet.getcurrent(), asyncio._get_running_loop()
+    asyncio._set_running_loop(None)
+
+    def on_switch(event: str, greenlets: tuple[object, object]) -> None:
+        nonlocal outer
+        origin, target = greenlets
+        if target is own:
+            outer = asyncio._get_running_loop()
+            asyncio._set_running_loop(loop)
+        elif origin is own:
+            asyncio._set_running_loop(outer)
+        if previous is not None:
+            previous(event, greenlets)
+
+    previous = greenlet.settrace(on_switch)
+
+
+def wait(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Runs a coroutine in the background loop and returns its result. An interruption of the caller cancels it."""
+    loop = background_loop()
+    if asyncio._get_running_loop() is loop:
         coroutine.close()
         raise RuntimeError("a blocking call in the callback of a future would never return")
     future = asyncio.run_coroutine_threadsafe(coroutine, loop)

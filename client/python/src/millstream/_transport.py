@@ -18,6 +18,7 @@ import grpc
 from ._errors import ClosedError, invalid
 from ._failure import Failure
 from ._options import Options, Tls, read_file
+from ._process import current_process, keep
 
 _CHANNEL_OPTIONS = [
     # Pings detect a node that is frozen or cut off within about three seconds, also during a call that waits for entries.
@@ -34,6 +35,8 @@ _CHANNEL_OPTIONS = [
     # The server limits the size of its responses.
     ("grpc.max_receive_message_length", -1),
 ]
+# After this time beyond its deadline, grpcio is not expected to end a call any more.
+_OVERDUE_SECONDS = 1.0
 
 
 def _notify(loop: asyncio.AbstractEventLoop, callback: Callable[..., object], *arguments: object) -> None:
@@ -64,7 +67,7 @@ class Stream:
         threading.Thread(target=self._read, args=[asyncio.get_running_loop()], name="millstream-stream", daemon=True).start()
 
     def _read(self, loop: asyncio.AbstractEventLoop) -> None:
-        with suppress(grpc.RpcError):
+        with current_process().calling(), suppress(grpc.RpcError):
             for response in self._call:
                 _notify(loop, self._responses.put_nowait, response)
         _notify(loop, self._responses.put_nowait, None)
@@ -95,6 +98,7 @@ class Transport:
             login = f"{options.user}:{options.password}".encode(errors="surrogateescape")
             self._metadata = (("authorization", f"Basic {base64.b64encode(login).decode()}"),)
         self._channels: dict[str, grpc.Channel] = {}
+        self._process = current_process()
         self._closed = False
         self.address = self._addresses[0]
 
@@ -108,14 +112,22 @@ class Transport:
         if self._closed:
             raise ClosedError("the client is closed")
 
+    def _forget_inherited_channels(self) -> None:
+        if self._process is not current_process():
+            keep(self._channels)
+            self._process, self._channels = current_process(), {}
+
     def _channel(self, address: str) -> grpc.Channel:
         self.check_open()
+        self._forget_inherited_channels()
         if address not in self._channels:
+            self._process.prepare_channel()
             target = f"dns:///{address}"
             if self._credentials is None:
                 self._channels[address] = grpc.insecure_channel(target, _CHANNEL_OPTIONS)
             else:
                 self._channels[address] = grpc.secure_channel(target, self._credentials, _CHANNEL_OPTIONS)
+            self._process.add_channel(self._channels[address])
         return self._channels[address]
 
     def _failure(self, address: str, channel: grpc.Channel, call: grpc.Call) -> Failure:
@@ -130,12 +142,18 @@ class Transport:
         loop, done = asyncio.get_running_loop(), asyncio.Event()
         channel = self._channel(address)
         method: Any = channel.unary_unary(path)
-        call = method.future(request, timeout=timeout, metadata=self._metadata)
-        call.add_done_callback(lambda _: _notify(loop, done.set))
-        try:
-            await done.wait()
-        finally:
-            call.cancel()
+        with self._process.calling():
+            call = method.future(request, timeout=timeout, metadata=self._metadata)
+            call.add_done_callback(lambda _: _notify(loop, done.set))
+            overdue = loop.call_later(timeout + _OVERDUE_SECONDS, done.set)
+            try:
+                await done.wait()
+                # Closing a channel waits for its calls, so one whose call did not end is left open.
+                if not call.done() and self._channels.get(address) is channel:
+                    keep(self._channels.pop(address))
+            finally:
+                overdue.cancel()
+                call.cancel()
         if call.code() is not grpc.StatusCode.OK:
             raise self._failure(address, channel, call)
         response: bytes = call.result()
@@ -148,5 +166,6 @@ class Transport:
 
     def close(self) -> None:
         self._closed = True
+        self._forget_inherited_channels()
         while self._channels:
             self._channels.popitem()[1].close()

@@ -1,0 +1,90 @@
+"""Decides whether grpcio can be used in this process, which may be the child of a fork, and prepares it for gevent.
+
+The child of a fork inherits the state of grpcio without its threads. grpcio repairs that state, unless GRPC_ENABLE_FORK_SUPPORT
+forbids it. During a call it does so only if that variable demands it. Without the repair, calls of the child hang, and can take
+events that belong to the parent.
+"""
+
+import importlib
+import os
+import sys
+import weakref
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import grpc
+
+from ._errors import ClosedError
+
+# grpcio reads the variable only once, too.
+_FORK_SUPPORT = os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "").lower()
+# The default size of gevent's pool of threads, which the application needs for other work.
+_GEVENT_THREADS = 10
+
+
+def uses_gevent() -> bool:
+    """Returns True if gevent has replaced threads by greenlets."""
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey is not None and bool(monkey.is_module_patched("threading"))
+
+
+class Process:
+    """What all clients of one process do with grpcio."""
+
+    def __init__(self, obstacle: str | None = None) -> None:
+        self.id = os.getpid()
+        self._obstacle = obstacle
+        self._has_connected = self._is_prepared_for_gevent = False
+        self._channels: weakref.WeakSet[grpc.Channel] = weakref.WeakSet()
+        self._calls: set[object] = set()
+
+    def child(self) -> "Process":
+        """Returns the state for a process that has inherited this one."""
+        if self._has_connected and _FORK_SUPPORT in ("0", "false", "no"):
+            return Process("after a connection, and GRPC_ENABLE_FORK_SUPPORT is off")
+        if self._calls and _FORK_SUPPORT not in ("1", "true", "yes"):
+            return Process("during a call or while a consumer ran, and GRPC_ENABLE_FORK_SUPPORT is not 1")
+        return Process(self._obstacle)
+
+    def prepare_channel(self) -> None:
+        """Must precede the creation of a channel. Raises ClosedError if grpcio cannot work in this process."""
+        if self._obstacle is not None:
+            raise ClosedError(f"grpcio cannot be used, because this process was forked {self._obstacle}")
+        self._has_connected = True
+        if uses_gevent():
+            if not self._is_prepared_for_gevent:
+                importlib.import_module("grpc.experimental.gevent").init_gevent()
+                self._is_prepared_for_gevent = True
+            # Each channel with a call occupies one thread of this pool.
+            pool = sys.modules["gevent"].get_hub().threadpool
+            pool.maxsize = max(pool.maxsize, _GEVENT_THREADS + len(self._channels) + 1)
+
+    def add_channel(self, channel: grpc.Channel) -> None:
+        self._channels.add(channel)
+
+    @contextmanager
+    def calling(self) -> Iterator[None]:
+        """Marks the time in which a call is in progress."""
+        call = object()
+        self._calls.add(call)
+        try:
+            yield
+        finally:
+            self._calls.discard(call)
+
+
+_process = Process()
+_kept: list[object] = []
+
+
+def current_process() -> Process:
+    # Some servers fork without running the hooks of `os.register_at_fork`, so this compares the id.
+    global _process
+    if _process.id != os.getpid():
+        _process = _process.child()
+    return _process
+
+
+def keep(unusable: object) -> None:
+    """Prevents the destruction of an object, which could wait for missing threads or close connections of the parent."""
+    _kept.append(unusable)
