@@ -18,13 +18,18 @@ use super::writer::Writer;
 pub(super) struct Context<'a> {
     pub(super) report: Report<'a>,
     pub(super) selection: Selection,
+    /// Of the target.
     pub(super) limits: Limits,
+    pub(super) source_limits: Limits,
     /// Overwrite keys that the migration has not written.
     pub(super) replaces: bool,
     /// Delete selected keys that the source lacks, even if the migration has not written them.
     pub(super) deletes_others: bool,
+    /// A source without selected keys is no mistake.
+    pub(super) allows_empty_source: bool,
+    /// This is a way back without --key and --exclude, so Redis may have selected keys that the way in has left out.
+    pub(super) needs_selection: bool,
     pub(super) timeout: Duration,
-    pub(super) source_is_millstream: bool,
     /// False once the source has shown that it lacks HPEXPIRETIME.
     pub(super) source_may_expire_fields: Cell<bool>,
     /// Limits the number of keys that read large pages at the same time, and with it the memory.
@@ -43,4 +48,6 @@ pub(super) struct Database {
     pub(super) writer: Writer,
     /// The name of the hash with the marks.
     pub(super) record: String,
+    /// The current pass has found no selected key in the source.
+    pub(super) source_is_empty: Cell<bool>,
 }

@@ -1,4 +1,4 @@
-//! What the target can store.
+//! What a server can store.
 
 use millstream_streams::Fields;
 use millstream_streams::limits::{NAME_BYTES_MAX, STRING_BYTES_MAX};
@@ -25,12 +25,12 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    pub(super) fn new(target: &Info, entry_bytes_max: usize) -> Self {
-        let is_millstream = target.is_millstream();
-        let number = |name| target.get(name).and_then(|text| text.parse::<u64>().ok());
+    pub(super) fn new(server: &Info, entry_bytes_max: usize) -> Self {
+        let is_millstream = server.is_millstream();
+        let number = |name| server.get(name).and_then(|text| text.parse::<u64>().ok());
         let maximum = number("maxmemory").filter(|bytes| is_millstream && 0 < *bytes);
         let free_value_bytes = maximum.map(|bytes| bytes.saturating_sub(number("used_memory_dataset").unwrap_or(0)));
-        let has = |version| is_millstream || version <= target.version();
+        let has = |version| is_millstream || version <= server.version();
         Self { is_millstream, entry_bytes_max, free_value_bytes, has_xnack: has((8, 8)), has_xcfgset: has((8, 6)) }
     }
 

@@ -1,6 +1,6 @@
 //! The two sides of a migration, and the passes over all their databases.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
@@ -159,6 +159,7 @@ impl<'a> Migration<'a> {
                 target: link(),
                 writer: Writer::start(link(), format!("{record}:lock")),
                 record,
+                source_is_empty: Cell::new(false),
             })
         };
         self.databases.borrow_mut().entry(number).or_insert_with(new).clone()

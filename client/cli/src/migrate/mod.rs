@@ -6,6 +6,7 @@
 
 mod cluster_address;
 mod context;
+mod deletion;
 mod error;
 mod finish;
 mod key;
@@ -60,7 +61,7 @@ A URL is redis://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]...][/DATABASE], or r
 one fails. The side without a URL is the cluster at --endpoints. The source is only read.
 A server that is silent for --timeout has failed, and the migration stops after three times that time without service.
 After an interruption, the same command continues.
-Exit codes: 0 equal, 1 different, incomplete or refused, 2 usage, 3 unavailable, 130 interrupted.";
+Exit codes: 0 equal, 1 different, incomplete, empty or refused, 2 usage, 3 unavailable, 130 interrupted.";
 
 /// Copies streams with their groups, and keys of other types, from Redis or back to it, and compares both sides
 #[derive(Args)]
@@ -98,10 +99,14 @@ pub(crate) struct Migrate {
     /// Overwrite keys that have other data in the target
     #[arg(long)]
     replace: bool,
-    /// With --replace: also delete the selected keys of the target that the source lacks
+    /// With --replace: also delete the selected keys of the target that the source lacks, except those that it cannot store.
+    /// On the way back to Redis, this needs --key or --exclude
     #[arg(long, requires = "replace")]
     delete_others: bool,
-    /// The value of this option at the nodes, if Millstream is the target
+    /// Accept a source without selected keys: the verdict can be equal, and keys of the target can be deleted
+    #[arg(long)]
+    allow_empty_source: bool,
+    /// The value of this option at the nodes of Millstream
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 20)]
     entry_bytes_max: usize,
     /// File with the password of the source [default: that in the URL, or MILLSTREAM_FROM_PASSWORD]
@@ -154,14 +159,17 @@ impl Migrate {
     async fn migrate(&self, cluster: Cluster<'_>, finish: Option<Finish>, out: &mut Output) -> Result<(), CliError> {
         let (source, target) = (self.source().resolve(cluster).await?, self.target().resolve(cluster).await?);
         let (source, target) = (Probed::new(source).await?, Probed::new(target).await?);
+        let is_way_back = source.info.is_millstream() && !target.info.is_millstream();
         let context = Context {
             report: Report::new(out),
-            selection: Selection { included: self.key.clone(), excluded: self.exclude.clone() },
+            selection: Selection::new(self.key.clone(), self.exclude.clone()),
             limits: Limits::new(&target.info, self.entry_bytes_max),
+            source_limits: Limits::new(&source.info, self.entry_bytes_max),
             replaces: self.replace,
             deletes_others: self.delete_others,
+            allows_empty_source: self.allow_empty_source,
+            needs_selection: is_way_back && self.key.is_empty() && self.exclude.is_empty(),
             timeout: cluster.timeout,
-            source_is_millstream: source.info.is_millstream(),
             source_may_expire_fields: Cell::new(!source.info.is_millstream()),
             large_pages: Arc::new(Semaphore::new(LARGE_KEYS)),
             compared: RefCell::default(),

@@ -1,11 +1,14 @@
 //! One pass over the keys of a database.
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::context::{Context, Database};
+use super::deletion;
 use super::error::{Error, Result};
 use super::net::commands::{Commands, command, words};
 use super::net::connection::Connection;
@@ -17,13 +20,15 @@ use super::visit::{Step, visit};
 /// Keys that are in progress together. Their commands share round trips and transactions.
 const CONCURRENT_KEYS: usize = 256;
 const SCAN_COUNT: usize = 2_000;
+/// Keys of the source that a pass remembers. It asks the source for further ones again when it finds them in the target.
+const VISITED_MAX: usize = 400_000;
 
 /// Applies a step to each selected key. If a scan fails, the pass starts again, since a cursor belongs to one server.
 pub(super) async fn run(context: &Context<'_>, database: &Database, step: Step) -> Result<()> {
     let before = context.report.tally().clone();
     retry(context.timeout, async |_| {
         *context.report.tally() = before.clone();
-        Pass { context, database, step }.run().await
+        Pass { context, database, step, visited: RefCell::default() }.run().await
     })
     .await
 }
@@ -48,11 +53,13 @@ struct Pass<'a, 'out> {
     context: &'a Context<'out>,
     database: &'a Database,
     step: Step,
+    /// The hashes of the names that the scan of the source has covered.
+    visited: RefCell<HashSet<u128>>,
 }
 
 impl Pass<'_, '_> {
     async fn run(&self) -> Result<()> {
-        let Self { context, database, step } = *self;
+        let Self { context, database, step, .. } = *self;
         database.source.refresh().await?;
         let slots = database.source.slots();
         // Fails here instead of at each key, if the user has no permission for the record.
@@ -60,13 +67,12 @@ impl Pass<'_, '_> {
         if step == Step::Copy {
             database.writer.settle().await?;
         }
-        if step != Step::Check {
-            for primary in database.source.primaries() {
-                let mut scan = Scan::keys(&primary);
-                while let Some(names) = scan.next(context).await? {
-                    self.visit_all(&names).await?;
-                }
-            }
+        database.source_is_empty.set(false);
+        let has_keys = self.scan_source().await?;
+        database.source_is_empty.set(!has_keys);
+        let may_refuse_deletions = !has_keys || (context.deletes_others && context.needs_selection);
+        if step == Step::Check && context.replaces && !may_refuse_deletions {
+            return Ok(());
         }
         let mut scans = Vec::new();
         if step != Step::Copy || context.deletes_others {
@@ -86,8 +92,26 @@ impl Pass<'_, '_> {
         }
     }
 
-    async fn visit_all(&self, names: &[Vec<u8>]) -> Result<()> {
-        self.for_each(names, async |name| visit(self.context, self.database, self.step, name).await).await
+    /// Visits the selected keys of the source, and returns whether there are any. [`Step::Check`] needs only that answer.
+    async fn scan_source(&self) -> Result<bool> {
+        let Self { context, database, step, .. } = *self;
+        let mut has_keys = false;
+        for primary in database.source.primaries() {
+            let mut scan = Scan::keys(&primary);
+            while let Some(names) = scan.next(context).await? {
+                has_keys |= !names.is_empty();
+                if step == Step::Check && has_keys {
+                    return Ok(true);
+                }
+                context.report.tally().selected += names.len() as u64;
+                names.iter().for_each(|name| context.selection.note_found(name));
+                if self.visited.borrow().len() < VISITED_MAX {
+                    self.visited.borrow_mut().extend(names.iter().map(|name| xxh3_128(name)));
+                }
+                self.for_each(&names, async |name| visit(context, database, step, name).await).await?;
+            }
+        }
+        Ok(has_keys)
     }
 
     async fn for_each(&self, names: &[Vec<u8>], action: impl AsyncFn(&[u8]) -> Result<()>) -> Result<()> {
@@ -96,21 +120,27 @@ impl Pass<'_, '_> {
 
     /// Handles a key of the target that the scan of the source has not covered.
     async fn visit_target_key(&self, name: &[u8]) -> Result<()> {
-        let Self { context, database, step } = *self;
+        let Self { context, database, step, .. } = *self;
+        if self.visited.borrow().contains(&xxh3_128(name)) {
+            return Ok(());
+        }
+        let subject = Subject::Key(database.number, name);
+        if let Err(limit) = context.source_limits.check_key(name) {
+            return context.report.finding(Finding::OnlyInTarget, subject, &deletion::kept_because(&limit.to_string()));
+        }
         let is_in_source = match database.source.link_for(name).number::<u64>(command!["EXISTS", name]).await {
             Ok(count) => 0 < count,
             // The visit reports it.
             Err(Error::Rejected(_)) => return visit(context, database, step, name).await,
             Err(error) => return Err(error),
         };
-        if is_in_source && step != Step::Check {
+        if is_in_source && (step != Step::Check || context.replaces) {
             return Ok(());
         }
         let is_marked = async || database.target.number::<u64>(command!["HEXISTS", database.record, name]).await;
         if is_in_source || context.deletes_others || 0 < is_marked().await? {
             return visit(context, database, step, name).await;
         }
-        let subject = Subject::Key(database.number, name);
         context.report.finding(Finding::OnlyInTarget, subject, "the source lacks it; it stays unchanged")
     }
 }

@@ -12,7 +12,7 @@ use crate::output::{Output, bytes_as_json, bytes_as_text};
 
 /// Findings that are remembered, so that later passes do not print them again.
 const REMEMBERED_MAX: usize = 100_000;
-/// Keys of only the target that are named. The others are counted, since a target may serve other applications.
+/// Keys of only the target that are named, if they stay. The others are counted, since a target may serve other applications.
 const ONLY_IN_TARGET_MAX: u64 = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +25,10 @@ pub(super) enum Finding {
     Different,
     /// The target has a selected key that the source lacks, and that the migration has not written.
     OnlyInTarget,
+    /// The migration deletes a key that it has not written. It is printed first, so that no interruption can hide it.
+    Deleting,
+    /// The migration would delete a key, and that needs another option.
+    DeletionRefused,
     /// Does not affect the verdict.
     Note,
 }
@@ -36,6 +40,8 @@ impl Finding {
             Finding::Conflict => "conflict",
             Finding::Different => "different",
             Finding::OnlyInTarget => "only_in_target",
+            Finding::Deleting => "deleting",
+            Finding::DeletionRefused => "deletion_refused",
             Finding::Note => "note",
         }
     }
@@ -78,8 +84,13 @@ pub(super) struct Size {
 pub(super) struct Tally {
     /// Of the source, by type.
     pub(super) sizes: BTreeMap<&'static str, Size>,
-    /// Keys that the pass has written or deleted, or that changed too often to be copied.
+    /// The selected keys that the scans of the source have listed, including those that cannot be copied.
+    pub(super) selected: u64,
+    /// Keys that the pass has written, or that changed too often to be copied.
     pub(super) keys_behind: u64,
+    /// Keys that the pass has deleted, or that a dry run would delete.
+    pub(super) deleted: u64,
+    pub(super) deletions_refused: u64,
     /// Entries that the source had and the target lacked.
     pub(super) entries_behind: u64,
     pub(super) not_copied: u64,
@@ -145,9 +156,15 @@ impl<'a> Report<'a> {
             Finding::Conflict => self.tally().conflicts += 1,
             Finding::Different => self.tally().different += 1,
             Finding::OnlyInTarget => self.tally().only_in_target += 1,
-            Finding::Note => {}
+            Finding::DeletionRefused => self.tally().deletions_refused += 1,
+            Finding::Deleting | Finding::Note => {}
         }
-        if finding == Finding::OnlyInTarget && ONLY_IN_TARGET_MAX < self.tally().only_in_target {
+        let staying = match finding {
+            Finding::OnlyInTarget => self.tally().only_in_target,
+            Finding::DeletionRefused => self.tally().deletions_refused,
+            _ => 0,
+        };
+        if ONLY_IN_TARGET_MAX < staying {
             return Ok(());
         }
         let (prefix, mut json) = subject.describe();

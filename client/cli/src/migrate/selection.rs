@@ -1,5 +1,6 @@
 //! The keys that a migration concerns.
 
+use std::cell::RefCell;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 
@@ -10,10 +11,25 @@ use super::mark::PREFIX;
 pub(super) struct Selection {
     /// Empty: all keys.
     pub(super) included: Vec<OsString>,
-    pub(super) excluded: Vec<OsString>,
+    excluded: Vec<OsString>,
+    /// The included patterns that have matched no selected key of the source so far.
+    unmatched: RefCell<Vec<OsString>>,
 }
 
 impl Selection {
+    pub(super) fn new(included: Vec<OsString>, excluded: Vec<OsString>) -> Self {
+        Self { unmatched: RefCell::new(included.clone()), included, excluded }
+    }
+
+    /// Records a selected key of the source.
+    pub(super) fn note_found(&self, key: &[u8]) {
+        self.unmatched.borrow_mut().retain(|pattern| !glob::matches(pattern.as_bytes(), key));
+    }
+
+    pub(super) fn unmatched(&self) -> Vec<OsString> {
+        self.unmatched.borrow().clone()
+    }
+
     pub(super) fn contains(&self, key: &[u8]) -> bool {
         let any = |patterns: &[OsString]| patterns.iter().any(|pattern| glob::matches(pattern.as_bytes(), key));
         (self.included.is_empty() || any(&self.included)) && !any(&self.excluded) && !key.starts_with(PREFIX.as_bytes())
@@ -26,7 +42,7 @@ mod tests {
 
     #[test]
     fn exclusions_take_precedence_and_records_are_never_selected() {
-        let selection = Selection { included: vec!["a:*".into(), "m*".into()], excluded: vec!["*:old".into()] };
+        let selection = Selection::new(vec!["a:*".into(), "m*".into()], vec!["*:old".into()]);
         let keys: [&[u8]; 5] = [b"a:\xff", b"m", b"a:old", b"b", b"millstream-migrate:1"];
         assert_eq!(keys.map(|key| selection.contains(key)), [true, true, false, false, false]);
     }

@@ -2,6 +2,7 @@
 
 use super::error::{Error, Result, printable};
 use super::key::Key;
+use super::limits::Limits;
 use super::mark::Mark;
 use super::net::commands::command;
 use super::net::link::Link;
@@ -59,7 +60,8 @@ impl State {
 
     /// Whether the key is as the migration has left it.
     pub(super) fn matches(&self, mark: Mark) -> bool {
-        mark.matches(self.digest(), self.stream().map(|stream| stream.last_id))
+        !matches!(self.content, Content::Other(_))
+            && mark.matches(self.digest(), self.stream().map(|stream| stream.last_id))
     }
 
     fn digest(&self) -> u128 {
@@ -70,7 +72,8 @@ impl State {
         }
     }
 
-    fn kind(&self) -> &str {
+    /// As in the reply to TYPE.
+    pub(super) fn kind(&self) -> &str {
         match &self.content {
             Content::Stream(_) => "stream",
             Content::Value(value) => value.kind.name(),
@@ -78,12 +81,12 @@ impl State {
         }
     }
 
-    /// Fails with [`Error::Limit`] if the target cannot store the key. Streams are checked while they are read.
-    pub(super) fn check(&self, key: &Key<'_, '_>) -> Result<()> {
+    /// Fails with [`Error::Limit`] if the key cannot be copied to a server. Streams are checked while they are read.
+    pub(super) fn check(&self, limits: &Limits) -> Result<()> {
         match &self.content {
             Content::Stream(_) => Ok(()),
-            Content::Value(value) if value.kind == Kind::String => key.context.limits.check_string(value.bytes),
-            Content::Value(value) => key.context.limits.check_element(value.largest_element_bytes),
+            Content::Value(value) if value.kind == Kind::String => limits.check_string(value.bytes),
+            Content::Value(value) => limits.check_element(value.largest_element_bytes),
             Content::Other(name) => Err(Error::Limit(format!("the type {name} is not supported"))),
         }
     }

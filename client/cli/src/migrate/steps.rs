@@ -1,5 +1,6 @@
 //! The sequences of passes behind the options of `migrate`, and their results.
 
+use std::os::unix::ffi::OsStrExt;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
@@ -9,7 +10,9 @@ use super::finish::Finish;
 use super::migration::Migration;
 use super::report::{Finding, Subject, Tally};
 use super::visit::Step;
+use crate::output::bytes_as_text;
 
+const EMPTY_SOURCE: &str = "nothing is selected. Check the address, the database, --key and --exclude; if they are right, add --allow-empty-source";
 /// Millstream's estimate of the memory of a key, besides its name and elements.
 const KEY_BYTES: u64 = 100;
 
@@ -21,7 +24,7 @@ pub(super) struct Follow {
     pub(super) is_quick: bool,
 }
 
-/// Fails with [`Error::Refused`] if something cannot be copied.
+/// Fails with [`Error::Refused`] if something cannot be copied or deleted, or if nothing is selected.
 pub(super) async fn dry_run(migration: &Migration<'_>) -> Result<()> {
     let report = &migration.context.report;
     let mut tally = migration.pass(Step::DryRun).await?;
@@ -40,14 +43,20 @@ pub(super) async fn dry_run(migration: &Migration<'_>) -> Result<()> {
         report.finding(Finding::NotCopied, Subject::Server, &reason)?;
         tally.not_copied += 1;
     }
-    let Tally { not_copied, conflicts, only_in_target, .. } = tally;
+    report_empty_selection(migration, &tally)?;
+    let Tally { not_copied, conflicts, only_in_target, deleted, .. } = tally;
     let (keys, entries) = (tally.keys(), tally.entries());
-    let text = format!("dry run: {keys} keys with {entries} entries; {not_copied} not copied, {conflicts} conflicts");
+    let text = format!(
+        "dry run: {keys} keys with {entries} entries; {not_copied} not copied, {conflicts} conflicts, {deleted} keys to delete"
+    );
     let json = json!({
         "keys": keys, "entries": entries, "not_copied": not_copied, "conflicts": conflicts, "only_in_target": only_in_target,
+        "deleted": deleted,
     });
     report.event("dry_run", &text, json)?;
+    refuse_deletions(&tally, "nothing was changed")?;
     match not_copied + conflicts {
+        0 if is_empty(migration, &tally) => Err(Error::Refused(EMPTY_SOURCE.to_owned())),
         0 => Ok(()),
         _ => Err(Error::Refused("not everything can be copied".to_owned())),
     }
@@ -63,9 +72,7 @@ pub(super) async fn compare(migration: &Migration<'_>) -> Result<()> {
 pub(super) async fn copy(migration: &Migration<'_>, follow: Option<Follow>) -> Result<()> {
     let report = &migration.context.report;
     let mut started = Instant::now();
-    if !migration.context.replaces {
-        refuse_conflicts(&migration.pass(Step::Check).await?, "nothing was changed")?;
-    }
+    refuse_conflicts(&migration.pass(Step::Check).await?, "nothing was changed")?;
     if let Some(Follow { finish, interval, is_quick }) = follow {
         tokio::select! {
             outcome = keep_copying(migration, interval) => outcome?,
@@ -76,10 +83,12 @@ pub(super) async fn copy(migration: &Migration<'_>, follow: Option<Follow>) -> R
             migration.forget_comparisons();
         }
     }
-    let Tally { keys_behind, entries_behind, .. } = copy_once(migration).await?;
+    let Tally { keys_behind, entries_behind, deleted, .. } = copy_once(migration).await?;
     let seconds = seconds(started);
-    let text = format!("copied {keys_behind} keys and {entries_behind} entries in {seconds} s");
-    report.event("copied", &text, json!({ "keys": keys_behind, "entries": entries_behind, "seconds": seconds }))?;
+    let text =
+        format!("copied {keys_behind} keys and {entries_behind} entries, and deleted {deleted} keys, in {seconds} s");
+    let json = json!({ "keys": keys_behind, "entries": entries_behind, "deleted": deleted, "seconds": seconds });
+    report.event("copied", &text, json)?;
 
     let tally = migration.pass(Step::Compare).await?;
     let outcome = verdict(migration, &tally, started);
@@ -108,11 +117,13 @@ async fn keep_copying(migration: &Migration<'_>, interval: Duration) -> Result<(
     let mut is_first = true;
     loop {
         let started = Instant::now();
-        let Tally { keys_behind, entries_behind, .. } = copy_once(migration).await?;
+        let Tally { keys_behind, entries_behind, deleted, .. } = copy_once(migration).await?;
         let seconds = seconds(started);
-        let text =
-            format!("lag: {seconds} s; this pass copied {entries_behind} entries and changed {keys_behind} keys");
-        report.event("lag", &text, json!({ "seconds": seconds, "entries": entries_behind, "keys": keys_behind }))?;
+        let text = format!(
+            "lag: {seconds} s; this pass copied {entries_behind} entries, changed {keys_behind} keys and deleted {deleted}"
+        );
+        let json = json!({ "seconds": seconds, "entries": entries_behind, "keys": keys_behind, "deleted": deleted });
+        report.event("lag", &text, json)?;
         if std::mem::take(&mut is_first) {
             let process = std::process::id();
             let text =
@@ -123,7 +134,18 @@ async fn keep_copying(migration: &Migration<'_>, interval: Duration) -> Result<(
     }
 }
 
+fn refuse_deletions(tally: &Tally, consequence: &str) -> Result<()> {
+    match tally.deletions_refused {
+        0 => Ok(()),
+        keys => Err(Error::Refused(format!(
+            "deleting {keys} keys of the target needs the option that is printed with them; {consequence}"
+        ))),
+    }
+}
+
+/// Also fails if deletions were refused.
 fn refuse_conflicts(tally: &Tally, consequence: &str) -> Result<()> {
+    refuse_deletions(tally, consequence)?;
     match tally.conflicts {
         0 => Ok(()),
         keys => Err(Error::Refused(format!(
@@ -132,13 +154,28 @@ fn refuse_conflicts(tally: &Tally, consequence: &str) -> Result<()> {
     }
 }
 
+/// Whether the source lacks selected keys, although some are expected.
+fn is_empty(migration: &Migration<'_>, tally: &Tally) -> bool {
+    tally.selected == 0 && !migration.context.allows_empty_source
+}
+
+fn report_empty_selection(migration: &Migration<'_>, tally: &Tally) -> Result<()> {
+    let note = |reason: &str| migration.context.report.finding(Finding::Note, Subject::Server, reason);
+    if tally.selected == 0 {
+        return note("the source has no selected keys");
+    }
+    for pattern in migration.context.selection.unmatched() {
+        note(&format!("--key {} selects no key of the source", bytes_as_text(pattern.as_bytes())))?;
+    }
+    Ok(())
+}
+
 fn verdict(migration: &Migration<'_>, tally: &Tally, started: Instant) -> Result<()> {
     let Tally { different, not_copied, only_in_target, .. } = *tally;
     let (keys, entries, seconds) = (tally.keys(), tally.entries(), seconds(started));
-    if keys + not_copied + different == 0 {
-        migration.context.report.finding(Finding::Note, Subject::Server, "the source has no selected keys")?;
-    }
+    report_empty_selection(migration, tally)?;
     let (verdict, mut text, problem) = match (different, not_copied) {
+        (0, 0) if is_empty(migration, tally) => ("empty", "no keys were compared".to_owned(), Some(EMPTY_SOURCE)),
         (0, 0) => ("equal", format!("{keys} keys with {entries} entries"), None),
         (0, _) => (
             "incomplete",

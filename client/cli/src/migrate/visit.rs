@@ -3,6 +3,7 @@
 use futures::future::try_join3;
 
 use super::context::{Context, Database};
+use super::deletion;
 use super::error::{Error, Result};
 use super::key::Key;
 use super::mark::Mark;
@@ -21,7 +22,7 @@ const ATTEMPTS: usize = 3;
 pub(super) enum Step {
     /// Reports sizes, conflicts, and everything that cannot be copied.
     DryRun,
-    /// Reports conflicts.
+    /// Reports conflicts, and deletions that need another option.
     Check,
     Copy,
     Compare,
@@ -88,7 +89,7 @@ impl<'a, 'out> Visit<'a, 'out> {
 
     async fn apply(&self, step: Step) -> Result<()> {
         let Some(source) = &self.source else { return self.apply_without_source(step).await };
-        if let Err(limit) = source.check(self.key) {
+        if let Err(limit) = source.check(&self.key.context.limits) {
             // An earlier version of the key may have been copied.
             if self.mark.is_some() {
                 self.apply_without_source(step).await?;
@@ -97,6 +98,13 @@ impl<'a, 'out> Visit<'a, 'out> {
         }
         if step == Step::Compare {
             return self.compare(source).await;
+        }
+        if self.key.context.replaces
+            && let Some(State { content: Content::Other(kind), .. }) = &self.target
+        {
+            return Err(Error::Limit(format!(
+                "the target has a key of the type {kind} under this name, which is never overwritten; rename or delete it"
+            )));
         }
         if let Some(target) = self.target.as_ref().filter(|_| !self.is_own_copy() && !self.key.context.replaces)
             && let Some(difference) = source.difference(self.key, target).await?
@@ -121,21 +129,43 @@ impl<'a, 'out> Visit<'a, 'out> {
 
     async fn apply_without_source(&self, step: Step) -> Result<()> {
         let (key, context) = (self.key, self.key.context);
-        let may_delete = self.is_own_copy() || context.deletes_others || (self.mark.is_some() && context.replaces);
-        match step {
-            Step::Copy if self.target.is_none() && self.mark.is_none() => Ok(()),
-            Step::Copy if self.target.is_none() || may_delete => {
-                key.delete().await?;
-                context.report.tally().keys_behind += 1;
-                Ok(())
-            }
-            _ if is_gone(key, key.target, self.target.as_ref()).await? => Ok(()),
-            Step::Compare if may_delete || self.mark.is_some() => key.report(Finding::Different, "the source lacks it"),
-            Step::DryRun if may_delete => key.report(Finding::Note, "it will be deleted, because the source lacks it"),
-            _ if may_delete => Ok(()),
-            _ if self.mark.is_some() => self.report_conflict("the source lacks it"),
-            _ => Ok(()),
+        let Some(target) = &self.target else {
+            // Only the mark is left.
+            return if step == Step::Copy && self.mark.is_some() { key.delete().await } else { Ok(()) };
+        };
+        let is_marked = self.mark.is_some();
+        if !(self.is_own_copy() || context.deletes_others || (is_marked && context.replaces)) {
+            return match step {
+                _ if !is_marked || is_gone(key, key.target, Some(target)).await? => Ok(()),
+                Step::Compare => key.report(Finding::Different, "the source lacks it"),
+                _ => self.report_conflict("the source lacks it"),
+            };
         }
+        if !self.is_own_copy()
+            && let Some(reason) = deletion::reason_to_keep(key, target).await?
+        {
+            return key.report(Finding::OnlyInTarget, &reason);
+        }
+        if step != Step::Compare
+            && let Some(reason) = deletion::refusal(key, is_marked, is_marked && step == Step::Copy)
+        {
+            return key.report(Finding::DeletionRefused, reason);
+        }
+        match step {
+            Step::Check => return Ok(()),
+            Step::Copy => {
+                // Copies that follow the deletions of a running application are only counted.
+                if !self.is_own_copy() {
+                    key.report(Finding::Deleting, &format!("a {} that the source lacks", target.kind()))?;
+                }
+                key.delete().await?;
+            }
+            _ if is_gone(key, key.target, Some(target)).await? => return Ok(()),
+            Step::Compare => return key.report(Finding::Different, "the source lacks it"),
+            Step::DryRun => key.report(Finding::Note, "it will be deleted, because the source lacks it")?,
+        }
+        context.report.tally().deleted += 1;
+        Ok(())
     }
 
     fn is_own_copy(&self) -> bool {

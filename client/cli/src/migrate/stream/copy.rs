@@ -238,7 +238,7 @@ struct Appends {
 
 /// Reads a page from `start` on.
 async fn read_appends(key: &Key<'_, '_>, source: &StreamInfo, start: EntryId, count: &mut usize) -> Result<Appends> {
-    let page = entries::read(key, start..=source.last_id, count).await?;
+    let page = entries::read(key, &key.source, start..=source.last_id, count).await?;
     let entries = entries::parse(&page)?;
     let end = entries.get(*count - 1).map_or(source.last_id, |entry| entry.id);
     // After the entries: an entry that they lack was delivered before it was deleted.

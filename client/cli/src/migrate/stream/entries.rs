@@ -9,6 +9,7 @@ use super::info::StreamInfo;
 use crate::migrate::error::Result;
 use crate::migrate::key::{Key, SMALL_PAGE_BYTES, read_page};
 use crate::migrate::net::commands::command;
+use crate::migrate::net::link::Link;
 use crate::migrate::net::reply::{Element, Items, Reply};
 
 /// Entries of the first page, when only the sizes of two entries are known.
@@ -36,9 +37,14 @@ pub(super) fn first_count(stream: &StreamInfo) -> usize {
     (SMALL_PAGE_BYTES / stream.entry_bytes.max(1)).clamp(1, FIRST_COUNT_MAX)
 }
 
-/// Reads the first entries of a range from the source. It may lower `count`.
-pub(super) async fn read(key: &Key<'_, '_>, ids: RangeInclusive<EntryId>, count: &mut usize) -> Result<Reply> {
-    read_page(&key.source, count, |count| command!["XRANGE", key.name, ids.start(), ids.end(), "COUNT", count]).await
+/// Reads the first entries of a range. It may lower `count`.
+pub(super) async fn read(
+    key: &Key<'_, '_>,
+    link: &Link,
+    ids: RangeInclusive<EntryId>,
+    count: &mut usize,
+) -> Result<Reply> {
+    read_page(link, count, |count| command!["XRANGE", key.name, ids.start(), ids.end(), "COUNT", count]).await
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -7,29 +7,32 @@ use super::entries;
 use super::info::{StreamInfo, consumers};
 use crate::migrate::error::{Error, Result};
 use crate::migrate::key::Key;
+use crate::migrate::limits::Limits;
 use crate::migrate::net::commands::command;
+use crate::migrate::net::link::Link;
 use crate::migrate::report::Finding;
 use crate::output::bytes_as_text;
 
-/// Reads the whole stream, reports everything that exceeds a limit, and prints its size. Returns the bytes of its fields.
-pub(crate) async fn survey(key: &Key<'_, '_>, source: &StreamInfo) -> Result<u64> {
-    let limits = &key.context.limits;
-    let report_limit = |outcome| match outcome {
-        Err(Error::Limit(reason)) => key.report(Finding::NotCopied, &reason),
-        outcome => outcome,
-    };
-    for group in source.groups.keys() {
-        report_limit(limits.check_name("group", group))?;
-        for consumer in consumers(&key.source, key.name, group).await? {
-            report_limit(limits.check_name("consumer", &consumer))?;
+/// Reads the whole stream from one side, and passes the outcome of each check to `handle`. Returns the bytes of its fields.
+pub(crate) async fn check_limits(
+    key: &Key<'_, '_>,
+    link: &Link,
+    stream: &StreamInfo,
+    limits: &Limits,
+    handle: impl Fn(Result<()>) -> Result<()>,
+) -> Result<u64> {
+    for group in stream.groups.keys() {
+        handle(limits.check_name("group", group))?;
+        for consumer in consumers(link, key.name, group).await? {
+            handle(limits.check_name("consumer", &consumer))?;
         }
     }
-    let (mut next, mut count, mut bytes) = (Some(EntryId::MIN), entries::first_count(source), 0);
-    while let Some(start) = next.filter(|start| *start <= source.last_id) {
-        let page = entries::read(key, start..=source.last_id, &mut count).await?;
+    let (mut next, mut count, mut bytes) = (Some(EntryId::MIN), entries::first_count(stream), 0);
+    while let Some(start) = next.filter(|start| *start <= stream.last_id) {
+        let page = entries::read(key, link, start..=stream.last_id, &mut count).await?;
         let entries = entries::parse(&page)?;
         for entry in &entries {
-            report_limit(limits.check_entry(entry.id, &entry.fields))?;
+            handle(limits.check_entry(entry.id, &entry.fields))?;
             bytes += entry.fields.clone().map(|string| Ok(string.bytes()?.len() as u64)).sum::<Result<u64>>()?;
         }
         key.context.report.advance(|progress| progress.entries += entries.len() as u64);
@@ -38,6 +41,16 @@ pub(crate) async fn survey(key: &Key<'_, '_>, source: &StreamInfo) -> Result<u64
             count = key.next_count(count, page.0.len()).await;
         }
     }
+    Ok(bytes)
+}
+
+/// Reads the whole stream, reports everything that exceeds a limit, and prints its size. Returns the bytes of its fields.
+pub(crate) async fn survey(key: &Key<'_, '_>, source: &StreamInfo) -> Result<u64> {
+    let report_limit = |outcome| match outcome {
+        Err(Error::Limit(reason)) => key.report(Finding::NotCopied, &reason),
+        outcome => outcome,
+    };
+    let bytes = check_limits(key, &key.source, source, &key.context.limits, report_limit).await?;
 
     let (entries, groups) = (source.length, source.groups.len());
     let pending: u64 = source.groups.values().map(|group| group.pending).sum();
@@ -59,7 +72,7 @@ pub(crate) async fn report_omissions(key: &Key<'_, '_>, source: &StreamInfo) -> 
     if !key.context.limits.has_xcfgset && source.idempotency.is_some_and(|settings| settings != default) {
         key.report(Finding::NotCopied, "the settings of XCFGSET")?;
     }
-    if !key.context.source_is_millstream {
+    if !key.context.source_limits.is_millstream() {
         return Ok(());
     }
     let [scheduled] = key.source.call(command!["XSCHEDULE", "LIST", key.name, "COUNT", "1"]).await?;
