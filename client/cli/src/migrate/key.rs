@@ -48,6 +48,16 @@ impl<'a, 'out> Key<'a, 'out> {
         self.context.report.finding(finding, self.subject(), reason)
     }
 
+    /// Whether either side is Redis 6. The counters of streams are then left out, and an expiry is calculated from PTTL.
+    pub(super) fn has_redis_6(&self) -> bool {
+        self.source.is_redis_6() || self.target.is_redis_6()
+    }
+
+    /// What a mark records about an expiry. In Redis 6 each read may give another time, so only its presence counts.
+    pub(super) fn expiry_in_mark(&self, expiry_ms: Option<i64>) -> Option<i64> {
+        expiry_ms.map(|time| if self.target.is_redis_6() { 0 } else { time })
+    }
+
     /// Waits until this key may hold a page of this size.
     pub(super) async fn reserve(&self, bytes: usize) {
         if SMALL_PAGE_BYTES < bytes {

@@ -34,12 +34,12 @@ pub(super) struct Probed {
 }
 
 impl Probed {
-    /// Fails if no server answers, or if it lacks the commands of Redis 7.0.
-    pub(super) async fn new(mut side: Side) -> Result<Self> {
+    /// Fails if no server answers, or if it lacks the commands of a major and minor version of Redis.
+    pub(super) async fn new(mut side: Side, (major, minor): (u32, u32)) -> Result<Self> {
         let info = side.servers.probe().await?;
-        if info.version() < (7, 0) {
+        if info.version() < (major, minor) {
             return Err(Error::Usage(format!(
-                "the {} must have the commands of Redis 7.0",
+                "the {} must have the commands of Redis {major}.{minor}",
                 side.servers.settings.side
             )));
         }
@@ -115,7 +115,7 @@ impl<'a> Migration<'a> {
             }
             pass::run(context, &database, step).await?;
         }
-        if matches!(step, Step::DryRun | Step::Compare) {
+        if matches!(step, Step::DryRun | Step::Compare) && !self.source.side.servers.are_redis_6 {
             retry(context.timeout, async |_| self.report_libraries().await).await?;
         }
         Ok(())
@@ -130,8 +130,8 @@ impl<'a> Migration<'a> {
         database.source.refresh().await?;
         // The pass over database 0 notices slots that move, which could hide a database from the loop below.
         let mut numbers = BTreeSet::from_iter(self.source.info.is_cluster().then_some(0));
-        for primary in database.source.primaries() {
-            numbers.extend(used_databases(&primary).await?);
+        for reader in database.source.readers() {
+            numbers.extend(used_databases(&reader).await?);
         }
         numbers.extend(self.written.borrow().iter());
         for number in &used_databases(&database.target).await? - &numbers {
@@ -206,6 +206,53 @@ impl<'a> Migration<'a> {
         }
         let reason = format!("the clocks differ by {difference} ms, so keys expire that much earlier or later");
         self.context.report.finding(Finding::Note, Subject::Server, &reason)
+    }
+
+    /// Reports if the passes change which keys the source evicts.
+    pub(super) async fn check_eviction(&self) -> Result<()> {
+        let Probed { side, info } = &self.source;
+        let policy = info.get("maxmemory_policy").unwrap_or_default();
+        if info.is_millstream()
+            || side.servers.settings.accepts_replicas
+            || !(policy.ends_with("lru") || policy.ends_with("lfu"))
+        {
+            return Ok(());
+        }
+        let link = Link::new(side.servers.clone(), 0);
+        if info.has_no_touch()
+            && !matches!(link.call::<1>(command!["CLIENT", "NO-TOUCH", "ON"]).await, Err(Error::Rejected(_)))
+        {
+            return Ok(());
+        }
+        let reason = "the source lacks or refuses CLIENT NO-TOUCH, so each pass makes all selected keys look recently used to \
+                      its eviction policy; --from-replica avoids that";
+        self.context.report.finding(Finding::Note, Subject::Server, reason)
+    }
+
+    /// Whether the keys may be read from replicas.
+    pub(super) fn reads_replicas(&self) -> bool {
+        let Probed { side, info } = &self.source;
+        side.servers.settings.accepts_replicas && (info.is_replica() || info.is_cluster())
+    }
+
+    /// Whether an application moves from another server to Millstream.
+    pub(super) fn is_way_in(&self) -> bool {
+        self.target.info.is_millstream() && !self.source.info.is_millstream()
+    }
+
+    /// The database that the URL of the source names.
+    pub(super) fn source_database(&self) -> Option<u32> {
+        self.source.side.database
+    }
+
+    /// The servers of the source to which an application writes.
+    pub(super) async fn writable_servers(&self) -> Result<Vec<Rc<Link>>> {
+        if self.source.info.is_millstream() {
+            return Ok(self.source.side.servers.links().into_iter().map(Rc::new).collect());
+        }
+        let database = self.database(self.first_number());
+        database.source.refresh().await?;
+        Ok(database.source.primaries())
     }
 
     /// Makes the next pass read all entries again.

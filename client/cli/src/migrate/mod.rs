@@ -4,6 +4,7 @@
 //! (`visit`); it never relies on the outcome of an earlier write. So following the source, resuming after an interruption and
 //! recovering from a failover are the same operation. The verdict comes from a pass that only reads.
 
+mod clients;
 mod cluster_address;
 mod context;
 mod deletion;
@@ -25,6 +26,7 @@ mod state;
 mod steps;
 mod stream;
 mod url;
+mod used_commands;
 mod value;
 mod visit;
 mod writer;
@@ -55,6 +57,9 @@ use crate::parse;
 
 /// Keys that read large pages at the same time.
 const LARGE_KEYS: usize = 8;
+/// The oldest versions of Redis. A target needs XGROUP CREATECONSUMER and XTRIM MINID.
+const SOURCE_VERSION_MIN: (u32, u32) = (6, 0);
+const TARGET_VERSION_MIN: (u32, u32) = (6, 2);
 
 const AFTER_HELP: &str = "\
 A URL is redis://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]...][/DATABASE], or rediss://... for TLS. Further hosts are used if
@@ -68,9 +73,12 @@ Exit codes: 0 equal, 1 different, incomplete, empty or refused, 2 usage, 3 unava
 #[command(after_help = AFTER_HELP, group = clap::ArgGroup::new("url").args(["from", "to"]).multiple(true).required(true))]
 pub(crate) struct Migrate {
     // URLs are parsed later, because an error of clap would repeat them with their passwords.
-    /// The source: Redis 7.0 or later, Valkey, a Redis Cluster or Millstream. Without a database, all are copied
+    /// The source: Redis 6.0 or later, Valkey, a Redis Cluster or Millstream. Without a database, all are copied
     #[arg(long, value_name = "URL")]
     from: Option<String>,
+    /// Accept a replica as the source, and read a Redis Cluster from its replicas. They may lack the last writes
+    #[arg(long, requires = "from")]
+    from_replica: bool,
     /// The target. Without a database, each key keeps its own
     #[arg(long, value_name = "URL")]
     to: Option<String>,
@@ -158,7 +166,8 @@ impl Migrate {
 
     async fn migrate(&self, cluster: Cluster<'_>, finish: Option<Finish>, out: &mut Output) -> Result<(), CliError> {
         let (source, target) = (self.source().resolve(cluster).await?, self.target().resolve(cluster).await?);
-        let (source, target) = (Probed::new(source).await?, Probed::new(target).await?);
+        let (source, target) =
+            (Probed::new(source, SOURCE_VERSION_MIN).await?, Probed::new(target, TARGET_VERSION_MIN).await?);
         let is_way_back = source.info.is_millstream() && !target.info.is_millstream();
         let context = Context {
             report: Report::new(out),
@@ -176,6 +185,7 @@ impl Migrate {
         };
         let migration = Migration::new(context, source, target)?;
         migration.check_clocks().await?;
+        migration.check_eviction().await?;
         let follow = finish.map(|finish| Follow { finish, interval: self.interval, is_quick: self.quick_finish });
         Ok(match () {
             () if self.dry_run => steps::dry_run(&migration).await,
@@ -193,6 +203,7 @@ impl Migrate {
             password_file: self.from_password_file.as_deref(),
             tls: TlsFiles::new(&self.from_tls_ca, &self.from_tls_cert, &self.from_tls_key),
             may_restart: false,
+            accepts_replicas: self.from_replica,
         }
     }
 
@@ -205,6 +216,7 @@ impl Migrate {
             password_file: self.to_password_file.as_deref(),
             tls: TlsFiles::new(&self.to_tls_ca, &self.to_tls_cert, &self.to_tls_key),
             may_restart: true,
+            accepts_replicas: false,
         }
     }
 }

@@ -83,6 +83,7 @@ impl Pass<'_, '_> {
         }
         for mut scan in scans {
             while let Some(names) = scan.next(context).await? {
+                database.source.check_replicas().await?;
                 self.for_each(&names, async |name| self.visit_target_key(name).await).await?;
             }
         }
@@ -96,9 +97,10 @@ impl Pass<'_, '_> {
     async fn scan_source(&self) -> Result<bool> {
         let Self { context, database, step, .. } = *self;
         let mut has_keys = false;
-        for primary in database.source.primaries() {
-            let mut scan = Scan::keys(&primary);
+        for reader in database.source.readers() {
+            let mut scan = Scan::keys(&reader);
             while let Some(names) = scan.next(context).await? {
+                reader.check_replica().await?;
                 has_keys |= !names.is_empty();
                 if step == Step::Check && has_keys {
                     return Ok(true);

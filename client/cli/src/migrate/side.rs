@@ -36,6 +36,7 @@ pub(super) struct SideOptions<'a> {
     pub(super) tls: TlsFiles<'a>,
     /// Whether the migration continues after a restart of a Redis on this side.
     pub(super) may_restart: bool,
+    pub(super) accepts_replicas: bool,
 }
 
 pub(super) struct Side {
@@ -58,9 +59,17 @@ impl SideOptions<'_> {
         let Url { is_tls, user, password, addresses, database } = url;
         let identity = cluster_id.map_or_else(|| addresses.clone(), |id| vec![id]);
         let tls = is_tls.then(|| tls::config(tls_files)).transpose()?;
-        let run_ids = (!self.may_restart).then(Default::default);
-        let settings = Arc::new(Settings { side: self.side, user, password, tls, timeout: cluster.timeout, run_ids });
-        Ok(Side { servers: Servers { settings, addresses }, identity, database })
+        let settings = Arc::new(Settings {
+            side: self.side,
+            user,
+            password,
+            tls,
+            timeout: cluster.timeout,
+            continuity: (!self.may_restart).then(Default::default),
+            accepts_replicas: self.accepts_replicas,
+            named_addresses: addresses.clone(),
+        });
+        Ok(Side { servers: Servers { settings, addresses, are_seeds: true, are_redis_6: false }, identity, database })
     }
 
     fn explicit(&self, text: &str) -> Result<Url, CliError> {

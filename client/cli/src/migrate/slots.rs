@@ -1,6 +1,6 @@
 //! The primaries of a Redis Cluster, and the keys that each one serves.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::error::{Error, Result};
 use super::net::reply::Element;
@@ -13,6 +13,8 @@ pub(super) struct Slots {
     ranges: Vec<(u16, String)>,
     /// The addresses of primaries and replicas.
     pub(super) nodes: BTreeSet<String>,
+    /// By the address of a primary: the smallest address of its replicas, so that the choice rarely changes.
+    replicas: BTreeMap<String, String>,
 }
 
 impl Slots {
@@ -32,17 +34,22 @@ impl Slots {
             })
         };
         let (mut ranges, mut nodes) = (Vec::new(), BTreeSet::new());
+        let mut replicas = BTreeMap::new();
         for range in reply.items()? {
             let [first, last, primary] = range.first()?;
             ranges.push((first.parse::<u16>()?, last.parse::<u16>()?, address(primary)?));
-            nodes.extend(range.items()?.skip(2).map(address).collect::<Result<Vec<_>>>()?);
+            let shard = range.items()?.skip(2).map(address).collect::<Result<Vec<_>>>()?;
+            if let Some(replica) = shard.iter().skip(1).min() {
+                replicas.insert(address(primary)?, replica.clone());
+            }
+            nodes.extend(shard);
         }
         ranges.sort();
         let end = ranges.iter().try_fold(0, |next, (first, last, _)| last.checked_add(1).filter(|_| *first == next));
         if end != Some(SLOTS) {
             return Err(Error::Unavailable("source: some slots of the cluster have no primary".to_owned()));
         }
-        Ok(Self { ranges: ranges.into_iter().map(|(_, last, address)| (last, address)).collect(), nodes })
+        Ok(Self { ranges: ranges.into_iter().map(|(_, last, address)| (last, address)).collect(), nodes, replicas })
     }
 
     pub(super) fn primary_of(&self, key: &[u8]) -> &str {
@@ -52,6 +59,10 @@ impl Slots {
 
     pub(super) fn primaries(&self) -> BTreeSet<&str> {
         self.ranges.iter().map(|(_, address)| address.as_str()).collect()
+    }
+
+    pub(super) fn replica_of(&self, primary: &str) -> Option<&str> {
+        self.replicas.get(primary).map(String::as_str)
     }
 
     pub(super) fn has_same_primaries(&self, other: &Slots) -> bool {

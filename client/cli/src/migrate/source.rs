@@ -29,7 +29,7 @@ pub(super) struct Cluster {
     slots: RefCell<Slots>,
     refreshed: Mutex<Option<Instant>>,
     /// By address.
-    primaries: RefCell<HashMap<String, Rc<Link>>>,
+    links: RefCell<HashMap<String, Rc<Link>>>,
 }
 
 impl Source {
@@ -43,7 +43,7 @@ impl Source {
             database,
             slots: RefCell::default(),
             refreshed: Mutex::default(),
-            primaries: RefCell::default(),
+            links: RefCell::default(),
         }))
     }
 
@@ -61,11 +61,29 @@ impl Source {
     pub(super) fn link_for(&self, key: &[u8]) -> Rc<Link> {
         match self {
             Source::Single(link) => link.clone(),
-            Source::Cluster(cluster) => cluster.link(cluster.slots.borrow().primary_of(key)),
+            Source::Cluster(cluster) => cluster.reader(cluster.slots.borrow().primary_of(key)),
         }
     }
 
-    /// The servers that have all keys together.
+    /// The servers from which the keys are read. Together they have all keys.
+    pub(super) fn readers(&self) -> Vec<Rc<Link>> {
+        match self {
+            Source::Single(link) => vec![link.clone()],
+            Source::Cluster(cluster) => {
+                cluster.slots.borrow().primaries().into_iter().map(|address| cluster.reader(address)).collect()
+            }
+        }
+    }
+
+    /// Fails if a replica from which keys are read has lost its primary, or has got other data.
+    pub(super) async fn check_replicas(&self) -> Result<()> {
+        for reader in self.readers() {
+            reader.check_replica().await?;
+        }
+        Ok(())
+    }
+
+    /// The primaries of a cluster, or the only server.
     pub(super) fn primaries(&self) -> Vec<Rc<Link>> {
         match self {
             Source::Single(link) => vec![link.clone()],
@@ -116,9 +134,16 @@ impl Cluster {
         self.seeds.addresses[0].rsplit_once(':').map_or("", |(host, _)| host)
     }
 
+    /// The link for the keys of a primary.
+    fn reader(&self, primary: &str) -> Rc<Link> {
+        let slots = self.slots.borrow();
+        let replica = slots.replica_of(primary).filter(|_| self.seeds.settings.accepts_replicas);
+        self.link(replica.unwrap_or(primary))
+    }
+
     fn link(&self, address: &str) -> Rc<Link> {
-        let servers = || Servers { addresses: vec![address.to_owned()], ..self.seeds.clone() };
+        let servers = || Servers { addresses: vec![address.to_owned()], are_seeds: false, ..self.seeds.clone() };
         let new = || Rc::new(Link::new(servers(), self.database));
-        self.primaries.borrow_mut().entry(address.to_owned()).or_insert_with(new).clone()
+        self.links.borrow_mut().entry(address.to_owned()).or_insert_with(new).clone()
     }
 }

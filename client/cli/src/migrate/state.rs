@@ -6,11 +6,14 @@ use super::limits::Limits;
 use super::mark::Mark;
 use super::net::commands::command;
 use super::net::link::Link;
+use super::net::reply::Reply;
 use super::stream::compare;
 use super::stream::info::StreamInfo;
 use super::value::{self, Kind, Summary};
+use super::writer::parse_time_ms;
 
-/// A key that expires within this many milliseconds may already be gone on one side.
+/// A key that expires within this many milliseconds may already be gone on one side. It is also the precision of an expiry that
+/// is calculated.
 const EXPIRY_TOLERANCE_MS: i64 = 1_000;
 
 pub(super) struct State {
@@ -29,21 +32,37 @@ pub(super) enum Content {
 impl State {
     /// `None`: the key is missing.
     pub(super) async fn read(key: &Key<'_, '_>, link: &Link) -> Result<Option<Self>> {
-        let [kind, expiry] = link.call(command!["TYPE", key.name].and(&command!["PEXPIRETIME", key.name])).await?;
-        let expiry_ms = match expiry.element().parse()? {
+        let (kind, expiry) = type_and_expiry(link, key.name).await?;
+        let expiry_ms = match expiry {
             -2 => return Ok(None),
             -1 => None,
             time => Some(time),
         };
         let content = match kind.element().bytes()? {
             b"none" => return Ok(None),
-            b"stream" => Content::Stream(StreamInfo::read(link, key.name).await?),
+            b"stream" => Content::Stream(StreamInfo::read(key, link).await?),
             name => match Kind::named(name) {
                 Some(kind) => Content::Value(value::summarize(key, link, kind).await?),
                 None => Content::Other(printable(name)),
             },
         };
         Ok(Some(Self { content, expiry_ms }))
+    }
+
+    /// Takes the expiry of the target if the difference may come from its calculation.
+    pub(super) fn align_expiry(&mut self, key: &Key<'_, '_>, target: &State) {
+        if key.has_redis_6()
+            && let Some((own, copy)) = self.expiry_ms.zip(target.expiry_ms)
+            && own.abs_diff(copy) <= EXPIRY_TOLERANCE_MS.unsigned_abs()
+        {
+            self.expiry_ms = Some(copy);
+        }
+    }
+
+    /// Whether both are equal values other than streams, with the same expiry.
+    pub(super) fn has_value_of(&self, other: &State) -> bool {
+        let (Content::Value(own), Content::Value(value)) = (&self.content, &other.content) else { return false };
+        (own.kind, own.digest, self.expiry_ms) == (value.kind, value.digest, other.expiry_ms)
     }
 
     pub(super) fn stream(&self) -> Option<&StreamInfo> {
@@ -54,20 +73,21 @@ impl State {
     }
 
     /// The mark of a complete copy in this state.
-    pub(super) fn mark(&self) -> Mark {
-        Mark::Copied(self.digest())
+    pub(super) fn mark(&self, key: &Key<'_, '_>) -> Mark {
+        Mark::Copied(self.digest(key))
     }
 
     /// Whether the key is as the migration has left it.
-    pub(super) fn matches(&self, mark: Mark) -> bool {
+    pub(super) fn matches(&self, key: &Key<'_, '_>, mark: Mark) -> bool {
         !matches!(self.content, Content::Other(_))
-            && mark.matches(self.digest(), self.stream().map(|stream| stream.last_id))
+            && mark.matches(self.digest(key), self.stream().map(|stream| stream.last_id))
     }
 
-    fn digest(&self) -> u128 {
+    fn digest(&self, key: &Key<'_, '_>) -> u128 {
+        let expiry_ms = key.expiry_in_mark(self.expiry_ms);
         match &self.content {
-            Content::Stream(stream) => stream.mark_digest(self.expiry_ms),
-            Content::Value(value) => value.mark_digest(self.expiry_ms),
+            Content::Stream(stream) => stream.mark_digest(expiry_ms),
+            Content::Value(value) => value.mark_digest(expiry_ms),
             Content::Other(_) => 0,
         }
     }
@@ -102,6 +122,19 @@ impl State {
         };
         Ok(difference.or_else(|| (self.expiry_ms != target.expiry_ms).then(|| "the expiry differs".to_owned())))
     }
+}
+
+/// The reply to TYPE, and the number that PEXPIRETIME returns.
+async fn type_and_expiry(link: &Link, name: &[u8]) -> Result<(Reply, i64)> {
+    let read = command!["TYPE", name];
+    if !link.is_redis_6() {
+        let [kind, expiry] = link.call(read.and(&command!["PEXPIRETIME", name])).await?;
+        return Ok((kind, expiry.element().parse()?));
+    }
+    // In this order a delay between the commands cannot end a lock early.
+    let [kind, left, time] = link.call(read.and(&command!["PTTL", name]).and(&command!["TIME"])).await?;
+    let left_ms: i64 = left.element().parse()?;
+    Ok((kind, if left_ms < 0 { left_ms } else { parse_time_ms(&time)?.saturating_add(left_ms) }))
 }
 
 /// Whether the key on one side was missing, or had an expiry that has passed or is about to.

@@ -5,10 +5,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use super::clients::Clients;
 use super::error::{Error, Result};
 use super::finish::Finish;
 use super::migration::Migration;
 use super::report::{Finding, Subject, Tally};
+use super::used_commands;
 use super::visit::Step;
 use crate::output::bytes_as_text;
 
@@ -44,14 +46,16 @@ pub(super) async fn dry_run(migration: &Migration<'_>) -> Result<()> {
         tally.not_copied += 1;
     }
     report_empty_selection(migration, &tally)?;
+    let unsupported = if migration.is_way_in() { used_commands::report_unsupported(migration).await? } else { 0 };
     let Tally { not_copied, conflicts, only_in_target, deleted, .. } = tally;
     let (keys, entries) = (tally.keys(), tally.entries());
     let text = format!(
-        "dry run: {keys} keys with {entries} entries; {not_copied} not copied, {conflicts} conflicts, {deleted} keys to delete"
+        "dry run: {keys} keys with {entries} entries; {not_copied} not copied, {conflicts} conflicts, {deleted} keys to delete, \
+         {unsupported} unsupported commands"
     );
     let json = json!({
         "keys": keys, "entries": entries, "not_copied": not_copied, "conflicts": conflicts, "only_in_target": only_in_target,
-        "deleted": deleted,
+        "deleted": deleted, "unsupported_commands": unsupported,
     });
     report.event("dry_run", &text, json)?;
     refuse_deletions(&tally, "nothing was changed")?;
@@ -65,7 +69,7 @@ pub(super) async fn dry_run(migration: &Migration<'_>) -> Result<()> {
 /// Compares without writing. Fails with [`Error::Refused`] unless the sides are equal.
 pub(super) async fn compare(migration: &Migration<'_>) -> Result<()> {
     let started = Instant::now();
-    verdict(migration, &migration.pass(Step::Compare).await?, started)
+    verdict(migration, &migration.pass(Step::Compare).await?, started).await
 }
 
 /// Copies and compares. Fails with [`Error::Refused`] unless the sides are equal.
@@ -91,7 +95,7 @@ pub(super) async fn copy(migration: &Migration<'_>, follow: Option<Follow>) -> R
     report.event("copied", &text, json)?;
 
     let tally = migration.pass(Step::Compare).await?;
-    let outcome = verdict(migration, &tally, started);
+    let outcome = verdict(migration, &tally, started).await;
     // After a difference the marks stay, so that the same command can continue.
     if tally.different == 0
         && let Err(error) = migration.remove_records().await
@@ -170,10 +174,14 @@ fn report_empty_selection(migration: &Migration<'_>, tally: &Tally) -> Result<()
     Ok(())
 }
 
-fn verdict(migration: &Migration<'_>, tally: &Tally, started: Instant) -> Result<()> {
+async fn verdict(migration: &Migration<'_>, tally: &Tally, started: Instant) -> Result<()> {
     let Tally { different, not_copied, only_in_target, .. } = *tally;
     let (keys, entries, seconds) = (tally.keys(), tally.entries(), seconds(started));
     report_empty_selection(migration, tally)?;
+    if migration.reads_replicas() {
+        let reason = "the verdict is about replicas, which may lack the last writes of their primaries";
+        migration.context.report.finding(Finding::Note, Subject::Server, reason)?;
+    }
     let (verdict, mut text, problem) = match (different, not_copied) {
         (0, 0) if is_empty(migration, tally) => ("empty", "no keys were compared".to_owned(), Some(EMPTY_SOURCE)),
         (0, 0) => ("equal", format!("{keys} keys with {entries} entries"), None),
@@ -191,11 +199,13 @@ fn verdict(migration: &Migration<'_>, tally: &Tally, started: Instant) -> Result
     if 0 < only_in_target {
         text.push_str(&format!("; the target also has {only_in_target} other keys"));
     }
-    let json = json!({
+    let mut text = format!("{verdict}: {text} ({seconds} s)");
+    let mut json = json!({
         "verdict": verdict, "keys": keys, "entries": entries, "different": different, "not_copied": not_copied,
         "only_in_target": only_in_target, "seconds": seconds,
     });
-    migration.context.report.event("verdict", &format!("{verdict}: {text} ({seconds} s)"), json)?;
+    Clients::of_source(migration).await?.describe(&mut text, &mut json);
+    migration.context.report.event("verdict", &text, json)?;
     problem.map_or(Ok(()), |problem| Err(Error::Refused(problem.to_owned())))
 }
 

@@ -214,7 +214,7 @@ pub(super) async fn copy(key: &Key<'_, '_>, kind: Kind, expiry_ms: Option<i64>) 
             summarize(key, key.target, kind).await?
         }
     };
-    writes.commands.extend(&key.mark(Mark::Copied(written.mark_digest(expiry_ms))));
+    writes.commands.extend(&key.mark(Mark::Copied(written.mark_digest(key.expiry_in_mark(expiry_ms)))));
     writes.flush().await.map(drop)
 }
 

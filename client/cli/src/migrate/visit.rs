@@ -82,8 +82,11 @@ impl<'a, 'out> Visit<'a, 'out> {
     async fn read(key: &'a Key<'a, 'out>) -> Result<Self> {
         key.context.limits.check_key(key.name)?;
         let mark = key.target.call(command!["HGET", key.database.record, key.name]);
-        let (source, target, [mark]) =
+        let (mut source, target, [mark]) =
             try_join3(State::read(key, &key.source), State::read(key, key.target), mark).await?;
+        if let Some((source, target)) = source.as_mut().zip(target.as_ref()) {
+            source.align_expiry(key, target);
+        }
         Ok(Self { key, source, target, mark: mark.element().bytes().ok().and_then(Mark::parse) })
     }
 
@@ -169,7 +172,7 @@ impl<'a, 'out> Visit<'a, 'out> {
     }
 
     fn is_own_copy(&self) -> bool {
-        self.target.as_ref().zip(self.mark).is_some_and(|(target, mark)| target.matches(mark))
+        self.target.as_ref().zip(self.mark).is_some_and(|(target, mark)| target.matches(self.key, mark))
     }
 
     fn report_conflict(&self, difference: &str) -> Result<()> {
@@ -191,7 +194,7 @@ impl<'a, 'out> Visit<'a, 'out> {
                 let copy = target.and_then(|target| Some((target.stream()?, target.expiry_ms)));
                 stream::copy::copy(key, (own, source.expiry_ms), copy).await?
             }
-            Content::Value(own) if target.is_none_or(|target| target.mark() != source.mark()) => {
+            Content::Value(own) if target.is_none_or(|target| !target.has_value_of(source)) => {
                 // The value may fit into its first page, which is read without a reservation.
                 key.reserve(own.bytes).await;
                 value::copy(key, own.kind, source.expiry_ms).await?;
@@ -200,7 +203,9 @@ impl<'a, 'out> Visit<'a, 'out> {
             Content::Value(_) | Content::Other(_) => false,
         };
         // An equal key is marked, too, so that later changes of the source are copied.
-        if let Some(mark) = target.map(State::mark).filter(|mark| !has_written && self.mark != Some(*mark)) {
+        if let Some(mark) =
+            target.map(|target| target.mark(key)).filter(|mark| !has_written && self.mark != Some(*mark))
+        {
             key.database.writer.write(key.mark(mark)).await?;
         }
         key.context.report.tally().keys_behind += u64::from(has_written);

@@ -92,9 +92,13 @@ pub(super) async fn clock_offset_ms(connection: &Connection) -> Result<i64> {
     connection.call(command!["TIME"]).await?;
     let before = now_ms();
     let replies = connection.call(command!["TIME"]).await?;
-    let [seconds, microseconds] = replies[0].element().first()?;
-    let server_ms = seconds.parse::<i64>()?.saturating_mul(1_000).saturating_add(microseconds.parse::<i64>()? / 1_000);
-    Ok(server_ms.saturating_sub(before.midpoint(now_ms())))
+    Ok(parse_time_ms(&replies[0])?.saturating_sub(before.midpoint(now_ms())))
+}
+
+/// Converts the reply to TIME to milliseconds since the Unix epoch.
+pub(super) fn parse_time_ms(reply: &Reply) -> Result<i64> {
+    let [seconds, microseconds] = reply.element().first()?;
+    Ok(seconds.parse::<i64>()?.saturating_mul(1_000).saturating_add(microseconds.parse::<i64>()? / 1_000))
 }
 
 struct Task {

@@ -73,6 +73,25 @@ fn each_address_of_a_side_is_tried_and_reported() {
 }
 
 #[test]
+fn only_a_source_that_follows_its_primary_may_be_a_replica() {
+    let replica = |link: &str| {
+        format!(
+            "redis://{}",
+            server_with_info(&format!("redis_version:7.0.0\r\nrole:slave\r\nmaster_link_status:{link}\r\n"))
+        )
+    };
+    for (link, side, expected) in
+        [("down", "source", "not connected to its primary"), ("up", "target", "it is a replica")]
+    {
+        let (code, stderr) = migrate(&["--from", &replica(link), "--from-replica", "--to", &replica("up")]);
+        assert!(
+            code == 3 && stderr.contains(&format!("connect to {side}")) && stderr.contains(expected),
+            "{code} {stderr}"
+        );
+    }
+}
+
+#[test]
 fn sides_that_do_not_fit_together_are_refused() {
     let url = |info: &str| format!("redis://{}", server_with_info(info));
     let node = |run_id: u8| url(&format!("redis_version:8.8.0\r\nrun_id:{run_id}\r\nmillstream_cluster_id:c\r\n"));
@@ -82,7 +101,8 @@ fn sides_that_do_not_fit_together_are_refused() {
         (&node(1), &node(2), "are the same"),
         (&redis, &format!("{redis}/1"), "--from must name one"),
         (&redis, &url("redis_version:7.0.0\r\ncluster_enabled:1\r\n"), "not the target"),
-        (&url("redis_version:6.2.6\r\n"), &redis, "Redis 7.0"),
+        (&url("redis_version:5.0.14\r\n"), &redis, "the source must have the commands of Redis 6.0"),
+        (&redis, &url("redis_version:6.0.16\r\n"), "the target must have the commands of Redis 6.2"),
     ] {
         let (code, stderr) = migrate(&["--from", from, "--to", to]);
         assert!(code == 2 && stderr.contains(expected), "{code} {stderr}");

@@ -1,13 +1,11 @@
 //! One connection, which concurrent tasks share.
 
-use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use millstream_client::BoxedIo;
-use parking_lot::Mutex;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufWriter};
@@ -17,14 +15,18 @@ use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
 use super::commands::{Commands, command};
+use super::continuity::Continuity;
 use super::framer::Framer;
 use super::info::Info;
 use super::reply::Reply;
+use super::tls;
 use crate::migrate::error::{Error, Result, printable};
 
 /// Bytes of a reply. XINFO STREAM returns two entries, and the largest entry that Millstream can store has 32 MiB.
 const REPLY_BYTES_MAX: usize = 80 << 20;
 const BUFFER_BYTES: usize = 256 << 10;
+/// The name of these connections in CLIENT LIST.
+pub(crate) const CLIENT_NAME: &str = "millstream-migrate";
 
 /// How to connect to the servers of one side. It does not implement `Debug`, because it contains a password.
 pub(crate) struct Settings {
@@ -35,8 +37,11 @@ pub(crate) struct Settings {
     pub(crate) tls: Option<Arc<ClientConfig>>,
     /// The time limit for connecting, and for silence of the server while a reply is due.
     pub(crate) timeout: Duration,
-    /// The `run_id` of the first Redis at each address. `None`: a server may restart.
-    pub(crate) run_ids: Option<Mutex<HashMap<String, String>>>,
+    /// `None`: a server may restart.
+    pub(crate) continuity: Option<Continuity>,
+    pub(crate) accepts_replicas: bool,
+    /// Each `host:port` of the URL, in contrast to those that a cluster announces.
+    pub(crate) named_addresses: Vec<String>,
 }
 
 type Responder = oneshot::Sender<Vec<Reply>>;
@@ -51,12 +56,12 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// `address` is `host:port`.
-    pub(crate) fn open(settings: Arc<Settings>, address: &str, database: u32) -> Self {
+    /// `address` is `host:port`. `is_seed`: if it leads to a Redis Cluster, the connection reads no keys.
+    pub(crate) fn open(settings: Arc<Settings>, address: &str, database: u32, is_seed: bool) -> Self {
         let name = format!("{} {}", settings.side, printable(address.as_bytes()));
         let (requests, mut received) = mpsc::unbounded_channel();
         let failure = Arc::new(OnceLock::new());
-        let peer = Peer { settings, address: address.to_owned(), database, name: name.clone() };
+        let peer = Peer { settings, address: address.to_owned(), database, is_seed, name: name.clone() };
         let reported = failure.clone();
         let task = tokio::spawn(async move {
             if let Err(error) = peer.serve(&mut received, &reported).await {
@@ -117,6 +122,7 @@ struct Peer {
     settings: Arc<Settings>,
     address: String,
     database: u32,
+    is_seed: bool,
     name: String,
 }
 
@@ -164,15 +170,29 @@ impl Peer {
     }
 
     async fn connect(&self) -> io::Result<BoxedIo> {
+        let mut outcome = self.connect_as(&self.address).await;
+        // A cluster may announce IP addresses, while its certificates contain only the host that the user has named.
+        if !self.settings.named_addresses.contains(&self.address) {
+            for named in &self.settings.named_addresses {
+                if outcome.as_ref().is_err_and(tls::is_wrong_name) {
+                    outcome = self.connect_as(named).await;
+                }
+            }
+        }
+        outcome
+    }
+
+    /// With TLS, the certificate must be valid for the host of `verified`, which is `host:port`.
+    async fn connect_as(&self, verified: &str) -> io::Result<BoxedIo> {
         let stream = TcpStream::connect(&self.address).await?;
         stream.set_nodelay(true)?;
         let Some(config) = &self.settings.tls else { return Ok(BoxedIo::new(stream)) };
-        let host = self.address.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);
+        let host = verified.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         Ok(BoxedIo::new(tokio_rustls::TlsConnector::from(config.clone()).connect(name, stream).await?))
     }
 
-    /// Authenticates, selects the database, and refuses a replica or a source that has restarted.
+    /// Authenticates, selects the database, and refuses a replica or a source that may have lost data.
     async fn greet(
         &self,
         input: &mut Input<impl AsyncRead + Unpin>,
@@ -195,27 +215,33 @@ impl Peer {
             self.ask(command!["SELECT", u64::from(self.database)], input, output).await?;
         }
         let info = Info::of(&self.ask(command!["INFO"], input, output).await?)?;
-        // In a cluster, any node may be asked for the primaries.
-        if info.is_replica() && !info.is_cluster() {
-            return Err(self.unavailable("it is a replica, whose data may be outdated; name the primary"));
+        // The address may lead to another node each time, and the connection reads no keys.
+        let only_finds_nodes = self.is_seed && info.is_cluster();
+        if !only_finds_nodes {
+            if info.is_replica() && !self.settings.accepts_replicas {
+                return Err(self.unavailable(
+                    "it is a replica, whose data may be outdated; name the primary, or read a source with --from-replica",
+                ));
+            }
+            if let Some(continuity) = &self.settings.continuity {
+                continuity.check(&self.name, &info)?;
+            }
+            if info.is_replica() && info.is_cluster() {
+                self.ask(command!["READONLY"], input, output).await?;
+            }
         }
-        self.check_not_restarted(&info)
-    }
-
-    /// Redis may lose data in a restart, and the next pass would delete their copies, which may be the only ones left.
-    fn check_not_restarted(&self, info: &Info) -> Result<()> {
-        let (Some(run_ids), Some(run_id)) = (&self.settings.run_ids, info.get("run_id")) else { return Ok(()) };
-        if info.is_millstream() || info.is_replica() {
-            return Ok(());
+        let mut optional = vec![command!["CLIENT", "SETNAME", CLIENT_NAME]];
+        if info.has_no_touch() {
+            // Otherwise each pass would make all keys look recently used, and the server would evict the wrong ones.
+            optional.push(command!["CLIENT", "NO-TOUCH", "ON"]);
         }
-        if run_ids.lock().entry(self.address.clone()).or_insert_with(|| run_id.to_owned()) == run_id {
-            return Ok(());
+        for command in optional {
+            match self.ask(command, input, output).await {
+                Ok(_) | Err(Error::Rejected(_)) => {}
+                Err(error) => return Err(error),
+            }
         }
-        Err(Error::Refused(format!(
-            "{}: the server has restarted or was replaced, and may have lost data. Check it with --compare: the same \
-             command continues, and deletes from the target what the source now lacks",
-            self.name
-        )))
+        Ok(())
     }
 
     async fn ask(

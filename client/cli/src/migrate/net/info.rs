@@ -45,6 +45,19 @@ impl Info {
         (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0))
     }
 
+    /// Whether the server has CLIENT NO-TOUCH.
+    pub(crate) fn has_no_touch(&self) -> bool {
+        (7, 2) <= self.version()
+    }
+
+    /// The name and the number of calls of each command in the section `commandstats`.
+    pub(crate) fn command_calls(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.0.lines().filter_map(|line| {
+            let (name, numbers) = line.strip_prefix("cmdstat_")?.split_once(":calls=")?;
+            Some((name, numbers.split(',').next()?.parse().ok()?))
+        })
+    }
+
     /// The databases that have keys.
     pub(crate) fn databases(&self) -> impl Iterator<Item = u32> {
         self.0.lines().filter_map(|line| line.strip_prefix("db")?.split_once(":keys=")?.0.parse().ok())

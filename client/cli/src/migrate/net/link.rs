@@ -16,9 +16,19 @@ pub(crate) struct Servers {
     pub(crate) settings: Arc<Settings>,
     /// At least one `host:port`.
     pub(crate) addresses: Vec<String>,
+    /// False for one node of a Redis Cluster, at the address that the cluster announces.
+    pub(crate) are_seeds: bool,
+    /// The servers lack PEXPIRETIME, functions and the counters of streams. [`Servers::probe`] sets it.
+    pub(crate) are_redis_6: bool,
 }
 
 impl Servers {
+    /// A link to each address.
+    pub(crate) fn links(&self) -> Vec<Link> {
+        let link = |address: &String| Link::new(Servers { addresses: vec![address.clone()], ..self.clone() }, 0);
+        self.addresses.iter().map(link).collect()
+    }
+
     /// Tries each address once, and moves the first one that answers to the front.
     ///
     /// # Errors
@@ -26,12 +36,13 @@ impl Servers {
     /// [`Error::Unavailable`] with the cause for each address, or the refusal of a server.
     pub(crate) async fn probe(&mut self) -> Result<Info> {
         let mut causes = Vec::new();
-        for index in 0..self.addresses.len() {
-            let link = Link::new(Servers { addresses: vec![self.addresses[index].clone()], ..self.clone() }, 0);
+        for (index, link) in self.links().into_iter().enumerate() {
             match link.call(command!["INFO"]).await {
                 Ok([info]) => {
                     self.addresses.rotate_left(index);
-                    return Info::of(&info);
+                    let info = Info::of(&info)?;
+                    self.are_redis_6 = info.version() < (7, 0);
+                    return Ok(info);
                 }
                 Err(Error::Unavailable(cause)) => causes.push(cause),
                 Err(error) => return Err(error),
@@ -61,8 +72,24 @@ impl Link {
             Some((index, _)) => (index + 1) % self.servers.addresses.len(),
             None => 0,
         };
-        let connection = Connection::open(self.servers.settings.clone(), &self.servers.addresses[index], self.database);
+        let Servers { settings, addresses, are_seeds, .. } = &self.servers;
+        let connection = Connection::open(settings.clone(), &addresses[index], self.database, *are_seeds);
         current.insert((index, Arc::new(connection))).1.clone()
+    }
+
+    pub(crate) fn is_redis_6(&self) -> bool {
+        self.servers.are_redis_6
+    }
+
+    /// Repeats the checks of a new connection for a replica, which keeps its connections when it gets other data.
+    pub(crate) async fn check_replica(&self) -> Result<()> {
+        let settings = &self.servers.settings;
+        let Some(continuity) = settings.continuity.as_ref().filter(|_| settings.accepts_replicas) else {
+            return Ok(());
+        };
+        let connection = self.connection();
+        let info = Info::of(&connection.call(command!["INFO"]).await?[0])?;
+        continuity.check(connection.name(), &info).inspect_err(|error| connection.fail(error))
     }
 
     /// Executes `N` commands. An error reply becomes an error.

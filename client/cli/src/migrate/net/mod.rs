@@ -4,6 +4,7 @@
 
 pub(super) mod commands;
 pub(super) mod connection;
+pub(super) mod continuity;
 mod framer;
 pub(super) mod info;
 pub(super) mod link;

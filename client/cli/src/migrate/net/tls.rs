@@ -1,10 +1,11 @@
 //! TLS for connections to Redis servers.
 
+use std::io;
 use std::sync::Arc;
 
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{CertificateError, ClientConfig, RootCertStore};
 
 use crate::error::CliError;
 use crate::login::{self, TlsFiles};
@@ -34,6 +35,16 @@ pub(crate) fn config(files: TlsFiles<'_>) -> Result<Arc<ClientConfig>, CliError>
         }
         None => builder.with_no_client_auth(),
     }))
+}
+
+/// Whether a handshake has failed because the certificate is for other names.
+pub(super) fn is_wrong_name(error: &io::Error) -> bool {
+    matches!(
+        error.get_ref().and_then(|error| error.downcast_ref()),
+        Some(rustls::Error::InvalidCertificate(
+            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. }
+        ))
+    )
 }
 
 fn certificates(path: &std::path::Path) -> Result<Vec<CertificateDer<'static>>, CliError> {

@@ -60,11 +60,11 @@ pub(crate) async fn copy(key: &Key<'_, '_>, source: Stream<'_>, target: Option<S
     }
     copy.writes.flush().await?;
 
-    let written = StreamInfo::read(key.target, key.name).await?;
+    let written = StreamInfo::read(key, key.target).await?;
     if source.last_id < written.last_id {
         return Err(Error::Changed("another program has appended to the target".to_owned()));
     }
-    let mut commands = key.mark(Mark::Copied(written.mark_digest(expiry_ms)));
+    let mut commands = key.mark(Mark::Copied(written.mark_digest(key.expiry_in_mark(expiry_ms))));
     if let Some(settings @ (duration_s, keys_max)) = source.idempotency
         && written.idempotency.is_some_and(|own| own != settings)
     {
@@ -187,7 +187,7 @@ impl StreamCopy<'_, '_> {
     async fn delete(&mut self, ids: &[EntryId]) -> Result<bool> {
         let key = self.key;
         let (Some(&highest), Some(&lowest)) = (ids.first(), ids.last()) else { return Ok(true) };
-        let trimmed_id = StreamInfo::read(&key.source, key.name).await?.trimmed_id();
+        let trimmed_id = StreamInfo::read(key, &key.source).await?.trimmed_id();
         let (deleted, trimmed) = ids.split_at(ids.partition_point(|id| trimmed_id < *id));
         let range = if trimmed.is_empty() { lowest } else { EntryId::MIN }..=highest;
         for group in self.source.groups.keys() {
@@ -201,7 +201,7 @@ impl StreamCopy<'_, '_> {
         if !deleted.is_empty() {
             self.writes.commands.add_list(words!["XDEL", key.name], deleted, &[]);
             // XTRIM with ACKED leaves gaps, but no greatest deleted id.
-            if self.source.max_deleted_id.is_zero() {
+            if self.source.max_deleted_id.is_zero() && !key.has_redis_6() {
                 self.writes.commands.add(words!["XSETID", key.name, self.source.last_id, "MAXDELETEDID", SMALLEST_ID]);
             }
         }
@@ -218,8 +218,13 @@ impl StreamCopy<'_, '_> {
         let is_equal = (*last_id, *entries_added) == (target.last_id, target.entries_added)
             && self.source.has_max_deleted_id_of(target)
             && self.source.idempotency.zip(target.idempotency).is_none_or(|(own, copy)| own == copy);
-        if !is_equal || self.writes.is_used() {
-            let name = self.key.name;
+        if is_equal && !self.writes.is_used() {
+            return;
+        }
+        let name = self.key.name;
+        if self.key.has_redis_6() {
+            self.writes.commands.add(words!["XSETID", name, last_id]);
+        } else {
             let words = words!["XSETID", name, last_id, "ENTRIESADDED", entries_added, "MAXDELETEDID", max_deleted_id];
             self.writes.commands.add(words);
         }

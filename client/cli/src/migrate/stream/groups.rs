@@ -126,6 +126,20 @@ fn add_claim(key: &Key<'_, '_>, group: &[u8], run: &[Pending], writes: &mut Writ
     writes.commands.add_list(words!["XCLAIM", key.name, group, consumer, "0"], &ids, options);
 }
 
+/// Without `entries_read`, the server estimates it.
+pub(super) fn set_position(
+    key: &Key<'_, '_>,
+    group: &[u8],
+    id: EntryId,
+    entries_read: Option<u64>,
+    writes: &mut Writes<'_>,
+) {
+    match entries_read {
+        Some(read) => writes.commands.add(words!["XGROUP", "SETID", key.name, group, id, "ENTRIESREAD", read]),
+        None => writes.commands.add(words!["XGROUP", "SETID", key.name, group, id]),
+    }
+}
+
 /// Sets the positions that differ. It must follow XSETID, because servers limit `entries_read` to the entries added.
 pub(super) async fn copy_positions(
     key: &Key<'_, '_>,
@@ -138,8 +152,7 @@ pub(super) async fn copy_positions(
         if target.groups.get(name).map(|Group { last_id, entries_read, .. }| (*last_id, *entries_read))
             != Some((id, entries_read))
         {
-            let entries_read = entries_read.map_or("-1".to_owned(), |read| read.to_string());
-            writes.commands.add(words!["XGROUP", "SETID", key.name, name, id, "ENTRIESREAD", entries_read]);
+            set_position(key, name, id, entries_read, writes);
             writes.flush_if_full().await?;
         }
     }

@@ -6,6 +6,7 @@ use millstream_streams::EntryId;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::migrate::error::Result;
+use crate::migrate::key::Key;
 use crate::migrate::net::commands::command;
 use crate::migrate::net::link::Link;
 use crate::migrate::net::reply::Element;
@@ -41,7 +42,9 @@ pub(super) struct Group {
 }
 
 impl StreamInfo {
-    pub(crate) async fn read(link: &Link, name: &[u8]) -> Result<Self> {
+    /// If either side is Redis 6, the counters that it lacks have the same substitutes on both sides.
+    pub(crate) async fn read(key: &Key<'_, '_>, link: &Link) -> Result<Self> {
+        let name = key.name;
         let [stream, groups] =
             link.call(command!["XINFO", "STREAM", name].and(&command!["XINFO", "GROUPS", name])).await?;
         let stream = stream.element();
@@ -49,12 +52,16 @@ impl StreamInfo {
         let mut info = Self {
             length: stream.field("length")?.parse()?,
             last_id: stream.field("last-generated-id")?.parse()?,
-            entries_added: stream.field("entries-added")?.parse()?,
-            max_deleted_id: stream.field("max-deleted-entry-id")?.parse()?,
             idempotency: number(stream, "idmp-duration")?.zip(number(stream, "idmp-maxsize")?),
             idempotency_keys: number(stream, "iids-tracked")?.unwrap_or(0),
             ..Self::default()
         };
+        if key.has_redis_6() {
+            info.entries_added = info.length;
+        } else {
+            info.entries_added = stream.field("entries-added")?.parse()?;
+            info.max_deleted_id = stream.field("max-deleted-entry-id")?.parse()?;
+        }
         for (end, field) in info.ends.iter_mut().zip(["first-entry", "last-entry"]) {
             let Some(entry) = stream.optional_field(field)? else { continue };
             let [id] = entry.first()?;
@@ -64,7 +71,7 @@ impl StreamInfo {
         for group in groups.element().items()? {
             let read = Group {
                 last_id: group.field("last-delivered-id")?.parse()?,
-                entries_read: number(group, "entries-read")?,
+                entries_read: number(group, "entries-read")?.filter(|_| !key.has_redis_6()),
                 consumers: group.field("consumers")?.parse()?,
                 pending: group.field("pending")?.parse()?,
             };
