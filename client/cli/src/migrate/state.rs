@@ -61,8 +61,15 @@ impl State {
 
     /// Whether both are equal values other than streams, with the same expiry.
     pub(super) fn has_value_of(&self, other: &State) -> bool {
-        let (Content::Value(own), Content::Value(value)) = (&self.content, &other.content) else { return false };
+        let Some((own, value)) = self.value().zip(other.value()) else { return false };
         (own.kind, own.digest, self.expiry_ms) == (value.kind, value.digest, other.expiry_ms)
+    }
+
+    pub(super) fn value(&self) -> Option<&Summary> {
+        match &self.content {
+            Content::Value(value) => Some(value),
+            _ => None,
+        }
     }
 
     pub(super) fn stream(&self) -> Option<&StreamInfo> {

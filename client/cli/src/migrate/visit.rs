@@ -197,7 +197,7 @@ impl<'a, 'out> Visit<'a, 'out> {
             Content::Value(own) if target.is_none_or(|target| !target.has_value_of(source)) => {
                 // The value may fit into its first page, which is read without a reservation.
                 key.reserve(own.bytes).await;
-                value::copy(key, own.kind, source.expiry_ms).await?;
+                value::copy(key, own, source.expiry_ms, target.and_then(State::value)).await?;
                 true
             }
             Content::Value(_) | Content::Other(_) => false,

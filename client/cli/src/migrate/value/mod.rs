@@ -1,0 +1,139 @@
+//! Strings, hashes, lists, sets and sorted sets. They are compared by a digest. If it differs, a string or a small collection is
+//! copied as a whole, and a large collection gets only the changes.
+
+mod digest;
+mod elements;
+mod kind;
+mod list;
+mod list_edits;
+mod members;
+mod pages;
+
+use millstream_streams::EntryId;
+
+use self::digest::Digest;
+pub(super) use self::digest::Summary;
+pub(super) use self::kind::Kind;
+use self::pages::Pages;
+use super::error::{Error, Result};
+use super::key::{Key, SMALL_PAGE_BYTES, Writes};
+use super::mark::Mark;
+use super::net::commands::{Commands, words};
+use super::net::link::Link;
+use super::report::Finding;
+
+/// Up to this many elements, writing a collection again takes less time than finding its changes.
+const SMALL_ELEMENTS: u64 = 256;
+
+/// Reads the whole value from one side.
+pub(super) async fn summarize(key: &Key<'_, '_>, link: &Link, kind: Kind) -> Result<Summary> {
+    let (mut pages, mut digest) = (Pages::new(link, kind), Digest::new(kind));
+    while let Some(page) = pages.next(key).await? {
+        digest.add(&page.strings()?)?;
+    }
+    Ok(digest.finish())
+}
+
+/// Makes the key in the target equal to that in the source, and marks it. `expiry_ms` is a Unix time. `target` is `None` if the
+/// key is missing or is no value.
+pub(super) async fn copy(
+    key: &Key<'_, '_>,
+    source: &Summary,
+    expiry_ms: Option<i64>,
+    target: Option<&Summary>,
+) -> Result<()> {
+    let is_large = |value: &Summary| SMALL_ELEMENTS < value.elements || SMALL_PAGE_BYTES < value.bytes;
+    if let Some(target) = target.filter(|target| target.kind == source.kind && is_large(source) && is_large(target)) {
+        match update(key, source, expiry_ms, target).await {
+            Ok(true) => return Ok(()),
+            // The reply to a lookup can be too large.
+            Ok(false) | Err(Error::Rejected(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    replace(key, source.kind, expiry_ms).await
+}
+
+/// Writes only what differs. Returns false, and changes nothing, if that is not possible.
+async fn update(key: &Key<'_, '_>, source: &Summary, expiry_ms: Option<i64>, target: &Summary) -> Result<bool> {
+    let mut writes = Writes::new(key, EntryId::MIN);
+    // The target may have an expiry that the source lacks.
+    writes.set_expiry(None);
+    match source.kind {
+        _ if source.digest == target.digest => {
+            return finish(key, writes, source.kind, Some(*target), expiry_ms).await.map(|()| true);
+        }
+        Kind::String => return Ok(false),
+        Kind::List if list::ELEMENTS_MAX < target.elements => return Ok(false),
+        Kind::List => list::update(key, &mut writes).await?,
+        kind => members::update(key, kind, &mut writes).await?,
+    }
+    finish(key, writes, source.kind, None, expiry_ms).await?;
+    Ok(true)
+}
+
+async fn replace(key: &Key<'_, '_>, kind: Kind, expiry_ms: Option<i64>) -> Result<()> {
+    let (mut pages, mut digest, mut page_count) = (Pages::new(&key.source, kind), Digest::new(kind), 0);
+    let mut writes = Writes::new(key, EntryId::MIN);
+    writes.commands.add(words!["UNLINK", key.name]);
+    while let Some(page) = pages.next(key).await? {
+        let strings = page.strings()?;
+        digest.add(&strings)?;
+        page_count += 1;
+        elements::add(key, kind, strings, &mut writes).await?;
+    }
+    // Several pages may repeat an element, if the source changes meanwhile. Only the target knows the result then.
+    finish(key, writes, kind, (page_count == 1).then(|| digest.finish()), expiry_ms).await
+}
+
+/// Sets the expiry and the mark. `written` is the result of the writes, if it is known.
+async fn finish(
+    key: &Key<'_, '_>,
+    mut writes: Writes<'_>,
+    kind: Kind,
+    written: Option<Summary>,
+    expiry_ms: Option<i64>,
+) -> Result<()> {
+    if expiry_ms.is_some() {
+        writes.set_expiry(expiry_ms);
+    }
+    let written = match written {
+        Some(written) => written,
+        None => {
+            writes.flush().await?;
+            summarize(key, key.target, kind).await?
+        }
+    };
+    writes.commands.extend(&key.mark(Mark::Copied(written.mark_digest(key.expiry_in_mark(expiry_ms)))));
+    writes.flush().await.map(drop)
+}
+
+/// Reports what a copy of the value lacks.
+pub(super) async fn report_omissions(key: &Key<'_, '_>, source: &Summary) -> Result<()> {
+    if source.is_hyperloglog && key.context.limits.is_millstream() {
+        key.report(Finding::Note, "a HyperLogLog is copied as a string, but Millstream has no commands for it")?;
+    }
+    let may_expire = &key.context.source_may_expire_fields;
+    let (mut pages, mut expiring) = (Pages::new(&key.source, Kind::Hash), 0);
+    while source.kind == Kind::Hash
+        && may_expire.get()
+        && let Some(page) = pages.next(key).await?
+    {
+        let fields: Vec<&[u8]> = page.strings()?.into_iter().step_by(2).collect();
+        if fields.is_empty() {
+            continue;
+        }
+        let mut read = Commands::default();
+        read.add_list(words!["HPEXPIRETIME", key.name, "FIELDS", fields.len()], &fields, &[]);
+        match key.source.call(read).await {
+            // Negative numbers mean that a field has no expiry or is missing.
+            Ok([times]) => expiring += times.element().items()?.filter(|it| !it.encoded().starts_with(b":-")).count(),
+            Err(Error::Rejected(cause)) if cause.contains("ERR unknown command") => may_expire.set(false),
+            Err(error) => return Err(error),
+        }
+    }
+    if 0 < expiring {
+        key.report(Finding::NotCopied, "the expiry of hash fields; the fields are copied without it")?;
+    }
+    Ok(())
+}
