@@ -13,6 +13,8 @@ use super::net::link::Link;
 use super::report::Report;
 use super::selection::Selection;
 use super::source::Source;
+use super::stream::retries::{Method, Retries};
+use super::stream::schedule::Snapshot;
 use super::writer::Writer;
 
 pub(super) struct Context<'a> {
@@ -29,6 +31,11 @@ pub(super) struct Context<'a> {
     pub(super) allows_empty_source: bool,
     /// This is a way back without --key and --exclude, so Redis may have selected keys that the way in has left out.
     pub(super) needs_selection: bool,
+    /// `None`: entries that wait for a retry stay pending, and are reported.
+    pub(super) retries: Option<Method>,
+    pub(super) appends_scheduled: bool,
+    /// The last copy and its comparison have begun.
+    pub(super) is_final: Cell<bool>,
     pub(super) timeout: Duration,
     /// False once the source has shown that it lacks HPEXPIRETIME.
     pub(super) source_may_expire_fields: Cell<bool>,
@@ -50,4 +57,7 @@ pub(super) struct Database {
     pub(super) record: String,
     /// The current pass has found no selected key in the source.
     pub(super) source_is_empty: Cell<bool>,
+    /// By the name of a stream: what the final step has found, and hands over after its comparison.
+    pub(super) retries: RefCell<HashMap<Vec<u8>, Retries>>,
+    pub(super) snapshots: RefCell<HashMap<Vec<u8>, Snapshot>>,
 }

@@ -17,6 +17,7 @@ use super::report::{Finding, Subject, Tally};
 use super::retry::retry;
 use super::side::Side;
 use super::source::Source;
+use super::stream::handover;
 use super::visit::Step;
 use super::writer::{Writer, clock_offset_ms};
 use crate::output::bytes_as_text;
@@ -70,6 +71,9 @@ impl<'a> Migration<'a> {
         }
         if source.info.is_cluster() && !source.info.is_valkey() && from.is_some_and(|number| number != 0) {
             return usage("a Redis Cluster has only the database 0");
+        }
+        if (context.retries.is_some() || context.appends_scheduled) && !source.info.is_millstream() {
+            return usage("--retries and --append-scheduled need Millstream as the source");
         }
         if source.info.is_same_server(&target.info) && to.is_none_or(|to| Some(to) == from) {
             return usage("the source and the target are the same");
@@ -160,6 +164,8 @@ impl<'a> Migration<'a> {
                 writer: Writer::start(link(), format!("{record}:lock")),
                 record,
                 source_is_empty: Cell::new(false),
+                retries: RefCell::default(),
+                snapshots: RefCell::default(),
             })
         };
         self.databases.borrow_mut().entry(number).or_insert_with(new).clone()
@@ -258,6 +264,15 @@ impl<'a> Migration<'a> {
     /// Makes the next pass read all entries again.
     pub(super) fn forget_comparisons(&self) {
         self.context.compared.take();
+    }
+
+    /// Gives retries and scheduled entries to the groups of the target. Returns the number of streams for which that has failed.
+    pub(super) async fn hand_over(&self) -> Result<u64> {
+        let databases: Vec<Rc<Database>> = self.databases.borrow().values().cloned().collect();
+        for database in databases {
+            handover::run(&self.context, &database).await?;
+        }
+        Ok(self.context.report.end_pass().not_copied)
     }
 
     /// Removes the migration's own keys from the target. Afterwards, the copies are protected like any other data.

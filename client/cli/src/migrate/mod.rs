@@ -50,6 +50,7 @@ use self::selection::Selection;
 pub(crate) use self::side::Cluster;
 use self::side::SideOptions;
 use self::steps::Follow;
+use self::stream::retries::Method;
 use crate::error::CliError;
 use crate::login::TlsFiles;
 use crate::output::Output;
@@ -114,6 +115,13 @@ pub(crate) struct Migrate {
     /// Accept a source without selected keys: the verdict can be equal, and keys of the target can be deleted
     #[arg(long)]
     allow_empty_source: bool,
+    /// From Millstream: after the final comparison, make the pending entries that policies would deliver again new ones for
+    /// their groups. The policies themselves then do not affect the verdict
+    #[arg(long, value_name = "METHOD", value_enum, conflicts_with = "compare")]
+    retries: Option<Method>,
+    /// From Millstream: after the final comparison, append the scheduled entries to the target, although they are not due
+    #[arg(long, conflicts_with = "compare")]
+    append_scheduled: bool,
     /// The value of this option at the nodes of Millstream
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 20)]
     entry_bytes_max: usize,
@@ -178,6 +186,9 @@ impl Migrate {
             deletes_others: self.delete_others,
             allows_empty_source: self.allow_empty_source,
             needs_selection: is_way_back && self.key.is_empty() && self.exclude.is_empty(),
+            retries: self.retries,
+            appends_scheduled: self.append_scheduled,
+            is_final: Cell::new(false),
             timeout: cluster.timeout,
             source_may_expire_fields: Cell::new(!source.info.is_millstream()),
             large_pages: Arc::new(Semaphore::new(LARGE_KEYS)),

@@ -87,6 +87,7 @@ pub(super) async fn copy(migration: &Migration<'_>, follow: Option<Follow>) -> R
             migration.forget_comparisons();
         }
     }
+    migration.context.is_final.set(true);
     let Tally { keys_behind, entries_behind, deleted, .. } = copy_once(migration).await?;
     let seconds = seconds(started);
     let text =
@@ -94,7 +95,10 @@ pub(super) async fn copy(migration: &Migration<'_>, follow: Option<Follow>) -> R
     let json = json!({ "keys": keys_behind, "entries": entries_behind, "deleted": deleted, "seconds": seconds });
     report.event("copied", &text, json)?;
 
-    let tally = migration.pass(Step::Compare).await?;
+    let mut tally = migration.pass(Step::Compare).await?;
+    if tally.different == 0 {
+        tally.not_copied += migration.hand_over().await?;
+    }
     let outcome = verdict(migration, &tally, started).await;
     // After a difference the marks stay, so that the same command can continue.
     if tally.different == 0

@@ -11,7 +11,7 @@ use super::net::commands::command;
 use super::report::Finding;
 use super::retry::retry;
 use super::state::{Content, State, is_gone};
-use super::stream::{self, survey};
+use super::stream::{self, schedule, survey};
 use super::value;
 
 /// Attempts for a key that changes while it is read, or whose commands are refused.
@@ -42,7 +42,9 @@ pub(super) async fn visit(context: &Context<'_>, database: &Database, step: Step
             }
         }
         let key = Key::new(name, context, database);
-        Visit::read(&key).await?.apply(step).await
+        let mut visit = Visit::read(&key).await?;
+        visit.use_snapshot(step).await?;
+        visit.apply(step).await
     };
     let mut outcome = retry(context.timeout, attempt).await;
     for _ in 1..ATTEMPTS {
@@ -88,6 +90,21 @@ impl<'a, 'out> Visit<'a, 'out> {
             source.align_expiry(key, target);
         }
         Ok(Self { key, source, target, mark: mark.element().bytes().ok().and_then(Mark::parse) })
+    }
+
+    /// In the final step, replaces the state of a stream with scheduled entries by one that does not change.
+    async fn use_snapshot(&mut self, step: Step) -> Result<()> {
+        let (key, context) = (self.key, self.key.context);
+        if !context.appends_scheduled || !context.is_final.get() {
+            return Ok(());
+        }
+        match (&mut self.source, step) {
+            (Some(State { content: Content::Stream(source), .. }), Step::Copy) => {
+                schedule::take_snapshot(key, source).await
+            }
+            (Some(State { content: Content::Stream(source), .. }), _) => schedule::use_snapshot(key, source).await,
+            _ => Ok(()),
+        }
     }
 
     async fn apply(&self, step: Step) -> Result<()> {
@@ -215,11 +232,12 @@ impl<'a, 'out> Visit<'a, 'out> {
 
     async fn compare(&self, source: &State) -> Result<()> {
         let (key, target) = (self.key, self.target.as_ref());
+        // First, so that the comparison notices if a retry becomes a dead letter after it was listed.
+        self.report_omissions(source).await?;
         let difference = match target {
             Some(target) => source.difference(key, target).await?,
             None => Some("the target lacks it".to_owned()),
         };
-        self.report_omissions(source).await?;
         if let Some(difference) = difference
             && !(is_gone(key, &key.source, Some(source)).await? && is_gone(key, key.target, target).await?)
         {

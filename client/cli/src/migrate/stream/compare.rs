@@ -39,7 +39,8 @@ pub(crate) async fn difference(key: &Key<'_, '_>, source: &StreamInfo, target: &
         return Ok(Some(format!("group {}: the source lacks it", bytes_as_text(name))));
     }
     // Up to the greatest id, so that an append during the comparison is noticed.
-    let mut comparison = entries::Comparison::new(source, EntryId::MAX);
+    let highest = if source.is_snapshot { source.last_id } else { EntryId::MAX };
+    let mut comparison = entries::Comparison::new(source, highest);
     while !comparison.has_reached(key.compared()) {
         match comparison.step(key, key.compared()).await? {
             None => {}

@@ -1,5 +1,6 @@
 //! Reads entries, and compares those of both sides.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use futures::future::try_join;
@@ -22,7 +23,7 @@ pub(super) struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
-    fn parse(entry: Element<'a>) -> Result<Self> {
+    pub(super) fn parse(entry: Element<'a>) -> Result<Self> {
         let [id, fields] = entry.first()?;
         Ok(Self { id: id.parse()?, fields: fields.items()? })
     }
@@ -45,6 +46,41 @@ pub(super) async fn read(
     count: &mut usize,
 ) -> Result<Reply> {
     read_page(link, count, |count| command!["XRANGE", key.name, ids.start(), ids.end(), "COUNT", count]).await
+}
+
+/// Reads a range of entries in ascending order.
+pub(super) struct Pages<'a> {
+    link: &'a Link,
+    /// `None`: the end has been reached.
+    next: Option<EntryId>,
+    last: EntryId,
+    count: usize,
+    first_count: usize,
+}
+
+impl<'a> Pages<'a> {
+    pub(super) fn new(link: &'a Link, stream: &StreamInfo, ids: RangeInclusive<EntryId>) -> Self {
+        let count = first_count(stream);
+        Self { link, next: Some(*ids.start()), last: *ids.end(), count, first_count: count }
+    }
+
+    /// Leaves out the entries before the next one that is wanted.
+    pub(super) fn skip_to(&mut self, wanted: &BTreeSet<EntryId>) {
+        self.next = self.next.and_then(|next| wanted.range(next..).next().copied());
+        // The wanted entries may be far apart.
+        self.count = self.first_count;
+    }
+
+    pub(super) async fn next(&mut self, key: &Key<'_, '_>) -> Result<Option<Reply>> {
+        let Some(start) = self.next.filter(|start| *start <= self.last) else { return Ok(None) };
+        let page = read(key, self.link, start..=self.last, &mut self.count).await?;
+        let last = page.element().items()?.nth(self.count - 1).map(Entry::parse).transpose()?;
+        self.next = last.and_then(|entry| entry.id.next());
+        if self.next.is_some() {
+            self.count = key.next_count(self.count, page.0.len()).await;
+        }
+        Ok(Some(page))
+    }
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -22,6 +22,8 @@ pub(crate) struct StreamInfo {
     pub(crate) length: u64,
     pub(crate) last_id: EntryId,
     pub(crate) entries_added: u64,
+    /// The same number, but not replaced if only the other side is Redis 6. In Redis 6 it is 0.
+    pub(super) entries_added_in_server: u64,
     pub(super) max_deleted_id: EntryId,
     /// The first and the last entry.
     pub(super) ends: [End; 2],
@@ -31,6 +33,8 @@ pub(crate) struct StreamInfo {
     pub(super) idempotency: Option<(u64, u64)>,
     pub(super) idempotency_keys: u64,
     pub(super) groups: BTreeMap<Vec<u8>, Group>,
+    /// The stream may have later entries, which were scheduled in this state.
+    pub(super) is_snapshot: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -52,6 +56,7 @@ impl StreamInfo {
         let mut info = Self {
             length: stream.field("length")?.parse()?,
             last_id: stream.field("last-generated-id")?.parse()?,
+            entries_added_in_server: number(stream, "entries-added")?.unwrap_or(0),
             idempotency: number(stream, "idmp-duration")?.zip(number(stream, "idmp-maxsize")?),
             idempotency_keys: number(stream, "iids-tracked")?.unwrap_or(0),
             ..Self::default()
@@ -59,7 +64,7 @@ impl StreamInfo {
         if key.has_redis_6() {
             info.entries_added = info.length;
         } else {
-            info.entries_added = stream.field("entries-added")?.parse()?;
+            info.entries_added = info.entries_added_in_server;
             info.max_deleted_id = stream.field("max-deleted-entry-id")?.parse()?;
         }
         for (end, field) in info.ends.iter_mut().zip(["first-entry", "last-entry"]) {

@@ -40,7 +40,7 @@ impl Pending {
 }
 
 /// The first pending entries of a range, and the bytes of the reply.
-async fn read(
+pub(super) async fn read(
     link: &Link,
     stream: &[u8],
     group: &[u8],

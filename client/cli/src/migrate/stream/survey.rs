@@ -3,15 +3,13 @@
 use millstream_streams::EntryId;
 use millstream_streams::limits::{IDEMPOTENCY_DURATION_S_DEFAULT, IDEMPOTENCY_KEYS_DEFAULT};
 
-use super::entries;
 use super::info::{StreamInfo, consumers};
+use super::{entries, retries, schedule};
 use crate::migrate::error::{Error, Result};
 use crate::migrate::key::Key;
 use crate::migrate::limits::Limits;
-use crate::migrate::net::commands::command;
 use crate::migrate::net::link::Link;
 use crate::migrate::report::Finding;
-use crate::output::bytes_as_text;
 
 /// Reads the whole stream from one side, and passes the outcome of each check to `handle`. Returns the bytes of its fields.
 pub(crate) async fn check_limits(
@@ -27,19 +25,15 @@ pub(crate) async fn check_limits(
             handle(limits.check_name("consumer", &consumer))?;
         }
     }
-    let (mut next, mut count, mut bytes) = (Some(EntryId::MIN), entries::first_count(stream), 0);
-    while let Some(start) = next.filter(|start| *start <= stream.last_id) {
-        let page = entries::read(key, link, start..=stream.last_id, &mut count).await?;
+    let mut pages = entries::Pages::new(link, stream, EntryId::MIN..=stream.last_id);
+    let mut bytes = 0;
+    while let Some(page) = pages.next(key).await? {
         let entries = entries::parse(&page)?;
         for entry in &entries {
             handle(limits.check_entry(entry.id, &entry.fields))?;
             bytes += entry.fields.clone().map(|string| Ok(string.bytes()?.len() as u64)).sum::<Result<u64>>()?;
         }
         key.context.report.advance(|progress| progress.entries += entries.len() as u64);
-        next = entries.get(count - 1).and_then(|entry| entry.id.next());
-        if next.is_some() {
-            count = key.next_count(count, page.0.len()).await;
-        }
     }
     Ok(bytes)
 }
@@ -72,21 +66,9 @@ pub(crate) async fn report_omissions(key: &Key<'_, '_>, source: &StreamInfo) -> 
     if !key.context.limits.has_xcfgset && source.idempotency.is_some_and(|settings| settings != default) {
         key.report(Finding::NotCopied, "the settings of XCFGSET")?;
     }
-    if !key.context.source_limits.is_millstream() {
-        return Ok(());
-    }
-    let [scheduled] = key.source.call(command!["XSCHEDULE", "LIST", key.name, "COUNT", "1"]).await?;
-    let scheduled: u64 = scheduled.element().first::<3>()?[2].parse()?;
-    if 0 < scheduled {
-        key.report(Finding::NotCopied, &format!("{scheduled} scheduled entries"))?;
-    }
-    for group in source.groups.keys() {
-        let [policy] = key.source.call(command!["XINFO", "POLICY", key.name, group]).await?;
-        for (field, what) in [("has-policy", "policy"), ("paused", "pause")] {
-            if policy.element().field(field)?.parse::<u64>()? != 0 {
-                key.report(Finding::NotCopied, &format!("the {what} of the group {}", bytes_as_text(group)))?;
-            }
-        }
+    if key.context.source_limits.is_millstream() {
+        schedule::report(key).await?;
+        retries::plan(key, source).await?;
     }
     Ok(())
 }
