@@ -23,7 +23,8 @@ def fill(client: Client) -> None:
     """Creates keys with every property that must be copied."""
     append(client, "orders", 3000)
     client("XGROUP", "CREATE", "orders", "billing", "0")
-    client("XGROUP", "CREATE", "orders", "late", "$", "ENTRIESREAD", 17)
+    has_counters = not client.is_redis_6()
+    client("XGROUP", "CREATE", "orders", "late", "$", *(("ENTRIESREAD", 17) if has_counters else ()))
     client("XGROUP", "CREATE", "orders", "unknown", "1500-1")
     client("XGROUP", "CREATECONSUMER", "orders", "billing", "without-entries")
     client("XREADGROUP", "GROUP", "billing", "ada", "COUNT", 700, "STREAMS", "orders", ">")
@@ -44,7 +45,7 @@ def fill(client: Client) -> None:
     client("XADD", BINARY, "0-1", "a", 1, "a", 2, BINARY, BINARY, "", "")
     client("XADD", BINARY, MAX_ID, "large", b"x" * 1_000_000)
     client("XADD", "counters", "5-5", "a", 1)
-    client("XSETID", "counters", "99-0", "ENTRIESADDED", 1000, "MAXDELETEDID", "50-0")
+    client("XSETID", "counters", "99-0", *(("ENTRIESADDED", 1000, "MAXDELETEDID", "50-0") if has_counters else ()))
     client("EXPIRE", "counters", 5000)
 
     client("SET", "", "")
@@ -63,9 +64,10 @@ def fields(reply: list[Any]) -> dict[bytes, Any]:
     return dict(zip(reply[::2], reply[1::2], strict=True))
 
 
-def read_stream(client: Client, key: bytes, times: dict[Any, float]) -> Any:
+def read_stream(client: Client, key: bytes, times: dict[Any, float], like_redis_6: bool) -> Any:
     info = fields(client("XINFO", "STREAM", key))
-    counters = [info[name] for name in (b"length", b"last-generated-id", b"max-deleted-entry-id", b"entries-added")]
+    counters = [info[b"length"], info[b"last-generated-id"]]
+    counters += [] if like_redis_6 else [info[b"max-deleted-entry-id"], info[b"entries-added"]]
     groups = {}
     for group in map(fields, client("XINFO", "GROUPS", key)):
         name = group[b"name"]
@@ -74,12 +76,15 @@ def read_stream(client: Client, key: bytes, times: dict[Any, float]) -> Any:
         pending = client("XPENDING", key, name, "-", "+", 10**6)
         times.update({(key, name, row[0]): now_ms - row[2] for row in pending if row[2] >= 0})
         rows = [(entry, owner, deliveries) for entry, owner, _, deliveries in pending]
-        groups[name] = (group[b"last-delivered-id"], group[b"entries-read"], consumers, rows)
+        groups[name] = (group[b"last-delivered-id"], None if like_redis_6 else group[b"entries-read"], consumers, rows)
     return counters, groups, client("XRANGE", key, "-", "+")
 
 
-def read_all(clients: Sequence[Client], times: dict[Any, float]) -> dict[tuple[int, bytes], Any]:
-    """Returns all keys, and adds the delivery times of pending entries to `times`."""
+def read_all(clients: Sequence[Client], times: dict[Any, float], like_redis_6: bool = False) -> dict[tuple[int, bytes], Any]:
+    """Returns all keys, and adds the delivery times of pending entries to `times`.
+
+    `like_redis_6` leaves out the counters of streams, and adds each expiry to `times`, because it is not exact.
+    """
     keys = {}
     for client in clients:
         client("DBSIZE")
@@ -88,7 +93,7 @@ def read_all(clients: Sequence[Client], times: dict[Any, float]) -> dict[tuple[i
             for key in client("KEYS", "*"):
                 match client("TYPE", key):
                     case b"stream":
-                        value = read_stream(client, key, times)
+                        value = read_stream(client, key, times, like_redis_6)
                     case b"string":
                         value = client("GET", key)
                     case b"hash":
@@ -99,7 +104,10 @@ def read_all(clients: Sequence[Client], times: dict[Any, float]) -> dict[tuple[i
                         value = set(client("SMEMBERS", key))
                     case _:
                         value = {k: float(v) for k, v in fields(client("ZRANGE", key, 0, -1, "WITHSCORES")).items()}
-                keys[database, key] = (client("PEXPIRETIME", key), value)
+                expiry = client("PTTL" if like_redis_6 else "PEXPIRETIME", key)
+                if like_redis_6 and expiry >= 0:
+                    times[database, key], expiry = time.time() * 1000 + expiry, 0
+                keys[database, key] = (expiry, value)
         client("SELECT", 0)
     return keys
 
@@ -107,8 +115,10 @@ def read_all(clients: Sequence[Client], times: dict[Any, float]) -> dict[tuple[i
 def assert_equal(source: Client | Sequence[Client], target: Client) -> None:
     times: dict[Any, float] = {}
     copied_times: dict[Any, float] = {}
-    keys = read_all([source] if isinstance(source, Client) else source, times)
-    copied = read_all([target], copied_times)
+    sources = [source] if isinstance(source, Client) else source
+    like_redis_6 = sources[0].is_redis_6() or target.is_redis_6()
+    keys = read_all(sources, times, like_redis_6)
+    copied = read_all([target], copied_times, like_redis_6)
     assert keys and keys.keys() == copied.keys(), keys.keys() ^ copied.keys()
     for key, value in keys.items():
         assert value == copied[key], (key, str(value)[:600], str(copied[key])[:600])

@@ -10,6 +10,7 @@ from typing import Any
 from servers import ENVIRONMENT, Servers, wait_for
 
 Event = dict[str, Any]
+FOLLOW = ("--follow", "--interval", "50ms")
 
 
 class Migration:
@@ -35,6 +36,9 @@ class Migration:
 
     def keys(self, name: str) -> set[str]:
         return {str(event.get("key", "")) for event in self.all(name)}
+
+    def reasons(self, name: str) -> list[str]:
+        return [event["reason"] for event in self.all(name)]
 
     def await_passes(self, count: int = 2) -> None:
         """With 2, one pass has started and ended after the call."""

@@ -10,15 +10,15 @@ usage() {
   cat <<'TEXT'
 Usage: client/interop/migrate/run.sh [--quick | --measure] [TEST...]
 
-Migrates from Redis 7.0, Redis 8.8, Valkey and a Redis Cluster to Millstream and back: under load, with TLS and users, with
+Migrates from Redis 6.2, 7.0 and 8.8, Valkey and a Redis Cluster to Millstream and back: under load, with TLS and users, with
 interruptions, and while nodes fail. The tests read both sides themselves and compare them.
 
   TEST       runs only the tests whose names contain this text
   --quick    the part for .ci/run, which needs only Redis 8.8
   --measure  prints the rate of a migration beside that of `append --jsonl`, and the pause with a million entries
 
-Needs Python 3.11, cargo, and micromamba, which downloads the servers. MILLSTREAM_NO_BUILD=1: the release binaries are there
-already. MILLSTREAM_NODE and MILLSTREAM_CLI: other programs than those.
+Needs Python 3.11, openssl, cargo, and micromamba, which downloads the servers. MILLSTREAM_NO_BUILD=1: the release binaries are there
+already. MILLSTREAM_NODE and MILLSTREAM_CLI: other programs than those. FIRST_PORT: the servers listen above it.
 TEXT
 }
 
@@ -54,6 +54,7 @@ install_server() {
 
 [[ -n ${SERVERS_REDIS:-} ]] || install_server redis 8.8.0 SERVERS_REDIS
 if [[ $mode == all ]]; then
+  install_server redis 6.2.6 SERVERS_REDIS_6
   install_server redis 7.0.12 SERVERS_REDIS_7
   install_server valkey 9.1.0 SERVERS_VALKEY
 fi

@@ -9,14 +9,17 @@ import traceback
 from collections.abc import Callable
 from functools import partial
 
+import safeguards
+import sources
+import way_back
 from data import BINARY, Workload, append, assert_equal, fill, read_all
-from program import Migration
+from program import FOLLOW, Migration
 from proxy import DelayingProxy
 from servers import ENVIRONMENT, HOST, Client, ReplyError, Servers, Word, leader_first, url_of, wait_for
 
-FOLLOW = ("--follow", "--interval", "50ms")
 # The user of docs/moving-from-redis.md.
 READ_ONLY = ("~*", "+@read", "+@connection", "+info", "+time", "+function|list", "+cluster|slots", "+cluster|nodes")
+READ_ONLY_6 = ("~*", "+@read", "+@connection", "+info", "+time", "+select", "+readonly", "+cluster|slots", "+cluster|nodes")
 # With entries of this size, a copy needs enough transactions for a fault to occur during it.
 LARGE_VALUE = b"x" * 3000
 LIBRARY = "#!lua name=shop\nredis.register_function('one', function() return 1 end)"
@@ -25,7 +28,7 @@ LIBRARY = "#!lua name=shop\nredis.register_function('one', function() return 1 e
 def copies_everything_there_and_back(servers: Servers, program: str) -> None:
     source, node, back = servers.redis(program=program), servers.node(), servers.redis(program=program)
     fill(source.client())
-    source.client()("ACL", "SETUSER", "reader", "on", ">secret", *READ_ONLY)
+    source.client()("ACL", "SETUSER", "reader", "on", ">secret", *(READ_ONLY_6 if source.client().is_redis_6() else READ_ONLY))
     url = f"redis://reader:secret@{HOST}:{source.port}"
 
     dry_run = Migration(servers, url, node.url, "--dry-run").end(verdict=None)
@@ -320,8 +323,10 @@ def reports_what_redis_cannot_store(servers: Servers, program: str) -> None:
     client("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">")
     client("XFAIL", "s", "g", "c", "reason", "2-1")
     client("XSCHEDULE", "ADD", "later", "DELAY", 600_000, "a", 1)
-    reasons = {it["reason"] for it in Migration(servers, node.url, target.url).end(1, "incomplete").all("not_copied")}
-    assert reasons == {"the policy of the group g", "1 scheduled entries"}, reasons
+    reasons = set(Migration(servers, node.url, target.url).end(1, "incomplete").reasons("not_copied"))
+    retries = "group g: the retries of 3 pending entries, which no read of new entries gets in the target"
+    retries += "; --retries delivers them"
+    assert reasons == {"the policy of the group g", retries, "1 scheduled entries"}, reasons
     assert target.client()("XAUTOCLAIM", "s", "g", "d", 500_000, 0, "JUSTID")[1] == [b"2-1"]
 
 
@@ -410,6 +415,7 @@ def keeps_the_copies_when_the_source_restarts_empty(servers: Servers) -> None:
     source.process.wait()
     servers.start(source.process.args)
     assert "has restarted" in migration.end(1, None).stderr
+    assert Migration(servers, source.url, node.url, *FOLLOW).end(1, None).keys("deletion_refused") == {"s", "k"}
     assert node.client()("EXISTS", "s", "k") == 2
 
 
@@ -429,10 +435,23 @@ Test = tuple[str, Callable[[Servers], None], bool]
 
 def tests() -> list[Test]:
     """Each test with its name, and whether it is a part of --quick."""
-    programs = {"Redis 8.8": "SERVERS_REDIS", "Redis 7.0": "SERVERS_REDIS_7", "Valkey": "SERVERS_VALKEY"}
+    programs = {
+        "Redis 8.8": "SERVERS_REDIS",
+        "Redis 7.0": "SERVERS_REDIS_7",
+        "Redis 6.2": "SERVERS_REDIS_6",
+        "Valkey": "SERVERS_VALKEY",
+    }
+    with_each_program = [
+        copies_everything_there_and_back,
+        follows_a_source_under_load,
+        reports_what_redis_cannot_store,
+        safeguards.the_dry_run_lists_commands_that_millstream_lacks,
+        sources.copies_only_the_changes_of_large_collections,
+        way_back.workers_get_retries_and_scheduled_entries,
+    ]
     found: list[Test] = [
         (f"{test.__name__}, {name}", partial(test, program=program), name == "Redis 8.8")
-        for test in (copies_everything_there_and_back, follows_a_source_under_load, reports_what_redis_cannot_store)
+        for test in with_each_program
         for name, program in programs.items()
     ]
     for fault in (signal.SIGKILL, signal.SIGSTOP):
@@ -451,6 +470,17 @@ def tests() -> list[Test]:
         uses_tls_and_users,
         keeps_the_copies_when_the_source_restarts_empty,
         refuses_two_nodes_of_one_cluster,
+        safeguards.an_empty_source_deletes_nothing,
+        safeguards.the_way_back_keeps_what_was_never_copied,
+        safeguards.a_selection_without_keys_is_not_equal,
+        safeguards.the_verdict_names_connected_writers,
+        sources.reads_a_cluster_behind_one_address,
+        sources.reads_a_cluster_with_tls_that_announces_ip_addresses,
+        sources.reads_a_replica_on_request,
+        sources.leaves_the_idle_times_of_the_source,
+        way_back.reports_retries_that_cannot_be_handed_over,
+        way_back.hands_over_each_entry_once_while_entries_become_due,
+        way_back.a_handover_continues_after_a_failure,
     ]
     others = [
         follows_millstream_under_load_on_the_way_back,
@@ -459,6 +489,8 @@ def tests() -> list[Test]:
         keys_that_expire_meanwhile_are_no_difference,
         follows_a_redis_cluster_while_a_slot_moves,
         copies_all_databases_of_a_valkey_cluster,
+        sources.reads_a_cluster_from_its_replicas,
+        sources.follows_a_busy_queue_without_writing_it_again,
     ]
     return found + [(it.__name__, it, it in quick) for it in quick + others]
 

@@ -58,6 +58,9 @@ class Client:
             return None
         return self.file.read(int(text) + 2)[:-2] if kind == b"$" else [self.read() for _ in range(int(text))]
 
+    def is_redis_6(self) -> bool:
+        return self.info("server")["redis_version"].startswith("6.")
+
     def info(self, section: str) -> dict[str, str]:
         return dict(line.split(":", 1) for line in self("INFO", section).decode().splitlines() if ":" in line)
 
@@ -101,7 +104,7 @@ class Servers(ExitStack):
     """Kills the processes that it has started, and removes their files."""
 
     # Below the range from which the system takes the ports of outgoing connections.
-    next_port = 21000 + os.getpid() % 40 * 100
+    next_port = int(os.environ.get("FIRST_PORT", 21000 + os.getpid() % 40 * 100))
 
     def __init__(self) -> None:
         super().__init__()

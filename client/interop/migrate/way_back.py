@@ -1,0 +1,89 @@
+"""Tests of retries and scheduled entries on the way back. A worker here reads only new entries."""
+
+from data import append
+from program import FOLLOW, Migration
+from proxy import DelayingProxy
+from servers import HOST, Client, Servers
+
+HOUR_MS = 3_600_000
+POLICY = ("LEASE", HOUR_MS, "BACKOFF", HOUR_MS, HOUR_MS)
+
+
+def work(client: Client, stream: str, group: str) -> list[int]:
+    """Reads and acknowledges all new entries, and returns their numbers."""
+    entries = (client("XREADGROUP", "GROUP", group, "new-worker", "STREAMS", stream, ">") or [[stream, []]])[0][1]
+    client.pipeline(("XACK", stream, group, entry) for entry, _ in entries)
+    return [int(fields[1]) for _, fields in entries]
+
+
+def fail_some(client: Client) -> None:
+    """In the group g, 2 is in its backoff, 4 in flight, 5 ready, 6 rejected, 1 and 3 acknowledged, and 7 unread."""
+    append(client, "s", 7)
+    client.pipeline([("XGROUP", "CREATE", "s", name, position) for name, position in (("g", 0), ("done", "$"), ("late", "6-1"))])
+    client("XGROUP", "POLICY", "s", "g", *POLICY)
+    client("XREADGROUP", "GROUP", "g", "c", "COUNT", 6, "STREAMS", "s", ">")
+    client.pipeline([("XACK", "s", "g", "1-1", "3-1"), ("XFAIL", "s", "g", "c", "later", "2-1")])
+    client.pipeline([("XNACK", "s", "g", "SILENT", "IDS", 1, "5-1"), ("XFAIL", "s", "g", "c", "never", "FATAL", "6-1")])
+
+
+def workers_get_retries_and_scheduled_entries(servers: Servers, program: str) -> None:
+    node, redis = servers.node(), servers.redis(program=program)
+    client, target = node.client(), redis.client()
+    fail_some(client)
+    client.pipeline([("XSCHEDULE", "ADD", "s", "DELAY", hours * HOUR_MS, "n", 10 + hours) for hours in (2, 1)])
+    options = ("--replace", "--append-scheduled", "--retries")
+
+    dry_run = Migration(servers, node.url, redis.url, *options, "append", "--dry-run").end(verdict=None)
+    assert "group late: it also gets 3 entries that are appended for other groups" in dry_run.reasons("note"), dry_run.events
+    assert target("DBSIZE") == 0
+    # A repeated migration appends nothing twice.
+    for _ in range(2):
+        migration = Migration(servers, node.url, redis.url, *options, "append").end()
+        assert [(it["key"], it["retries"], it["scheduled"]) for it in migration.all("handed_over")] == [("s", 3, 2)]
+    assert work(target, "s", "g") == [7, 2, 4, 5, 11, 12]
+    assert (work(target, "s", "done"), work(target, "s", "late")) == ([11, 12], [7, 2, 4, 5, 11, 12])
+    assert [row[0] for row in target("XPENDING", "s", "g", "-", "+", 10)] == [b"6-1"]
+
+    migration = Migration(servers, node.url, redis.url, *options, "rewind").end()
+    assert "group g: it will be moved back, and gets 3 pending entries and 2 others again" in migration.reasons("note")
+    assert work(target, "s", "g") == [2, 3, 4, 5, 6, 7, 11, 12]
+    assert (work(target, "s", "done"), work(target, "s", "late")) == ([11, 12], [7, 11, 12])
+    assert client("XLEN", "s") == 7 and client("XPENDING", "s", "g")[0] == 4
+
+
+def reports_retries_that_cannot_be_handed_over(servers: Servers) -> None:
+    node, redis = servers.node(), servers.redis()
+    fail_some(node.client())
+    node.client()("XDEL", "s", "2-1")
+    reasons = Migration(servers, node.url, redis.url, "--retries", "append").end(1, "incomplete").reasons("not_copied")
+    assert len(reasons) == 1 and "1 pending entries that the stream no longer has" in reasons[0], reasons
+    assert work(redis.client(), "s", "g") == [7, 4, 5]
+    assert "need Millstream as the source" in Migration(servers, redis.url, node.url, "--append-scheduled").end(2, None).stderr
+
+
+def hands_over_each_entry_once_while_entries_become_due(servers: Servers) -> None:
+    node, redis = servers.node(), servers.redis()
+    client, count = node.client(), 3000
+    client("XGROUP", "CREATE", "s", "g", "0", "MKSTREAM")
+    migration = Migration(servers, node.url, redis.url, *FOLLOW, "--append-scheduled")
+    client.pipeline(("XSCHEDULE", "ADD", "s", "DELAY", 30 * number, "n", number) for number in range(count))
+    client("XSCHEDULE", "ADD", "s", "DELAY", HOUR_MS, "n", count)
+    migration.await_passes()
+    assert 0 < migration.finish().all("handed_over")[0]["scheduled"] <= count
+    assert work(redis.client(), "s", "g") == list(range(count + 1))
+
+
+def a_handover_continues_after_a_failure(servers: Servers) -> None:
+    node, redis = servers.node(), servers.redis()
+    client, target, count = node.client(), redis.client(), 5000
+    append(client, "s", count)
+    client("XGROUP", "CREATE", "s", "g", "0")
+    client("XGROUP", "POLICY", "s", "g", *POLICY)
+    client("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">")
+    client("XSCHEDULE", "ADD", "s", "DELAY", HOUR_MS, "n", 0)
+    # The retries need two transactions, and the last one has this id.
+    proxy = servers.enter_context(DelayingProxy(redis.port, f"{count}-{count + 1}".encode()))
+    urls = f"redis://{HOST}:{proxy.port},{HOST}:{redis.port}"
+    Migration(servers, node.url, urls, "--retries", "append", "--append-scheduled").end()
+    assert proxy.delayed and work(target, "s", "g") == [*range(1, count + 1), 0]
+    assert target("XPENDING", "s", "g")[0] == 0
