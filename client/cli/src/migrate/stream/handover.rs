@@ -40,7 +40,7 @@ pub(crate) async fn run(context: &Context<'_>, database: &Database) -> Result<()
         }
     };
     let names: BTreeSet<&Vec<u8>> = retries.keys().chain(snapshots.keys()).collect();
-    stream::iter(names).map(Ok).try_for_each_concurrent(CONCURRENT_STREAMS, &hand_over).await
+    stream::iter(names).map(Ok).try_for_each_concurrent(CONCURRENT_STREAMS, hand_over).await
 }
 
 async fn hand_over(key: &Key<'_, '_>, retries: &Retries, snapshot: Option<&Snapshot>) -> Result<()> {
