@@ -33,6 +33,12 @@ pub trait Host {
     /// Returns whether the memory limit for values is exceeded.
     fn is_out_of_memory(&mut self) -> bool;
 
+    /// Reports that the script has got this error for a limit that Redis does not have, whether it has caught the error or not.
+    /// The host decides if the script ends without effect.
+    fn limit_reached(&mut self, _error: &str) -> Result<(), Abort> {
+        Ok(())
+    }
+
     /// Enforces the time limit. The interpreter calls it at short intervals while Lua works.
     fn poll(&mut self) -> Result<(), Abort>;
 

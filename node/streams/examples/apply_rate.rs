@@ -93,7 +93,7 @@ fn main() {
         let batches: Vec<_> = (0..ROUNDS / 10)
             .map(|_| {
                 let operations = vec![append(7000, None).into(); 10];
-                propose(2 * ROUNDS, None, Batch { operations, guards: Vec::new(), mode })
+                propose(2 * ROUNDS, None, Batch { operations, guards: Vec::new(), mode: mode.clone() })
             })
             .collect();
         // With a new state: the memory that earlier commands have used would slow down the following ones.

@@ -242,6 +242,39 @@ fn version_9_stays_readable() {
     assert_eq!(decode_outcome(&fixture.outcomes[0]).unwrap(), Ok(RedisAddressRegistered { is_recorded: false }.into()));
 }
 
+/// This version has transactions that a limit refuses as a whole.
+#[test]
+fn transactions_of_version_10_stay_readable() {
+    let now = || Fixture::of(&story_of_transactions());
+    let fixture = fixture("version-10-transactions", now);
+    check(&fixture, &story_of_transactions());
+    assert_eq!(fixture, now());
+    let outcome = |at: usize| decode_outcome(&fixture.outcomes[at]).unwrap();
+    assert!(outcome(0).is_ok() && outcome(1).is_ok());
+    assert_eq!(outcome(2), Err(Refusal::from(ValueError::StringTooLong).of_operation(2)));
+    assert_eq!(outcome(3), Err(Refusal::incomplete().of_operation(1)));
+    let state = fixture.store().restore();
+    let length = state.stream_info(&stream("s")).unwrap().length;
+    assert_eq!((length, state.key_count(0), state.feature_level()), (2, 3, levels::VERSION_0_4));
+}
+
+/// A batch of earlier versions, which continues after a limit; a transaction with an error of Redis; two that reach limits.
+fn story_of_transactions() -> Vec<Proposal> {
+    let transaction = |wants_more| BatchMode::Transaction { wants_more };
+    let batches = [
+        (BatchMode::ContinueOnError, ["XADD s 1 f v", "SET a 1", "SETRANGE a 9000000 x"]),
+        (transaction(Vec::new()), ["XADD s 2 f v", "SET b 1", "LPUSH b x"]),
+        (transaction(Vec::new()), ["XADD s 3 f v", "SET c 1", "SETRANGE c 9000000 x"]),
+        (transaction(vec![1]), ["XADD s 4 f v", "XRANGE s - + COUNT 2", "SET d 1"]),
+    ];
+    let proposal = |(mode, requests): (BatchMode, [&str; 3])| {
+        let operations = requests.map(|request| redis_command(0, request)).into();
+        let command = Batch { operations, guards: Vec::new(), mode }.into();
+        Proposal { at_ms: 1_000, request: None, command, bytes_max: 0, users_at: 0 }
+    };
+    batches.map(proposal).into()
+}
+
 fn story_of_redis_addresses() -> Vec<Proposal> {
     let node = |node_id, client_address: &str| {
         let (peer_address, client_address) = ("a:1".to_owned(), client_address.to_owned());

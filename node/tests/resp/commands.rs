@@ -142,8 +142,8 @@ fn long_ranges_are_answered_whole_or_refused() {
         assert_eq!(client.ask("XRANGE s - +").await, "-ERR the reply would have more than 250000 bytes; use COUNT");
         // A transaction does not read in pages; a result that is too large is an error.
         let replies = client.ask_all(&["MULTI", "XRANGE s - + COUNT 5", "XRANGE s - +", "EXEC"]).await;
-        assert_eq!(ids(&replies[3]), 5);
-        assert!(replies[3].ends_with("-ERR the reply is too large for a transaction in Millstream; use COUNT]"));
+        assert!(replies[3].starts_with("-EXECABORT") && replies[3].ends_with("use a smaller COUNT"));
+        assert_eq!(ids(&client.ask_all(&["MULTI", "XRANGE s - + COUNT 5", "EXEC"]).await[2]), 5);
     });
 }
 
@@ -455,8 +455,9 @@ fn requests_above_the_limits_of_one_command_are_completed() {
         }
         // In a transaction, a result above the limit is an error.
         let replies = client.ask_all(&["MULTI", "XREAD STREAMS s 0", "XREAD COUNT 5 STREAMS s 0", "EXEC"]).await;
-        assert!(replies[3].starts_with("[-ERR the reply is too large for a transaction"), "{}", &replies[3][..80]);
-        assert_eq!(entries(&replies[3]), (5, "5-0".into()));
+        assert!(replies[3].starts_with("-EXECABORT"), "{}", &replies[3][..80]);
+        let replies = client.ask_all(&["MULTI", "XREAD COUNT 5 STREAMS s 0", "EXEC"]).await;
+        assert_eq!(entries(&replies[2]), (5, "5-0".into()));
         for (line, rows, last) in [
             ("XPENDING s g - + 20000", ALL, r#"["10300-0" "c""#),
             ("XPENDING s g - + 10200", 10_200, r#"["10200-0" "c""#),
@@ -468,8 +469,9 @@ fn requests_above_the_limits_of_one_command_are_completed() {
             assert!(reply.rfind("[\"").is_some_and(|row| reply[row..].starts_with(last)), "{line}");
         }
         let replies = client.ask_all(&["MULTI", "XPENDING s g - + 20000", "XPENDING s g - + 10", "EXEC"]).await;
-        assert!(replies[3].starts_with("[-ERR the reply is too large for a transaction"), "{}", &replies[3][..80]);
-        assert_eq!(replies[3].matches(r#""c""#).count(), 10);
+        assert!(replies[3].starts_with("-EXECABORT"), "{}", &replies[3][..80]);
+        let replies = client.ask_all(&["MULTI", "XPENDING s g - + 10", "EXEC"]).await;
+        assert_eq!(replies[2].matches(r#""c""#).count(), 10);
 
         let ids = (1..=ALL).map(|n| n.to_string()).collect::<Vec<_>>().join(" ");
         let index = || cluster.status(1).applied_index;

@@ -140,11 +140,12 @@ fn exceeding_the_limits_of_a_transaction_is_an_error() {
         for lines in lines.chunks(1_000) {
             client.ask_all(&lines.iter().map(String::as_str).collect::<Vec<_>>()).await;
         }
-        let cut = "-ERR the reply is too large for a transaction in Millstream; use COUNT";
+        let cut = "-EXECABORT Transaction discarded because of: it returns or examines too many entries for Millstream; \
+                   use a smaller COUNT";
         let replies = client.ask_all(&["MULTI", "XRANGE s - +", "EXEC"]).await;
-        assert_eq!(replies[2], format!("[{cut}]"));
+        assert_eq!(replies[2], cut);
         let replies = client.ask_all(&["MULTI", "XRANGE s - + COUNT 10050", "XRANGE s - + COUNT 2", "EXEC"]).await;
-        assert_eq!(replies[3], format!(r#"[{cut} [["1-0" ["a" "b"]] ["2-0" ["a" "b"]]]]"#));
+        assert_eq!(replies[3], cut);
         let names = vec!["k"; 1_001].join(" ");
         assert_eq!(client.ask(&format!("WATCH {names}")).await, "-ERR at most 1000 keys can be watched in Millstream");
     });

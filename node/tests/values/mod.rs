@@ -3,6 +3,7 @@
 mod keys;
 mod pops;
 mod scripts;
+mod transactions;
 
 use crate::resp::support::{Redis, with_resp};
 use crate::support::{Cluster, run};

@@ -91,8 +91,8 @@ impl Requests {
                 ));
             }
             let positions = match &replayed.command {
-                Command::Batch(Batch { operations, guards, mode: BatchMode::ContinueOnError })
-                    if guards.is_empty() && !sent.contains(&description) =>
+                Command::Batch(Batch { operations, guards, mode })
+                    if *mode != BatchMode::AllOrNothing && guards.is_empty() && !sent.contains(&description) =>
                 {
                     (0..operations.len()).map(Some).collect()
                 }

@@ -16,6 +16,11 @@ const POLL_INTERVAL: Duration = Duration::from_micros(100);
 
 pub(super) struct Bytecode(Vec<u8>);
 
+/// Returns the message for source text that is too long.
+pub(super) fn length_error(name: &str, source: &[u8]) -> Option<String> {
+    (source.len() > SOURCE_BYTES_MAX).then(|| format!("{name}: the code is longer than {SOURCE_BYTES_MAX} bytes"))
+}
+
 /// Compiles `source` on another thread, and calls `poll` meanwhile. The inner error is the message for invalid source
 /// text.
 pub(super) fn compile<E>(
@@ -23,8 +28,8 @@ pub(super) fn compile<E>(
     source: &[u8],
     mut poll: impl FnMut() -> Result<(), E>,
 ) -> Result<Result<Bytecode, String>, E> {
-    if source.len() > SOURCE_BYTES_MAX {
-        return Ok(Err(format!("{name}: the code is longer than {SOURCE_BYTES_MAX} bytes")));
+    if let Some(error) = length_error(name, source) {
+        return Ok(Err(error));
     }
     let (sender, receiver) = mpsc::channel();
     thread::scope(|scope| {

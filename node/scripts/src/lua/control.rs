@@ -18,6 +18,8 @@ const POLL_STEPS: u32 = 1000;
 pub(super) struct Control {
     pub(super) memory_bytes_max: usize,
     run: Mutex<Run>,
+    /// The first error that a script has got for a limit that Redis does not have, if that error does not abort it.
+    limit: Mutex<Option<String>>,
 }
 
 struct Run {
@@ -36,7 +38,7 @@ impl Run {
 
 impl Control {
     pub(super) fn new(memory_bytes_max: usize) -> Self {
-        Self { memory_bytes_max, run: Mutex::new(Run::new(None)) }
+        Self { memory_bytes_max, run: Mutex::new(Run::new(None)), limit: Mutex::new(None) }
     }
 
     /// Starts a run. `poll` must not belong to the script's Lua state, where a call fails while the stack is full.
@@ -49,6 +51,16 @@ impl Control {
         let mut run = self.run.lock();
         run.poll = None;
         run.abort.take()
+    }
+
+    /// Records an error for [`Host::limit_reached`](crate::Host::limit_reached).
+    pub(super) fn note_limit(&self, error: &str) {
+        self.limit.lock().get_or_insert_with(|| error.to_owned());
+    }
+
+    /// Returns and forgets that error.
+    pub(super) fn take_limit(&self) -> Option<String> {
+        self.limit.lock().take()
     }
 
     /// Counts a small amount of work, and polls the host if that is due. Fails if the script is aborted.

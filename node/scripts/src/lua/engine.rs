@@ -96,6 +96,9 @@ impl Engine {
             Kind::Script => ("user_script", "script (new function)", &self.sandbox.globals),
             Kind::Library => ("user_function", "function", &self.sandbox.library_globals),
         };
+        if let Some(error) = compiler::length_error(name, source) {
+            host.limit_reached(&error)?;
+        }
         let bytecode = compiler::compile(name, source, || host.poll())?
             .map_err(|message| Failure::err(format!("Error compiling {subject}: {message}")))?;
         let function = bytecode.load(&self.lua, name, globals.clone());
@@ -163,8 +166,12 @@ impl Engine {
             })
         });
         let unlimited = lua.set_memory_limit(0);
+        let limit = control.take_limit();
         if let Some(abort) = control.finish() {
             return Err(abort);
+        }
+        if let Some(error) = limit {
+            bridge.borrow_mut().host.limit_reached(&error)?;
         }
         match unlimited.and(results) {
             Ok((true, value, _)) => Ok(Ending::Returned(value, bridge.into_inner().version)),

@@ -38,7 +38,10 @@ impl ToResp<'_> {
             }
             Value::Boolean(value) if self.version == Version::Three => Resp::Boolean(*value),
             Value::Boolean(true) => Resp::Integer(1),
-            Value::Table(_) if depth == DEPTH_MAX => return Err(Failure::err("reached lua stack limit")),
+            Value::Table(_) if depth == DEPTH_MAX => {
+                self.host.limit_reached(&format!("the reply is nested deeper than {DEPTH_MAX} levels"))?;
+                return Err(Failure::err("reached lua stack limit"));
+            }
             Value::Table(table) => self.table(table, depth + 1)?,
             _ => number(value).map_or(Resp::Null, |number| Resp::Integer(truncate(number))),
         })

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use millstream_streams::Command;
-use millstream_streams::levels::{FEATURE_LEVEL, WITH_ALL_FIELDS, WITH_NODE_SETTINGS};
+use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_4, WITH_ALL_FIELDS, WITH_NODE_SETTINGS};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::types::NodeId;
@@ -22,7 +22,10 @@ pub(crate) fn without_newer_fields(command: &Command, level: impl FnOnce() -> u3
     match level() {
         ..WITH_ALL_FIELDS => Some(command.clone().for_first_release()),
         WITH_ALL_FIELDS..WITH_NODE_SETTINGS if command.has_node_settings() => {
-            Some(command.clone().without_node_settings())
+            Some(command.clone().without_node_settings().without_transaction_mode())
+        }
+        WITH_ALL_FIELDS..VERSION_0_4 if command.has_transaction_mode() => {
+            Some(command.clone().without_transaction_mode())
         }
         _ => None,
     }
@@ -70,7 +73,7 @@ mod tests {
     use millstream_streams::levels::WITH_USERS;
     use millstream_streams::{
         Append, Batch, BatchMode, CreateGroup, EntryId, Fields, GroupName, GroupPosition, Nack, NackMode, NewId,
-        NodeSize, References, StreamDefaults, StreamName, Trim, TrimPolicy, TrimThreshold,
+        NodeSize, Pipeline, References, StreamDefaults, StreamName, Trim, TrimPolicy, TrimThreshold,
     };
 
     use super::*;
@@ -122,6 +125,19 @@ mod tests {
         assert_eq!(at(WITH_USERS), Some(batch(Some(true), false)));
         assert_eq!(at(WITH_NODE_SETTINGS), None);
         assert_eq!(without_newer_fields(&batch(None, false), || 0), None);
+    }
+
+    #[test]
+    fn the_mode_of_transactions_needs_all_members() {
+        let older = batch(None, false);
+        let Command::Batch(inner) = older.clone() else { panic!("not a batch") };
+        let transaction = Command::from(Batch { mode: BatchMode::Transaction { wants_more: vec![1] }, ..inner });
+        let pipeline = |request: &Command| Command::from(Pipeline { requests: vec![request.clone()] });
+        for level in 0..VERSION_0_4 {
+            assert_eq!(without_newer_fields(&transaction, || level), Some(older.clone()));
+            assert_eq!(without_newer_fields(&pipeline(&transaction), || level), Some(pipeline(&older)));
+        }
+        assert_eq!(without_newer_fields(&transaction, || VERSION_0_4), None);
     }
 
     #[test]

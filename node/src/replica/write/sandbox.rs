@@ -37,6 +37,10 @@ pub(crate) struct Sandbox<'a> {
     commit: CommitScripts,
     /// The size of the effects, in bytes.
     bytes: usize,
+    /// The number of the effects that belong to the requests before the current one.
+    earlier_effects: usize,
+    /// The time that was spent to repeat effects of earlier requests.
+    earlier_time: Duration,
     locked: Option<Locked<'a>>,
 }
 
@@ -69,7 +73,7 @@ impl<'a> Sandbox<'a> {
         let (after, now_ms) = (state.applied_index(), now_ms.max(state.clock_ms()));
         let bytes_max = shared.config.limits.response_bytes_max as u64;
         let commit = CommitScripts { after, now_ms, bytes_max, effects: Vec::new(), outcomes: Vec::new() };
-        Self { shared, commit, bytes: 0, locked: None }
+        Self { shared, commit, bytes: 0, earlier_effects: 0, earlier_time: Duration::ZERO, locked: None }
     }
 
     /// The time of the commands, in milliseconds since the Unix epoch.
@@ -88,6 +92,16 @@ impl<'a> Sandbox<'a> {
         now
     }
 
+    /// Starts a request. The effects so far stay, and [`Sandbox::poll_request`] does not count the time to repeat them.
+    pub(crate) fn begin_request(&mut self) {
+        self.earlier_effects = self.commit.effects.len();
+    }
+
+    /// As [`Sandbox::poll`], but this clock stands still while the sandbox works for earlier requests.
+    pub(crate) fn poll_request(&mut self) -> Duration {
+        self.poll().saturating_sub(self.earlier_time)
+    }
+
     fn lock(&mut self) -> Result<&mut Locked<'a>, Interrupted> {
         if let Some(locked) = self.locked.take() {
             return Ok(self.locked.insert(locked));
@@ -98,7 +112,12 @@ impl<'a> Sandbox<'a> {
         }
         let (began, trial) = (clock.monotonic(), machine.state.begin_trial(self.commit.now_ms, self.commit.bytes_max));
         let mut locked = Locked { machine, trial: Some(trial), release_at: began };
-        self.commit.effects.iter().try_for_each(|effect| locked.try_operation(effect, self.shared).map(drop))?;
+        let (earlier, own) = self.commit.effects.split_at(self.earlier_effects.min(self.commit.effects.len()));
+        earlier.iter().try_for_each(|effect| locked.try_operation(effect, self.shared).map(drop))?;
+        if !earlier.is_empty() {
+            self.earlier_time += clock.monotonic().saturating_sub(began);
+        }
+        own.iter().try_for_each(|effect| locked.try_operation(effect, self.shared).map(drop))?;
         // At most half of the time goes to repetitions.
         let now = clock.monotonic();
         locked.release_at = now + LOCK_TIME.max(now.saturating_sub(began));
@@ -158,7 +177,8 @@ impl<'a> Sandbox<'a> {
         let blocks = self.shared.blocks.clone();
         let state = self.state()?;
         let Some(outcome) = state.known_outcome(request, fingerprint) else { return Ok(None) };
-        Ok(Some(Tried { entries: state.payloads(command, &outcome, &*blocks)?, outcome, is_large: false }))
+        let entries = state.payloads(command, &outcome, &*blocks)?;
+        Ok(Some(Tried::new(outcome, entries)))
     }
 
     /// Returns true if this sandbox has an outcome for the session of a request. The state does not show it yet.

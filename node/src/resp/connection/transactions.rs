@@ -2,6 +2,8 @@
 //! keys have not changed.
 //!
 //! Commands that the node answers by itself, such as PING, are not part of the entry; their replies stand in order.
+//!
+//! An error that Redis has too is one of the replies within EXEC. A limit that Redis does not have refuses EXEC itself.
 
 use std::time::Duration;
 
@@ -10,7 +12,7 @@ use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::limits::{BATCH_GUARDS_MAX, BATCH_OPERATIONS_MAX};
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::Resp;
-use millstream_streams::redis::arguments::{Arguments, ErrorReply, is_word};
+use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed, is_word};
 use millstream_streams::redis::call::{self, Access, Call, Executed, Operation};
 use millstream_streams::redis::encode;
 use millstream_streams::redis::keys;
@@ -21,7 +23,7 @@ use millstream_streams::{Command, Guard, Key, Refusal, Reply, State, Subscriptio
 use super::{ARGUMENT_BYTES, Connection, Multi};
 use crate::access::RefusedIn;
 use crate::resp::errors;
-use crate::service;
+use crate::service::{self, SCRIPTS_DISABLED};
 
 /// The maximum size of the queued commands, in bytes.
 const QUEUED_BYTES_MAX: usize = 8 << 20;
@@ -53,12 +55,30 @@ fn key_of(guard: &Guard) -> &Key {
     }
 }
 
+/// The reply to an EXEC that has had no effect because of this error.
+fn discarded(error: &str) -> String {
+    format!("EXECABORT Transaction discarded because of: {}", error.strip_prefix("ERR ").unwrap_or(error))
+}
+
+/// Describes the limit that an operation has reached.
+fn describe_limit(limit: Refusal) -> String {
+    match limit {
+        Refusal::InvalidArgument { problem, .. } => problem,
+        Refusal::OutOfMemory => encode::OUT_OF_MEMORY.to_owned(),
+        limit => limit.to_string(),
+    }
+}
+
 impl Transaction {
-    pub(super) fn commands(&self) -> impl Iterator<Item = &Command> {
-        self.slots.iter().flat_map(|slot| match slot {
-            Slot::Execute(operation) => &operation.commands[..],
-            Slot::Ready(_) | Slot::Local(..) => &[],
+    fn operations(&self) -> impl Iterator<Item = &Operation> {
+        self.slots.iter().filter_map(|slot| match slot {
+            Slot::Execute(operation) => Some(operation),
+            Slot::Ready(_) | Slot::Local(..) => None,
         })
+    }
+
+    pub(super) fn commands(&self) -> impl Iterator<Item = &Command> {
+        self.operations().flat_map(|operation| &operation.commands)
     }
 
     /// Commands that the node answers by itself are executed after the entry, so no later request may be part of it.
@@ -68,7 +88,7 @@ impl Transaction {
     }
 
     pub(super) fn to_command(&self) -> Command {
-        call::batch(self.commands(), self.guards.clone())
+        call::transaction(self.operations(), self.guards.clone())
     }
 }
 
@@ -125,8 +145,7 @@ impl Connection {
         if request.first().is_some_and(|name| is_word(name, "EXEC")) {
             self.multi = None;
             self.unwatch();
-            let why = error.strip_prefix("ERR ").unwrap_or(&error);
-            return format!("EXECABORT Transaction discarded because of: {why}");
+            return discarded(&error);
         }
         if let Some(multi) = &mut self.multi {
             multi.is_broken = true;
@@ -204,7 +223,8 @@ impl Connection {
             return Err(Resp::Error("EXECABORT Transaction discarded because of previous errors.".into()));
         }
         let (mut db, specs) = (self.db, multi.queued.iter().map(|(found, _)| *found).collect());
-        let slots = multi.queued.into_iter().map(|(found, request)| self.slot(found, request, &mut db)).collect();
+        let slots = multi.queued.into_iter().map(|(found, request)| self.slot(found, request, &mut db));
+        let slots = slots.collect::<Parsed<_>>().map_err(|ErrorReply(limit)| Resp::Error(discarded(&limit)))?;
         Ok(Transaction { slots, specs, guards, bytes: multi.bytes })
     }
 
@@ -217,9 +237,11 @@ impl Connection {
                 _,
                 request,
             ) = slot
+                && let Err(error) = self.begin_subscriptions(*kind, request.get(1..).unwrap_or_default()).await
+                // After other errors, the command tries again in its turn, and reports them.
+                && error.is_limit()
             {
-                // The command tries again in its turn, and reports the error.
-                let _ = self.begin_subscriptions(*kind, request.get(1..).unwrap_or_default()).await;
+                return Resp::Error(discarded(&error.0));
             }
         }
         if transaction.commands().next().is_some() {
@@ -243,9 +265,8 @@ impl Connection {
                 self.reply_to_slots(transaction, results).await
             }
             (Err(Refusal::GuardFailed { .. }), _) => Resp::NullArray,
-            (Err(Refusal::OutOfMemory), _) => {
-                Resp::Error(format!("EXECABORT Transaction discarded because of: {}", encode::OUT_OF_MEMORY))
-            }
+            (Err(Refusal::OutOfMemory), _) => Resp::Error(discarded(encode::OUT_OF_MEMORY)),
+            (Err(Refusal::OperationRefused { refusal, .. }), _) => Resp::Error(discarded(&describe_limit(*refusal))),
             (Err(refusal), _) => Resp::Error(format!("EXECABORT Transaction discarded: {refusal}")),
             (Ok(_), _) => encode::mismatched(),
         }
@@ -287,18 +308,21 @@ impl Connection {
         Resp::Array(replies)
     }
 
-    /// `db` is the database after the commands before this one.
-    fn slot(&self, found: &'static CommandSpec, request: Vec<Bytes>, db: &mut u8) -> Slot {
+    /// `db` is the database after the commands before this one. Fails if the command exceeds a limit that Redis does not have.
+    fn slot(&self, found: &'static CommandSpec, request: Vec<Bytes>, db: &mut u8) -> Parsed<Slot> {
         if let Err(why) = self.permit(found, &request) {
             self.log_refusal(&why, found, None, RefusedIn::Transaction);
-            return Slot::Ready(Resp::Error(format!(
+            return Ok(Slot::Ready(Resp::Error(format!(
                 "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is \
                  no longer allowed for the following reason: {why}"
-            )));
+            ))));
         }
-        match self.parse(found, &request, *db).map(|call| dispatch::without_waiting(found, call)) {
+        Ok(match self.parse(found, &request, *db).map(|call| dispatch::without_waiting(found, call)) {
             Ok(Call::Reply(reply)) => Slot::Ready(reply),
-            Ok(Call::Execute(operation)) => Slot::Execute(operation),
+            Ok(Call::Execute(operation)) => match operation.deferred_error() {
+                Some(error) if error.is_limit() => return Err(error),
+                _ => Slot::Execute(operation),
+            },
             Ok(Call::Local(local)) => {
                 if local == Local::Select {
                     *db = dispatch::arguments(found, &request, *db).database().unwrap_or(*db);
@@ -308,8 +332,9 @@ impl Connection {
             Ok(
                 Call::Range { .. } | Call::Read { .. } | Call::ReadGroup { .. } | Call::Pop { .. } | Call::Keys { .. },
             ) => Slot::Ready(encode::mismatched()),
+            Err(error) if error.is_limit() || error.0 == SCRIPTS_DISABLED => return Err(error),
             Err(ErrorReply(text)) => Slot::Ready(Resp::Error(text)),
-        }
+        })
     }
 
     async fn guards_hold(&mut self, guards: &[Guard]) -> Result<bool, Resp> {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use millstream_scripts::{Abort, CallFlags, Host};
 use millstream_streams::limits::VALUE_GROWTH_BYTES_MAX;
 use millstream_streams::redis::arguments::{ErrorReply, Parsed};
-use millstream_streams::redis::call::{Call, Operation};
+use millstream_streams::redis::call::{self, Call, Operation};
 use millstream_streams::redis::local::{self, Local};
 use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, encode};
 use millstream_streams::{Command, Refusal, SCRIPTS_DB, TransactionMemory};
@@ -15,15 +15,22 @@ use crate::access::{Access, Account, Denied, RefusedIn};
 use crate::config::Limits;
 use crate::replica::{Interrupted, Sandbox};
 
-/// The effects of a round, beyond which a script is stopped. They limit the time for which the entry blocks the log.
+/// The effects of a request, beyond which a script is stopped. They limit the time for which the entry blocks the log.
 const EFFECTS_MAX: usize = 50_000;
 const EFFECT_BYTES_MAX: usize = 12 << 20;
 
 /// The limits of a request, and the memory at its start. All scripts of a transaction share them.
 #[derive(Clone, Copy)]
 pub(super) struct Start {
-    /// By the monotonic clock.
+    /// By the clock of [`Sandbox::poll_request`].
     pub(super) deadline: Duration,
+    /// The number and the bytes of the effects that earlier requests of the round have had. They count for no limit.
+    pub(super) effects: usize,
+    pub(super) effect_bytes: usize,
+    /// The bytes of their results.
+    pub(super) result_bytes: usize,
+    /// In a transaction, a script cannot handle the error for a limit that Redis does not have.
+    pub(super) is_transaction: bool,
     pub(super) is_out_of_memory: bool,
     pub(super) memory: TransactionMemory,
 }
@@ -123,15 +130,24 @@ impl<'a, 's> ScriptHost<'a, 's> {
     }
 
     fn execute(&mut self, mut operation: Operation) -> Result<Resp, Abort> {
+        if let Some(error) = operation.deferred_error().filter(ErrorReply::is_limit) {
+            self.limit_reached(&error.0)?;
+        }
+        let wants_more = operation.wants_more();
         let mut executed = Vec::with_capacity(operation.commands.len());
         for command in &mut operation.commands {
             self.seed = self.seed.rotate_left(17).wrapping_add(self.sandbox.now_ms());
             command.set_seed(|| self.seed);
-            let tried = self.sandbox.execute(command).map_err(|why| self.interrupt(why))?;
+            let first_page = matches!(command, Command::Query(_)).then(|| call::first_page(command));
+            let tried =
+                self.sandbox.execute(first_page.as_ref().unwrap_or(command)).map_err(|why| self.interrupt(why))?;
+            if let Some(limit) = command.reached_limit(&tried.outcome, tried.is_cut, wants_more) {
+                self.limit_reached(&limit.to_string())?;
+            }
             executed.push((tried.outcome, tried.entries));
         }
         let (effects, bytes) = self.sandbox.size();
-        if EFFECTS_MAX < effects || EFFECT_BYTES_MAX < bytes {
+        if self.start.effects + EFFECTS_MAX < effects || self.start.effect_bytes + EFFECT_BYTES_MAX < bytes {
             let limits = format!("{EFFECTS_MAX} writes or {EFFECT_BYTES_MAX} bytes");
             return Err(Abort(format!(
                 "ERR the script was stopped without effect, because it exceeds the limit of {limits}"
@@ -156,6 +172,7 @@ impl Host for ScriptHost<'_, '_> {
             Ok(Call::Execute(operation)) => operation,
             Ok(Call::Reply(reply)) => return Ok(reply),
             Ok(_) => return Ok(Resp::Error(not_allowed().0)),
+            Err(error) if error.is_limit() => return self.limit_reached(&error.0).map(|()| Resp::Error(error.0)),
             Err(ErrorReply(text)) => return Ok(Resp::Error(text)),
         };
         let may_grow = operation.commands.first().is_some_and(Command::may_add_values);
@@ -191,8 +208,12 @@ impl Host for ScriptHost<'_, '_> {
         self.start.is_out_of_memory
     }
 
+    fn limit_reached(&mut self, error: &str) -> Result<(), Abort> {
+        if self.start.is_transaction { Err(Abort(error.to_owned())) } else { Ok(()) }
+    }
+
     fn poll(&mut self) -> Result<(), Abort> {
-        if self.sandbox.poll() < self.start.deadline {
+        if self.sandbox.poll_request() < self.start.deadline {
             return Ok(());
         }
         let ms = self.limits.script_time_max.as_millis();

@@ -8,8 +8,8 @@ use bytes::{Bytes, BytesMut};
 use millstream_scripts::{Abort, Interpreter, REPLY_BYTES_MAX};
 use millstream_streams::redis::{Resp, Version};
 use millstream_streams::{
-    Batch, Batched, Command, Outcome, Pipelined, Refusal, Reply, RunScript, ScriptRun, TransactionMemory, Tried,
-    ValueError, encode_outcome,
+    Batch, BatchMode, Batched, Command, Outcome, Pipelined, Refusal, Reply, RunScript, ScriptRun, TransactionMemory,
+    Tried, ValueError, encode_outcome,
 };
 
 use super::host::{ScriptHost, Start};
@@ -22,6 +22,8 @@ use crate::service::script_queue::ScriptRequest;
 const ROUND_TIME: Duration = Duration::from_millis(10);
 const ROUND_EFFECTS: usize = 4_096;
 const ROUND_BYTES: usize = 1 << 20;
+/// The results of one request. Those of a round are part of its log entry, and of messages to the nodes of the clients.
+const RESULT_BYTES_MAX: usize = REPLY_BYTES_MAX + (1 << 20);
 
 type Done = Result<Tried, Interrupted>;
 
@@ -38,7 +40,7 @@ pub(super) struct Round<'a, 's> {
 }
 
 fn without_entries(outcome: Outcome) -> Tried {
-    Tried { outcome, entries: Vec::new(), is_large: false }
+    Tried::new(outcome, Vec::new())
 }
 
 impl<'a, 's> Round<'a, 's> {
@@ -73,7 +75,9 @@ impl<'a, 's> Round<'a, 's> {
     }
 
     fn request(&mut self, ScriptRequest { id, command, users_at }: &ScriptRequest) -> Done {
-        let id = id.map(|id| (id, command.fingerprint()));
+        // A retry must have the same fingerprint under a leader of an earlier version.
+        let older = command.has_transaction_mode().then(|| command.clone().without_transaction_mode());
+        let id = id.map(|id| (id, older.as_ref().unwrap_or(command).fingerprint()));
         if let Some((id, fingerprint)) = id
             && let Some(known) = self.sandbox.known(id, fingerprint, command)?
         {
@@ -103,8 +107,17 @@ impl<'a, 's> Round<'a, 's> {
         let (mut results, mut entries) = (Vec::new(), Vec::new());
         for request in requests {
             let tried = self.command(request)?;
-            let is_incomplete = tried.is_large || tried.outcome == Err(ValueError::ReplyTooLarge.into());
-            if is_incomplete && matches!(request, Command::Query(_)) && !results.is_empty() {
+            // A round allows smaller results than the state machine, so the caller must execute such a request by itself.
+            if let Err(refusal) = &tried.outcome
+                && is_reply_too_large(refusal)
+                && !request.has_scripts()
+            {
+                if results.is_empty() {
+                    return Ok(tried);
+                }
+                break;
+            }
+            if tried.is_large && matches!(request, Command::Query(_)) && !results.is_empty() {
                 break;
             }
             results.push(tried.outcome);
@@ -113,39 +126,68 @@ impl<'a, 's> Round<'a, 's> {
                 break;
             }
         }
-        Ok(Tried { outcome: Ok(Pipelined { results }.into()), entries, is_large: false })
+        Ok(Tried::new(Ok(Pipelined { results }.into()), entries))
     }
 
-    /// Executes an operation or a transaction. All its commands together have one limit of time and one of memory.
+    /// Executes an operation or a transaction. All its commands together have one set of limits.
     fn command(&mut self, command: &Command) -> Done {
-        let deadline = self.sandbox.poll() + self.limits.script_time_max;
+        self.sandbox.begin_request();
+        let deadline = self.sandbox.poll_request() + self.limits.script_time_max;
+        let (effects, effect_bytes) = self.sandbox.size();
         let state = self.sandbox.state()?;
-        let start =
-            Start { deadline, is_out_of_memory: state.is_out_of_memory(), memory: TransactionMemory::begin(state) };
-        let Command::Batch(Batch { operations, guards, .. }) = command else {
-            return self.operation(command, start);
+        let start = Start {
+            deadline,
+            effects,
+            effect_bytes,
+            result_bytes: self.result_bytes,
+            is_transaction: matches!(command, Command::Batch(_)),
+            is_out_of_memory: state.is_out_of_memory(),
+            memory: TransactionMemory::begin(state),
         };
+        match command {
+            Command::Batch(batch) => match command.check() {
+                Ok(()) => self.transaction(batch, start),
+                Err(refusal) => Ok(without_entries(Err(refusal))),
+            },
+            operation => self.operation(operation, start),
+        }
+    }
+
+    /// Executes a batch. If it reaches a limit, it has no effect. Replicas get only the effects, so this needs no feature level.
+    fn transaction(&mut self, Batch { operations, guards, mode }: &Batch, start: Start) -> Done {
         let now_ms = self.sandbox.now_ms();
-        if let Err(refusal) = command.check().and(self.sandbox.state()?.check_guards(guards, now_ms)) {
+        if let Err(refusal) = self.sandbox.state()?.check_guards(guards, now_ms) {
             return Ok(without_entries(Err(refusal)));
         }
         if start.is_out_of_memory && operations.iter().any(Command::may_add_values) {
             return Ok(without_entries(Err(Refusal::OutOfMemory)));
         }
+        let wants_more = if let BatchMode::Transaction { wants_more } = mode { &wants_more[..] } else { &[] };
         let (mut results, mut entries) = (Vec::new(), Vec::new());
-        for operation in operations {
+        for (operation, index) in operations.iter().zip(0..) {
             let tried = self.operation(operation, start)?;
+            let limit = match (operation, &tried.outcome) {
+                (Command::RunScript(_), Err(stopped)) => Some(stopped.clone()),
+                (_, outcome) => {
+                    operation.reached_limit(outcome, tried.is_cut, wants_more.binary_search(&index).is_ok())
+                }
+            };
+            if let Some(limit) = limit {
+                self.sandbox.truncate(start.effects);
+                self.result_bytes = start.result_bytes;
+                return Ok(without_entries(Err(limit.of_operation(index))));
+            }
             results.push(tried.outcome);
             entries.extend(tried.entries);
         }
-        Ok(Tried { outcome: Ok(Batched { results }.into()), entries, is_large: false })
+        Ok(Tried::new(Ok(Batched { results }.into()), entries))
     }
 
     fn operation(&mut self, operation: &Command, start: Start) -> Done {
         self.sandbox.poll();
         let (effects, _) = self.sandbox.size();
         let tried = match operation {
-            Command::RunScript(run) => without_entries(Ok(self.script(run, start)?.into())),
+            Command::RunScript(run) => without_entries(self.script(run, start)?),
             _ if operation.may_add_values()
                 && (start.is_out_of_memory || start.memory.is_exhausted(self.sandbox.state()?)) =>
             {
@@ -157,8 +199,7 @@ impl<'a, 's> Round<'a, 's> {
             Ok(Reply::ScriptRun(run)) => run.reply.len(),
             outcome => encode_outcome(outcome).len(),
         } + tried.entries.iter().flatten().map(|entry| entry.fields.packed_len()).sum::<usize>();
-        // The results are part of the log entry, and of one message to the client's node.
-        if REPLY_BYTES_MAX + ROUND_BYTES < self.result_bytes + bytes {
+        if start.result_bytes + RESULT_BYTES_MAX < self.result_bytes + bytes {
             self.sandbox.truncate(effects);
             return Ok(without_entries(Err(ValueError::ReplyTooLarge.into())));
         }
@@ -166,9 +207,10 @@ impl<'a, 's> Round<'a, 's> {
         Ok(tried)
     }
 
-    fn script(&mut self, run: &RunScript, start: Start) -> Result<ScriptRun, Interrupted> {
+    /// A script that is stopped has no effect. In a transaction its outcome is a refusal, and otherwise an error reply.
+    fn script(&mut self, run: &RunScript, start: Start) -> Result<Outcome, Interrupted> {
         let version = if run.is_resp3 { Version::Three } else { Version::Two };
-        let (request, (effects, _)) = (run.request.iter().map(Bytes::from).collect::<Vec<_>>(), self.sandbox.size());
+        let request: Vec<_> = run.request.iter().map(Bytes::from).collect();
         let executed = match self.users.get(&run.user) {
             Some(account) if self.limits.allows_scripts => {
                 let mut host = ScriptHost::new(self.sandbox, account, self.access, self.limits, run.db, start);
@@ -179,13 +221,26 @@ impl<'a, 's> Round<'a, 's> {
             Some(_) => Err(Abort(SCRIPTS_DISABLED.to_owned())),
             None => Err(Abort("NOAUTH Authentication required.".to_owned())),
         };
-        let reply = executed.unwrap_or_else(|Abort(text)| {
-            self.sandbox.truncate(effects);
-            Resp::Error(text)
-        });
+        let reply = match executed {
+            Ok(reply) => reply,
+            Err(Abort(text)) => {
+                self.sandbox.truncate(start.effects);
+                if start.is_transaction {
+                    return Ok(Err(Refusal::InvalidArgument { field: "script".to_owned(), problem: text }));
+                }
+                Resp::Error(text)
+            }
+        };
         let mut encoded = BytesMut::new();
         reply.encode(version, &mut encoded);
-        Ok(ScriptRun { reply: (&encoded[..]).into() })
+        Ok(Ok(ScriptRun { reply: (&encoded[..]).into() }.into()))
+    }
+}
+
+fn is_reply_too_large(refusal: &Refusal) -> bool {
+    match refusal {
+        Refusal::OperationRefused { refusal, .. } => is_reply_too_large(refusal),
+        refusal => *refusal == ValueError::ReplyTooLarge.into(),
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use millstream_streams::*;
 
 use crate::arguments::check;
-use crate::outcome::{Step, Stop, is_same_refusal};
+use crate::outcome::{Step, Stop, invalid, is_same_refusal};
 use crate::state::{Model, Stream};
 
 impl Model {
@@ -30,6 +30,7 @@ impl Model {
             Some(Err(refusal)) => Some(refusal),
             _ => None,
         };
+        let is_transaction = matches!(mode, BatchMode::Transaction { .. });
         let before = self.streams.clone();
         let mut results = Vec::new();
         // The first approximate trim whose extent is unknown: the outcome of a refused batch does not contain it.
@@ -42,6 +43,22 @@ impl Model {
             let outcome = self.run(index, operation, observed_of(at));
             self.corners.reach_if(self.shared.full, "batch: bounded in bytes");
             self.corners.reach_if(was_full && outcome.is_ok(), "batch: went on without room");
+            let limits = match mode {
+                BatchMode::Transaction { wants_more } => {
+                    self.reached_limits(&outcome, wants_more.contains(&(at as u32)))
+                }
+                _ => Vec::new(),
+            };
+            // An invalid operation may have several faults, of which only some are limits.
+            let is_ambiguous = matches!(&outcome, Err(Stop::Refused(all)) if limits.len() < all.len());
+            let is_observed = matches!(observed_refusal, Some(Refusal::OperationRefused { operation, .. }) if *operation as usize == at);
+            if !limits.is_empty() && (is_observed || !is_ambiguous) {
+                self.corners.reach("batch: transaction refused at a limit");
+                self.undo(before);
+                let mut expected: Vec<_> = limits.into_iter().map(|limit| limit.of_operation(at as u32)).collect();
+                expected.extend(any_refusal_after(unsure_after, observed_refusal));
+                return Err(Stop::Refused(expected));
+            }
             match outcome {
                 Ok(reply) => results.push(Ok(reply)),
                 Err(Stop::Broken(problem)) => return Err(Stop::Broken(format!("operation {at}: {problem}"))),
@@ -70,13 +87,30 @@ impl Model {
             }
         }
         if let Some(refusal) = any_refusal_after(unsure_after, observed_refusal)
-            && *mode == BatchMode::AllOrNothing
+            && (*mode == BatchMode::AllOrNothing || is_transaction)
         {
             self.undo(before);
             return Err(refusal.into());
         }
         self.corners.reach_if(!guards.is_empty(), "batch: guards held");
         Ok(Batched { results })
+    }
+
+    /// The limits that an operation of a transaction has reached. `wants_more`: a read must return all that there is.
+    fn reached_limits(&self, outcome: &Step<Reply>, wants_more: bool) -> Vec<Refusal> {
+        let has_more = match outcome {
+            Err(Stop::Broken(_)) => return Vec::new(),
+            Err(Stop::Refused(refusals)) => {
+                return refusals.iter().filter(|it| matches!(it, Refusal::LimitExceeded { .. })).cloned().collect();
+            }
+            Ok(Reply::Answer(
+                Answer::Entries { more, .. } | Answer::Groups { more, .. } | Answer::Consumers { more, .. },
+            )) => *more,
+            Ok(Reply::Answer(Answer::Read(found))) => found.iter().any(|found| found.more),
+            Ok(Reply::Answer(Answer::Pending(page))) => page.next.is_some(),
+            Ok(_) => false,
+        };
+        if self.shared.full || wants_more && has_more { vec![invalid()] } else { Vec::new() }
     }
 
     fn undo(&mut self, before: BTreeMap<StreamName, Stream>) {

@@ -1,4 +1,4 @@
-use minicbor::{Decode, Encode};
+use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use super::Command;
 use super::Outcome;
@@ -7,6 +7,7 @@ use super::nesting::{decode_operation_results, decode_operations};
 use super::transaction_memory::TransactionMemory;
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
+use crate::levels;
 use crate::limits::{BATCH_GUARDS_MAX, BATCH_IDS_MAX, BATCH_OPERATIONS_MAX};
 use crate::state::State;
 use crate::types::entry_id::EntryId;
@@ -14,34 +15,78 @@ use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
 
 /// Applies several commands and queries as one log entry, without other commands between them (MULTI, EXEC, WATCH).
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
     /// 1 to [`BATCH_OPERATIONS_MAX`](crate::limits::BATCH_OPERATIONS_MAX) operations, applied in this order: commands
     /// on streams and groups, and queries, but no batches and no commands on sessions, nodes or the cluster. Together
     /// they contain at most [`BATCH_IDS_MAX`](crate::limits::BATCH_IDS_MAX) ids and examine at most
     /// [`LOOKS_MAX`](crate::limits::LOOKS_MAX) entries, groups and consumers; after that, operations return, deliver
     /// and trim nothing more.
-    #[n(0)]
-    #[cbor(decode_with = "decode_operations")]
     pub operations: Vec<Command>,
     /// 0 to [`BATCH_GUARDS_MAX`](crate::limits::BATCH_GUARDS_MAX) conditions. If one does not hold, no operation is
     /// applied.
-    #[n(1)]
     pub guards: Vec<Guard>,
-    #[n(2)]
     pub mode: BatchMode,
 }
 
 /// What happens to the other operations if one is refused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BatchMode {
     /// None is applied: the batch is refused with [`OperationRefused`](crate::Refusal::OperationRefused).
-    #[n(0)]
     AllOrNothing,
-    /// The others are applied (EXEC).
-    #[n(1)]
+    /// The others are applied.
     ContinueOnError,
+    /// The others are applied, unless the operation has reached a limit that Redis does not have: see
+    /// [`Command::reached_limit`]. Then none is applied, as with `AllOrNothing` (EXEC).
+    Transaction {
+        /// The indexes of the reads whose client wants more than [`COUNT_MAX`](crate::limits::COUNT_MAX) entries or rows, in
+        /// ascending order.
+        wants_more: Vec<u32>,
+    },
+}
+
+/// A batch in the log. [`BatchMode::Transaction`] is `ContinueOnError` with an additional field, so a leader of an earlier version
+/// can decode the transactions that other nodes send to it.
+#[derive(Decode)]
+struct EncodedBatch {
+    #[n(0)]
+    #[cbor(decode_with = "decode_operations")]
+    operations: Vec<Command>,
+    #[n(1)]
+    guards: Vec<Guard>,
+    #[n(2)]
+    mode: u32,
+    #[n(3)]
+    wants_more: Option<Vec<u32>>,
+}
+
+const ALL_OR_NOTHING: u32 = 0;
+const CONTINUE_ON_ERROR: u32 = 1;
+
+impl<C> Encode<C> for Batch {
+    fn encode<W: encode::Write>(&self, e: &mut Encoder<W>, context: &mut C) -> Result<(), encode::Error<W::Error>> {
+        let fields = if matches!(self.mode, BatchMode::Transaction { .. }) { 4 } else { 3 };
+        e.array(fields)?.encode_with(&self.operations, context)?.encode_with(&self.guards, context)?;
+        match &self.mode {
+            BatchMode::AllOrNothing => e.u32(ALL_OR_NOTHING)?,
+            BatchMode::ContinueOnError => e.u32(CONTINUE_ON_ERROR)?,
+            BatchMode::Transaction { wants_more } => e.u32(CONTINUE_ON_ERROR)?.encode_with(wants_more, context)?,
+        };
+        Ok(())
+    }
+}
+
+impl<'b, C> Decode<'b, C> for Batch {
+    fn decode(d: &mut Decoder<'b>, context: &mut C) -> Result<Self, decode::Error> {
+        let EncodedBatch { operations, guards, mode, wants_more } = d.decode_with(context)?;
+        let mode = match (mode, wants_more) {
+            (ALL_OR_NOTHING, None) => BatchMode::AllOrNothing,
+            (CONTINUE_ON_ERROR, None) => BatchMode::ContinueOnError,
+            (CONTINUE_ON_ERROR, Some(wants_more)) => BatchMode::Transaction { wants_more },
+            _ => return Err(decode::Error::message("unknown mode of a batch")),
+        };
+        Ok(Batch { operations, guards, mode })
+    }
 }
 
 /// A condition for a batch (WATCH).
@@ -97,8 +142,7 @@ impl Apply for Batch {
             // With `ContinueOnError`, an invalid operation is refused on its own. Otherwise it refuses the batch before
             // anything is applied.
             if self.mode == BatchMode::AllOrNothing {
-                let refused = |refusal| Refusal::OperationRefused { operation: n, refusal: Box::new(refusal) };
-                operation.check().map_err(refused)?;
+                operation.check().map_err(|refusal| refusal.of_operation(n))?;
             }
         }
         Refusal::check_limit("operations.ids", self.ids(), BATCH_IDS_MAX)
@@ -116,8 +160,11 @@ impl Apply for Batch {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
         context.state.check_guards(&self.guards, context.now_ms)?;
-        match self.mode {
-            BatchMode::AllOrNothing => self.all_or_nothing(context),
+        match &self.mode {
+            BatchMode::AllOrNothing => undone_if_refused(context, |context| self.all_or_nothing(context)),
+            BatchMode::Transaction { wants_more } => {
+                undone_if_refused(context, |context| self.transaction(wants_more, context))
+            }
             BatchMode::ContinueOnError => self.continue_on_error(context),
         }
     }
@@ -141,7 +188,7 @@ impl Command {
 }
 
 impl Batch {
-    /// As in Redis, the limit on the memory of values refuses the whole transaction, and does not stop one halfway.
+    /// As in Redis, the limit on the memory of values refuses the whole batch if it is exceeded at the start.
     fn continue_on_error(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
         let ignored_before = context.ignores_memory_limit;
         let checks_memory = !ignored_before && self.operations.iter().any(Command::may_add_values);
@@ -161,30 +208,73 @@ impl Batch {
         Ok(Batched { results: results? })
     }
 
-    fn all_or_nothing(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
-        let changes = context.changes.len();
-        let payloads = context.payloads.as_ref().map_or(0, |payloads| payloads.len());
-        context.state.keyspace.begin();
+    fn transaction(&self, wants_more: &[u32], context: &mut Context<'_>) -> Result<Batched, Stop> {
+        let ignored_before = context.ignores_memory_limit;
+        if !ignored_before && context.state.is_out_of_memory() && self.operations.iter().any(Command::may_add_values) {
+            return Err(Refusal::OutOfMemory.into());
+        }
+        context.ignores_memory_limit = true;
+        context.budget.add_spare_look();
+        let batched = self.within_limits(wants_more, context);
+        context.budget.looked(1);
+        context.ignores_memory_limit = ignored_before;
+        if batched.is_ok() {
+            context.state.require_level(levels::VERSION_0_4);
+        }
+        batched
+    }
+
+    /// Applies the operations until one reaches a limit.
+    fn within_limits(&self, wants_more: &[u32], context: &mut Context<'_>) -> Result<Batched, Stop> {
+        let memory = TransactionMemory::begin(context.state);
         let mut results = Vec::with_capacity(self.operations.len());
         for (each, operation) in self.operations.iter().zip(0..) {
-            match each.run(context)? {
-                Ok(reply) => results.push(Ok(reply)),
-                Err(refusal) => {
-                    if crate::mutant!(RefusedBatchKept) {
-                        context.state.keyspace.commit();
-                    }
-                    context.state.keyspace.rollback();
-                    context.changes.truncate(changes);
-                    if let Some(collected) = &mut context.payloads {
-                        collected.truncate(payloads);
-                    }
-                    return Err(Refusal::OperationRefused { operation, refusal: Box::new(refusal) }.into());
-                }
+            if each.may_add_values() && memory.is_exhausted(context.state) {
+                return Err(Refusal::OutOfMemory.of_operation(operation).into());
             }
+            let outcome = each.run(context)?;
+            let wants_more = wants_more.binary_search(&operation).is_ok();
+            if let Some(limit) = each.reached_limit(&outcome, context.budget.is_exhausted(), wants_more) {
+                return Err(limit.of_operation(operation).into());
+            }
+            results.push(outcome);
         }
-        context.state.keyspace.commit();
         Ok(Batched { results })
     }
+
+    fn all_or_nothing(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
+        let mut results = Vec::with_capacity(self.operations.len());
+        for (each, operation) in self.operations.iter().zip(0..) {
+            results.push(Ok(each.run(context)?.map_err(|refusal| refusal.of_operation(operation))?));
+        }
+        Ok(Batched { results })
+    }
+}
+
+/// Calls `apply`, and undoes its changes if it ends with a refusal.
+fn undone_if_refused(
+    context: &mut Context<'_>,
+    apply: impl FnOnce(&mut Context<'_>) -> Result<Batched, Stop>,
+) -> Result<Batched, Stop> {
+    let changes = context.changes.len();
+    let payloads = context.payloads.as_ref().map_or(0, |payloads| payloads.len());
+    let command_bytes = context.state.command_bytes;
+    context.state.keyspace.begin();
+    let batched = apply(context);
+    if !matches!(batched, Err(Stop::Refused(_))) {
+        context.state.keyspace.commit();
+        return batched;
+    }
+    if crate::mutant!(RefusedBatchKept) {
+        context.state.keyspace.commit();
+    }
+    context.state.keyspace.rollback();
+    context.state.command_bytes = command_bytes;
+    context.changes.truncate(changes);
+    if let Some(collected) = &mut context.payloads {
+        collected.truncate(payloads);
+    }
+    batched
 }
 
 impl State {

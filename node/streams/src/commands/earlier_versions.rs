@@ -1,8 +1,9 @@
 //! Finds the parts of commands that earlier versions cannot decode, and removes the fields that they would ignore.
 
 use super::{
-    Ack, AckAndDelete, AutoClaim, Batch, Claim, Command, CreateConsumer, CreateGroup, DeleteConsumer, DeleteGroup,
-    Nack, OpenSession, PauseGroup, Pipeline, Query, ReadGroup, Redrive, SetGroupPosition, SetPolicy, Settle,
+    Ack, AckAndDelete, AutoClaim, Batch, BatchMode, Claim, Command, CreateConsumer, CreateGroup, DeleteConsumer,
+    DeleteGroup, Nack, OpenSession, PauseGroup, Pipeline, Query, ReadGroup, Redrive, SetGroupPosition, SetPolicy,
+    Settle,
 };
 use crate::queries::PendingQuery;
 use crate::types::names::{ConsumerName, DEFAULT_DB, GroupName, Key};
@@ -50,6 +51,7 @@ impl Command {
         match self {
             Command::Nack(nack) => nack.skip_released.is_some(),
             Command::OpenSession(open) => open.owner.is_some(),
+            command if command.has_transaction_mode() => true,
             Command::Batch(batch) => batch.operations.iter().any(Command::is_newer_than_first_release),
             command => command.has_node_settings(),
         }
@@ -58,7 +60,7 @@ impl Command {
     /// Removes the fields that the first release ignores, so that replicas of all versions apply the command in the
     /// same way.
     pub fn for_first_release(self) -> Command {
-        match self {
+        match self.without_transaction_mode() {
             Command::Nack(nack) => Nack { skip_released: None, ..nack }.into(),
             Command::OpenSession(_) => OpenSession::default().into(),
             Command::Batch(batch) => {
@@ -66,6 +68,28 @@ impl Command {
                 Batch { operations, ..batch }.into()
             }
             command => command.without_node_settings(),
+        }
+    }
+
+    /// Returns true if the command is or contains a batch in the mode `Transaction`, which versions before 0.4.0 ignore.
+    pub fn has_transaction_mode(&self) -> bool {
+        match self {
+            Command::Batch(batch) => matches!(batch.mode, BatchMode::Transaction { .. }),
+            Command::Pipeline(pipeline) => pipeline.requests.iter().any(Command::has_transaction_mode),
+            _ => false,
+        }
+    }
+
+    /// Replaces that mode by the one that those versions apply.
+    pub fn without_transaction_mode(self) -> Command {
+        match self {
+            Command::Batch(batch @ Batch { mode: BatchMode::Transaction { .. }, .. }) => {
+                Batch { mode: BatchMode::ContinueOnError, ..batch }.into()
+            }
+            Command::Pipeline(Pipeline { requests }) => {
+                Pipeline { requests: requests.into_iter().map(Command::without_transaction_mode).collect() }.into()
+            }
+            command => command,
         }
     }
 

@@ -57,6 +57,7 @@ mod set_last_id;
 mod set_policy;
 mod settle;
 mod subscribers;
+mod transaction_limits;
 mod transaction_memory;
 mod trim;
 pub mod values;

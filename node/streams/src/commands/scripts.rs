@@ -186,6 +186,15 @@ pub struct Tried {
     pub entries: Vec<Option<Entry>>,
     /// The command would end a [`Pipeline`](crate::Pipeline), because its reply may be incomplete.
     pub is_large: bool,
+    /// The command has used up the bytes or the looks of its budget.
+    pub is_cut: bool,
+}
+
+impl Tried {
+    /// A result that is complete.
+    pub fn new(outcome: Outcome, entries: Vec<Option<Entry>>) -> Tried {
+        Tried { outcome, entries, is_large: false, is_cut: false }
+    }
 }
 
 impl State {
@@ -216,7 +225,9 @@ impl State {
             false => Err(Refusal::invalid("operations", format!("{} cannot stand in a batch", operation.name()))),
         };
         let used = context.budget.used_of(&budget);
-        Ok(Tried { outcome, entries, is_large: used.has_reached_bytes_max || PIPELINE_LARGE_LOOKS <= used.looks })
+        let is_large = used.has_reached_bytes_max || PIPELINE_LARGE_LOOKS <= used.looks;
+        let is_cut = context.budget.is_exhausted();
+        Ok(Tried { outcome, entries, is_large, is_cut })
     }
 
     pub fn end_trial(&mut self, trial: Trial) {

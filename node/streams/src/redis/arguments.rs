@@ -22,6 +22,15 @@ impl ErrorReply {
         Self(format!("ERR {}", text.as_ref()))
     }
 
+    /// Returns true if a parser has refused arguments that Redis accepts, because of their size or number.
+    pub fn is_limit(&self) -> bool {
+        const STARTS: [&str; 3] = ["ERR a name of ", "ERR an entry has at most ", "ERR Elements are too large"];
+        const ENDS: [&str; 2] = [" in Millstream", " bytes at most"];
+        STARTS.iter().any(|start| self.0.starts_with(start))
+            || ENDS.iter().any(|end| self.0.ends_with(end))
+            || self.0.contains(" exceeds the limit of ")
+    }
+
     pub fn syntax() -> Self {
         Self::err("syntax error")
     }

@@ -12,8 +12,8 @@ use crate::commands::{
     Answer, Append, Batch, BatchMode, Command, Guard, Outcome, Query, ReadGroup, ReadStreams, ReadValues, Reply,
     ScheduleEntry, WriteValues,
 };
-use crate::limits::GROUP_READ_STREAMS_MAX;
-use crate::queries::RangeQuery;
+use crate::limits::{COUNT_MAX, GROUP_READ_STREAMS_MAX};
+use crate::queries::{PendingQuery, RangeQuery};
 use crate::types::blob::Blob;
 use crate::types::datum::Datum;
 use crate::types::entry::Entry;
@@ -200,6 +200,9 @@ impl Call {
                 (Query::Read(read).into(), Encode::Entries(encode, count))
             }
             Self::Read { read, .. } => (Query::Read(read).into(), Encode::With(encode)),
+            Self::ReadGroup { read, count, .. } if read.total_max == 0 && read.bytes_max == 0 => {
+                (read.into(), Encode::Entries(encode, count))
+            }
             Self::ReadGroup { read, .. } => (read.into(), Encode::With(encode)),
             Self::Pop { write, .. } => (WriteValues { waits: false, ..write }.into(), Encode::With(encode)),
             Self::Keys { db, pattern } => (keys_step(db, pattern, 0, u32::MAX).into(), Encode::With(encode)),
@@ -218,6 +221,31 @@ impl Operation {
 
     pub fn is_read_only(&self) -> bool {
         self.commands.iter().all(|command| matches!(command, Command::Query(_)))
+    }
+
+    /// Returns true if the client wants more entries or rows than one command returns.
+    pub fn wants_more(&self) -> bool {
+        match (&self.encode, self.commands.first()) {
+            (Encode::Entries(_, count), _) => count.is_none_or(|count| u64::from(COUNT_MAX) < count),
+            (
+                _,
+                Some(Command::Query(
+                    Query::Pending(PendingQuery { count, .. })
+                    | Query::Groups { count, .. }
+                    | Query::Consumers { count, .. },
+                )),
+            ) => COUNT_MAX < *count,
+            _ => false,
+        }
+    }
+
+    /// The error for arguments that is the reply if the keys exist.
+    pub fn deferred_error(&self) -> Option<ErrorReply> {
+        match &self.encode {
+            Encode::Presence { present: Resp::Error(text), .. }
+            | Encode::KeyChecked { present: Resp::Error(text), .. } => Some(ErrorReply(text.clone())),
+            _ => None,
+        }
     }
 
     /// The only command, or all of them as a batch.
@@ -317,14 +345,31 @@ fn joined(before: Resp, next: Resp) -> Resp {
 }
 
 /// The command within the limits of the state machine.
-fn first_page(command: &Command) -> Command {
+pub fn first_page(command: &Command) -> Command {
     match command {
         Command::Query(query) => pages::first(query.clone()).into(),
         command => command.clone(),
     }
 }
 
-/// The commands as one. As in EXEC, a command that is refused does not affect the others.
+/// The requests between MULTI and EXEC as one command.
+pub fn transaction<'a>(requests: impl Iterator<Item = &'a Operation>, guards: Vec<Guard>) -> Command {
+    let (mut operations, mut wants_more) = (Vec::new(), Vec::new());
+    for request in requests {
+        if request.wants_more() {
+            wants_more.push(u32::try_from(operations.len()).unwrap_or(u32::MAX));
+        }
+        operations.extend(request.commands.iter().map(first_page));
+    }
+    // Both modes have the same effect if no limit can be reached, and `ContinueOnError` is faster.
+    let mode = match operations.iter().any(Command::may_reach_limit) {
+        true => BatchMode::Transaction { wants_more },
+        false => BatchMode::ContinueOnError,
+    };
+    Batch { operations, guards, mode }.into()
+}
+
+/// The commands as one. A command that is refused does not affect the others.
 pub fn batch<'a>(commands: impl Iterator<Item = &'a Command>, guards: Vec<Guard>) -> Command {
     Batch { operations: commands.map(first_page).collect(), guards, mode: BatchMode::ContinueOnError }.into()
 }

@@ -170,6 +170,16 @@ impl Budget {
         self.is_cut
     }
 
+    /// Whether the bytes or the looks that a whole batch shares are used up.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.shared.full || self.looks_left == 0
+    }
+
+    /// Allows one more look, so that a batch which needs exactly [`LOOKS_MAX`] does not exhaust the budget.
+    pub(crate) fn add_spare_look(&mut self) {
+        self.looks_left = self.looks_left.saturating_add(1);
+    }
+
     /// The available looks, at most `max`. Report those that were used with [`Budget::looked`].
     pub(crate) fn looks(&self, max: u64) -> u64 {
         self.looks_left.min(max)

@@ -317,6 +317,7 @@ const CORNERS: &[&str] = &[
     "batch: continued after a refusal",
     "batch: guards held",
     "pipeline: ended early",
+    "batch: transaction refused at a limit",
     "batch: went on without room",
     "bytes: consumers did not fit",
     "bytes: details did not fit",

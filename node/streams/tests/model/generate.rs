@@ -666,7 +666,8 @@ impl Generator {
             }
         });
         let guards = guards.collect();
-        let mode = self.random.pick(&[BatchMode::AllOrNothing, BatchMode::ContinueOnError]);
+        let transaction = BatchMode::Transaction { wants_more: vec![1, 3] };
+        let mode = self.random.pick(&[BatchMode::AllOrNothing, BatchMode::ContinueOnError, transaction]);
         Batch { operations, guards, mode }
     }
 

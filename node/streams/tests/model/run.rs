@@ -52,7 +52,7 @@ impl Pair {
         // Log indexes can have gaps.
         self.index += 1 + self.index % 2;
         let command = &proposal.command;
-        let may_be_undone = matches!(command, Command::Batch(Batch { mode: BatchMode::AllOrNothing, .. }));
+        let may_be_undone = matches!(command, Command::Batch(batch) if batch.mode != BatchMode::ContinueOnError);
         let before = if may_be_undone { self.rows() } else { Vec::new() };
         let applied = self
             .core

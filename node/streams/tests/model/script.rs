@@ -371,7 +371,7 @@ fn tell(text: &mut String, command: &Command) {
                     Guard::Absent { stream } => line.key(stream.as_str(), "absent"),
                 };
             }
-            line.tag(*mode == BatchMode::ContinueOnError, "continue")
+            line.tag(*mode != BatchMode::AllOrNothing, "continue")
         }
         Command::Pipeline(Pipeline { requests }) => {
             writeln!(text, "# The next {} requests were one pipeline.", requests.len()).unwrap();

@@ -32,7 +32,11 @@ fn error_message(call: &Call) -> Result<MultiValue> {
 
 /// `loadstring`, with the globals as the second argument.
 fn compile(call: &Call) -> Result<MultiValue> {
-    match compiler::compile("string", &call.string(1)?, || call.step(0))? {
+    let source = call.string(1)?;
+    if let Some(error) = compiler::length_error("string", &source) {
+        call.context.control.note_limit(&error);
+    }
+    match compiler::compile("string", &source, || call.step(0))? {
         Ok(bytecode) => call.returns(bytecode.load(call.lua, "string", call.lua.convert(call.value(2))?)?),
         Err(message) => call.returns((Value::Nil, message)),
     }

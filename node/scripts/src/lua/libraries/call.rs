@@ -5,6 +5,7 @@ use std::sync::Arc;
 use mlua::{BorrowedBytes, Error, IntoLuaMulti, Lua, MultiValue, Result, Table, Value};
 
 use super::context::Context;
+use crate::limits::DEPTH_MAX;
 use crate::lua::control::{is_memory_error, message};
 use crate::lua::value::{format_number, number, type_name};
 
@@ -42,6 +43,13 @@ fn caller_position(lua: &Lua) -> Option<String> {
 
 /// Positions of arguments start at 1.
 impl Call<'_> {
+    /// Notes the limit if data is nested deeper than [`DEPTH_MAX`] levels. A script can set a lower limit, as it can in Redis.
+    pub(super) fn note_depth(&self, depth: usize) {
+        if depth > DEPTH_MAX {
+            self.context.control.note_limit(&format!("a script has nested data deeper than {DEPTH_MAX} levels"));
+        }
+    }
+
     pub(super) fn value(&self, position: usize) -> &Value {
         self.arguments.get(position - 1).unwrap_or(&Value::Nil)
     }

@@ -51,10 +51,13 @@ impl<'a> Decoder<'a> {
             Token::Number(number) => Ok(Value::Number(number)),
             Token::Boolean(value) => Ok(Value::Boolean(value)),
             Token::Null => Ok(Value::NULL),
-            Token::Symbol(b'{' | b'[') if depth > self.settings.decode_max_depth => Err(Error::runtime(format!(
-                "Found too many nested data structures ({depth}) at character {}",
-                self.offset
-            ))),
+            Token::Symbol(b'{' | b'[') if depth > self.settings.decode_max_depth => {
+                self.call.note_depth(depth);
+                Err(Error::runtime(format!(
+                    "Found too many nested data structures ({depth}) at character {}",
+                    self.offset
+                )))
+            }
             Token::Symbol(b'{') => self.object(depth + 1),
             Token::Symbol(b'[') => self.array(depth + 1),
             other => Err(self.unexpected("value", &other)),

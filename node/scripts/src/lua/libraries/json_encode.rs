@@ -30,6 +30,7 @@ impl Encoder<'_> {
             Value::String(string) => self.string(&string.as_bytes()),
             Value::Boolean(value) => self.put(if *value { "true" } else { "false" }),
             Value::Table(_) if depth > self.settings.encode_max_depth => {
+                self.call.note_depth(depth);
                 Err(Error::runtime(format!("Cannot serialise, excessive nesting ({depth})")))
             }
             Value::Table(table) => match self.array_length(table)? {

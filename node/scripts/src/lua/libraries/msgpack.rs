@@ -114,6 +114,7 @@ impl<'a> Decoder<'a> {
             return self.call.lua.create_string(self.take(length)?).map(Value::String);
         }
         if depth == DEPTH_MAX {
+            self.call.note_depth(depth + 1);
             return Err(too_deep());
         }
         let table = self.call.lua.create_table()?;

@@ -1,0 +1,87 @@
+//! Finds the operations of a transaction that have reached a limit which Redis does not have.
+//!
+//! Clients of Redis expect that a transaction is applied completely, and many ignore the errors within the reply to EXEC. So such
+//! a limit refuses the whole transaction. The rules in [`Command::reached_limit`] are part of the format of the log.
+
+use super::values::{HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StringWrite, ValueWrite};
+use super::{Answer, Command, Outcome, Query, Reply, WriteValues};
+use crate::limits::{COUNT_MAX, STRING_BYTES_MAX};
+use crate::stream::references::References;
+use crate::types::refusal::{Refusal, ValueError};
+
+/// The longest string that Redis accepts by default: 512 MiB.
+const REDIS_STRING_BYTES_MAX: u64 = 512 << 20;
+
+impl Refusal {
+    /// The refusal of a whole batch because of the operation with this index.
+    pub fn of_operation(self, operation: u32) -> Refusal {
+        Refusal::OperationRefused { operation, refusal: Box::new(self) }
+    }
+
+    /// Describes an operation that could not return or examine all that it should. It is no variant of its own, because nodes of
+    /// earlier versions must be able to decode it.
+    pub fn incomplete() -> Refusal {
+        Refusal::invalid("transaction", "it returns or examines too many entries for Millstream; use a smaller COUNT")
+    }
+}
+
+impl Command {
+    /// Returns the limit that this operation of a transaction has reached, if it has. `is_cut`: it has used up the bytes or the
+    /// looks of its budget. `wants_more`: its client has asked for more than [`COUNT_MAX`] entries or rows.
+    pub fn reached_limit(&self, outcome: &Outcome, is_cut: bool, wants_more: bool) -> Option<Refusal> {
+        match outcome {
+            Err(Refusal::Value(ValueError::StringTooLong)) if self.exceeds_string_limit_of_redis() => None,
+            Err(
+                refusal @ (Refusal::LimitExceeded { .. }
+                | Refusal::OutOfMemory
+                | Refusal::Value(ValueError::StringTooLong | ValueError::ReplyTooLarge)),
+            ) => Some(refusal.clone()),
+            Err(_) => None,
+            Ok(reply) => (is_cut || wants_more && may_continue(reply)).then(Refusal::incomplete),
+        }
+    }
+
+    fn exceeds_string_limit_of_redis(&self) -> bool {
+        let Command::WriteValues(WriteValues { operation: ValueWrite::String(write), .. }) = self else { return false };
+        let StringWrite::SetRange { offset, bytes } = write else { return false };
+        REDIS_STRING_BYTES_MAX < offset.saturating_add(bytes.len() as u64)
+    }
+
+    /// Returns false for common operations that reach no limit in any state: they return a number or an id, examine no entries, and
+    /// add little more memory than their own size. A transaction of those need not record how to undo its changes.
+    pub(crate) fn may_reach_limit(&self) -> bool {
+        let is_bounded = match self {
+            Command::Append(append) => append.trim.is_none_or(|trim| trim.references != References::Acked),
+            Command::Ack(_) | Command::DeleteEntries(_) | Command::DeleteStream(_) | Command::Publish(_) => true,
+            Command::Query(Query::Length(_)) => true,
+            Command::WriteValues(write) => match &write.operation {
+                ValueWrite::String(StringWrite::Set { value, get: false, .. }) => value.len() <= STRING_BYTES_MAX,
+                ValueWrite::String(StringWrite::Increment(_))
+                | ValueWrite::Key(KeyWrite::Expire(..) | KeyWrite::Persist)
+                | ValueWrite::Hash(HashWrite::Set(_) | HashWrite::Delete(_) | HashWrite::Increment(..))
+                | ValueWrite::List(ListWrite::Push { .. } | ListWrite::Remove(..) | ListWrite::Trim(..))
+                | ValueWrite::Set(SetWrite::Add(_) | SetWrite::Remove(_))
+                | ValueWrite::SortedSet(
+                    SortedSetWrite::Add(_) | SortedSetWrite::Remove(_) | SortedSetWrite::RemoveInterval(_),
+                ) => true,
+                _ => false,
+            },
+            _ => false,
+        };
+        !is_bounded || self.check().is_err()
+    }
+}
+
+/// Returns true if there may be more entries or rows than the reply has.
+fn may_continue(reply: &Reply) -> bool {
+    let is_full = |count: usize| COUNT_MAX as usize <= count;
+    match reply {
+        Reply::Answer(Answer::Entries { more, .. } | Answer::Groups { more, .. } | Answer::Consumers { more, .. }) => {
+            *more
+        }
+        Reply::Answer(Answer::Read(found)) => found.iter().any(|found| found.more),
+        Reply::Answer(Answer::Pending(page)) => page.next.is_some() || is_full(page.entries.len()),
+        Reply::Delivered(delivered) => delivered.streams.iter().any(|delivery| is_full(delivery.ids.len())),
+        _ => false,
+    }
+}
