@@ -48,8 +48,8 @@ const SNAPSHOT_ANSWERS: usize = 2;
 /// Executes on the leader what followers ask for. A call is dropped when the caller goes away.
 #[tonic::async_trait]
 pub trait CommandCalls: Send + Sync + 'static {
-    /// Executes a command. Calls `on_blocked` when the call begins to wait, possibly several times.
-    async fn execute(&self, call: Execute<'_>, on_blocked: &(dyn Fn() + Sync)) -> Executed;
+    /// Executes a command for the node `from`. Calls `on_blocked` when the call begins to wait, possibly several times.
+    async fn execute(&self, from: NodeId, call: Execute<'_>, on_blocked: &(dyn Fn() + Sync)) -> Executed;
 
     /// Changes the membership, unless the users have changed after the log index `users_at`.
     async fn change_members(&self, change: MemberChange, users_at: u64) -> Result<ChangeOutcome, MembershipError>;
@@ -342,7 +342,7 @@ impl RaftService for RaftApi {
         let from = self.0.admit(request.envelope.as_ref(), None)?;
         let proposal = decode_proposal(&request.proposal)?;
         let call = Execute::from_proposal(&proposal, 0, request.queue_timeout_ms);
-        let result = commands::executed_to_pb(self.0.commands.execute(call, &|| {}).await);
+        let result = commands::executed_to_pb(self.0.commands.execute(from, call, &|| {}).await);
         Ok(Response::new(pb::ExecuteResponse { envelope: self.0.sign(from), result: Some(result) }))
     }
 
@@ -362,7 +362,7 @@ impl RaftService for RaftApi {
             // The channel holds one message, and one is enough.
             let say = || drop(waiting.try_send(Step::Waiting(pb::Waiting {})));
             let call = Execute::from_proposal(&proposal, wait_ms, 0);
-            Step::Result(commands::executed_to_pb(api.commands.execute(call, &say).await))
+            Step::Result(commands::executed_to_pb(api.commands.execute(from, call, &say).await))
         };
         let answers = futures::stream::select(ReceiverStream::new(waits), futures::stream::once(executing));
         let signed =

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use millstream_streams::levels::WITH_PIPELINES;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
@@ -56,6 +57,15 @@ impl Replica {
             }
             outcome => outcome,
         }
+    }
+
+    /// Returns true if another member answers a request within `timeout`, or has a version that lacks this request.
+    pub(crate) async fn answers(&self, node_id: NodeId, timeout: Duration) -> bool {
+        if self.inner.shared.feature_levels.lowest([node_id].into_iter()) < WITH_PIPELINES {
+            return true;
+        }
+        let Some(address) = peer_address(&self.inner.raft, node_id) else { return false };
+        matches!(tokio::time::timeout(timeout, self.inner.peers.vote_of(node_id, &address)).await, Ok(Ok(_)))
     }
 
     /// Asks another member about itself; `None` if it does not answer within `deadline`.

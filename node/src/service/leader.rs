@@ -10,15 +10,16 @@ use crate::network::{
     ChangeOutcome, CommandCalls, Committed, Execute, Executed, MemberChange, MembershipError, NodeDescription, Stored,
 };
 use crate::replica::{Freshness, Leadership, Unavailable};
+use crate::types::NodeId;
 
 /// Executes the commands that followers send.
 pub(crate) struct LeaderCalls(pub(crate) Service);
 
 #[async_trait::async_trait]
 impl CommandCalls for LeaderCalls {
-    async fn execute(&self, call: Execute<'_>, on_blocked: &(dyn Fn() + Sync)) -> Executed {
+    async fn execute(&self, from: NodeId, call: Execute<'_>, on_blocked: &(dyn Fn() + Sync)) -> Executed {
         match call.command.check() {
-            Ok(()) => self.0.execute_here(call, on_blocked).await,
+            Ok(()) => self.0.execute_here(Some(from), call, on_blocked).await,
             Err(refusal) => Ok(Some(Committed::refused(refusal))),
         }
     }
@@ -41,17 +42,26 @@ impl CommandCalls for LeaderCalls {
 }
 
 impl Service {
-    /// Executes a command that has been checked, if this node leads. Calls `on_blocked` when a group read or a pop begins to wait.
-    pub(super) async fn execute_here(&self, call: Execute<'_>, on_blocked: &(dyn Fn() + Sync)) -> Executed {
+    /// Executes a command that has been checked, if this node leads. `from` is the follower that has the client, if any. Calls
+    /// `on_blocked` when a group read or a pop begins to wait.
+    pub(super) async fn execute_here(
+        &self,
+        from: Option<NodeId>,
+        call: Execute<'_>,
+        on_blocked: &(dyn Fn() + Sync),
+    ) -> Executed {
         let Execute { request, command, users_at, wait, queue_timeout } = call;
+        let presence = || self.presence(from.filter(|_| !wait.is_zero()));
         let executed = match command {
             // Boxed, as the future of every command would otherwise be as large as these.
             Command::ReadGroup(read) => {
-                Box::pin(self.read_group_here(request, read, users_at, Instant::now() + wait, on_blocked)).await
+                Box::pin(self.read_group_here(request, read, users_at, Instant::now() + wait, presence(), on_blocked))
+                    .await
             }
             Command::Query(query) => Box::pin(self.query_as_leader(query)).await.map(Some),
             Command::WriteValues(write) if let Some((kind, keys)) = write.awaited() => {
-                Box::pin(self.pop_here(request, (command, kind, keys), users_at, Instant::now() + wait, on_blocked))
+                let deadline = Instant::now() + wait;
+                Box::pin(self.pop_here(request, (command, kind, keys), users_at, deadline, presence(), on_blocked))
                     .await
             }
             _ if command.has_scripts() => Box::pin(self.run_scripts(request, command, users_at)).await.map(Some),

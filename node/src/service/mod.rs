@@ -7,6 +7,7 @@
 //! - [`leader`] executes commands that followers send, and [`read_group`] is its part for group reads: a read that finds
 //!   nothing is not written to the log.
 //! - [`pop`] does the same for blocking pops, and [`scripts`] runs scripts on the leader.
+//! - [`presence`] checks that a follower still runs before one of its waiting clients is served.
 //! - [`pipeline`] executes independent commands as one log entry, and [`batching`] collects those of concurrent Redis clients.
 //! - [`users`] authenticates callers and changes the users.
 //! - [`membership`] changes the members, on the leader or through it.
@@ -24,6 +25,7 @@ mod measure;
 mod membership;
 mod pipeline;
 mod pop;
+mod presence;
 mod query;
 mod read;
 mod read_group;
@@ -58,6 +60,7 @@ use diagnostics::{ReportCache, Trends};
 pub(crate) use leader::LeaderCalls;
 pub(crate) use login::Login;
 pub(crate) use measure::operations;
+use presence::Followers;
 pub(crate) use query::Answered;
 use script_queue::Scripts;
 pub(crate) use scripts::SCRIPTS_DISABLED;
@@ -140,6 +143,7 @@ pub(crate) struct Service {
     batch_queue: Arc<BatchQueue<Result<Committed>>>,
     /// One permit for each command that waits for another node.
     remote_calls: Arc<Semaphore>,
+    followers: Arc<Followers>,
     scripts: Arc<Scripts<Result<Committed>>>,
     reports: Arc<ReportCache>,
     trends: Arc<Trends>,
@@ -166,6 +170,7 @@ impl Service {
             sessions: None,
             batch_queue: Arc::new(BatchQueue::new()),
             remote_calls,
+            followers: Arc::default(),
             scripts: Arc::new(Scripts::new()),
             reports: Arc::default(),
             trends: Arc::new(Trends::new()),

@@ -7,6 +7,7 @@ use std::task::Poll;
 use millstream_streams::{Command, Key, RequestId, State, ValueType};
 use tokio::time::Instant;
 
+use super::presence::Presence;
 use super::read_group::recorded;
 use super::{Result, Service};
 use crate::network::Committed;
@@ -22,6 +23,7 @@ impl Service {
         (command, kind, keys): (&Command, ValueType, &[Key]),
         users_at: u64,
         deadline: Instant,
+        mut presence: Presence,
         on_blocked: &(dyn Fn() + Sync),
     ) -> Result<Option<Committed>> {
         self.replica.check_supported(command)?;
@@ -33,11 +35,17 @@ impl Service {
         loop {
             let leadership_changed = self.replica.leadership_changed();
             self.require_leader()?;
-            waiter.begin_check();
-            let _ = tokio::time::timeout_at(deadline, waiter.turn()).await;
             // As in Redis, another type is an error at first, but does not end a wait.
             let is_ready = |state: &State, key| state.value_type(key).is_some_and(|found| found == kind || !has_waited);
-            if self.replica.with_state(|state| is_recorded(state) || keys.iter().any(|key| is_ready(state, key))) {
+            let look =
+                || self.replica.with_state(|state| is_recorded(state) || keys.iter().any(|key| is_ready(state, key)));
+            let may_take = self.may_take(&mut presence, look).await?;
+            waiter.begin_check();
+            let _ = tokio::time::timeout_at(deadline, waiter.turn()).await;
+            if look() {
+                if !may_take {
+                    continue;
+                }
                 let identity = identity.filter(|_| !millstream_streams::mutant!(PopWithoutRequestId));
                 let mut proposing = std::pin::pin!(self.propose(identity, command, users_at, None));
                 // The first poll makes the proposal. The next call in the queue may propose its pop after that.

@@ -21,6 +21,7 @@ use millstream_streams::{
 };
 use tokio::time::Instant;
 
+use super::presence::Presence;
 use super::{Error, Result, Service, consumer_times};
 use crate::network::Committed;
 use crate::replica::{Freshness, Leadership, Unavailable};
@@ -41,6 +42,7 @@ impl Service {
         call: &ReadGroup,
         users_at: u64,
         deadline: Instant,
+        mut presence: Presence,
         on_blocked: &(dyn Fn() + Sync),
     ) -> Result<Option<Committed>> {
         self.require_leader()?;
@@ -68,6 +70,11 @@ impl Service {
             let leadership_changed = self.replica.leadership_changed();
             // A barrier may have succeeded although this node became a follower meanwhile.
             self.require_leader()?;
+            let is_ready = || {
+                let found = self.replica.with_state(|state| look(state, call, identity.as_ref(), claimed_until_ms));
+                found.is_ok_and(|found| found.has_effect(self.replica.stamp_ms()))
+            };
+            let may_take = self.may_take(&mut presence, is_ready).await?;
             begin_check(&mut waiter, call)?;
             if let Some(waiter) = &waiter {
                 tokio::select! {
@@ -92,6 +99,9 @@ impl Service {
                 // This state may be older than an acknowledged write.
                 self.barrier(Freshness::Linearizable).await?;
                 is_fresh = true;
+                continue;
+            }
+            if has_effect && !may_take {
                 continue;
             }
             let found = found?;

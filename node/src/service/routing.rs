@@ -390,7 +390,7 @@ impl Service {
             return Err(Failed::Final(Unavailable::NotReady.into()));
         }
         let executed = match leadership {
-            Leadership::Leader { .. } => self.execute_here(execute, on_blocked).await,
+            Leadership::Leader { .. } => self.execute_here(None, execute, on_blocked).await,
             Leadership::NoLeader => Err(Unavailable::NoLeader),
             Leadership::Follower { leader } => {
                 let readable = self.replica.check_leader_can_read(leader.node_id, execute.command);

@@ -451,7 +451,7 @@ struct Idle;
 
 #[async_trait::async_trait]
 impl CommandCalls for Idle {
-    async fn execute(&self, _: Execute<'_>, _: &(dyn Fn() + Sync)) -> Executed {
+    async fn execute(&self, _: u64, _: Execute<'_>, _: &(dyn Fn() + Sync)) -> Executed {
         Err(Unavailable::NotReady)
     }
 

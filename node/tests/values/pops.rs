@@ -53,3 +53,39 @@ fn a_client_that_has_left_takes_no_element() {
         assert_eq!(producer.ask("BLPOP l 1").await, r#"["l" "a"]"#);
     });
 }
+
+/// A cut leaves the calls open that wait on the leader, as those of a frozen follower are.
+#[test]
+fn nothing_is_taken_for_the_clients_of_a_follower_that_does_not_answer() {
+    let (cluster, leader, [silent, other]) = three_nodes();
+    let group_read = |options| format!("XREADGROUP GROUP g c COUNT 1 BLOCK 0 {options}STREAMS s >");
+    let requests = [
+        ("BLPOP l 0".to_owned(), r#"["l" "a"]"#),
+        ("BLMOVE m moved LEFT LEFT 0".to_owned(), r#""a""#),
+        ("BLMPOP 0 1 n LEFT".to_owned(), r#"["n" ["a"]]"#),
+        ("BZPOPMIN z 0".to_owned(), r#"["z" "a" "1"]"#),
+        (group_read("NOACK "), r#"[["s" [["1-0" ["a" "b"]]]]]"#),
+        (group_read(""), r#"[["s" [["2-0" ["a" "b"]]]]]"#),
+    ];
+    run(async {
+        let mut producer = Redis::connect(&cluster, leader);
+        assert_eq!(producer.ask("XGROUP CREATE s g 0 MKSTREAM").await, "OK");
+        let mut waiting = Vec::new();
+        // In each queue, several clients of the silent follower precede one of the other follower.
+        for (node, rounds) in [(silent, 3), (other, 1)] {
+            let mut observer = Redis::connect(&cluster, node);
+            for (before, (request, _)) in requests.iter().cycle().take(rounds * requests.len()).enumerate() {
+                let mut client = Redis::connect(&cluster, node);
+                client.send_lines(&[request]).await;
+                blocked(&mut observer, before + 1).await;
+                waiting.push(client);
+            }
+        }
+        cluster.cut(&[silent, leader]);
+        cluster.cut(&[silent, other]);
+        producer.ask_all(&["RPUSH l a", "RPUSH m a", "RPUSH n a", "ZADD z 1 a", "XADD s 1 a b", "XADD s 2 a b"]).await;
+        for (client, (request, expected)) in waiting[3 * requests.len()..].iter_mut().zip(&requests) {
+            assert_eq!(client.reply().await, *expected, "{request}");
+        }
+    });
+}
