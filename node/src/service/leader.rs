@@ -18,9 +18,14 @@ pub(crate) struct LeaderCalls(pub(crate) Service);
 #[async_trait::async_trait]
 impl CommandCalls for LeaderCalls {
     async fn execute(&self, from: NodeId, call: Execute<'_>, on_blocked: &(dyn Fn() + Sync)) -> Executed {
-        match call.command.check() {
-            Ok(()) => self.0.execute_here(Some(from), call, on_blocked).await,
-            Err(refusal) => Ok(Some(Committed::refused(refusal))),
+        if let Err(refusal) = call.command.check() {
+            return Ok(Some(Committed::refused(refusal)));
+        }
+        let permits = self.0.replica.watch().permits();
+        let permit = (!call.wait.is_zero()).then(|| permits.acquire_for(from, call.command.keys()));
+        match permit.transpose() {
+            Ok(_permit) => self.0.execute_here(Some(from), call, on_blocked).await,
+            Err(full) => to_executed(Err(full.into())),
         }
     }
 
@@ -67,15 +72,7 @@ impl Service {
             _ if command.has_scripts() => Box::pin(self.run_scripts(request, command, users_at)).await.map(Some),
             _ => self.propose(request, command, users_at, queue_timeout).await.map(Some),
         };
-        match executed {
-            Ok(committed) => Ok(committed),
-            Err(Error::Refused(refusal)) => Ok(Some(Committed::refused(refusal))),
-            Err(Error::Unavailable(unavailable)) => Err(unavailable),
-            // Permissions are checked by the node that has the client.
-            Err(Error::Denied(denied)) => Err(Unavailable::CommitUnknown(denied.to_string())),
-            Err(Error::Storage(error)) => Err(Unavailable::CommitUnknown(error.to_string())),
-            Err(Error::Internal(problem)) => Err(Unavailable::CommitUnknown(problem.into())),
-        }
+        to_executed(executed)
     }
 
     /// Proposes a command that has been checked and waits until it is applied.
@@ -104,5 +101,17 @@ impl Service {
         let Answered { answer, entries } = self.answer(query, self.limits.response_bytes_max).await?;
         let entries = entries.into_iter().map(Some).collect();
         Ok(Committed { log_index: 0, term: 0, outcome: Ok(answer.into()), entries })
+    }
+}
+
+fn to_executed(result: Result<Option<Committed>>) -> Executed {
+    match result {
+        Ok(committed) => Ok(committed),
+        Err(Error::Refused(refusal)) => Ok(Some(Committed::refused(refusal))),
+        Err(Error::Unavailable(unavailable)) => Err(unavailable),
+        // Permissions are checked by the node that has the client.
+        Err(Error::Denied(denied)) => Err(Unavailable::CommitUnknown(denied.to_string())),
+        Err(Error::Storage(error)) => Err(Unavailable::CommitUnknown(error.to_string())),
+        Err(Error::Internal(problem)) => Err(Unavailable::CommitUnknown(problem.into())),
     }
 }

@@ -112,7 +112,12 @@ impl From<BlockError> for Error {
 
 impl From<Full> for Error {
     fn from(full: Full) -> Self {
-        Self::Unavailable(Unavailable::Overloaded { limit: full.limit })
+        match full {
+            Full::Node { limit } => Unavailable::Overloaded { limit }.into(),
+            Full::Keys { limit } => {
+                Refusal::LimitExceeded { field: "the number of keys of a blocking call".into(), limit }.into()
+            }
+        }
     }
 }
 

@@ -27,7 +27,7 @@ impl Service {
         on_blocked: &(dyn Fn() + Sync),
     ) -> Result<Option<Committed>> {
         self.replica.check_supported(command)?;
-        let mut waiter = self.replica.watch().element_waiter(kind, keys)?;
+        let mut waiter = self.replica.watch().element_waiter(kind, keys);
         let is_recorded = |state: &State| identity.is_some_and(|identity| state.request_recorded(&identity));
         // Registered before each look, so that the outcome of another call for the same request is not missed.
         let mut attempt = identity.as_ref().map(|identity| self.replica.watch().attempt(identity));

@@ -47,16 +47,17 @@ impl Service {
                 read.from = ReadFrom::After(state.last_id(&read.stream));
             }
         });
+        let (watch, streams) = (self.replica.watch(), read.streams.iter().map(|read| &read.stream));
         // Registered before the first read, so that no entry is missed in between.
-        let reader = match deadline {
-            None => None,
-            Some(_) => Some(self.replica.watch().reader(read.streams.iter().map(|read| &read.stream))?),
-        };
+        let reader =
+            deadline.map(|_| watch.permits().acquire(streams.clone()).map(|permit| (permit, watch.reader(streams))));
         let query = Query::Read(read);
         let mut answered = self.look_up(&query, bytes_max).await?;
         let (Some(reader), Some(deadline)) = (reader.filter(|_| answered.entries.is_empty()), deadline) else {
             return Ok(answered);
         };
+        // Only a call that must wait is refused.
+        let (_permit, reader) = reader?;
         on_blocked();
         let waiting = async {
             while answered.entries.is_empty() {

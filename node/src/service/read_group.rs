@@ -53,7 +53,7 @@ impl Service {
             true => {
                 let streams = call.streams.iter().map(|read| &read.stream);
                 let claims = call.claim_min_idle_ms.is_some();
-                Some(self.replica.watch().group_waiter(&call.group, streams, claims)?)
+                Some(self.replica.watch().group_waiter(&call.group, streams, claims))
             }
             false => None,
         };

@@ -23,6 +23,7 @@ use super::{Error, Result, Service, remote_calls_max};
 use crate::access::Caller;
 use crate::network::{Committed, Execute, PeerError};
 use crate::replica::{Leadership, Unavailable};
+use crate::watch::Permit;
 
 /// The shortest and the longest pause before a command is sent again. A change of leaders ends the pause.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -123,7 +124,8 @@ impl Service {
         self.execute_waiting(request, caller, &read.into(), deadline, cancel, on_blocked).await
     }
 
-    /// Executes a group read or a blocking pop, as [`Service::read_group`] describes.
+    /// Executes a group read or a blocking pop, as [`Service::read_group`] describes. If too many calls of this node wait, it is
+    /// executed without a wait, and refused if it finds nothing.
     pub(crate) async fn execute_waiting(
         &self,
         request: Option<RequestId>,
@@ -138,9 +140,38 @@ impl Service {
             measured.waits();
             on_blocked();
         };
+        let now = Instant::now();
+        let permit = (now < deadline).then(|| self.replica.watch().permits().acquire(command.keys())).transpose();
         let cancel = pin!(cancel);
-        let wait = Wait::new(deadline, cancel, &on_blocked);
+        let wait = match permit {
+            Ok(_) => Wait::new(deadline, cancel, &on_blocked),
+            Err(_) => Wait::new(now, cancel, &|| {}),
+        };
         let result = self.route(request, caller, command, Some(wait)).await;
+        measured.end(match (result, permit) {
+            (Ok(committed), Err(full)) if delivers_nothing(&committed) => Err(full.into()),
+            (result, _) => result,
+        })
+    }
+
+    /// Executes a part of a group read that has too many streams for one command. All parts share the permit of their client.
+    pub(crate) async fn read_group_part(
+        &self,
+        _permit: &Permit,
+        caller: &Caller,
+        read: ReadGroup,
+        deadline: Instant,
+        cancel: impl Future<Output = ()>,
+        on_blocked: &(dyn Fn() + Sync),
+    ) -> Result<Option<Committed>> {
+        let command = Command::from(read);
+        let measured = self.measure(command.name());
+        let on_blocked = || {
+            measured.waits();
+            on_blocked();
+        };
+        let cancel = pin!(cancel);
+        let result = self.route(None, caller, &command, Some(Wait::new(deadline, cancel, &on_blocked))).await;
         measured.end(result)
     }
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use millstream_streams::{GroupName, Key, StreamName, ValueType};
 use tokio::sync::Notify;
 
-use super::places::Full;
 use super::queues::QueuedWaiter;
 use super::registry::Watch;
 
@@ -29,7 +28,7 @@ pub struct GroupWaiter {
 
 impl Watch {
     /// Registers a waiter for the elements of lists or of sorted sets. It ignores what [`GroupWaiter::begin_check`] returns.
-    pub fn element_waiter(self: &Arc<Self>, kind: ValueType, keys: &[Key]) -> Result<GroupWaiter, Full> {
+    pub fn element_waiter(self: &Arc<Self>, kind: ValueType, keys: &[Key]) -> GroupWaiter {
         self.group_waiter(&GroupName::of_type(kind), keys, false)
     }
 
@@ -40,11 +39,11 @@ impl Watch {
         group: &GroupName,
         streams: impl IntoIterator<Item = &'a StreamName>,
         claims: bool,
-    ) -> Result<GroupWaiter, Full> {
+    ) -> GroupWaiter {
         let streams: Arc<BTreeSet<StreamName>> = Arc::new(streams.into_iter().cloned().collect());
         let (notify, turn) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
         let mut waiting = self.waiting();
-        let ticket = waiting.places.take(streams.len(), self.places_max)?;
+        let ticket = waiting.places.take(streams.len());
         let waiter = QueuedWaiter {
             group: group.clone(),
             streams: streams.clone(),
@@ -58,7 +57,7 @@ impl Watch {
         waiting.queues.insert(ticket, waiter);
         drop(waiting);
         let group = group.clone();
-        Ok(GroupWaiter { watch: self.clone(), ticket, group, streams, notify, turn, claims, wake_unused: false })
+        GroupWaiter { watch: self.clone(), ticket, group, streams, notify, turn, claims, wake_unused: false }
     }
 }
 

@@ -10,6 +10,8 @@
 //! A woken group waiter has to read the state. If it is dropped before it has done so (its client disconnected, its
 //! proposal failed), the next one in the queue is woken instead. A waiter that reads and finds nothing keeps its place.
 //!
+//! A call needs a permit to wait: see `permits`.
+//!
 //! A subscriber of pub/sub registers in `channels`, and gets its messages through a `mailbox`.
 //!
 //! This module starts no task, reads no clock and does not know Raft. To cancel a wait, drop the waiter.
@@ -18,6 +20,7 @@ mod attempts;
 mod channels;
 mod group_waiter;
 mod mailbox;
+mod permits;
 mod places;
 mod queues;
 mod reader;
@@ -29,6 +32,6 @@ pub use attempts::Attempt;
 pub(crate) use channels::{Channels, Subscriber};
 pub use group_waiter::GroupWaiter;
 pub(crate) use mailbox::{Closed, Delivery, Mailbox, UNREAD_BYTES_MAX};
-pub use places::Full;
+pub(crate) use permits::{Full, Permit};
 pub use reader::Reader;
 pub use registry::Watch;

@@ -8,7 +8,8 @@ use tokio::sync::Notify;
 
 #[derive(Debug, Default)]
 pub(super) struct Queues {
-    pub(super) queues: BTreeMap<StreamName, BTreeMap<GroupName, Queue>>,
+    /// Boxed, because most streams have one queue, and a map reserves room for several.
+    pub(super) queues: BTreeMap<StreamName, BTreeMap<GroupName, Box<Queue>>>,
     /// By ticket.
     pub(super) waiters: BTreeMap<u64, QueuedWaiter>,
     /// How often a waiter was looked up: the tests measure the cost of an operation by it.
@@ -132,7 +133,7 @@ impl Queues {
     }
 
     pub(super) fn queue(&mut self, stream: &StreamName, group: &GroupName) -> Option<&mut Queue> {
-        self.queues.get_mut(stream)?.get_mut(group)
+        self.queues.get_mut(stream)?.get_mut(group).map(Box::as_mut)
     }
 
     /// Wakes as many waiters of each group as there are new entries, or all if the group was moved back.

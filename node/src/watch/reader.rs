@@ -6,7 +6,6 @@ use std::sync::Arc;
 use millstream_streams::StreamName;
 use tokio::sync::Notify;
 
-use super::places::Full;
 use super::registry::Watch;
 
 /// Waits for new entries in any of its streams. Registered until dropped.
@@ -20,16 +19,16 @@ pub struct Reader {
 
 impl Watch {
     /// Registers a reader of these streams. They need not exist.
-    pub fn reader<'a>(self: &Arc<Self>, streams: impl IntoIterator<Item = &'a StreamName>) -> Result<Reader, Full> {
+    pub fn reader<'a>(self: &Arc<Self>, streams: impl IntoIterator<Item = &'a StreamName>) -> Reader {
         let streams: BTreeSet<StreamName> = streams.into_iter().cloned().collect();
         let notify = Arc::new(Notify::new());
         let mut waiting = self.waiting();
-        let ticket = waiting.places.take(streams.len(), self.places_max)?;
+        let ticket = waiting.places.take(streams.len());
         for stream in &streams {
             waiting.readers.entry(stream.clone()).or_default().insert(ticket, notify.clone());
         }
         drop(waiting);
-        Ok(Reader { watch: self.clone(), ticket, streams, notify })
+        Reader { watch: self.clone(), ticket, streams, notify }
     }
 }
 

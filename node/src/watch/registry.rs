@@ -8,13 +8,14 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
 use super::channels::Channels;
+use super::permits::Permits;
 use super::places::Places;
 use super::queues::Queues;
 
 /// All waiters of a node.
 #[derive(Debug)]
 pub struct Watch {
-    pub(super) places_max: usize,
+    permits: Arc<Permits>,
     // A std mutex: it is held for map operations only, never across an await.
     waiting: Mutex<Waiting>,
     channels: Arc<Channels>,
@@ -31,9 +32,15 @@ pub(super) struct Waiting {
 }
 
 impl Watch {
-    /// `places_max` bounds the waiters: each takes one place for each of its streams.
-    pub fn new(places_max: usize) -> Arc<Self> {
-        Arc::new(Self { places_max, waiting: Mutex::default(), channels: Arc::default() })
+    /// `calls_max` limits the waiting calls of this node's clients.
+    pub fn new(calls_max: usize) -> Arc<Self> {
+        let permits = Arc::new(Permits::new(calls_max));
+        Arc::new(Self { permits, waiting: Mutex::default(), channels: Arc::default() })
+    }
+
+    /// The permits for waiting calls.
+    pub(crate) fn permits(&self) -> &Arc<Permits> {
+        &self.permits
     }
 
     /// The subscriptions of this node.
@@ -79,7 +86,7 @@ impl Watch {
         waiting.queues.wake_all();
     }
 
-    /// The number of places in use.
+    /// The number of places in use: each waiter on this node takes one for each of its keys.
     pub fn places_taken(&self) -> usize {
         self.waiting().places.taken
     }

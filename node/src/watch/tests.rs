@@ -25,11 +25,11 @@ fn is_woken(waiter: &GroupWaiter) -> bool {
 
 fn queue(watch: &Arc<Watch>, group_name: &str, streams: &[&str]) -> GroupWaiter {
     let streams: Vec<_> = streams.iter().map(|name| stream(name)).collect();
-    watch.group_waiter(&group(group_name), &streams, false).unwrap()
+    watch.group_waiter(&group(group_name), &streams, false)
 }
 
 fn claiming(watch: &Arc<Watch>, group_name: &str, name: &str) -> GroupWaiter {
-    watch.group_waiter(&group(group_name), &[stream(name)], true).unwrap()
+    watch.group_waiter(&group(group_name), &[stream(name)], true)
 }
 
 fn released(name: &str, group_name: &str, entries: u64) -> [Change; 1] {
@@ -79,9 +79,9 @@ fn waiters_woken_together_read_in_queue_order() {
 #[test]
 fn every_reader_of_a_stream_is_woken_and_no_other() {
     let watch = Watch::new(10);
-    let ada = watch.reader([&stream("orders"), &stream("orders")]).unwrap();
-    let bob = watch.reader([&stream("orders"), &stream("mail")]).unwrap();
-    let eve = watch.reader([&stream("mail")]).unwrap();
+    let ada = watch.reader([&stream("orders"), &stream("orders")]);
+    let bob = watch.reader([&stream("orders"), &stream("mail")]);
+    let eve = watch.reader([&stream("mail")]);
     assert_eq!(watch.places_taken(), 4, "a stream named twice takes one place");
     watch.notify(&appended("orders", 1));
     // The wake came before the wait and is not lost.
@@ -219,7 +219,7 @@ fn an_unused_wakeup_for_released_entries_passes_to_the_next_claiming_waiter() {
 #[test]
 fn deleting_all_streams_notifies_consumers_and_keeps_readers_waiting() {
     let watch = Watch::new(10);
-    let reader = watch.reader([&stream("orders")]).unwrap();
+    let reader = watch.reader([&stream("orders")]);
     let mut billing = queue(&watch, "billing", &["orders"]);
     let mut audit = claiming(&watch, "audit", "mail");
     watch.notify(&[Change::AllDeleted]);
@@ -273,16 +273,4 @@ fn a_waiter_costs_the_same_however_many_there_are() {
     let few = costs(10);
     assert!(few.iter().all(|lookups| (1..=12).contains(lookups)), "{few:?}");
     assert_eq!([costs(1_000), costs(10_000)], [few, few]);
-}
-
-#[test]
-fn waiter_slots_are_limited_and_released() {
-    let watch = Watch::new(3);
-    let reader = watch.reader([&stream("orders")]).unwrap();
-    let waiter = queue(&watch, "billing", &["orders", "mail"]);
-    assert_eq!(watch.reader([&stream("mail")]).unwrap_err(), Full { limit: 3 });
-    drop(waiter);
-    assert!(watch.group_waiter(&group("g"), [&stream("a"), &stream("b"), &stream("c")], false).is_err());
-    drop(reader);
-    check_empty(&watch);
 }

@@ -1,8 +1,8 @@
 //! Blocking pops across nodes.
 
 use super::{ask, three_nodes};
-use crate::resp::support::{Redis, blocked};
-use crate::support::run;
+use crate::resp::support::{Redis, blocked, with_resp};
+use crate::support::{Cluster, run};
 
 #[test]
 fn clients_of_all_nodes_get_one_element_each_in_the_order_of_their_waits() {
@@ -87,5 +87,52 @@ fn nothing_is_taken_for_the_clients_of_a_follower_that_does_not_answer() {
         for (client, (request, expected)) in waiting[3 * requests.len()..].iter_mut().zip(&requests) {
             assert_eq!(client.reply().await, *expected, "{request}");
         }
+    });
+}
+
+#[test]
+fn the_limit_counts_the_waiting_clients_of_each_node() {
+    let cluster = Cluster::start(3, |config| {
+        with_resp(config);
+        config.limits.waiters_max = 3;
+    });
+    let leader = cluster.leader();
+    let names = |prefix, count| (0..count).map(|n| format!("{prefix}{n}")).collect::<Vec<_>>().join(" ");
+    let requests = [
+        format!("BLPOP {} 0", names("list", 20_000)),
+        format!("XREAD BLOCK 0 STREAMS {}{}", names("s", 70), " $".repeat(70)),
+        // It needs two commands.
+        format!("XREADGROUP GROUP g c BLOCK 0 STREAMS {}{}", names("s", 70), " >".repeat(70)),
+    ];
+    run(async {
+        let mut producer = Redis::connect(&cluster, leader);
+        let groups: Vec<_> = (0..70).map(|n| format!("XGROUP CREATE s{n} g 0 MKSTREAM")).collect();
+        producer.ask_all(&groups.iter().map(String::as_str).collect::<Vec<_>>()).await;
+        assert_eq!(producer.ask("XGROUP CREATE ready g 0 MKSTREAM").await, "OK");
+        let mut waiting = Vec::new();
+        for node in 1..=3 {
+            let mut other = Redis::connect(&cluster, node);
+            for (before, request) in requests.iter().enumerate() {
+                let mut client = Redis::connect(&cluster, node);
+                client.send_lines(&[request]).await;
+                blocked(&mut other, before + 1).await;
+                waiting.push(client);
+            }
+            let read = format!("XREAD BLOCK 0 STREAMS ready {}", node - 1);
+            let more = ["BLPOP l 0", &read, "XREADGROUP GROUP g c BLOCK 0 STREAMS ready >"];
+            assert_eq!(other.ask_all(&more).await, ["-TRYAGAIN too many calls are under way; nothing was done"; 3]);
+            producer.ask_all(&["RPUSH l a", &format!("XADD ready {node} a b")]).await;
+            let entry = format!(r#"[["ready" [["{node}-0" ["a" "b"]]]]]"#);
+            assert_eq!(other.ask_all(&more).await, [r#"["l" "a"]"#, &entry, &entry], "these need not wait");
+        }
+        assert_eq!(producer.ask("RPUSH list19999 a a a").await, ":3");
+        for client in waiting.iter_mut().step_by(requests.len()) {
+            assert_eq!(client.reply().await, r#"["list19999" "a"]"#);
+        }
+        assert_eq!(producer.ask("BLPOP l 0.01").await, "nil[]", "the permit is free again");
+        assert_eq!(
+            producer.ask(&format!("BLPOP {} 0", names("list", 50_001))).await,
+            "-ERR the number of keys of a blocking call exceeds the limit of 50000"
+        );
     });
 }

@@ -281,6 +281,7 @@ pub(crate) async fn read_group(
         return Ok(gathered);
     }
 
+    let permit = &service.replica.watch().permits().acquire(read.streams.iter().map(|read| &read.stream))?;
     // Each part waits in the queues of its streams. When one of them has entries, the others are cancelled, and return what
     // they have delivered meanwhile.
     let (over, is_over) = watch::channel(false);
@@ -291,7 +292,7 @@ pub(crate) async fn read_group(
             let _ = is_over.wait_for(|over| *over).await;
         };
         async move {
-            let done = service.read_group(None, caller, part.clone(), deadline, cancel, on_blocked).await;
+            let done = service.read_group_part(permit, caller, part.clone(), deadline, cancel, on_blocked).await;
             over.send_replace(true);
             done
         }
