@@ -9,6 +9,11 @@ use crate::metrics;
 use crate::replica::Unavailable;
 use crate::service::Error;
 
+/// The error for a command that has waited for a leader in vain.
+pub(crate) const LEADER_NOT_FOUND: &str = "CLUSTERDOWN no leader was found in time; nothing was done";
+/// The same for a client that may have connected again during the outage: see `server::outage`.
+pub(crate) const LEADER_STILL_NOT_FOUND: &str = "LOADING this node still waits for a leader; nothing was done";
+
 /// The error for a refused request, in the words of Redis.
 pub(crate) fn denied(denied: &Denied) -> String {
     match denied {
@@ -49,9 +54,7 @@ pub(crate) fn failed(error: &Error) -> Resp {
         Error::Refused(refusal) => format!("ERR {refusal}"),
         Error::Denied(denied) => self::denied(denied),
         Error::Unavailable(unavailable) => match unavailable {
-            Unavailable::NoLeader | Unavailable::NotLeader(_) => {
-                "CLUSTERDOWN no leader was found in time; nothing was done".into()
-            }
+            Unavailable::NoLeader | Unavailable::NotLeader(_) => LEADER_NOT_FOUND.into(),
             Unavailable::NotReady => "LOADING this node is starting, stopping or far behind; nothing was done".into(),
             Unavailable::CommitUnknown(problem) => {
                 format!("UNKNOWN nobody knows whether this was done, or will be: {problem}")

@@ -1,9 +1,9 @@
-//! What pipelines and blocked reads experience on a node without a majority.
+//! What pipelines, blocking calls and subscriptions experience on a node without a majority.
 
 use std::time::Duration;
 
 use millstream_client::{Append, Read};
-use millstream_node::config::Config;
+use millstream_node::config::{Config, RespMode};
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::stream_service_client::StreamServiceClient;
 
@@ -12,6 +12,7 @@ use crate::resp::support::{Redis, blocked, request, with_resp};
 use crate::support::{Cluster, channel, run};
 
 const CLUSTERDOWN: &str = "-CLUSTERDOWN no leader was found in time; nothing was done";
+const LOADING: &str = "-LOADING this node still waits for a leader; nothing was done";
 
 fn waiting(wait: Duration) -> impl Fn(&mut Config) {
     move |config| {
@@ -117,11 +118,54 @@ fn blocked_reads_end_on_a_node_that_is_cut_off() {
     others.iter().for_each(|other| cluster.cut(&[alone, *other]));
     run(async {
         cluster.client(others).append(Append::to("events").field("a", "b")).await.expect("appended");
-        assert_eq!(forever.reply().await, CLUSTERDOWN);
-        assert_eq!(limited.reply().await, CLUSTERDOWN);
+        assert_eq!(forever.reply().await, "closed");
+        assert_eq!(limited.reply().await, "closed");
     });
     let error = grpc.join().expect("no panic").expect_err("it ends");
     assert_eq!((error.code(), error_details(&error).0.as_str()), (tonic::Code::Unavailable, "NO_LEADER"));
+}
+
+#[test]
+fn blocking_calls_and_subscriptions_lose_their_connections_and_then_get_loading() {
+    let mut cluster = Cluster::start(3, waiting(Duration::from_secs(2)));
+    let (survivor, others) = follower_and_others(&cluster);
+    let blocking = ["BRPOP l 0", "BLMOVE l m LEFT LEFT 0", "BZPOPMIN z 0", "XREADGROUP GROUP g c BLOCK 0 STREAMS s >"];
+    let send = |cluster: &Cluster, line| {
+        let mut client = Redis::connect(cluster, survivor);
+        run(client.send_lines(&[line]));
+        client
+    };
+    let mut earlier = Redis::connect(&cluster, survivor);
+    run(when_served(&mut earlier, "XGROUP CREATE s g 0 MKSTREAM"));
+    let mut clients = Vec::from(blocking.map(|line| send(&cluster, line)));
+    run(blocked(&mut earlier, blocking.len()));
+    others.iter().for_each(|id| cluster.kill(*id));
+    cluster.eventually("a node without a leader", || cluster.status(survivor).leader_id.is_none().then_some(()));
+
+    let subscriptions = ["SUBSCRIBE c", "PSUBSCRIBE c*", "SSUBSCRIBE c", "SUBSCRIBE +switch-master"];
+    clients.extend(blocking.into_iter().chain(subscriptions).map(|line| send(&cluster, line)));
+    for (n, client) in clients.iter_mut().enumerate() {
+        assert_eq!(run(client.reply()), "closed", "client {n}");
+    }
+    let mut later = ["SET k v", "GET k", "XREADGROUP GROUP g c STREAMS s >"].map(|line| send(&cluster, line));
+    assert_eq!(run(earlier.ask("SET k v")), CLUSTERDOWN);
+    assert_eq!(later.each_mut().map(|client| run(client.reply())), [LOADING; 3]);
+
+    others.iter().for_each(|id| cluster.boot(*id).expect("it starts"));
+    assert_eq!(run(when_served(&mut later[0], "RPUSH l a")), ":1");
+    assert_eq!(run(later[1].ask("BRPOP l 0")), r#"["l" "a"]"#);
+}
+
+#[test]
+fn a_node_that_starts_without_a_majority_answers_loading_except_to_cluster_clients() {
+    for (mode, expected) in [(RespMode::Standalone, LOADING), (RespMode::Cluster, CLUSTERDOWN)] {
+        let mut cluster = Cluster::prepare(3, |config| {
+            waiting(Duration::from_millis(200))(config);
+            config.resp.mode = mode;
+        });
+        cluster.boot(2).expect("it starts");
+        assert_eq!(run(Redis::connect(&cluster, 2).ask("SET k v")), expected);
+    }
 }
 
 #[test]

@@ -181,6 +181,11 @@ fn commands_without_answer(cluster: &mut Cluster) -> Result<(), Failure> {
     repair_and_verify(cluster)
 }
 
+/// A node without a leader answers CLUSTERDOWN, and LOADING on new connections once it has disconnected a client.
+fn errors_without_leader(cluster: &Cluster) -> u64 {
+    noted(cluster, "resp_clusterdown") + noted(cluster, "resp_loading")
+}
+
 /// A follower cannot receive from the other nodes, so its commands take effect but their responses are lost. Then it
 /// loses power. The outcome stays unknown for its clients, and each command takes effect at most once.
 fn follower_isolated_then_power_loss(cluster: &mut Cluster) -> Result<(), Failure> {
@@ -201,7 +206,7 @@ fn follower_isolated_then_power_loss(cluster: &mut Cluster) -> Result<(), Failur
         cluster.set_links(links);
         let stay = cluster.rng.duration(ms(600), secs(3));
         cluster.run_for(stay)?;
-        let down = noted(cluster, "resp_clusterdown");
+        let down = errors_without_leader(cluster);
         set(cluster, &[&follower], Life::PoweredOff)?;
         heal(cluster);
         cluster.run_for(secs(6))?;
@@ -214,7 +219,7 @@ fn follower_isolated_then_power_loss(cluster: &mut Cluster) -> Result<(), Failur
         cluster.phase(&format!("{follower} is isolated with its clients"));
         cut_from_nodes(cluster, &follower);
         cluster.run_for(secs(9))?;
-        refused += noted(cluster, "resp_clusterdown") - down;
+        refused += errors_without_leader(cluster) - down;
         cycle(cluster, &[follower], Life::PoweredOff, secs(2))?;
         heal(cluster);
         cluster.run_for(secs(3))?;

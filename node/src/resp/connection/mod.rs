@@ -40,8 +40,9 @@ use tokio::time::Instant;
 use self::deadline::Deadline;
 use self::subscription_state::{Subscriptions, mailbox_changed};
 use crate::access::{Caller, Denied};
-use crate::config::RespOptions;
+use crate::config::{RespMode, RespOptions};
 use crate::replica::Unavailable;
+use crate::resp::errors;
 use crate::resp::protocol::request::Bounds;
 use crate::resp::protocol::wire::Wire;
 use crate::resp::server::Server;
@@ -94,6 +95,7 @@ pub(crate) struct Connection {
     pub(crate) server: Arc<Server>,
     pub(crate) client: Arc<Client>,
     _connected: Connected,
+    connected_at: Instant,
     pub(crate) wire: Wire,
     pub(crate) version: Version,
     /// The selected database.
@@ -136,6 +138,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
     let mut connection = Connection {
         client: connected.client.clone(),
         _connected: connected,
+        connected_at: Instant::now(),
         wire,
         version: Version::Two,
         db: DEFAULT_DB,
@@ -252,8 +255,26 @@ impl Connection {
         Ok(Instant::now())
     }
 
+    /// Closes the connection after the current request, because the cluster cannot serve a call that waits or subscribes. Clients
+    /// repeat such a call after they have connected again, but not after an error.
+    fn disconnect_unavailable(&mut self, why: &Unavailable) {
+        tracing::debug!(client = self.client.id, ?why, "a client is disconnected, as the cluster is unavailable");
+        self.server.outage.note_disconnection();
+        self.closing = true;
+    }
+
+    /// Returns the error that replaces CLUSTERDOWN, if there is one. Cluster clients need CLUSTERDOWN to look for another node.
+    fn loading_instead_of(&self, reply: &Resp) -> Option<Resp> {
+        let is_replaced = matches!(reply, Resp::Error(text) if text == errors::LEADER_NOT_FOUND)
+            && self.server.options.mode != RespMode::Cluster
+            && self.server.outage.may_have_reconnected(self.connected_at);
+        is_replaced.then(|| Resp::Error(errors::LEADER_STILL_NOT_FOUND.into()))
+    }
+
     /// Replies, unless CLIENT REPLY says otherwise.
     fn reply(&mut self, reply: &Resp) {
+        let loading = self.loading_instead_of(reply);
+        let reply = loading.as_ref().unwrap_or(reply);
         if reply.is_error() {
             self.server.statistics.count_error(reply);
         }

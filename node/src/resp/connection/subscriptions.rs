@@ -2,6 +2,9 @@
 //!
 //! A subscription begins at the log index that this node has applied after a read barrier, so it gets no older message. It is
 //! confirmed when the cluster counts it. Its messages wait in the mailbox until the confirmation is in the output.
+//!
+//! If the cluster cannot confirm a subscription, the node closes the connection. After an error, some clients would never subscribe
+//! again.
 
 use bytes::{Bytes, BytesMut};
 use millstream_streams::SubscriptionKind::{self, Channel, Pattern, ShardChannel};
@@ -13,6 +16,7 @@ use millstream_streams::{Blob, ByKind, State};
 use super::subscription_state::Subscriptions;
 use super::{Connection, Replies};
 use crate::replica::Leadership;
+use crate::service::Error;
 
 impl Connection {
     fn subscription_counts(&self) -> ByKind<usize> {
@@ -50,7 +54,11 @@ impl Connection {
         if is_in_multi && kind == ShardChannel {
             return Err(ErrorReply::err("SSUBSCRIBE isn't allowed for a DENY BLOCKING client"));
         }
-        let names = self.begin_subscriptions(kind, names).await?;
+        let names = match self.begin_subscriptions(kind, names).await {
+            // A client repeats only the requests that have no reply.
+            Err(_) if self.closing && !is_in_multi => return Ok(None),
+            names => names?,
+        };
         let word = ByKind(["subscribe", "psubscribe", "ssubscribe"])[kind];
         let mut confirmations = BytesMut::new();
         for name in &names {
@@ -71,7 +79,7 @@ impl Connection {
         {
             return Ok(names);
         }
-        self.barrier().await?;
+        self.barrier().await.map_err(|error| self.subscription_failed(error))?;
         self.deliver_messages().await;
         let mut added = Vec::new();
         let result = self.add_subscriptions(kind, &names, &mut added).await;
@@ -86,7 +94,7 @@ impl Connection {
 
     /// Notes the new subscriptions in `added`, even if it fails.
     async fn add_subscriptions(&mut self, kind: SubscriptionKind, names: &[Blob], added: &mut Vec<Blob>) -> Parsed<()> {
-        let began = self.begin_wait().await?;
+        let began = self.begin_wait().await.map_err(|error| self.subscription_failed(error))?;
         let (replica, users_at) = (&self.server.service.replica, self.users_at);
         let subscriptions = self.subscriptions.get_or_insert_with(|| {
             let (subscriber, unconfirmed) = (replica.watch().channels().subscriber(self.client.id), ByKind::default());
@@ -103,7 +111,15 @@ impl Connection {
         let wait = self.server.options.wait;
         let reported = self.server.subscriber_reports.flush(wait).await;
         self.deadline.note(&reported, began, wait);
-        Ok(reported?)
+        reported.map_err(|error| self.subscription_failed(error))
+    }
+
+    /// Closes the connection if the subscription may succeed later.
+    fn subscription_failed(&mut self, error: Error) -> ErrorReply {
+        if let Error::Unavailable(why) = &error {
+            self.disconnect_unavailable(why);
+        }
+        error.into()
     }
 
     /// UNSUBSCRIBE, PUNSUBSCRIBE, SUNSUBSCRIBE. No names: all of this kind. It also succeeds without a leader.

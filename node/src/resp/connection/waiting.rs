@@ -1,4 +1,6 @@
 //! XREAD, XREADGROUP and pops, which may wait: for entries or elements, the timeout, CLIENT UNBLOCK, or the end of the connection.
+//!
+//! If the node loses its leader or stops, a call that may wait gets no error. Its connection is closed, as if Redis were down.
 
 use std::future::Future;
 use std::sync::OnceLock;
@@ -13,7 +15,7 @@ use tokio::time::Instant;
 use super::Connection;
 use super::parts;
 use super::subscription_state::mailbox_changed;
-use crate::replica::{Committed, Freshness};
+use crate::replica::{Committed, Freshness, Unavailable};
 use crate::resp::errors;
 use crate::resp::server::clients::{Blocked, Client, Unblock};
 use crate::service::Error;
@@ -47,7 +49,7 @@ async fn until_unblocked(client: &Client, blocked: &OnceLock<Blocked<'_>>) -> Un
 }
 
 impl Connection {
-    /// XREAD with BLOCK. `None`: the client has disconnected.
+    /// XREAD with BLOCK. `None`: the connection ends.
     pub(super) async fn wait_and_read(&mut self, read: ReadStreams, count: Option<u64>, wait: Wait) -> Option<Resp> {
         if let Err(refusal) = millstream_streams::Command::from(millstream_streams::Query::Read(read.clone())).check() {
             return Some(Resp::Error(format!("ERR {refusal}")));
@@ -81,11 +83,12 @@ impl Connection {
         self.deadline.note(&found, began, server.options.wait);
         Some(match found {
             Ok(found) => self.rest_of_read(&read, count, found).await,
+            Err(error) if self.disconnects_after(&error) => return None,
             Err(error) => errors::failed(&error),
         })
     }
 
-    /// XREADGROUP. `None`: the client has disconnected; entries of a delivery in progress stay pending, as in Redis.
+    /// XREADGROUP. `None`: the connection ends; entries of a delivery in progress stay pending, as in Redis.
     pub(crate) async fn read_group(&mut self, read: ReadGroup, count: Option<u64>, wait: Option<Wait>) -> Option<Resp> {
         let began = match self.begin_write().await {
             Ok(began) => began,
@@ -118,11 +121,12 @@ impl Connection {
                 self.rest_of_group_read(&read, count, &mut gathered).await;
                 gathered.reply(&read)
             }
+            Err(error) if wait.is_some() && self.disconnects_after(&error) => return None,
             Err(error) => parts::failed_group_read(&read, &error),
         })
     }
 
-    /// BLPOP and its relatives. `None`: the client has disconnected; the element of a pop in progress is lost, as in Redis.
+    /// BLPOP and its relatives. `None`: the connection ends; the element of a pop in progress is lost, as in Redis.
     pub(super) async fn wait_and_pop(&mut self, write: WriteValues, wait: Wait) -> Option<Resp> {
         let (began, caller) = match (self.begin_write().await, &self.caller) {
             (Ok(began), Ok(caller)) => (began, caller.clone()),
@@ -148,8 +152,22 @@ impl Connection {
             Ok(Some(_)) => encode::mismatched(),
             Ok(None) if blocked.get().and_then(Blocked::ended) == Some(Unblock::Error) => unblocked(),
             Ok(None) => Resp::NullArray,
+            Err(error) if self.disconnects_after(&error) => return None,
             Err(error) => errors::failed(&error),
         })
+    }
+
+    /// Closes the connection and returns true if a blocking call has failed because this node cannot reach the cluster. A full
+    /// disk and overload remain errors, because the operator needs their reason and another node would not help.
+    fn disconnects_after(&mut self, error: &Error) -> bool {
+        match error {
+            Error::Unavailable(Unavailable::DiskFull { .. } | Unavailable::Overloaded { .. }) => false,
+            Error::Unavailable(why) => {
+                self.disconnect_unavailable(why);
+                true
+            }
+            _ => false,
+        }
     }
 
     /// Runs `work`, and drops it if the client disconnects while it waits. Meanwhile the connection sends earlier replies and

@@ -2,6 +2,7 @@
 
 pub(super) mod clients;
 mod latency_monitor;
+mod outage;
 pub(super) mod settings;
 mod slow_log;
 mod statistics;
@@ -17,6 +18,7 @@ use tokio::time::Instant;
 
 use self::clients::{Client, Clients};
 use self::latency_monitor::LatencyMonitor;
+use self::outage::Outage;
 use self::settings::Settings;
 use self::slow_log::SlowLog;
 use self::statistics::Statistics;
@@ -42,6 +44,7 @@ pub(crate) struct Server {
     pub(crate) slow_log: SlowLog,
     pub(crate) latency_monitor: LatencyMonitor,
     pub(crate) discovery: Discovery,
+    pub(crate) outage: Outage,
     pub(crate) subscriber_reports: SubscriberReports,
 }
 
@@ -63,6 +66,7 @@ impl Server {
                 id.first_chunk().map_or(0, |id| u64::from_le_bytes(*id)),
             ),
             discovery: Discovery::new(service.clone(), &options),
+            outage: Outage::new(service.replica.clone()),
             service,
             since: Instant::now(),
             run_id: id.iter().map(|byte| format!("{byte:02x}")).collect(),
