@@ -15,6 +15,7 @@ use crate::config::{self, ClientCertificates, Config, Security};
 use crate::metrics::{Counted, Metrics, Traces};
 use crate::network::{NetworkOptions, raft_service, server_builder};
 use crate::replica::{self, Replica, ReplicaParts};
+use crate::resp::Subscribers;
 use crate::service::{LeaderCalls, Service, operations};
 use crate::storage::{self, DataDir, DataDirError, Wal, WalError, WalOptions};
 use crate::transport::{Protocol, Role, SecureNet, Tls, TlsError, grpc, http1};
@@ -71,6 +72,8 @@ pub struct Server {
     wal: Wal,
     stop: watch::Sender<bool>,
     listeners: Vec<JoinHandle<()>>,
+    /// `None` without a RESP server.
+    subscribers: Option<Subscribers>,
 }
 
 // `start` and `shutdown` return boxed futures: the code behind an `async fn` is compiled again in every program that calls
@@ -213,10 +216,11 @@ impl Server {
             crate::http::send_traces(service.clone(), world.clone(), options.collector, stopping.clone())
         });
         let clients_stopping = until_removed(&replica, stopping.clone());
-        let resp_listener = resp.map(|incoming| {
+        let resp = resp.map(|incoming| {
             let service = service.clone().with_sessions(resp_options.wait);
             crate::resp::serve(service, world, resp_options, keepalive, incoming, clients_stopping.clone())
         });
+        let (resp_listener, subscribers) = resp.unzip();
         let http_listener = http.map(|incoming| crate::http::serve(service.clone(), incoming, stopping.clone()));
         let console_listener = console.map(|incoming| {
             let answer = crate::console::handler(service.clone().for_streaming_calls(), console_options);
@@ -228,7 +232,7 @@ impl Server {
             grpc::serve(client_builder(), api, clients, clients_stopping),
         ];
         listeners.extend(resp_listener.into_iter().chain(http_listener).chain(console_listener).chain(sender));
-        Ok(Self { replica, wal, stop, listeners })
+        Ok(Self { replica, wal, stop, listeners, subscribers })
     }
 
     pub fn replica(&self) -> &Replica {
@@ -240,12 +244,15 @@ impl Server {
         self.replica.failed().await
     }
 
-    /// Stops cleanly: refuses new calls, hands over the leadership, writes a checkpoint and flushes the log.
+    /// Stops cleanly: disconnects the subscribers, refuses new calls, hands over the leadership, writes a checkpoint and flushes the log.
     pub fn shutdown(self) -> BoxFuture<'static, io::Result<()>> {
         Box::pin(self.stop_node())
     }
 
     async fn stop_node(self) -> io::Result<()> {
+        if let Some(subscribers) = self.subscribers {
+            subscribers.withdraw().await;
+        }
         let stopped = self.replica.shutdown().await;
         self.stop.send_replace(true);
         for listener in self.listeners {

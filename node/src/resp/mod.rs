@@ -26,8 +26,19 @@ use crate::service::Service;
 use crate::world::{Incoming, World, spawn};
 use server::Server;
 
-/// How long a node that stops waits until the cluster no longer counts its subscribers.
+/// How long a node that was removed from its cluster waits until that no longer counts its subscribers.
 const LAST_REPORT_TIME_MAX: Duration = Duration::from_millis(250);
+
+/// The subscribers of a RESP server.
+pub(crate) struct Subscribers(Arc<Server>);
+
+impl Subscribers {
+    /// Disconnects them, and waits at most 2 s until the cluster no longer counts them. That needs a log entry, so a node must call
+    /// this before it stops its replica.
+    pub(crate) async fn withdraw(self) {
+        self.0.subscriber_reports.withdraw().await;
+    }
+}
 
 /// Serves clients until `stop` is set. `keepalive` is that of the `incoming` connections.
 pub(crate) fn serve(
@@ -37,17 +48,19 @@ pub(crate) fn serve(
     keepalive: Option<Duration>,
     incoming: Incoming,
     stop: watch::Receiver<bool>,
-) -> JoinHandle<()> {
+) -> (JoinHandle<()>, Subscribers) {
     let server = Server::new(service, world, options, keepalive);
     let is_advertised = server.options.advertise.is_some();
-    spawn(async move {
+    let subscribers = Subscribers(server.clone());
+    let listener = spawn(async move {
         tokio::select! {
             biased;
             () = accept(&server, incoming, stop) => {}
             () = server.subscriber_reports.run() => {}
             () = server.discovery.announce_changes(&server.options.sentinel_name), if is_advertised => {}
         }
-    })
+    });
+    (listener, subscribers)
 }
 
 /// Accepts connections until `stop` is set, and waits for their end.

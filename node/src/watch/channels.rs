@@ -44,6 +44,8 @@ struct Registry {
     pattern_bytes: usize,
     /// The names whose numbers of subscribers have changed since [`Channels::take_changed_counts`].
     changed: BTreeSet<(SubscriptionKind, Blob)>,
+    /// See [`Channels::shut_down`].
+    is_shut_down: bool,
 }
 
 #[derive(Debug)]
@@ -94,7 +96,11 @@ impl Channels {
     /// Adds a subscriber without subscriptions. `id` must differ from those of the others.
     pub(crate) fn subscriber(self: &Arc<Self>, id: u64) -> Subscriber {
         let mailbox = Arc::new(Mailbox::default());
-        self.registry.lock().mailboxes.insert(id, mailbox.clone());
+        let mut registry = self.registry.lock();
+        if registry.is_shut_down {
+            mailbox.close(Closed::MessagesMissed);
+        }
+        registry.mailboxes.insert(id, mailbox.clone());
         Subscriber { channels: self.clone(), id, mailbox, names: ByKind::default() }
     }
 
@@ -112,6 +118,16 @@ impl Channels {
         self.registry.lock().subscriptions[kind].len()
     }
 
+    /// The names that have subscribers, in ascending order.
+    pub(crate) fn list(&self, kind: SubscriptionKind) -> Vec<Blob> {
+        self.registry.lock().subscriptions[kind].keys().cloned().collect()
+    }
+
+    /// The number of subscriptions to exactly this name.
+    pub(crate) fn subscribers_of(&self, kind: SubscriptionKind, name: &Blob) -> usize {
+        self.registry.lock().subscriptions[kind].get(name).map_or(0, BTreeMap::len)
+    }
+
     /// Wakes all subscribers, so that they check their permissions.
     pub(crate) fn wake_all(&self) {
         self.registry.lock().mailboxes.values().for_each(|mailbox| mailbox.wake());
@@ -120,6 +136,16 @@ impl Channels {
     /// Closes all mailboxes, because this node has missed messages or may be missing them.
     pub(crate) fn close_all(&self) {
         self.registry.lock().mailboxes.values().for_each(|mailbox| mailbox.close(Closed::MessagesMissed));
+    }
+
+    /// Closes all mailboxes, including those of later subscribers, because this node stops.
+    pub(crate) fn shut_down(&self) {
+        self.registry.lock().is_shut_down = true;
+        self.close_all();
+    }
+
+    pub(crate) fn is_shut_down(&self) -> bool {
+        self.registry.lock().is_shut_down
     }
 
     /// The numbers of subscribers that have changed since the last call. With `all`, also the others.

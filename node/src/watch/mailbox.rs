@@ -31,7 +31,7 @@ impl Delivery {
 pub(crate) enum Closed {
     /// More than [`UNREAD_BYTES_MAX`] bytes were waiting.
     TooSlow,
-    /// This node has installed a snapshot, or has had no leader for a long time.
+    /// This node has installed a snapshot, has had no leader for a long time, or stops.
     MessagesMissed,
 }
 

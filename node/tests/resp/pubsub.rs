@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millstream_node::config::Config;
+use millstream_node::config::{Config, RespMode};
 
 use super::support::{Redis, blocked, request, with_resp};
 use crate::support::{Cluster, TIMEOUT, run};
@@ -86,6 +86,55 @@ fn every_node_delivers_to_and_counts_the_subscribers_of_all_nodes() {
         assert_eq!(others[0].ask("CLIENT KILL TYPE pubsub").await, ":1");
         until_reply(&mut others[2], "PUBSUB CHANNELS", "[]").await;
     });
+}
+
+#[test]
+fn in_cluster_mode_each_node_counts_only_its_own_subscribers() {
+    let (cluster, nodes) = start(|config| {
+        with_resp(config);
+        config.resp.mode = RespMode::Cluster;
+    });
+    run(async {
+        let mut plain = subscriber(&cluster, nodes[0], "news").await;
+        let mut mixed = subscriber(&cluster, nodes[1], "news").await;
+        for line in ["SUBSCRIBE log", "PSUBSCRIBE n*", "SSUBSCRIBE news"] {
+            mixed.ask(line).await;
+        }
+        let mut clients = nodes.map(|id| Redis::connect(&cluster, id));
+        for (line, expected) in [
+            ("PUBSUB NUMSUB news", [r#"["news" :1]"#, r#"["news" :1]"#, r#"["news" :0]"#]),
+            ("PUBSUB SHARDNUMSUB news", [r#"["news" :0]"#, r#"["news" :1]"#, r#"["news" :0]"#]),
+            ("PUBSUB NUMPAT", [":0", ":1", ":0"]),
+            ("PUBSUB CHANNELS", [r#"["news"]"#, r#"["log" "news"]"#, "[]"]),
+            ("PUBSUB CHANNELS l*", ["[]", r#"["log"]"#, "[]"]),
+            ("PUBSUB SHARDCHANNELS", ["[]", r#"["news"]"#, "[]"]),
+        ] {
+            for (client, expected) in clients.iter_mut().zip(expected) {
+                assert_eq!(client.ask(line).await, expected, "{line}");
+                let replies = client.ask_all(&["SET k v", line, "MULTI", line, "SET k v", "EXEC"]).await;
+                assert_eq!([&replies[1], &replies[5]], [expected, &format!("[{expected} OK]")], "{line}");
+            }
+        }
+        clients[2].ask("PUBLISH news x").await;
+        assert_eq!(plain.reply().await, message("news", "x"));
+    });
+}
+
+#[test]
+fn a_node_that_stops_takes_its_subscribers_with_it() {
+    let (mut cluster, [leader, follower, other]) = start(with_resp);
+    let _kept = run(subscriber(&cluster, other, "c"));
+    for stopped in [follower, leader] {
+        let mut lost = run(subscriber(&cluster, stopped, "c"));
+        assert_eq!(run(lost.ask("PSUBSCRIBE *")), r#"["psubscribe" "*" :2]"#);
+        cluster.stop(stopped);
+        assert_eq!(run(lost.reply()), "closed");
+        cluster.leader();
+        let replies = run(Redis::connect(&cluster, other).ask_all(&["PUBSUB NUMSUB c", "PUBSUB NUMPAT"]));
+        assert_eq!(replies, [r#"["c" :1]"#, ":0"]);
+        cluster.boot(stopped).expect("it starts");
+        cluster.converged();
+    }
 }
 
 #[test]

@@ -9,11 +9,13 @@
 //! - [`waiting`]: XREAD, XREADGROUP and pops, which may wait.
 //! - [`parts`]: requests that need several commands of the state machine.
 //! - [`subscriptions`] and [`messages`]: pub/sub, with the data in [`subscription_state`].
+//! - [`own_subscribers`]: the numbers of subscribers in cluster mode.
 //! - [`deadline`]: how long the requests of a pipeline wait for the cluster.
 
 mod deadline;
 mod execute;
 mod messages;
+mod own_subscribers;
 mod parts;
 mod pipeline;
 mod queries;

@@ -154,6 +154,7 @@ impl Connection {
     pub(super) fn parse(&self, found: &'static CommandSpec, request: &[Bytes], db: u8) -> Result<Call, ErrorReply> {
         let (mut call, limits) = (dispatch::parse(found, request, db)?, &self.server.service.limits);
         call.check_entry_size(limits.entry_bytes_max)?;
+        self.count_own_subscribers(&mut call);
         let Call::Execute(operation) = &mut call else { return Ok(call) };
         let settings = self.server.settings.of_streams();
         for command in &mut operation.commands {

@@ -1,7 +1,7 @@
 //! Reports the numbers of this node's subscribers to the cluster, so that PUBLISH and PUBSUB count them on every node.
 //!
 //! One report is in progress at a time, and the changes of all connections share the next one. A node renews its numbers while it
-//! has subscribers, and otherwise writes nothing.
+//! has subscribers, and otherwise writes nothing. Before it stops, it deletes them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +19,8 @@ use crate::watch::Channels;
 const LEASE: Duration = Duration::from_millis(SUBSCRIBER_LEASE_MS);
 /// The time between two renewals. The rest of the lease covers several elections.
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(SUBSCRIBER_LEASE_MS / 4);
+/// How long a node that stops waits until the cluster no longer counts its subscribers.
+const WITHDRAWAL_TIME_MAX: Duration = Duration::from_secs(2);
 /// The pause after a report has failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
@@ -52,6 +54,15 @@ impl SubscriberReports {
         self.waiting.lock().push(sender);
         self.channels.counts_changed.notify_one();
         timeout(wait, reported).await.ok().and_then(|result| result.ok()).unwrap_or(Err(Unavailable::NoLeader.into()))
+    }
+
+    /// Disconnects all subscribers for good, and waits until the cluster no longer counts them. Without a leader, or after a
+    /// timeout, the cluster counts them until their numbers expire.
+    pub(crate) async fn withdraw(&self) {
+        self.channels.shut_down();
+        if self.service.replica.leadership() != Leadership::NoLeader {
+            let _ = self.flush(WITHDRAWAL_TIME_MAX).await;
+        }
     }
 
     /// Sends the reports, and never returns.
@@ -89,6 +100,9 @@ impl SubscriberReports {
 
     /// Reports the numbers that have changed. Returns false if no report was needed.
     async fn report(&self, progress: &mut Progress, is_renewal_due: bool) -> Result<bool> {
+        if self.channels.is_shut_down() {
+            return self.delete_counts(progress).await;
+        }
         let counts = self.channels.take_changed_counts(progress.applied.is_none());
         let is_needed = match progress.applied {
             None => counts.iter().any(|count| 0 < count.subscribers),
@@ -111,6 +125,20 @@ impl SubscriberReports {
                 return Ok(true);
             }
         }
+    }
+
+    /// Deletes all numbers of this node with one report, without waiting for the end of the subscribers' connections. Returns
+    /// false if the cluster has none.
+    async fn delete_counts(&self, progress: &mut Progress) -> Result<bool> {
+        if progress.applied.is_none() {
+            return Ok(false);
+        }
+        progress.sent += 1;
+        let node_id = self.service.replica.config().node_id;
+        let report = ReportSubscribers { node_id, version: progress.sent, base: None, counts: Vec::new() };
+        self.service.execute_for_node(&report.into()).await?;
+        progress.applied = None;
+        Ok(true)
     }
 
     /// Waits before a failed report is repeated.

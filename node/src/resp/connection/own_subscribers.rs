@@ -1,0 +1,48 @@
+//! The numbers of subscribers in cluster mode.
+//!
+//! A node of a Redis Cluster counts only its own subscribers, and cluster clients add up the replies of all nodes. In the other
+//! modes a client talks to one node, so the state machine counts the subscribers of all.
+
+use millstream_streams::commands::values::{ChannelRead, ValueRead};
+use millstream_streams::redis::call::Call;
+use millstream_streams::redis::{Resp, encode, glob};
+use millstream_streams::{Command, Query, ReadValues};
+
+use super::Connection;
+use crate::config::RespMode;
+
+impl Connection {
+    /// In cluster mode, makes a call that counts subscribers count only those of this node.
+    pub(super) fn count_own_subscribers(&self, call: &mut Call) {
+        if self.server.options.mode != RespMode::Cluster {
+            return;
+        }
+        let Call::Execute(operation) = call else { return };
+        if let [Command::Query(Query::Values(ReadValues { operation: ValueRead::Channel(read), .. }))] =
+            &operation.commands[..]
+        {
+            *call = Call::Reply(self.describe_own_subscribers(read));
+        }
+    }
+
+    /// PUBSUB. It needs no leader.
+    fn describe_own_subscribers(&self, read: &ChannelRead) -> Resp {
+        let channels = self.server.service.replica.watch().channels();
+        match read {
+            ChannelRead::Count(kind) => encode::integer(channels.names(*kind) as u64),
+            ChannelRead::Subscribers(kind, names) => {
+                let count = |name| encode::integer(channels.subscribers_of(*kind, name) as u64);
+                Resp::Array(names.iter().flat_map(|name| [Resp::Bulk(name.into()), count(name)]).collect())
+            }
+            ChannelRead::Names(kind, pattern) => {
+                let mut names = channels.list(*kind);
+                names.retain(|name| pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, name)));
+                let bytes_max = self.server.options.reply_bytes_max;
+                if bytes_max < names.iter().map(|name| name.len()).sum() {
+                    return Resp::Error(format!("ERR the reply would have more than {bytes_max} bytes; use a pattern"));
+                }
+                Resp::Array(names.iter().map(|name| Resp::Bulk(name.into())).collect())
+            }
+        }
+    }
+}
