@@ -12,7 +12,7 @@ use super::read_group::recorded;
 use super::{Result, Service};
 use crate::network::Committed;
 use crate::replica::Freshness;
-use crate::watch::Attempt;
+use crate::watch::{Attempt, GroupWaiter};
 
 impl Service {
     /// Executes a pop when one of `keys` has a value of the type `kind`, and waits for that until `deadline`; calls `on_blocked`
@@ -27,7 +27,8 @@ impl Service {
         on_blocked: &(dyn Fn() + Sync),
     ) -> Result<Option<Committed>> {
         self.replica.check_supported(command)?;
-        let mut waiter = self.replica.watch().element_waiter(kind, keys);
+        // A call that may not wait has no permit for the memory of its keys.
+        let mut waiter = (Instant::now() < deadline).then(|| self.replica.watch().element_waiter(kind, keys));
         let is_recorded = |state: &State| identity.is_some_and(|identity| state.request_recorded(&identity));
         // Registered before each look, so that the outcome of another call for the same request is not missed.
         let mut attempt = identity.as_ref().map(|identity| self.replica.watch().attempt(identity));
@@ -40,8 +41,10 @@ impl Service {
             let look =
                 || self.replica.with_state(|state| is_recorded(state) || keys.iter().any(|key| is_ready(state, key)));
             let may_take = self.may_take(&mut presence, look).await?;
-            waiter.begin_check();
-            let _ = tokio::time::timeout_at(deadline, waiter.turn()).await;
+            if let Some(waiter) = &mut waiter {
+                waiter.begin_check();
+                let _ = tokio::time::timeout_at(deadline, waiter.turn()).await;
+            }
             if look() {
                 if !may_take {
                     continue;
@@ -50,7 +53,7 @@ impl Service {
                 let mut proposing = std::pin::pin!(self.propose(identity, command, users_at, None));
                 // The first poll makes the proposal. The next call in the queue may propose its pop after that.
                 let made = futures::poll!(proposing.as_mut());
-                waiter.passed();
+                waiter.iter().for_each(GroupWaiter::passed);
                 let done = if let Poll::Ready(done) = made { done } else { proposing.await }?;
                 if !command.found_nothing(&done.outcome) {
                     attempt.iter().for_each(Attempt::record);
@@ -67,6 +70,7 @@ impl Service {
                 is_fresh = true;
                 continue;
             }
+            let Some(waiter) = &mut waiter else { return Ok(None) };
             waiter.end_check();
             has_waited = true;
             on_blocked();

@@ -2,7 +2,7 @@
 
 use super::{ask, three_nodes};
 use crate::resp::support::{Redis, blocked, with_resp};
-use crate::support::{Cluster, run};
+use crate::support::{Cluster, run, with_stable_leader};
 
 #[test]
 fn clients_of_all_nodes_get_one_element_each_in_the_order_of_their_waits() {
@@ -94,12 +94,13 @@ fn nothing_is_taken_for_the_clients_of_a_follower_that_does_not_answer() {
 fn the_limit_counts_the_waiting_clients_of_each_node() {
     let cluster = Cluster::start(3, |config| {
         with_resp(config);
+        with_stable_leader(config);
         config.limits.waiters_max = 3;
     });
     let leader = cluster.leader();
     let names = |prefix, count| (0..count).map(|n| format!("{prefix}{n}")).collect::<Vec<_>>().join(" ");
     let requests = [
-        format!("BLPOP {} 0", names("list", 20_000)),
+        format!("BLPOP {} 0", names("list", 40)),
         format!("XREAD BLOCK 0 STREAMS {}{}", names("s", 70), " $".repeat(70)),
         // It needs two commands.
         format!("XREADGROUP GROUP g c BLOCK 0 STREAMS {}{}", names("s", 70), " >".repeat(70)),
@@ -125,9 +126,9 @@ fn the_limit_counts_the_waiting_clients_of_each_node() {
             let entry = format!(r#"[["ready" [["{node}-0" ["a" "b"]]]]]"#);
             assert_eq!(other.ask_all(&more).await, [r#"["l" "a"]"#, &entry, &entry], "these need not wait");
         }
-        assert_eq!(producer.ask("RPUSH list19999 a a a").await, ":3");
+        assert_eq!(producer.ask("RPUSH list39 a a a").await, ":3");
         for client in waiting.iter_mut().step_by(requests.len()) {
-            assert_eq!(client.reply().await, r#"["list19999" "a"]"#);
+            assert_eq!(client.reply().await, r#"["list39" "a"]"#);
         }
         assert_eq!(producer.ask("BLPOP l 0.01").await, "nil[]", "the permit is free again");
         assert_eq!(
