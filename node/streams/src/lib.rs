@@ -66,6 +66,7 @@ pub use types::key_info::KeyInfo;
 pub use types::names::{ConsumerName, DEFAULT_DB, GroupName, Key, NameError, SCRIPTS_DB, SUBSCRIBERS_DB, StreamName};
 pub use types::number::{Score, format_float, parse_float, parse_integer};
 pub use types::refusal::{LastIdBound, Refusal, ValueError};
+pub use types::time_offset::TimeOffset;
 pub use types::value_type::ValueType;
 
 /// Whether a planted bug is on: `mutant!(DedupOff)`. Always `false` unless this crate is built with its feature

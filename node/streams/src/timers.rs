@@ -6,9 +6,9 @@
 //!
 //! # The time that a read sees
 //!
-//! A deadline is compared only with the state's clock, which only log entries advance. A read never compares a deadline with the
-//! clock of its node. So two nodes that have applied the same log agree on which deadlines have passed, and a linearizable read
-//! cannot see one pass and then not pass. The clock of a node only measures idle times, which must grow without log entries.
+//! Only the state's clock decides whether a deadline has passed, and only log entries advance that clock. So two nodes that have
+//! applied the same log agree on which deadlines have passed, and a linearizable read cannot see one pass and then not pass. The
+//! clock of a node measures idle times, and decides whether a read goes through the log because a key may have expired.
 
 use std::collections::BTreeSet;
 
@@ -70,7 +70,7 @@ impl Timer {
     }
 }
 
-/// Timers by their deadlines, in milliseconds since the Unix epoch. The owner of a timer remembers its deadline.
+/// Timers by their deadlines, in milliseconds of the state's clock. The owner of a timer remembers its deadline.
 #[derive(Debug, Default)]
 pub(crate) struct Timers(BTreeSet<(u64, Timer)>);
 

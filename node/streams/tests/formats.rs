@@ -275,6 +275,28 @@ fn story_of_transactions() -> Vec<Proposal> {
     batches.map(proposal).into()
 }
 
+#[test]
+fn version_10_with_steps_of_time_stays_readable() {
+    let now = || Fixture::of(&story_of_time_steps());
+    let fixture = fixture("version-10-time", now);
+    check(&fixture, &story_of_time_steps());
+    assert_eq!(fixture, now());
+    let state = fixture.store().restore();
+    assert_eq!((state.time_offset(), state.set_back_ms()), (TimeOffset(-500), 7_500));
+}
+
+fn story_of_time_steps() -> Vec<Proposal> {
+    let commands = [
+        SetTimeOffset { offset_ms: 7_000 }.into(),
+        redis_command(0, "XADD s * f v"),
+        redis_command(0, "SET k v PXAT 9000"),
+        SetTimeOffset { offset_ms: -500 }.into(),
+        redis_command(0, "XADD s * f v"),
+    ];
+    let proposal = |(command, at_ms)| Proposal { at_ms, request: None, command, bytes_max: 0, users_at: 0 };
+    commands.into_iter().zip(1_000..).map(proposal).collect()
+}
+
 fn story_of_redis_addresses() -> Vec<Proposal> {
     let node = |node_id, client_address: &str| {
         let (peer_address, client_address) = ("a:1".to_owned(), client_address.to_owned());
@@ -528,7 +550,14 @@ fn story_of_settings() -> Vec<Proposal> {
 #[test]
 fn the_stories_are_complete() {
     let (story, of_users) = (story(), story_of_users());
-    let later = [story_of_pipelines(), story_of_timers(), story_of_policies(), story_of_redis_addresses()].concat();
+    let later = [
+        story_of_pipelines(),
+        story_of_timers(),
+        story_of_policies(),
+        story_of_redis_addresses(),
+        story_of_time_steps(),
+    ]
+    .concat();
     let of_values = story_of_values();
     let commands: BTreeSet<_> =
         story.iter().chain(&of_users).chain(&later).chain(&of_values).map(|proposal| proposal.command.name()).collect();

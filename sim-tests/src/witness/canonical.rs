@@ -117,6 +117,7 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         | Command::CreateConsumer(_)
         | Command::ChangeUsers(_)
         | Command::FireTimers(_)
+        | Command::SetTimeOffset(_)
         | Command::ReportSubscribers(_)
         | Command::EnforceRetention(_) => return None,
         Command::Append(append) => of_append(append),

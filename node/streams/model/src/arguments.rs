@@ -169,6 +169,7 @@ fn may_be_in_batch(command: &Command) -> bool {
             | Command::OpenSession(_)
             | Command::CloseSession(_)
             | Command::CreateCluster(_)
+            | Command::SetTimeOffset(_)
             | Command::RegisterNode(_)
             | Command::ChangeUsers(_)
     )

@@ -180,10 +180,11 @@ impl Audit {
     /// A scheduled entry is waiting, cancelled, or in the stream once, and not before its time. A command cancels one ticket.
     fn check_schedule(&self, all: &[Entry], state: &State) -> Result<(), String> {
         let mut waiting = 0;
+        let latest_ms = state.time_offset().to_unix(state.clock_ms()) + state.set_back_ms();
         for (ticket, fields) in &self.scheduled {
             let ids: Vec<_> = all.iter().filter(|entry| entry.fields == *fields).map(|entry| entry.id).collect();
-            let may_exist = ticket.ms <= state.clock_ms() && !self.cancelled.contains(ticket);
-            require(ids.len() <= usize::from(may_exist), || format!("{ticket} is {ids:?} at {}", state.clock_ms()))?;
+            let may_exist = ticket.ms <= latest_ms && !self.cancelled.contains(ticket);
+            require(ids.len() <= usize::from(may_exist), || format!("{ticket} is {ids:?} at {latest_ms}"))?;
             waiting += u64::from(ids.is_empty() && !self.cancelled.contains(ticket));
         }
         let count = state.scheduled_count(&self.stream);

@@ -268,7 +268,7 @@ impl Model {
         let delivered_ms = match *delivery_time {
             DeliveryTime::Now => now_ms,
             DeliveryTime::IdleMs(idle_ms) => now_ms.checked_sub(idle_ms).unwrap_or(now_ms),
-            DeliveryTime::UnixMs(unix_ms) => unix_ms.min(now_ms),
+            DeliveryTime::UnixMs(unix_ms) => unix_ms.saturating_sub_signed(self.offset_ms).min(now_ms),
         };
         group.see(consumer, now_ms);
 

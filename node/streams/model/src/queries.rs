@@ -193,7 +193,11 @@ impl Model {
         let describe = |pending: &Pending| PendingDetails {
             id: pending.id,
             consumer: pending.consumer.clone(),
-            delivered_ms: pending.delivered_ms,
+            delivered_ms: if pending.consumer.is_some() {
+                self.date(pending.delivered_ms)
+            } else {
+                pending.delivered_ms
+            },
             delivery_count: pending.delivery_count,
         };
         let pending = |pending: Vec<&Pending>, budget: &mut Budget<'_>| {
@@ -214,8 +218,8 @@ impl Model {
                 let own = group.of_consumer(name);
                 details.consumers.push(ConsumerDetails {
                     consumer: name.clone(),
-                    seen_ms: consumer.seen_ms,
-                    active_ms: consumer.active_ms,
+                    seen_ms: self.date(consumer.seen_ms),
+                    active_ms: consumer.active_ms.map(|ms| self.date(ms)),
                     pending_count: own.len() as u64,
                     pending: pending(own, budget),
                 });

@@ -11,10 +11,10 @@ impl Model {
     /// XSCHEDULE ADD.
     pub(crate) fn schedule_entry(&mut self, index: u64, command: &ScheduleEntry) -> Step<EntryScheduled> {
         let due_ms = match command.due {
-            Due::AfterMs(delay_ms) => self.clock_ms.saturating_add(delay_ms),
+            Due::AfterMs(delay_ms) => self.unix_ms().saturating_add(delay_ms),
             Due::AtMs(due_ms) => due_ms,
         };
-        if due_ms > self.clock_ms + SCHEDULE_MS_MAX {
+        if due_ms > self.unix_ms() + SCHEDULE_MS_MAX {
             return Err(too_large(SCHEDULE_MS_MAX).into());
         }
         let stream = self.streams.entry(command.stream.clone()).or_default();
@@ -77,7 +77,7 @@ impl Model {
 
     fn fire_schedule(&mut self, index: u64, name: &StreamName, fired: &mut DeliveriesFired) {
         while let Some((ticket, fields)) = self.streams.get(name).and_then(|stream| stream.scheduled.first()).cloned()
-            && ticket.ms <= self.clock_ms
+            && ticket.ms <= self.unix_ms()
             && self.append_by_timer(index, name, fields)
         {
             self.corners.reach("schedule: appended");

@@ -10,6 +10,8 @@ use crate::budget::ByteLimit;
 pub struct Model {
     /// The greatest time of all proposals.
     pub clock_ms: u64,
+    /// Unix time minus `clock_ms`.
+    pub offset_ms: i64,
     pub streams: BTreeMap<StreamName, Stream>,
     /// Commands on keys outside database 0 are not modelled: each observed outcome is accepted.
     pub ignores_other_databases: bool,
@@ -21,6 +23,18 @@ pub struct Model {
     pub payloads: Vec<Option<Entry>>,
     /// The limit in bytes of everything that the command, or its whole batch, returns.
     pub(crate) shared: ByteLimit,
+}
+
+impl Model {
+    /// The Unix time at which the clock shows `clock_ms`.
+    pub fn date(&self, clock_ms: u64) -> u64 {
+        clock_ms.saturating_add_signed(self.offset_ms)
+    }
+
+    /// The current Unix time.
+    pub fn unix_ms(&self) -> u64 {
+        self.date(self.clock_ms)
+    }
 }
 
 /// How often each rule was applied, by a short description after a number that groups related rules.

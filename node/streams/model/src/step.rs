@@ -82,6 +82,9 @@ impl Model {
             Command::Redrive(command) => self.redrive(index, command)?.into(),
             Command::ScheduleEntry(command) => self.schedule_entry(index, command)?.into(),
             Command::CancelScheduled(command) => self.cancel_scheduled(index, command).into(),
+            Command::SetTimeOffset(SetTimeOffset { offset_ms }) => {
+                TimeOffsetSet { step_ms: offset_ms - std::mem::replace(&mut self.offset_ms, *offset_ms) }.into()
+            }
             Command::Batch(command) => self.batch(index, command, observed)?.into(),
             Command::Pipeline(command) => self.pipeline(index, command, observed)?.into(),
             Command::Query(query) => self.query(query)?.into(),

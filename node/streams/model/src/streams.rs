@@ -12,7 +12,7 @@ impl Model {
     /// XADD.
     pub(crate) fn append(&mut self, index: u64, command: &Append, observed: Option<&Outcome>) -> Step<Appended> {
         let Append { stream: name, id, fields, no_create, trim, idempotency, defaults } = command;
-        let now_ms = self.clock_ms;
+        let now_ms = self.unix_ms();
         let new = Stream::new(*defaults);
         let stream = match self.streams.get(name) {
             Some(stream) => stream,
@@ -183,13 +183,14 @@ impl Model {
     /// XIDMPRECORD.
     pub(crate) fn record_idempotency(&mut self, index: u64, command: &RecordIdempotency) -> Step<IdempotencyRecorded> {
         let RecordIdempotency { stream: name, producer, key, id } = command;
+        let now_ms = self.unix_ms();
         let Some(stream) = self.streams.get_mut(name) else {
             return Err(Refusal::StreamNotFound { stream: name.clone() }.into());
         };
         if !stream.is_live(*id) {
             return Err(Refusal::EntryNotFound { stream: name.clone(), id: *id }.into());
         }
-        let (key, now_ms) = (Key::Given(key.clone()), self.clock_ms);
+        let key = Key::Given(key.clone());
         match stream.producers.find(producer, &key).filter(|id| !is_expired(stream, *id, now_ms)) {
             Some(recorded) if recorded == *id => Ok(IdempotencyRecorded { added: false }),
             Some(recorded) => Err(Refusal::IdempotencyConflict { id: recorded }.into()),
@@ -204,10 +205,11 @@ impl Model {
 
     pub(crate) fn enforce_retention(&mut self, index: u64, command: &EnforceRetention) -> Step<RetentionEnforced> {
         let mut all = RetentionEnforced { trimmed: 0, expired: 0 };
+        let now_ms = self.unix_ms();
         for name in &command.streams {
             let Some(stream) = self.streams.get_mut(name) else { continue };
-            let trimmed = trimming::retain(stream, self.clock_ms, &mut self.corners);
-            let expired = expire(stream, self.clock_ms);
+            let trimmed = trimming::retain(stream, now_ms, &mut self.corners);
+            let expired = expire(stream, now_ms);
             self.corners.reach_if(expired > 0, "4.2 keys expired by retention");
             if trimmed > 0 || expired > 0 {
                 stream.last_change_index = index;

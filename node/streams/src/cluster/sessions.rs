@@ -79,7 +79,7 @@ struct Session {
 
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct SessionHead {
-    /// When its last request was applied, in milliseconds since the Unix epoch.
+    /// When its last request was applied, in milliseconds of the state's clock.
     #[n(0)]
     active_ms: u64,
     /// The smallest sequence that it accepts.

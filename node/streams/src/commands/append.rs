@@ -52,7 +52,7 @@ pub struct Appended {
 /// How the id of a new entry is chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum NewId {
-    /// From the state's clock (`*`).
+    /// From the cluster's time (`*`).
     #[n(0)]
     Auto,
     /// With this millisecond part; the sequence part is generated (`ms-*`).
@@ -91,7 +91,8 @@ impl Apply for Append {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Appended, Stop> {
-        let Context { index, now_ms, blocks, .. } = *context;
+        let Context { index, blocks, .. } = *context;
+        let now_ms = context.unix_ms();
         let keyspace = &mut context.state.keyspace;
         let key = self.idempotency.as_ref().map(|given| (&given.producer, given.key_for(&self.fields)));
         let (id, mut stream) = match keyspace.stream_mut(&self.stream) {

@@ -53,7 +53,7 @@ pub(crate) struct Context<'a> {
     pub(crate) state: &'a mut State,
     /// The log index of the command.
     pub(crate) index: u64,
-    /// The state's clock: a command must not use any other time.
+    /// The state's clock, for durations. A command must use no other time than this and [`Context::unix_ms`].
     pub(crate) now_ms: u64,
     pub(crate) blocks: &'a dyn Blocks,
     /// Events for waiting readers.
@@ -63,6 +63,13 @@ pub(crate) struct Context<'a> {
     pub(crate) payloads: Option<&'a mut Vec<Option<Entry>>>,
     /// Set for the effects of a script, which must not fail halfway because of that limit.
     pub(crate) ignores_memory_limit: bool,
+}
+
+impl Context<'_> {
+    /// The time of the command in milliseconds since the Unix epoch, for ids and tickets.
+    pub(crate) fn unix_ms(&self) -> u64 {
+        self.state.time_offset().to_unix(self.now_ms)
+    }
 }
 
 /// Why a command was not applied.

@@ -6,6 +6,7 @@ use crate::limits::DELIVERY_COUNT_MAX;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
+use crate::types::time_offset::TimeOffset;
 
 /// Transfers pending entries to a consumer (XCLAIM).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -92,6 +93,7 @@ impl Apply for Claim {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Claimed, Stop> {
         let now_ms = context.now_ms;
+        let offset = context.state.time_offset();
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         if let Some(last_id) = self.last_id
             && group.last_id() < last_id
@@ -100,7 +102,7 @@ impl Apply for Claim {
         }
         // Even if nothing is claimed.
         let consumer = group.seen(&self.consumer, now_ms);
-        let delivered_ms = self.delivery_time.resolve(now_ms);
+        let delivered_ms = self.delivery_time.resolve(now_ms, offset);
 
         let mut cursor = entries.cursor(context.blocks);
         let mut budget = context.budget.narrowed(0, 0);
@@ -144,11 +146,11 @@ impl Apply for Claim {
 
 impl DeliveryTime {
     /// A time before the epoch or in the future becomes now, as in Redis.
-    fn resolve(self, now_ms: u64) -> u64 {
+    fn resolve(self, now_ms: u64, offset: TimeOffset) -> u64 {
         match self {
             DeliveryTime::Now => now_ms,
             DeliveryTime::IdleMs(idle_ms) => now_ms.checked_sub(idle_ms).unwrap_or(now_ms),
-            DeliveryTime::UnixMs(unix_ms) => unix_ms.min(now_ms),
+            DeliveryTime::UnixMs(unix_ms) => offset.to_clock(unix_ms).min(now_ms),
         }
     }
 }

@@ -68,15 +68,17 @@ pub(super) fn enforce(
     total: &mut RetentionEnforced,
 ) -> Result<(), BlockError> {
     let Context { index, now_ms, blocks, .. } = *context;
+    let offset = context.state.time_offset();
+    let unix_ms = offset.to_unix(now_ms);
     let State { keyspace, timers, .. } = &mut *context.state;
     let limit = RETENTION_ENTRIES_MAX - total.trimmed - total.expired;
     let mut removed = 0;
-    if keyspace.stream(name).and_then(Stream::deadline_ms).is_some_and(|deadline_ms| deadline_ms <= now_ms)
+    if keyspace.stream(name).and_then(Stream::deadline_ms).is_some_and(|deadline_ms| deadline_ms <= unix_ms)
         && let Some(mut stream) = keyspace.stream_mut(name)
     {
         let given = context.budget.looks(TRIM_SCAN_MAX);
         let mut passes = given;
-        let (trimmed, expired) = stream.enforce_retention(now_ms, limit, &mut passes, blocks)?;
+        let (trimmed, expired) = stream.enforce_retention(unix_ms, limit, &mut passes, blocks)?;
         context.budget.looked(given - passes);
         (total.trimmed, total.expired, removed) = (total.trimmed + trimmed, total.expired + expired, trimmed + expired);
         if removed > 0 {
@@ -85,7 +87,7 @@ pub(super) fn enforce(
     }
     // If the command has reached its limit, the timer stays due, and the next command continues at once.
     if removed < limit {
-        keyspace.restart_timer(name, timers, now_ms, removed > 0);
+        keyspace.restart_timer(name, timers, now_ms, offset, removed > 0);
     }
     Ok(())
 }

@@ -96,7 +96,7 @@ impl Firing {
         while self.may_append()
             && let Some(schedule) = context.state.keyspace.stream(stream).and_then(|it| it.schedule.as_ref())
             && let Some((ticket, fields)) =
-                schedule.first().filter(|(ticket, _)| ticket.ms <= context.now_ms || crate::mutant!(ScheduledEarly))
+                schedule.first().filter(|(ticket, _)| ticket.ms <= context.unix_ms() || crate::mutant!(ScheduledEarly))
         {
             if !self.append(stream, &fields.clone(), context) {
                 return context.state.keyspace.postpone(stream, timer, &mut context.state.timers, context.now_ms);
@@ -115,7 +115,7 @@ impl Firing {
             return false;
         }
         let last_id = context.state.keyspace.stream(name).map_or(EntryId::MIN, |it| it.entries.counters().last_id);
-        let Ok(id) = NewId::Auto.resolve(last_id, context.now_ms) else { return false };
+        let Ok(id) = NewId::Auto.resolve(last_id, context.unix_ms()) else { return false };
         let mut stream = context.state.keyspace.stream_or_create(name, None);
         stream.entries.append(id, fields);
         stream.touch(context.index);

@@ -102,7 +102,7 @@ impl State {
             decoded;
         debug_assert!(self.meta.applied < index);
         let at_ms = at_ms + u64::from(serve && crate::mutant!(NodeLocalTime));
-        self.meta.clock_ms = if crate::mutant!(ClockGoesBack) { at_ms } else { self.meta.clock_ms.max(at_ms) };
+        self.meta.clock_ms = self.meta.clock_ms.max(at_ms);
 
         let admission = match request {
             Some(request) => self.sessions.admit(request, fingerprint, self.meta.clock_ms),
@@ -129,7 +129,8 @@ impl State {
                     ignores_memory_limit: false,
                 };
                 let outcome = command.run(&mut context)?;
-                self.keyspace.update_timers(&mut self.timers, now_ms, changes);
+                let offset = self.time_offset();
+                self.keyspace.update_timers(&mut self.timers, now_ms, offset, changes);
                 if outcome.is_err() {
                     // A stream that has expired is deleted even so.
                     changes.retain(|change| matches!(change, Change::StreamDeleted { .. }));

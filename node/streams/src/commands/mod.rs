@@ -55,6 +55,7 @@ mod scripts;
 mod set_group_position;
 mod set_last_id;
 mod set_policy;
+mod set_time_offset;
 mod settle;
 mod subscribers;
 mod transaction_limits;
@@ -342,6 +343,8 @@ macro_rules! command_table {
             /// Records the address of a node for Redis clients.
             40 "register_redis_address" register_node::RegisterRedisAddress => RedisAddressRegistered,
                 Node, None, WITH_REDIS_ADDRESSES []
+            /// Follows a step of the wall clocks.
+            41 "set_time_offset" set_time_offset::SetTimeOffset => TimeOffsetSet, Node, None, VERSION_0_4 []
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].

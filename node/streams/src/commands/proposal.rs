@@ -27,8 +27,7 @@ const CAPACITY_MAX: usize = 64 << 10;
 /// A log entry: a command and everything else, besides the state, that determines its outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposal {
-    /// The leader's clock, in milliseconds since the Unix epoch. An earlier time than before does not set back the
-    /// state's clock.
+    /// The new time of the state's clock, in milliseconds. An earlier time than before does not set it back.
     pub at_ms: u64,
     /// Makes the command safe to retry. `None`: every attempt is applied.
     pub request: Option<RequestId>,

@@ -41,17 +41,18 @@ impl Apply for RecordIdempotency {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<IdempotencyRecorded, Stop> {
         let RecordIdempotency { stream: name, producer, key, id } = self;
+        let now_ms = context.unix_ms();
         let mut stream = context.state.keyspace.find_stream_mut(name)?;
         if !stream.entries.cursor(context.blocks).contains(*id)? {
             return Err(Refusal::EntryNotFound { stream: name.clone(), id: *id }.into());
         }
-        match stream.appended_under(producer, key, context.now_ms) {
+        match stream.appended_under(producer, key, now_ms) {
             Some(known) if known == *id => return Ok(IdempotencyRecorded { added: false }),
             Some(known) => return Err(Refusal::IdempotencyConflict { id: known }.into()),
             None => {}
         }
         // So that an expired record of the same key does not cause a conflict.
-        stream.expire_keys(context.now_ms, APPEND_EXPIRES_MAX);
+        stream.expire_keys(now_ms, APPEND_EXPIRES_MAX);
         let keys_max = stream.config().idempotency_keys_max;
         stream.producers.record(producer, key, *id, keys_max);
         stream.touch(context.index);

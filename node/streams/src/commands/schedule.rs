@@ -58,10 +58,10 @@ impl Apply for ScheduleEntry {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<EntryScheduled, Stop> {
         let due_ms = match self.due {
-            Due::AfterMs(delay_ms) => context.now_ms.saturating_add(delay_ms),
+            Due::AfterMs(delay_ms) => context.unix_ms().saturating_add(delay_ms),
             Due::AtMs(due_ms) => due_ms,
         };
-        Refusal::check_limit("delay_ms", due_ms.saturating_sub(context.now_ms), SCHEDULE_MS_MAX)?;
+        Refusal::check_limit("delay_ms", due_ms.saturating_sub(context.unix_ms()), SCHEDULE_MS_MAX)?;
         // The schedule of a new stream has space for any entry, so a refusal leaves no empty stream.
         let mut stream = context.state.keyspace.stream_or_create(&self.stream, None);
         let ticket = stream.schedule_mut().add(due_ms, &self.fields)?;

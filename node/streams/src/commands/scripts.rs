@@ -71,7 +71,7 @@ pub struct CommitScripts {
     /// The [`State::applied_index`] at which the scripts ran. At any other, the command is refused with `Outdated`.
     #[n(0)]
     pub after: u64,
-    /// The time that the scripts saw, in milliseconds since the Unix epoch.
+    /// The time of the state's clock that the scripts saw, in milliseconds.
     #[n(1)]
     pub now_ms: u64,
     /// See [`Proposal::bytes_max`](crate::Proposal::bytes_max). It applies to each command separately.

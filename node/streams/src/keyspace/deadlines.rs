@@ -6,6 +6,7 @@ use crate::limits::{RETENTION_DOUBLINGS_MAX, RETENTION_INTERVAL_MS};
 use crate::timers::{Timer, Timers, next_tick, updated_tick};
 use crate::types::change::Change;
 use crate::types::names::{Key, StreamName};
+use crate::types::time_offset::TimeOffset;
 
 impl Object {
     /// Sets the timer to the key's expiry, or to the tick for the deadline of its value if that is earlier.
@@ -15,13 +16,13 @@ impl Object {
     }
 
     /// Updates the timers after a change at `now_ms`. `changes` gets events for waiting readers.
-    pub(super) fn schedule(&mut self, timers: &mut Timers, now_ms: u64, changes: &mut Vec<Change>) {
+    pub(super) fn schedule(&mut self, timers: &mut Timers, now_ms: u64, offset: TimeOffset, changes: &mut Vec<Change>) {
         self.idle_firings = 0;
-        let tick_ms =
-            self.stream.deadline_ms().map(|ms| updated_tick(self.timer_ms, ms, now_ms, RETENTION_INTERVAL_MS));
+        let deadline_ms = self.stream.deadline_ms().map(|unix_ms| offset.to_clock(unix_ms));
+        let tick_ms = deadline_ms.map(|ms| updated_tick(self.timer_ms, ms, now_ms, RETENTION_INTERVAL_MS));
         self.set_timer(timers, tick_ms);
         if self.stream.has_timers() {
-            self.stream.update_timers(&self.info.key, timers, now_ms, changes);
+            self.stream.update_timers(&self.info.key, timers, now_ms, offset, changes);
         }
     }
 
@@ -37,14 +38,20 @@ impl Keyspace {
     /// Updates the timers of the keys that a log entry has changed or deleted. It runs after the entry, so a rollback need not
     /// restore timers.
     #[inline]
-    pub(crate) fn update_timers(&mut self, timers: &mut Timers, now_ms: u64, changes: &mut Vec<Change>) {
+    pub(crate) fn update_timers(
+        &mut self,
+        timers: &mut Timers,
+        now_ms: u64,
+        offset: TimeOffset,
+        changes: &mut Vec<Change>,
+    ) {
         if self.gone_unscheduled < self.gone.len() || !self.changes.unscheduled.is_empty() {
-            self.reschedule(timers, now_ms, changes);
+            self.reschedule(timers, now_ms, offset, changes);
         }
         self.values.update_timer(timers, now_ms);
     }
 
-    fn reschedule(&mut self, timers: &mut Timers, now_ms: u64, changes: &mut Vec<Change>) {
+    fn reschedule(&mut self, timers: &mut Timers, now_ms: u64, offset: TimeOffset, changes: &mut Vec<Change>) {
         for deleted in self.gone.iter_mut().skip(self.gone_unscheduled) {
             match deleted.len() {
                 1 => deleted.values_mut().for_each(|object| object.remove_timers(timers)),
@@ -64,9 +71,15 @@ impl Keyspace {
         }
         for incarnation in self.changes.unscheduled.drain(..) {
             if let Some(object) = self.objects.get_mut(&incarnation) {
-                object.schedule(timers, now_ms, changes);
+                object.schedule(timers, now_ms, offset, changes);
             }
         }
+    }
+
+    /// Makes the next update set the timers of all streams, because their deadlines in Unix time have moved.
+    pub(crate) fn reschedule_all(&mut self) {
+        let with_deadlines = self.objects.iter().filter(|(_, object)| object.may_have_deadline());
+        self.changes.unscheduled.extend(with_deadlines.map(|(incarnation, _)| *incarnation));
     }
 
     /// See [`Stream::postpone`](crate::stream::Stream::postpone).
@@ -81,10 +94,17 @@ impl Keyspace {
     ///
     /// Retention keeps entries that a group refers to, and only the command finds out which those are. So after each firing
     /// that had no effect, the timer waits twice as long, until the stream changes.
-    pub(crate) fn restart_timer(&mut self, key: &Key, timers: &mut Timers, now_ms: u64, had_effect: bool) {
+    pub(crate) fn restart_timer(
+        &mut self,
+        key: &Key,
+        timers: &mut Timers,
+        now_ms: u64,
+        offset: TimeOffset,
+        had_effect: bool,
+    ) {
         let incarnation = self.incarnation(key);
         let Some(object) = incarnation.and_then(|incarnation| self.objects.get_mut(&incarnation)) else { return };
-        let mut deadline_ms = object.stream.deadline_ms();
+        let mut deadline_ms = object.stream.deadline_ms().map(|unix_ms| offset.to_clock(unix_ms));
         if !had_effect && deadline_ms.is_some_and(|deadline_ms| deadline_ms <= now_ms) {
             // Rounding up to the next tick adds the last interval.
             deadline_ms =

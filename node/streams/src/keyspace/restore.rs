@@ -18,6 +18,7 @@ use crate::stream::rows::StreamKey;
 use crate::stream::schedule::ScheduledKey;
 use crate::timers::Timers;
 use crate::types::names::{GroupName, Key};
+use crate::types::time_offset::TimeOffset;
 use crate::value::rows::{ValueBuilder, ValueKey};
 
 /// A key space that is being restored.
@@ -150,7 +151,7 @@ impl KeyspaceBuilder {
     }
 
     /// Checks that the rows are complete, and sets the timers as of `now_ms`. The error describes a contradiction.
-    pub(crate) fn finish(mut self, timers: &mut Timers, now_ms: u64) -> Result<Keyspace, String> {
+    pub(crate) fn finish(mut self, timers: &mut Timers, now_ms: u64, offset: TimeOffset) -> Result<Keyspace, String> {
         self.finish_producers()?;
         if let Some((incarnation, what)) =
             self.orphans.iter().find(|(incarnation, _)| !self.deleted.contains(incarnation))
@@ -159,7 +160,7 @@ impl KeyspaceBuilder {
         }
         for object in self.keyspace.objects.values_mut() {
             object.stream.entries.finish_restore().map_err(|error| in_stream(object, &error))?;
-            object.schedule(timers, now_ms, &mut Vec::new());
+            object.schedule(timers, now_ms, offset, &mut Vec::new());
         }
         self.value.finish().map_err(|error| error.to_string())?;
         self.keyspace.values.update_timer(timers, now_ms);

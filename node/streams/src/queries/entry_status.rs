@@ -8,6 +8,7 @@ use crate::stream::group::queue::Stage;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
+use crate::types::time_offset::TimeOffset;
 
 /// The place of an id in a group. Except for `Pending`, it does not say whether the stream contains the entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,7 +63,7 @@ impl State {
         self.keyspace.find_stream(stream)?;
         let (stream, group) = self.keyspace.find_group(stream, group)?;
         Ok(if let Some(pending) = group.pending().get(id) {
-            EntryStatus::Pending(status(group, pending))
+            EntryStatus::Pending(status(group, pending, self.time_offset()))
         } else if stream.entries.counters().last_id < id {
             EntryStatus::NotAppended
         } else if group.last_id() < id {
@@ -82,18 +83,23 @@ impl State {
         count: usize,
     ) -> Result<Vec<(EntryId, PendingStatus)>, Refusal> {
         let (_, group) = self.keyspace.find_group(stream, group)?;
-        Ok(group.pending().iter_from(start).take(count).map(|pending| (pending.id, status(group, pending))).collect())
+        Ok(group
+            .pending()
+            .iter_from(start)
+            .take(count)
+            .map(|pending| (pending.id, status(group, pending, self.time_offset())))
+            .collect())
     }
 }
 
-fn status(group: &Group, pending: &Pending) -> PendingStatus {
+fn status(group: &Group, pending: &Pending, offset: TimeOffset) -> PendingStatus {
     let note = group.queue().and_then(|queue| queue.note(pending.id));
     let stage = match (group.owner_name(pending), note.map(|note| note.stage)) {
         (Some(consumer), _) => {
-            PendingStage::InFlight { consumer: consumer.clone(), delivered_ms: pending.delivered_ms }
+            PendingStage::InFlight { consumer: consumer.clone(), delivered_ms: offset.to_unix(pending.delivered_ms) }
         }
         (None, None | Some(Stage::Delivered | Stage::Ready)) => PendingStage::Ready,
-        (None, Some(Stage::Backoff(until_ms))) => PendingStage::Backoff { until_ms },
+        (None, Some(Stage::Backoff(until_ms))) => PendingStage::Backoff { until_ms: offset.to_unix(until_ms) },
         (None, Some(Stage::Held)) => {
             PendingStage::Held { behind: group.queue().and_then(|queue| queue.in_progress_with_key(note?.key?)) }
         }

@@ -111,8 +111,8 @@ impl State {
         Ok(estimate_count(stream, group, EntryId::MAX))
     }
 
-    /// When a group read with CLAIM can claim the next pending entry that is still in the stream, in milliseconds since
-    /// the Unix epoch; 0 for a released entry, `None` if there is none. With `after`, only entries that become
+    /// When a group read with CLAIM can claim the next pending entry that is still in the stream, in milliseconds of
+    /// the state's clock; 0 for a released entry, `None` if there is none. With `after`, only entries that become
     /// claimable later than this time: a reader that claimed nothing at that time cannot claim the earlier ones.
     /// Refuses with `GroupNotFound`.
     ///
@@ -154,7 +154,7 @@ impl State {
         }
     }
 
-    /// The time of the last [`State::note_attempt`], in milliseconds since the Unix epoch; 0 if unknown.
+    /// The time of the last [`State::note_attempt`], in milliseconds of the state's clock; 0 if unknown.
     pub fn last_attempt_ms(&self, stream: &StreamName, group: &GroupName, consumer: &ConsumerName) -> u64 {
         self.consumer(stream, group, consumer).map_or(0, Consumer::attempted_ms)
     }

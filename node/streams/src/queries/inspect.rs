@@ -11,6 +11,7 @@ use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, StreamName};
 use crate::types::refusal::Refusal;
+use crate::types::time_offset::TimeOffset;
 
 /// A stream with its groups, consumers and pending entries.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -89,14 +90,15 @@ impl State {
     ) -> Result<StreamDetails, Refusal> {
         let info = self.stream_info(stream)?;
         let stream = self.keyspace.find_stream(stream)?;
+        let offset = self.time_offset();
         let mut groups = Vec::new();
         for (name, group) in &stream.groups {
             if !has_room(budget, name.as_str()) {
                 break;
             }
             let info = GroupInfo::of(stream, name, group);
-            let pending = pending(budget, group, group.pending().iter_from(EntryId::MIN), count);
-            groups.push(GroupDetails { info, pending, consumers: consumers(budget, group, count) });
+            let pending = pending(budget, group, group.pending().iter_from(EntryId::MIN), count, offset);
+            groups.push(GroupDetails { info, pending, consumers: consumers(budget, group, count, offset) });
         }
         Ok(StreamDetails { info, groups, truncated: budget.is_cut() })
     }
@@ -106,7 +108,7 @@ fn has_room(budget: &mut Budget, name: &str) -> bool {
     budget.look() && budget.admit_row(name)
 }
 
-fn consumers(budget: &mut Budget, group: &Group, count: u32) -> Vec<ConsumerDetails> {
+fn consumers(budget: &mut Budget, group: &Group, count: u32, offset: TimeOffset) -> Vec<ConsumerDetails> {
     let mut consumers = Vec::new();
     for consumer in group.consumers().filter_map(|(_, number)| group.consumer(number)) {
         if !has_room(budget, consumer.name().as_str()) {
@@ -115,10 +117,10 @@ fn consumers(budget: &mut Budget, group: &Group, count: u32) -> Vec<ConsumerDeta
         let own = consumer.pending().iter().filter_map(|id| group.pending().get(*id));
         consumers.push(ConsumerDetails {
             consumer: consumer.name().clone(),
-            seen_ms: consumer.seen_ms(),
-            active_ms: consumer.active_ms(),
+            seen_ms: offset.to_unix(consumer.seen_ms()),
+            active_ms: consumer.active_ms().map(|ms| offset.to_unix(ms)),
             pending_count: consumer.pending().len() as u64,
-            pending: pending(budget, group, own, count),
+            pending: pending(budget, group, own, count, offset),
         });
     }
     consumers
@@ -129,6 +131,7 @@ fn pending<'a>(
     group: &Group,
     pending: impl Iterator<Item = &'a Pending>,
     count: u32,
+    offset: TimeOffset,
 ) -> Vec<PendingDetails> {
     let owner = |pending: &Pending| group.owner_name(pending);
     let in_room = pending
@@ -137,7 +140,8 @@ fn pending<'a>(
     let show = |pending: &Pending| PendingDetails {
         id: pending.id,
         consumer: owner(pending).cloned(),
-        delivered_ms: pending.delivered_ms,
+        // A released entry has no time of delivery.
+        delivered_ms: pending.consumer.map_or(pending.delivered_ms, |_| offset.to_unix(pending.delivered_ms)),
         delivery_count: pending.delivery_count,
     };
     in_room.map(show).collect()
@@ -156,8 +160,11 @@ mod tests {
         (1..=3).for_each(|ms| group.give(EntryId::new(ms, 0), owners[0], 0, 1));
         let mut budget = Budget::shared(0);
         budget.looked(LOOKS_MAX - rows);
-        let pending = pending(&mut budget, &group, group.pending().iter_from(EntryId::MIN), count).len();
-        let consumers = consumers(&mut budget, &group, count).iter().map(|consumer| consumer.pending.len()).collect();
+        let pending = pending(&mut budget, &group, group.pending().iter_from(EntryId::MIN), count, TimeOffset(0)).len();
+        let consumers = consumers(&mut budget, &group, count, TimeOffset(0))
+            .iter()
+            .map(|consumer| consumer.pending.len())
+            .collect();
         (pending, consumers, budget.is_cut())
     }
 

@@ -36,7 +36,7 @@ impl State {
         self.keyspace.stream_count(db) + self.keyspace.values.count(db)
     }
 
-    /// For each database, the number of keys that expire, and their mean expiry in milliseconds since the Unix epoch. It examines
+    /// For each database, the number of keys that expire, and their mean expiry in milliseconds of the state's clock. It examines
     /// all streams if one of them has had an expiry.
     pub fn expiries(&self) -> Vec<(usize, u64)> {
         let mut sums: Vec<_> = (0..DATABASES).map(|db| self.keyspace.values.expiries(db)).collect();

@@ -109,14 +109,14 @@ impl GroupReport {
 }
 
 impl State {
-    /// Refuses with `StreamNotFound` and `GroupNotFound`.
+    /// `now_ms` is the Unix time. Refuses with `StreamNotFound` and `GroupNotFound`.
     pub fn group_report(&self, stream: &StreamName, group: &GroupName, now_ms: u64) -> Result<GroupReport, Refusal> {
         self.keyspace.find_stream(stream)?;
         let (found, of_group) = self.keyspace.find_group(stream, group)?;
         Ok(self.describe_group((stream, found), (group, of_group), now_ms, &mut 0))
     }
 
-    /// Reports the groups of some streams. It reads no stored block.
+    /// Reports the groups of some streams at the Unix time `now_ms`. It reads no stored block.
     pub fn report(&self, query: ReportQuery<'_>, now_ms: u64) -> ReportPage {
         let ReportQuery { prefix, is_wanted, after, groups_max, looks_max } = query;
         let mut page = ReportPage::default();
@@ -156,6 +156,7 @@ impl State {
         looks: &mut u64,
     ) -> GroupReport {
         *looks += 1;
+        let clock_ms = self.time_offset().to_clock(now_ms);
         let (counters, pending) = (stream.entries.counters(), group.pending());
         let lag = counters.lag(group.entries_read(), group.last_id()).unwrap_or_else(|| {
             let lag = estimate_count(stream, group, EntryId::MAX);
@@ -163,13 +164,17 @@ impl State {
             lag
         });
         let oldest_pending = pending.iter_from(EntryId::MIN).next().map(|first| {
-            let since_delivery_ms = first.consumer.map_or(0, |_| first.idle_ms(now_ms));
+            let since_delivery_ms = first.consumer.map_or(0, |_| first.idle_ms(clock_ms));
             (first.id, age_ms(first.id, now_ms).unwrap_or(since_delivery_ms))
         });
         let undelivered = stream.entries.early_id_after(group.last_id());
         let undelivered_ms = undelivered.and_then(|id| age_ms(id, now_ms));
         let longest_delivery = pending.in_order_from(Some(0)).next().and_then(|first| {
-            Some(InFlight { id: first.id, consumer: group.owner_name(first)?.clone(), idle_ms: first.idle_ms(now_ms) })
+            Some(InFlight {
+                id: first.id,
+                consumer: group.owner_name(first)?.clone(),
+                idle_ms: first.idle_ms(clock_ms),
+            })
         });
         let waiting_ms = oldest_pending.map(|(_, ms)| ms).max(undelivered_ms).unwrap_or(0);
         let dead_letters = self.dead_letters(group);
@@ -178,7 +183,7 @@ impl State {
             let ready = group.queue().map_or(pending.released(), |queue| queue.index.ready.len() as u64);
             let is_late = undelivered.is_some() && undelivered_ms.is_none_or(|ms| LATE_MS <= ms)
                 || 0 < ready && LATE_MS <= waiting_ms;
-            is_late && !has_delivered_since(group, now_ms.saturating_sub(LATE_MS), looks)
+            is_late && !has_delivered_since(group, clock_ms.saturating_sub(LATE_MS), looks)
         };
         let health = if group.is_paused() {
             GroupHealth::Paused

@@ -6,7 +6,8 @@ use crate::encoding::codec;
 use crate::encoding::row::row_kind;
 
 row_kind! {
-    1 "Meta" MetaKey {} => Meta, ["clock_ms", "digest", "applied", "cluster_id", "incarnations", "users_changed_at", "feature_level", "value_memory_bytes_max"]
+    1 "Meta" MetaKey {} => Meta, ["clock_ms", "digest", "applied", "cluster_id", "incarnations", "users_changed_at", "feature_level", "value_memory_bytes_max",
+        "time_offset_ms", "set_back_ms"]
 }
 
 #[derive(Debug, Clone, Default, Encode, Decode)]
@@ -36,4 +37,10 @@ pub(crate) struct Meta {
     /// The limit on the memory of values, if an operator has set one.
     #[n(7)]
     pub(crate) value_memory_bytes_max: Option<u64>,
+    /// See [`crate::State::time_offset`]. `None` until the first step.
+    #[n(8)]
+    pub(crate) time_offset_ms: Option<i64>,
+    /// See [`crate::State::set_back_ms`]. `None` until the first step.
+    #[n(9)]
+    pub(crate) set_back_ms: Option<u64>,
 }

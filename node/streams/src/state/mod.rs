@@ -23,6 +23,7 @@ use crate::encoding::row::RowKey;
 use crate::keyspace::Keyspace;
 use crate::levels;
 use crate::timers::{Timer, Timers};
+use crate::types::time_offset::TimeOffset;
 
 /// The key space, the sessions, and the records of the cluster, its nodes and its users.
 #[derive(Debug, Default)]
@@ -46,9 +47,20 @@ impl State {
         State::default()
     }
 
-    /// Milliseconds since the Unix epoch, as of the last command. Never decreases.
+    /// The state's clock in milliseconds, as of the last command. Never decreases. See [`TimeOffset`].
     pub fn clock_ms(&self) -> u64 {
         self.meta.clock_ms
+    }
+
+    /// Converts between the state's clock and Unix time.
+    #[inline]
+    pub fn time_offset(&self) -> TimeOffset {
+        TimeOffset(self.meta.time_offset_ms.unwrap_or(0))
+    }
+
+    /// The milliseconds by which Unix time has been set back, less later steps forward.
+    pub fn set_back_ms(&self) -> u64 {
+        self.meta.set_back_ms.unwrap_or(0)
     }
 
     /// A feature level that all members support, because a node below it could not have applied the log. So a cluster keeps using
@@ -66,7 +78,7 @@ impl State {
         self.meta.feature_level = self.meta.feature_level.max(Some(level));
     }
 
-    /// The timers with their deadlines in milliseconds since the Unix epoch, the earliest first.
+    /// The timers with their deadlines by the state's clock, the earliest first.
     pub fn timers(&self) -> impl Iterator<Item = (u64, &Timer)> {
         self.timers.iter()
     }

@@ -69,7 +69,8 @@ impl Builder {
 
     fn finish(self) -> Result<State, String> {
         let Builder { mut state, keyspace } = self;
-        state.keyspace = keyspace.finish(&mut state.timers, state.meta.clock_ms)?;
+        let offset = state.time_offset();
+        state.keyspace = keyspace.finish(&mut state.timers, state.meta.clock_ms, offset)?;
         state.keyspace.values.configured_bytes_max = state.meta.value_memory_bytes_max;
         state.sessions.schedule(&mut state.timers, state.meta.clock_ms);
         Ok(state)

@@ -5,6 +5,7 @@ use crate::limits::{APPEND_RETRY_MS, DELIVERY_INTERVAL_MS};
 use crate::timers::{Timer, Timers, updated_tick};
 use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
+use crate::types::time_offset::TimeOffset;
 
 impl Stream {
     /// Returns true if the stream has had a group with a policy, or a scheduled entry.
@@ -19,6 +20,7 @@ impl Stream {
         stream: &StreamName,
         timers: &mut Timers,
         now_ms: u64,
+        offset: TimeOffset,
         changes: &mut Vec<Change>,
     ) {
         let mut set = |timer: &dyn Fn() -> Timer, current: &mut Option<u64>, deadline_ms: Option<u64>| {
@@ -27,7 +29,7 @@ impl Stream {
             timers.set(timer, current, tick_ms);
         };
         let own = self.timers.get_or_insert_default();
-        let due_ms = self.schedule.as_ref().and_then(|schedule| Some(schedule.first()?.0.ms));
+        let due_ms = self.schedule.as_ref().and_then(|schedule| Some(offset.to_clock(schedule.first()?.0.ms)));
         set(&|| Timer::Schedule(stream.clone()), &mut own.schedule_ms, due_ms);
         while let Some(name) = own.changed.pop_first() {
             let group = self.groups.get(&name);

@@ -1,4 +1,5 @@
-//! Deletion by time: entries beyond a stream's retention, and expired idempotency keys.
+//! Deletion by time: entries beyond a stream's retention, and expired idempotency keys. Both depend on the times in
+//! ids, so all times here are Unix times.
 
 use super::config::{Retention, StreamConfig};
 use super::counters::Counters;

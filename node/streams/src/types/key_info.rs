@@ -11,7 +11,7 @@ pub struct KeyInfo {
     pub incarnation: u64,
     /// The log index of the last command that changed the value.
     pub last_change_index: u64,
-    /// When a timer deletes the key, in milliseconds since the Unix epoch. `None`: never.
+    /// When a timer deletes the key, in milliseconds of the state's clock. `None`: never.
     pub expires_at_ms: Option<u64>,
 }
 
@@ -20,7 +20,7 @@ pub struct KeyInfo {
 pub(crate) struct Properties {
     pub(crate) kind: ValueType,
     pub(crate) last_change_index: u64,
-    /// In milliseconds since the Unix epoch.
+    /// In milliseconds of the state's clock.
     pub(crate) expires_at_ms: Option<u64>,
 }
 

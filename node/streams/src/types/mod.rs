@@ -12,5 +12,6 @@ pub(crate) mod key_info;
 pub(crate) mod names;
 pub(crate) mod number;
 pub(crate) mod refusal;
+pub(crate) mod time_offset;
 pub(crate) mod value_type;
 pub(crate) mod varint;

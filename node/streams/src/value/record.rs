@@ -18,7 +18,7 @@ const EXPIRY_BYTES: u64 = 64;
 #[derive(Debug, Clone)]
 pub(crate) struct Record {
     pub(crate) value: Value,
-    /// In milliseconds since the Unix epoch.
+    /// In milliseconds of the state's clock.
     pub(crate) expires_at_ms: Option<NonZeroU64>,
     /// The log index of the last command that changed the key.
     pub(crate) last_change_index: u64,

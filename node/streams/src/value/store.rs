@@ -109,7 +109,7 @@ impl Values {
         self.replace(key.db(), &name, record)
     }
 
-    /// Sets or removes the expiry of an existing key, in milliseconds since the Unix epoch.
+    /// Sets or removes the expiry of an existing key, in milliseconds of the state's clock.
     pub(crate) fn set_expiry(&mut self, key: &Key, at_ms: Option<u64>, index: u64) {
         let Some(value) = self.get(key).map(|record| record.value.clone()) else { return };
         let (name, expires_at_ms) = (Name::new(key.as_bytes()), at_ms.and_then(NonZeroU64::new));

@@ -65,7 +65,8 @@ pub(crate) fn readers_are_woken(before: &[Reader], model: &Model, applied: &Appl
 fn delivery_timers(model: &Model, core: &State) -> Result<(), String> {
     let mut expected = BTreeMap::new();
     for (name, stream) in &model.streams {
-        expected.extend(stream.scheduled.first().map(|(ticket, _)| (Timer::Schedule(name.clone()), ticket.ms)));
+        let due_ms = stream.scheduled.first().map(|(ticket, _)| ticket.ms.saturating_sub_signed(model.offset_ms));
+        expected.extend(due_ms.map(|due_ms| (Timer::Schedule(name.clone()), due_ms)));
         for (group_name, group) in &stream.groups {
             let first_ms = group.pending.iter().filter_map(|pending| group.deadline_ms(pending)).min();
             expected
@@ -148,8 +149,8 @@ fn retention(model: &Model, core: &State) -> Result<(), String> {
     )?;
     for (name, stream) in &model.streams {
         let mut after = stream.clone();
-        let trimmed = retain(&mut after, model.clock_ms, &mut Corners::default());
-        let has_work = trimmed + expire(&mut after, model.clock_ms) > 0;
+        let trimmed = retain(&mut after, model.unix_ms(), &mut Corners::default());
+        let has_work = trimmed + expire(&mut after, model.unix_ms()) > 0;
         let may_keep = stream.config.retention.references == References::Acked;
         let timers: Vec<_> =
             core.timers().filter(|(_, timer)| **timer == Timer::Key(name.clone())).map(|(ms, _)| ms).collect();

@@ -148,7 +148,13 @@ impl Generator {
             37 | 38 => self.boundary_ms(model).unwrap_or(self.at_ms),
             _ => self.at_ms.saturating_sub(self.random.between(1, 500)),
         };
-        let command = self.command(model);
+        let command = if self.random.once_in(200) {
+            // No wall clock shows a time before 1970.
+            let offset_ms = self.random.pick(&[-1500, -20, 0, 0, 7, 1500]).max(-model.clock_ms.cast_signed());
+            SetTimeOffset { offset_ms }.into()
+        } else {
+            self.command(model)
+        };
         let bytes_max = self.answer_bytes_max(&command);
         Event::Propose(Proposal { at_ms: self.at_ms, request: None, command, bytes_max, users_at: 0 })
     }
@@ -166,6 +172,7 @@ impl Generator {
             }
         };
         let at_ms = id.ms.checked_add(duration_ms)? + self.random.pick(&[0, 0, 1]) - self.random.below(2);
+        let at_ms = at_ms.checked_sub_signed(model.offset_ms)?;
         // Not too far ahead, or all idle times would become similar.
         (at_ms < self.at_ms + 3000).then_some(at_ms)
     }

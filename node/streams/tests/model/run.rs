@@ -76,6 +76,7 @@ impl Pair {
                     | Command::Pipeline(_)
                     | Command::DeleteAll(_)
                     | Command::FireTimers(_)
+                    | Command::SetTimeOffset(_)
                     | Command::EnforceRetention(_)
             )
         {

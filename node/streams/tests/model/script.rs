@@ -181,6 +181,7 @@ fn tell(text: &mut String, command: &Command) {
         Command::Trim(Trim { stream, policy }) => Line::new("trim").word(stream).policy("", policy),
         Command::DeleteStream(DeleteStream { stream }) => Line::new("delete_stream").word(stream),
         Command::DeleteAll(_) => Line::new("delete_all"),
+        Command::SetTimeOffset(SetTimeOffset { offset_ms }) => Line::new("set_time_offset").key("ms", offset_ms),
         Command::CreateGroup(CreateGroup { stream, group, position, create_stream, entries_read, defaults }) => {
             Line::new("create_group")
                 .word(stream)

@@ -40,13 +40,13 @@ pub enum Expiry {
 }
 
 impl Expiry {
-    /// The time in milliseconds since the Unix epoch, at least 1.
-    pub(super) fn resolve(self, now_ms: u64) -> Checked<u64> {
-        let at_ms = match self {
-            Expiry::AfterMs(ms) => ms.checked_add_unsigned(now_ms).ok_or(ValueError::InvalidExpiry)?,
-            Expiry::AtMs(at_ms) => at_ms,
+    /// The time by the state's clock in milliseconds, at least 1.
+    pub(super) fn resolve(self, context: &Context<'_>) -> Checked<u64> {
+        let unix_ms = match self {
+            Expiry::AfterMs(ms) => ms.checked_add_unsigned(context.unix_ms()).ok_or(ValueError::InvalidExpiry)?,
+            Expiry::AtMs(unix_ms) => unix_ms,
         };
-        Ok(at_ms.max(1).cast_unsigned())
+        Ok(context.state.time_offset().to_clock(unix_ms.max(0).cast_unsigned()).max(1))
     }
 }
 

@@ -100,7 +100,7 @@ impl KeyWrite {
                 return Ok(Datum::Ok);
             }
             KeyWrite::Expire(expiry, ExpireIf { has_none, has_one, is_later, is_earlier }) => {
-                let (key, at_ms) = (writer.key(0)?, expiry.resolve(writer.context.now_ms)?);
+                let (key, at_ms) = (writer.key(0)?, expiry.resolve(writer.context)?);
                 let old = writer.expiry(key);
                 let old_ms = old.unwrap_or(u64::MAX);
                 let fails = if old.is_some() { has_none } else { has_one };
@@ -194,10 +194,15 @@ impl KeyRead {
             KeyRead::Expiry { is_relative } => {
                 Datum::Integer(match key.and_then(|key| state.keyspace.properties(key)) {
                     None => -2,
-                    Some(found) => {
-                        let origin_ms = if is_relative { now_ms.max(state.clock_ms()) } else { 0 };
-                        found.expires_at_ms.map_or(-1, |at_ms| at_ms.saturating_sub(origin_ms).cast_signed())
-                    }
+                    Some(found) => found.expires_at_ms.map_or(-1, |at_ms| {
+                        let ms = if is_relative {
+                            at_ms.saturating_sub(now_ms.max(state.clock_ms()))
+                        } else {
+                            state.time_offset().to_unix(at_ms)
+                        };
+                        // A step of the time can move the latest expiry beyond the range of the reply.
+                        i64::try_from(ms).unwrap_or(i64::MAX)
+                    }),
                 })
             }
             KeyRead::Encoding => Datum::optional(

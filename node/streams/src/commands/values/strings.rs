@@ -93,7 +93,7 @@ impl NewExpiry {
         match self {
             NewExpiry::Remove => Ok(None),
             NewExpiry::Keep => Ok(writer.expiry(key)),
-            NewExpiry::Set(expiry) => expiry.resolve(writer.context.now_ms).map(Some),
+            NewExpiry::Set(expiry) => expiry.resolve(writer.context).map(Some),
         }
     }
 }

@@ -18,7 +18,7 @@ pub(crate) struct Consumer {
     pub(super) row: ConsumerRow,
     /// The ids of its pending entries.
     pub(super) pending: BTreeSet<EntryId>,
-    /// When it last tried to read and found nothing, in milliseconds since the Unix epoch; 0: unknown. Only the leader
+    /// When it last tried to read and found nothing, in milliseconds of the state's clock; 0: unknown. Only the leader
     /// records it, without a command: it is not stored, and nothing replicated may depend on it.
     pub(super) attempted_ms: AtomicU64,
 }
@@ -27,10 +27,10 @@ pub(crate) struct Consumer {
 pub(crate) struct ConsumerRow {
     #[n(0)]
     pub(super) name: ConsumerName,
-    /// When it last tried to read or claim, in milliseconds since the Unix epoch.
+    /// When it last tried to read or claim, in milliseconds of the state's clock.
     #[n(1)]
     pub(super) seen_ms: u64,
-    /// When an entry was last delivered to it or claimed by it, in milliseconds since the Unix epoch; `None`: never.
+    /// When an entry was last delivered to it or claimed by it, in milliseconds of the state's clock; `None`: never.
     #[n(2)]
     pub(super) active_ms: Option<u64>,
 }
@@ -40,7 +40,7 @@ impl Consumer {
         Consumer { row, pending: BTreeSet::new(), attempted_ms: AtomicU64::new(0) }
     }
 
-    /// When it last tried to read and found nothing, in milliseconds since the Unix epoch; 0 if this replica does not
+    /// When it last tried to read and found nothing, in milliseconds of the state's clock; 0 if this replica does not
     /// know.
     pub(crate) fn attempted_ms(&self) -> u64 {
         self.attempted_ms.load(Ordering::Relaxed)
@@ -55,12 +55,12 @@ impl Consumer {
         &self.row.name
     }
 
-    /// When it last tried to read or claim, in milliseconds since the Unix epoch.
+    /// When it last tried to read or claim, in milliseconds of the state's clock.
     pub(crate) fn seen_ms(&self) -> u64 {
         self.row.seen_ms
     }
 
-    /// When an entry was last delivered to it or claimed by it, in milliseconds since the Unix epoch; `None`: never.
+    /// When an entry was last delivered to it or claimed by it, in milliseconds of the state's clock; `None`: never.
     pub(crate) fn active_ms(&self) -> Option<u64> {
         self.row.active_ms
     }

@@ -67,7 +67,7 @@ pub(crate) enum Stage {
     /// The next reader gets it.
     #[n(1)]
     Ready,
-    /// It becomes ready at this time, in milliseconds since the Unix epoch.
+    /// It becomes ready at this time, in milliseconds of the state's clock.
     #[n(2)]
     Backoff(#[n(0)] u64),
     /// It waits until the entries before it with the same ordering key are no longer pending.

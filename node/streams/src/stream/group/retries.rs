@@ -25,7 +25,7 @@ pub(crate) const ENTRY_DELETED: &str = "entry deleted";
 pub(crate) enum Retry {
     /// At once. The consumer has given it back without trying.
     Now,
-    /// After the backoff that starts at this time, in milliseconds since the Unix epoch.
+    /// After the backoff that starts at this time, in milliseconds of the state's clock.
     AfterBackoff(u64),
     Never,
 }
@@ -270,7 +270,7 @@ impl Group {
         Some((first.delivered_ms.saturating_add(lease_ms), *first))
     }
 
-    /// When the first lease or backoff ends, in milliseconds since the Unix epoch.
+    /// When the first lease or backoff ends, in milliseconds of the state's clock.
     pub(crate) fn retry_deadline_ms(&self) -> Option<u64> {
         let backoff_ms = self.queue()?.index.backoff.first().map(|(until_ms, _)| *until_ms);
         backoff_ms.into_iter().chain(self.first_lease().map(|(end_ms, _)| end_ms)).min()

@@ -23,7 +23,7 @@ pub(crate) struct Pending {
     /// The number, in its group, of the consumer that it was delivered to. `None`: it was released.
     #[n(1)]
     pub(crate) consumer: Option<u64>,
-    /// When it was last delivered, in milliseconds since the Unix epoch; 0 if it was released.
+    /// When it was last delivered, in milliseconds of the state's clock; 0 if it was released.
     #[n(2)]
     pub(crate) delivered_ms: u64,
     #[n(3)]
