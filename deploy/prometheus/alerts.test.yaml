@@ -135,10 +135,10 @@ tests:
       - { series: 'millstream_clock_offset_seconds{instance="behind"}', values: "-2.5x10" }
       - { series: 'millstream_clock_offset_seconds{instance="right"}', values: "2 -2 2 -2 2 -2 2 -2 2 -2" }
       - { series: 'millstream_cluster_time_offset_seconds{namespace="ahead", instance="a"}', values: "3600x10" }
-      - { series: 'millstream_cluster_time_offset_seconds{namespace="ahead", instance="b"}', values: "3600x10" }
+      - { series: 'millstream_cluster_time_offset_seconds{namespace="ahead", instance="b"}', values: "0x10" }
       - { series: 'millstream_cluster_time_offset_seconds{namespace="behind", instance="c"}', values: "-2.5x10" }
       - { series: 'millstream_cluster_time_offset_seconds{namespace="right", instance="d"}', values: "2x10" }
-      - { series: 'millstream_cluster_time_offset_seconds{namespace="right", instance="e"}', values: "3600x10" }
+      - { series: 'millstream_cluster_time_offset_seconds{namespace="right", instance="e"}', values: "0x10" }
     promql_expr_test:
       - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 45s, exp_samples: [{ value: 0 }] }
       - expr: 'count by (alertname, namespace, instance) (ALERTS{alertstate="firing"})'

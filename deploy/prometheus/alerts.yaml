@@ -60,15 +60,15 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The clock of {{ $labels.instance }} differs from the clocks of the majority by {{ $value | humanizeDuration }}"
-          description: "A positive difference means that it is ahead. Check its time synchronization, and see 'Clocks' in docs/operations/troubleshooting.md."
+          summary: "The clock of {{ $labels.instance }} differs from the cluster's time by {{ $value | humanizeDuration }}"
+          description: "A positive difference means that it is ahead. Check its time synchronization, and see docs/operations/clocks.md."
       - alert: MillstreamClusterTimeOffset
-        expr: min by (job, namespace, app_kubernetes_io_instance) (abs(millstream_cluster_time_offset_seconds)) > 2
+        expr: max by (job, namespace, app_kubernetes_io_instance) (abs(millstream_cluster_time_offset_seconds)) > 2
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "The cluster's time differs from the clocks of the majority by {{ $value | humanizeDuration }}"
-          description: "Expiry, leases and scheduled entries follow that time. If it is ahead, `millstream cluster reset-time` sets it back. See 'Clocks' in docs/operations/troubleshooting.md."
+          description: "The cluster follows those clocks as soon as all members have answered the leader with version 0.4.0 or later. See docs/operations/clocks.md."
       - alert: MillstreamDiskSpace
         expr: millstream_disk_free_bytes < 1073741824
         for: 5m

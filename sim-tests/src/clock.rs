@@ -70,7 +70,7 @@ fn drifted(fault: ClockFault, time: Duration) -> i128 {
 }
 
 impl Clock for NodeClock {
-    fn wall_ms(&self) -> u64 {
+    fn wall(&self) -> Duration {
         let now = self.time.elapsed();
         let state = self.lock();
         let stands_since = state.faults.values().filter(|(_, fault)| *fault == ClockFault::Frozen);
@@ -80,7 +80,7 @@ impl Clock for NodeClock {
             fault => drifted(*fault, shown.saturating_sub(*since)),
         });
         let nanos = (EPOCH + shown).as_nanos() as i128 + off.sum::<i128>();
-        u64::try_from(nanos / MILLION).unwrap_or(0)
+        Duration::from_nanos(u64::try_from(nanos).unwrap_or(0))
     }
 
     fn monotonic(&self) -> Duration {

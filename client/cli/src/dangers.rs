@@ -7,7 +7,7 @@ use crate::view::{View, spare};
 
 /// A larger offset of a clock or of the cluster's time, in either direction, is a problem. The nodes have the same limit.
 const OFFSET_MS_MAX: u64 = 2_000;
-const CLOCKS: &str = "see \"Clocks\" in docs/operations/troubleshooting.md";
+const CLOCKS: &str = "see docs/operations/clocks.md";
 
 /// A line for each danger, without a final period. The nodes must belong to one cluster.
 pub(crate) fn dangers(view: &View) -> Vec<String> {
@@ -42,18 +42,15 @@ fn clocks(view: &View) -> impl Iterator<Item = String> {
     view.members().iter().filter_map(|Member { node_id, .. }| {
         let report = view.reports().find(|report| report.status.node_id == *node_id)?;
         let offset = excessive(report.clock_offset_ms?)?;
-        Some(format!("the clock of node {node_id} is {offset} the clocks of the majority: {CLOCKS}"))
+        Some(format!("the clock of node {node_id} is {offset} the cluster's time: {CLOCKS}"))
     })
 }
 
-/// All nodes describe the same time, so only the one with the newest state counts.
+/// Only the leader knows the clocks of the voters.
 fn cluster_time(view: &View) -> Option<String> {
-    let members = view.reports().filter(|report| !report.status.removed && report.cluster_time_offset_ms.is_some());
-    let newest =
-        members.max_by_key(|report| (view.leader_id() == Some(report.status.node_id), report.status.applied_index))?;
-    let offset_ms = newest.cluster_time_offset_ms?;
-    let remedy = if 0 < offset_ms { "`millstream cluster reset-time` sets it back; " } else { "" };
-    Some(format!("the cluster's time is {} the clocks of the majority: {remedy}{CLOCKS}", excessive(offset_ms)?))
+    let leader = view.reports().find(|report| view.leader_id() == Some(report.status.node_id))?;
+    let offset = excessive(leader.cluster_time_offset_ms?)?;
+    Some(format!("the cluster's time is {offset} the clocks of the majority: {CLOCKS}"))
 }
 
 /// `3s ahead of` or `2m05s behind`; `None` if the offset is no problem.
@@ -93,18 +90,15 @@ mod tests {
             dangers(&cluster).join("\n").replace(CLOCKS, "")
         };
         assert_eq!([of(2_000, -2_000), of(-2_000, 2_000)], ["", ""]);
-        assert_eq!(of(2_001, 0), "the clock of node 2 is 2s ahead of the clocks of the majority: ");
-        assert_eq!(of(-5_000, 0), "the clock of node 2 is 5s behind the clocks of the majority: ");
+        assert_eq!(of(2_001, 0), "the clock of node 2 is 2s ahead of the cluster's time: ");
+        assert_eq!(of(-5_000, 0), "the clock of node 2 is 5s behind the cluster's time: ");
         assert_eq!(of(0, -2_001), "the cluster's time is 2s behind the clocks of the majority: ");
-        assert_eq!(
-            of(0, 9_000),
-            "the cluster's time is 9s ahead of the clocks of the majority: `millstream cluster reset-time` sets it back; "
-        );
+        assert_eq!(of(0, 9_000), "the cluster's time is 9s ahead of the clocks of the majority: ");
         assert!(of(i64::MIN, 0).contains("behind"));
     }
 
     #[test]
-    fn a_node_that_lags_does_not_describe_the_time_of_the_cluster() {
+    fn only_the_leader_describes_the_time_of_the_cluster() {
         let mut cluster = view(3, &[]);
         report(&mut cluster, 1).cluster_time_offset_ms = Some(0);
         report(&mut cluster, 3).cluster_time_offset_ms = Some(60_000);

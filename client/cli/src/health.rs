@@ -167,8 +167,7 @@ mod tests {
     fn a_wrong_clock_degrades_the_cluster() {
         let mut cluster = view(3, &[]);
         report(&mut cluster, 3).clock_offset_ms = Some(-3_000);
-        let problem = "the clock of node 3 is 3s behind the clocks of the majority: see \"Clocks\" in \
-                       docs/operations/troubleshooting.md";
+        let problem = "the clock of node 3 is 3s behind the cluster's time: see docs/operations/clocks.md";
         check(&cluster, Verdict::Degraded, &[problem]);
     }
 

@@ -25,12 +25,12 @@ pub struct StatusReport {
     pub redis_address: Option<String>,
     /// The node's storage engine: `sled`, `redb` or `memory`. Nodes up to version 0.3.0 report none.
     pub engine: Option<String>,
-    /// The node's wall clock minus the time on which the clocks of a majority of the voters agree, in milliseconds. Positive:
-    /// the node is ahead. More than 2,000 in either direction is a problem. Nodes up to version 0.3.0 report none.
+    /// The node's wall clock minus the cluster's time, in milliseconds. Positive: the node is ahead. More than 2,000 in either
+    /// direction is a problem. Nodes up to version 0.3.0 report none.
     pub clock_offset_ms: Option<i64>,
     /// The cluster's replicated time minus the time on which the clocks of a majority of the voters agree, in milliseconds.
-    /// Positive: the cluster's time is ahead. More than 2,000 in either direction is a problem. Nodes up to version 0.3.0
-    /// report none.
+    /// Positive: the cluster's time is ahead. More than 2,000 in either direction is a problem. It is 0 unless the node
+    /// leads. Nodes up to version 0.3.0 report none.
     pub cluster_time_offset_ms: Option<i64>,
 }
 

@@ -63,7 +63,7 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
             .row([("role", "learner")], members(false)),
         Family::gauge("failures_tolerated", "Voters that can still fail while the cluster serves. Only with a leader")
             .rows(status.failures_tolerated().map(|count| ([] as [(&str, &str); 0], count as f64))),
-        Family::gauge("clock_offset_seconds", "The node's clock minus the time of a majority of the voters")
+        Family::gauge("clock_offset_seconds", "The node's wall clock minus the cluster's time")
             .value(status.clock_offset_ms as f64 / 1_000.0),
         Family::gauge("cluster_time_offset_seconds", "The cluster's time minus the time of a majority of the voters")
             .value(status.cluster_time_offset_ms as f64 / 1_000.0),

@@ -24,7 +24,6 @@ use super::subsystems::Subsystems;
 use super::write::admission::Admitted;
 use super::write::proposer::Proposer;
 use super::write::sandbox::Sandbox;
-use super::write::time::Stamper;
 use crate::access::Users;
 use crate::config::Config;
 use crate::metrics::Recorded;
@@ -51,7 +50,8 @@ pub(super) struct Inner {
     pub(super) shared: Arc<Subsystems>,
     pub(super) raft: Raft,
     pub(super) peers: Arc<Peers>,
-    pub(super) stamper: Stamper,
+    /// Held while this node starts the state's clock or proposes a step of the time.
+    pub(super) time_change: tokio::sync::Mutex<()>,
     pub(super) proposer: Proposer,
     /// Each proposal holds it for reading until it is applied. See [`Replica::stop_proposals`].
     pub(super) turns: RwLock<()>,
@@ -110,7 +110,7 @@ impl Replica {
     }
 
     /// Calls `on_queued` when the place of the command in the log is certain.
-    async fn propose_now(
+    pub(super) async fn propose_now(
         &self,
         request: Option<RequestId>,
         command: &Command,
@@ -126,6 +126,9 @@ impl Replica {
         let probe = &*inner.shared.world.probe;
         pressure::check_growth(&inner.shared, &inner.raft, command.growth())
             .inspect_err(|_| probe.mark("disk_full_refused"))?;
+        if !matches!(command, Command::SetTimeOffset(_)) {
+            self.synchronize_time().await?;
+        }
         let admitted = self.wait_for_admission(command.byte_len(), timeout.unwrap_or(ADMISSION_TIME)).await;
         let admitted = admitted.inspect_err(|_| probe.mark("overloaded"))?;
         if !self.is_ready() {
@@ -356,16 +359,25 @@ impl Replica {
         self.inner.shared.removal.learn().await;
     }
 
-    /// The greater of the wall clock and the state's clock, for idle times in queries. Never compare it with a deadline: only
-    /// the state's clock is equal on all nodes.
+    /// The state's clock, continued to the present, in milliseconds: for idle times in queries. It does not decide whether a
+    /// deadline has passed, because it differs between nodes.
     pub fn now_ms(&self) -> u64 {
-        self.inner.shared.world.clock.wall_ms().max(self.with_state(State::clock_ms))
+        self.with_state(|state| self.now_ms_of(state))
     }
 
-    /// The time that a proposal made now would get, in milliseconds since the Unix epoch.
+    /// Like [`Self::now_ms`], for a caller that holds the state's lock.
+    pub(crate) fn now_ms_of(&self, state: &State) -> u64 {
+        self.inner.shared.clock.now_us(state) / 1_000
+    }
+
+    /// The cluster's time, in microseconds since the Unix epoch.
+    pub fn unix_us(&self) -> u64 {
+        self.with_state(|state| self.inner.shared.clock.unix_us(state))
+    }
+
+    /// The time of the state's clock that a proposal made now would get, in milliseconds.
     pub fn stamp_ms(&self) -> u64 {
-        let state_ms = self.with_state(State::clock_ms);
-        self.inner.stamper.stamp(&*self.inner.shared.world.clock, state_ms)
+        self.inner.shared.clock.stamp_ms(self.with_state(State::clock_ms))
     }
 
     /// Free disk space when last checked, in bytes.

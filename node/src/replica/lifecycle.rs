@@ -26,8 +26,8 @@ use super::snapshot::send;
 use super::start_error::StartError;
 use super::state_machine::{Raft, StateMachine};
 use super::subsystems::Subsystems;
+use super::time::steps;
 use super::write::proposer::Proposer;
-use super::write::time::Stamper;
 use super::write::timers;
 use crate::config::Config;
 use crate::network::{NetworkFactory, NetworkOptions, PeerContext, Peers, RaftCalls};
@@ -60,7 +60,6 @@ impl Replica {
         send::prepare_spool(&world, &data_dir.spool_path()).map_err(StartError::Spool)?;
         let recovered = recover::recover(&world, &config, &data_dir, &log).await?;
         let Recovered { state_dir, store, machine, checkpoint } = recovered;
-        let stamper = Stamper::new(&*world.clock);
         let options = NetworkOptions::default();
         let raft_config = Arc::new(raft_config(&config)?);
 
@@ -99,9 +98,21 @@ impl Replica {
         let proposer = Proposer::start(raft.clone(), shared.config.limits.call_time_max);
         let disk_reads = Arc::new(Semaphore::new(DISK_READS_MAX));
         let membership = tokio::sync::Mutex::default();
+        let time_change = tokio::sync::Mutex::default();
         let turns = tokio::sync::RwLock::default();
-        let inner =
-            Inner { shared, raft, peers, stamper, proposer, turns, read_index, disk_reads, view, membership, ready };
+        let inner = Inner {
+            shared,
+            raft,
+            peers,
+            time_change,
+            proposer,
+            turns,
+            read_index,
+            disk_reads,
+            view,
+            membership,
+            ready,
+        };
         let replica = Self { inner: Arc::new(inner) };
         formation::form_cluster(&replica).await?;
         replica.start_tasks();
@@ -125,6 +136,7 @@ impl Replica {
         watchdog::watch_disk(self);
         pressure::watch_space(shared, raft, ready.subscribe());
         compact::compact_when_short(shared, ready.subscribe());
+        steps::follow_wall_clocks(self);
         timers::fire_timers(self);
         bootstrap::stop_serving_on_failure(self);
         compare::compare_replicas(self);

@@ -33,6 +33,7 @@ mod subsystems;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 pub(crate) mod testing;
+mod time;
 mod users;
 mod write;
 

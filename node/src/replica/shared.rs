@@ -11,6 +11,7 @@ use tokio::sync::watch;
 
 use super::checkpoint::blocks::{StoredBlocks, Uncached};
 use super::integrity::failure::NodeFailure;
+use super::time::cluster_clock::ClusterClock;
 use crate::access::Users;
 use crate::config::Config;
 use crate::storage::{DataDir, DataDirError, LogStore, StateDir, StateStore};
@@ -24,6 +25,7 @@ const READERS_MS: u64 = 1_000;
 pub(crate) struct Shared {
     pub(crate) world: World,
     pub(crate) config: Config,
+    pub(crate) clock: ClusterClock,
     pub(crate) data_dir: DataDir,
     pub(crate) log: LogStore,
     pub(crate) state_dir: Arc<StateDir>,
@@ -98,6 +100,7 @@ impl Shared {
         let failure = Arc::new(NodeFailure::new(world.clone(), state_dir.clone()));
         let blocks = StoredBlocks::new(store).reporting_to(Arc::downgrade(&failure));
         let shared = Arc::new(Self {
+            clock: ClusterClock::new(world.clock.clone(), config.raft.lease()),
             world,
             config,
             data_dir,

@@ -97,11 +97,10 @@ pub struct Status {
     pub redis_address: Option<String>,
     /// The storage engine of this node.
     pub engine: Engine,
-    /// This node's wall clock minus the time on which the clocks of a majority of the voters agree, in milliseconds.
-    /// Positive: this node is ahead.
+    /// This node's wall clock minus the cluster's time, in milliseconds. Positive: this node is ahead.
     pub clock_offset_ms: i64,
     /// The cluster's replicated time minus the time on which the clocks of a majority of the voters agree, in milliseconds.
-    /// Positive: the cluster's time is ahead.
+    /// Positive: the cluster's time is ahead. It is 0 unless this node leads.
     pub cluster_time_offset_ms: i64,
 }
 
@@ -134,12 +133,10 @@ impl Replica {
     pub fn status(&self) -> Status {
         let shared = &self.inner.shared;
         let metrics = self.inner.raft.metrics().borrow_watched().clone();
-        let (applied_index, state_digest, state_ms) = {
+        let (applied_index, state_digest) = {
             let machine = shared.machine();
-            (machine.applied_index(), machine.state.digest(), machine.state.clock_ms())
+            (machine.applied_index(), machine.state.digest())
         };
-        // The state's clock stands still between commands, so it is no problem if it is behind the wall clock.
-        let state_ahead_ms = state_ms.saturating_sub(shared.world.clock.wall_ms());
         let identities = shared.identities().clone();
         let lease = shared.config.raft.lease();
         let voters: Vec<NodeId> = metrics.membership_config.voter_ids().collect();
@@ -199,8 +196,8 @@ impl Replica {
             store_format: if shared.blocks.store().needs_migration() { 1 } else { 2 },
             redis_address: shared.config.resp.advertise.clone(),
             engine: shared.config.engine,
-            clock_offset_ms: 0,
-            cluster_time_offset_ms: i64::try_from(state_ahead_ms).unwrap_or(i64::MAX),
+            clock_offset_ms: self.clock_offset_ms(),
+            cluster_time_offset_ms: self.cluster_time_offset_ms(),
         }
     }
 }

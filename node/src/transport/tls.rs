@@ -511,8 +511,8 @@ mod tests {
     struct Calendar(AtomicU64);
 
     impl Clock for Calendar {
-        fn wall_ms(&self) -> u64 {
-            1_000 * day(self.0.load(Ordering::SeqCst))
+        fn wall(&self) -> Duration {
+            Duration::from_secs(day(self.0.load(Ordering::SeqCst)))
         }
         fn monotonic(&self) -> Duration {
             Duration::ZERO

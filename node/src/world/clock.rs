@@ -3,8 +3,12 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 pub trait Clock: Send + Sync + 'static {
-    /// Milliseconds since the Unix epoch. May jump in both directions.
-    fn wall_ms(&self) -> u64;
+    /// Time since the Unix epoch. May jump in both directions.
+    fn wall(&self) -> Duration;
+    /// The same in milliseconds.
+    fn wall_ms(&self) -> u64 {
+        self.wall().as_millis() as u64
+    }
     /// Time since a fixed moment. Never decreases.
     fn monotonic(&self) -> Duration;
 }
@@ -27,9 +31,9 @@ impl Default for SystemClock {
 }
 
 impl Clock for SystemClock {
-    fn wall_ms(&self) -> u64 {
-        // 0 if the clock is before 1970. The clock of the state never goes back anyway.
-        SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_millis() as u64)
+    fn wall(&self) -> Duration {
+        // 0 if the clock is before 1970.
+        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
     }
 
     fn monotonic(&self) -> Duration {

@@ -116,10 +116,10 @@ table! {
     // Deterministic application of commands.
     /// The node with the waiting client uses a different time.
     NodeLocalTime: "replicas agree", [];
-    /// The state's clock can go back.
-    ClockGoesBack: "outcomes are the model's", ["clock_jumps_on_the_leader"];
+    /// The wall clock of one voter is enough to move the cluster's time.
+    OneClockMovesTime: "the cluster's time is that of a majority", ["one_clock_is_wrong"];
     /// The leader always uses its wall clock, even if that jumps.
-    LeaderFollowsWall: "time passes; claims honour idle times (C4)", ["clock_jumps_on_the_leader"];
+    LeaderFollowsWall: "the cluster's time is that of a majority", ["one_clock_is_wrong"];
     /// Ids follow the clock even if it goes back.
     IdsNotClamped: "order is kept", [];
     /// A repeated request is applied again.

@@ -70,6 +70,7 @@ impl Me {
             no_room: false,
             lost_quorum: false,
             silent_members: Vec::new(),
+            clocks: None,
             no_readers: false,
             cluster_feature_level: 0,
             feature_level: 0,

@@ -230,13 +230,13 @@ pub struct StatusExtension {
     /// The storage engine of this node: `sled`, `redb` or `memory`. Empty up to version 0.3.0.
     #[prost(string, tag = "37")]
     pub engine: ::prost::alloc::string::String,
-    /// This node's wall clock minus the time on which the clocks of a majority of the voters agree, in milliseconds.
-    /// Positive: this node is ahead. More than 2,000 in either direction is a problem. Absent up to version 0.3.0.
+    /// This node's wall clock minus the cluster's time, in milliseconds. Positive: this node is ahead. More than 2,000 in
+    /// either direction is a problem. Absent up to version 0.3.0.
     #[prost(sint64, optional, tag = "38")]
     pub clock_offset_ms: ::core::option::Option<i64>,
     /// The cluster's replicated time minus the time on which the clocks of a majority of the voters agree, in
-    /// milliseconds. Positive: the cluster's time is ahead. More than 2,000 in either direction is a problem. Absent up to
-    /// version 0.3.0.
+    /// milliseconds. Positive: the cluster's time is ahead. More than 2,000 in either direction is a problem. It is 0
+    /// unless this node leads, and absent up to version 0.3.0.
     #[prost(sint64, optional, tag = "39")]
     pub cluster_time_offset_ms: ::core::option::Option<i64>,
 }

@@ -38,6 +38,29 @@ pub struct Envelope {
     /// The members that have not answered the sender within the lease. Only a leader sends any.
     #[prost(uint64, repeated, tag = "11")]
     pub silent_members: ::prost::alloc::vec::Vec<u64>,
+    /// The sender's clocks. Versions before 0.4.0 do not send them.
+    #[prost(message, optional, tag = "20")]
+    pub clocks: ::core::option::Option<Clocks>,
+}
+/// The clocks of a node when it sent a message, in microseconds.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Clocks {
+    /// Its wall clock, since the Unix epoch.
+    #[prost(uint64, tag = "1")]
+    pub wall_us: u64,
+    /// Its monotonic clock.
+    #[prost(uint64, tag = "2")]
+    pub monotonic_us: u64,
+    /// Its continuation of the state's clock. Absent: it has not learned that clock since its start.
+    #[prost(uint64, optional, tag = "3")]
+    pub state_clock_us: ::core::option::Option<u64>,
+    /// `monotonic_us` of the last message from the receiver, which measures the round trip with it. Absent: there was no
+    /// recent message.
+    #[prost(uint64, optional, tag = "4")]
+    pub echo_us: ::core::option::Option<u64>,
+    /// The time since that message arrived.
+    #[prost(uint64, tag = "5")]
+    pub echo_age_us: u64,
 }
 /// Identifies a leader or candidate.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

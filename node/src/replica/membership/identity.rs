@@ -30,6 +30,7 @@ impl PeerContext for Identity {
             no_readers: !self.0.has_readers(),
             cluster_feature_level: self.0.feature_levels.cluster(),
             silent_members: self.0.contact.silent_members(),
+            clocks: Some(self.0.clock.clocks_for(to)),
         }
     }
 
@@ -103,6 +104,8 @@ impl PeerContext for Identity {
                 self.0.contact.note_silent_members(envelope.from, &envelope.silent_members);
                 self.0.feature_levels.note(envelope.from, envelope.feature_level);
                 self.0.feature_levels.note_cluster(envelope.cluster_feature_level);
+                let is_leader = self.vote().is_some_and(|leader| leader.node_id == envelope.from);
+                self.0.clock.note(envelope.from, envelope.clocks.as_ref(), is_leader);
                 Ok(())
             }
         }

@@ -144,6 +144,7 @@ impl PeerContext for Stateless {
             no_room: false,
             lost_quorum: false,
             silent_members: Vec::new(),
+            clocks: None,
             no_readers: false,
             cluster_feature_level: 0,
             feature_level: FEATURE_LEVEL,

@@ -90,7 +90,7 @@ pub(crate) async fn replay_to_file(
     let Some(last) = covered.last_log_id.filter(|_| state.cluster_id().is_some()) else { return Ok(None) };
     checkpoint(&mut state, &*store, &covered)?;
     let (log_index, term, length) = (last.index, last.leader_id.term, send::copy_all(world, &*store, path)?);
-    Ok(Some(Replayed { log_index, term, unconfirmed, clock_ms: state.clock_ms(), length }))
+    Ok(Some(Replayed { log_index, term, unconfirmed, clock_ms: state.time_offset().to_unix(state.clock_ms()), length }))
 }
 
 /// Stores the changes of the state, and frees their memory.

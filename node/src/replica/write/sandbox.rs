@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::{
-    BlockError, Command, CommitScripts, Key, Outcome, RequestId, ScriptOutcome, State, Trial, Tried, WriteValues,
+    BlockError, Command, CommitScripts, Key, Outcome, RequestId, ScriptOutcome, State, TimeOffset, Trial, Tried,
+    WriteValues,
 };
 use parking_lot::RwLockWriteGuard;
 
@@ -34,6 +35,7 @@ impl From<BlockError> for Interrupted {
 /// It blocks its thread, so it must not be used in a task.
 pub(crate) struct Sandbox<'a> {
     shared: &'a Shared,
+    offset: TimeOffset,
     commit: CommitScripts,
     /// The size of the effects, in bytes.
     bytes: usize,
@@ -73,12 +75,25 @@ impl<'a> Sandbox<'a> {
         let (after, now_ms) = (state.applied_index(), now_ms.max(state.clock_ms()));
         let bytes_max = shared.config.limits.response_bytes_max as u64;
         let commit = CommitScripts { after, now_ms, bytes_max, effects: Vec::new(), outcomes: Vec::new() };
-        Self { shared, commit, bytes: 0, earlier_effects: 0, earlier_time: Duration::ZERO, locked: None }
+        Self {
+            shared,
+            offset: state.time_offset(),
+            commit,
+            bytes: 0,
+            earlier_effects: 0,
+            earlier_time: Duration::ZERO,
+            locked: None,
+        }
     }
 
-    /// The time of the commands, in milliseconds since the Unix epoch.
+    /// The time of the commands, in milliseconds of the state's clock.
     pub(crate) fn now_ms(&self) -> u64 {
         self.commit.now_ms
+    }
+
+    /// Returns the same time in microseconds since the Unix epoch, and a greater one at each further call.
+    pub(crate) fn unique_time_us(&self) -> u64 {
+        self.shared.clock.unique_unix_us(self.now_ms(), self.offset)
     }
 
     /// Reads the monotonic clock, and releases the lock if it is time.

@@ -13,7 +13,7 @@ use crate::replica::handle::Replica;
 use crate::replica::outcome::{Leadership, Unavailable};
 use crate::world::spawn;
 
-/// The longest sleep before a deadline, because the wall clock may be set meanwhile. It is also the pause after a failure.
+/// The longest sleep before a deadline, because the state's clock may not run yet. It is also the pause after a failure.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 
 /// Fires timers while the replica runs and leads.

@@ -122,7 +122,11 @@ impl Connection {
             if !state.may_have_expired(u64::MAX) {
                 return false;
             }
-            let now_ms = self.server.world.clock.wall_ms().max(state.clock_ms());
+            let now_ms = if millstream_streams::mutant!(ReadsExpireLocally) {
+                self.server.world.clock.wall_ms()
+            } else {
+                self.server.service.replica.now_ms_of(state)
+            };
             let mut keys = operation.commands.iter().flat_map(Command::keys);
             state.may_have_expired(now_ms) && keys.any(|key| state.has_expired(key, now_ms))
         })

@@ -180,7 +180,7 @@ impl Connection {
             return errors::failed(&error);
         }
         let (watched, replica) = (&mut self.watched, &self.server.service.replica);
-        let local_ms = millstream_streams::mutant!(WatchExpiresLocally).then(|| replica.now_ms());
+        let local_ms = millstream_streams::mutant!(WatchExpiresLocally).then(|| self.server.world.clock.wall_ms());
         replica.with_state(|state| {
             let now_ms = local_ms.unwrap_or(state.clock_ms());
             for stream in names {

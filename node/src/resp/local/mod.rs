@@ -91,7 +91,7 @@ impl Connection {
             }
             Local::Subscribe(kind) => Box::pin(self.subscribe(kind, arguments, !may_wait)).await.transpose()?,
             Local::Unsubscribe(kind) => return Box::pin(self.unsubscribe(kind, arguments, !may_wait)).await,
-            Local::Time => Ok(local::time(self.server.world.clock.wall_ms())),
+            Local::Time => Ok(local::time(self.server.service.replica.unix_us())),
             Local::Wait => self.wait(&mut left, may_wait).await,
             Local::WaitAof => self.wait_aof(&mut left, may_wait).await,
             Local::Info => Ok(Resp::Verbatim(info::info(&self.server, arguments))),

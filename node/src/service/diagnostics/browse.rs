@@ -34,7 +34,7 @@ pub(crate) struct Searched {
 impl Service {
     /// The time for ages and idle times, in milliseconds since the Unix epoch.
     pub(crate) fn now_ms(&self) -> u64 {
-        self.replica.now_ms()
+        self.replica.unix_us() / 1_000
     }
 
     /// Checks a query and the permission for it, and answers it.

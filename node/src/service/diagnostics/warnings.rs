@@ -8,7 +8,7 @@ use crate::access::Caller;
 use crate::replica::Status;
 use crate::service::Service;
 
-const CLOCKS: &str = "See \"Clocks\" in docs/operations/troubleshooting.md.";
+const CLOCKS: &str = "See docs/operations/clocks.md.";
 
 impl Service {
     /// Sentences about each problem of the cluster; empty if there is none. The lack of a leader is not among them. A caller
@@ -40,12 +40,10 @@ fn warnings(status: &Status) -> Vec<String> {
         warnings.push("The states of the nodes differ, and no majority agrees.".to_owned());
     }
     if let Some(offset) = excessive(status.clock_offset_ms) {
-        warnings.push(format!("The clock of node {} is {offset} the clocks of the majority. {CLOCKS}", status.node_id));
+        warnings.push(format!("The clock of node {} is {offset} the cluster's time. {CLOCKS}", status.node_id));
     }
     if let Some(offset) = excessive(status.cluster_time_offset_ms) {
-        let remedy =
-            if 0 < status.cluster_time_offset_ms { "\"millstream cluster reset-time\" sets it back. " } else { "" };
-        warnings.push(format!("The cluster's time is {offset} the clocks of the majority. {remedy}{CLOCKS}"));
+        warnings.push(format!("The cluster's time is {offset} the clocks of the majority. {CLOCKS}"));
     }
     warnings
 }
@@ -162,12 +160,10 @@ mod tests {
                 .replace(CLOCKS, "")
         };
         assert_eq!([of(2_000, -2_000), of(-2_000, 2_000)], ["", ""]);
-        assert_eq!(of(2_001, 0), "The clock of node 1 is 2 s ahead of the clocks of the majority. ");
-        assert_eq!(of(-60_000, 0), "The clock of node 1 is 1 min behind the clocks of the majority. ");
+        assert_eq!(of(2_001, 0), "The clock of node 1 is 2 s ahead of the cluster's time. ");
+        assert_eq!(of(-60_000, 0), "The clock of node 1 is 1 min behind the cluster's time. ");
         assert_eq!(of(0, -2_001), "The cluster's time is 2 s behind the clocks of the majority. ");
-        assert!(
-            of(0, 3_600_000).contains("is 1 h ahead of the clocks of the majority. \"millstream cluster reset-time\"")
-        );
+        assert!(of(0, 3_600_000).contains("is 1 h ahead of the clocks of the majority."));
         assert!(of(i64::MIN, 0).contains("behind"));
     }
 }

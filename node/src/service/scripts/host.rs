@@ -47,6 +47,8 @@ pub(super) struct ScriptHost<'a, 's> {
     has_written: bool,
     /// For commands that choose at random.
     seed: u64,
+    /// The reply to TIME, once the script has called it.
+    time_us: Option<u64>,
     interrupted: Option<Interrupted>,
 }
 
@@ -71,7 +73,7 @@ impl<'a, 's> ScriptHost<'a, 's> {
         start: Start,
     ) -> Self {
         let seed = start.deadline.as_nanos() as u64;
-        Self { sandbox, account, access, limits, db, start, has_written: false, seed, interrupted: None }
+        Self { sandbox, account, access, limits, db, start, has_written: false, seed, time_us: None, interrupted: None }
     }
 
     /// Fails if the round must end.
@@ -82,6 +84,11 @@ impl<'a, 's> ScriptHost<'a, 's> {
     fn interrupt(&mut self, why: Interrupted) -> Abort {
         self.interrupted = Some(why);
         Abort("ERR the script was interrupted".to_owned())
+    }
+
+    /// As in Redis, the time stands still during a script, and differs between scripts: rate limiters name requests by it.
+    fn time_us(&mut self) -> u64 {
+        *self.time_us.get_or_insert_with(|| self.sandbox.unique_time_us())
     }
 
     /// Checks and parses a call of the script.
@@ -101,7 +108,7 @@ impl<'a, 's> ScriptHost<'a, 's> {
         let reply = match dispatch::without_waiting(found, dispatch::parse(found, request, self.db)?) {
             Call::Local(Local::Ping) => local::ping(arguments.rest())?,
             Call::Local(Local::Echo) => Resp::Bulk(arguments.next()?.clone()),
-            Call::Local(Local::Time) => local::time(self.sandbox.now_ms()),
+            Call::Local(Local::Time) => local::time(self.time_us()),
             Call::Local(Local::Command(subcommand)) => describe::answer(subcommand, arguments.rest())?,
             // A script does not wait, and no disk has its writes yet.
             Call::Local(Local::Wait) => arguments.integer().and(arguments.integer()).map(|_| Resp::Integer(0))?,

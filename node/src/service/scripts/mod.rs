@@ -67,6 +67,9 @@ impl Service {
         if let Err(error) = self.require_leader() {
             return vec![Err(error); count];
         }
+        if let Err(unavailable) = self.replica.synchronize_time().await {
+            return vec![Err(unavailable.into()); count];
+        }
         let (scripts, access, limits) = (self.scripts.clone(), self.access.clone(), self.limits.clone());
         let ran = self.replica.in_sandbox(move |mut sandbox, users| {
             let interpreter = &mut *scripts.interpreter.lock();

@@ -17,9 +17,9 @@ pub fn ping(arguments: &[Bytes]) -> Parsed<Resp> {
     }
 }
 
-/// The reply to TIME, for milliseconds since the Unix epoch.
-pub fn time(now_ms: u64) -> Resp {
-    Resp::Array([now_ms / 1_000, now_ms % 1_000 * 1_000].map(|number| Resp::text(number.to_string())).into())
+/// The reply to TIME, for microseconds since the Unix epoch.
+pub fn time(now_us: u64) -> Resp {
+    Resp::Array([now_us / 1_000_000, now_us % 1_000_000].map(|number| Resp::text(number.to_string())).into())
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
