@@ -3,6 +3,7 @@
 #![allow(dead_code, reason = "each test file uses a part")]
 
 mod abort;
+mod clock;
 pub(crate) mod fs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +32,7 @@ use tonic::transport::{Channel, Endpoint};
 
 pub(crate) use self::abort::Directory;
 use self::abort::UnlessKilled;
+use self::clock::ShiftedClock;
 
 /// A test fails if it waits longer for any event.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -122,6 +124,7 @@ pub(crate) struct Cluster {
     pub(crate) configs: BTreeMap<u64, Config>,
     pub(crate) cuts: Cuts,
     disks: BTreeMap<u64, Arc<dyn Fs>>,
+    clocks: BTreeMap<u64, Arc<ShiftedClock>>,
     running: BTreeMap<u64, Running>,
 }
 
@@ -186,6 +189,7 @@ impl Cluster {
             configs: BTreeMap::new(),
             cuts: Cuts::default(),
             disks: BTreeMap::new(),
+            clocks: BTreeMap::new(),
             running: BTreeMap::new(),
         };
         for id in 1..=nodes {
@@ -245,8 +249,9 @@ impl Cluster {
         let real = World::real();
         let rpc = Arc::new(Lossy { from: id, cuts: self.cuts.clone() });
         let threads = Arc::new(LogThreads::default());
+        let clock = self.clocks.entry(id).or_default().clone();
         let world =
-            World { net, fs: fs.unwrap_or_else(|| real.fs.clone()), abort, rpc, spawn: threads.clone(), ..real };
+            World { net, fs: fs.unwrap_or_else(|| real.fs.clone()), clock, abort, rpc, spawn: threads.clone(), ..real };
         let server = runtime.block_on(Server::start(world, self.configs[&id].clone()));
         match server {
             Ok(server) => {
@@ -297,6 +302,11 @@ impl Cluster {
         for (from, to) in nodes.iter().flat_map(|from| nodes.iter().map(move |to| (*from, *to))) {
             cuts.insert((None, from, to));
         }
+    }
+
+    /// Makes the wall clock of a node wrong by `ms`, or right again with 0. That lasts across restarts.
+    pub(crate) fn set_wall_clock(&mut self, id: u64, ms: i64) {
+        self.clocks.entry(id).or_default().shift(ms);
     }
 
     /// Ends all losses.

@@ -1,5 +1,6 @@
 //! Keys, other types than streams, and scripts, in whole clusters.
 
+mod clocks;
 mod keys;
 mod pops;
 mod scripts;
