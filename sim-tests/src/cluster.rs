@@ -115,8 +115,8 @@ pub struct Cluster {
     witness: Witness,
     /// Times at which faults started or ended.
     faults_at: Vec<Duration>,
-    /// Whether no clock fault was ever injected.
-    clocks_agree: bool,
+    /// See [`Evidence::clock_skew_ms`](crate::checks::Evidence::clock_skew_ms).
+    clock_skew_ms: Option<u64>,
     events: Events,
     invariants: Invariants,
     /// For random choices of scenarios.
@@ -245,7 +245,7 @@ impl Cluster {
             stopped,
             witness,
             faults_at,
-            clocks_agree: true,
+            clock_skew_ms: Some(0),
             events,
             invariants: Invariants::new(),
             rng,

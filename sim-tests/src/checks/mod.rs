@@ -54,7 +54,7 @@ pub struct Evidence {
     pub replicas: Vec<ReplicaEnd>,
     /// Periods without faults and with time to recover from earlier ones, in simulated milliseconds.
     pub calm: Vec<(u64, u64)>,
-    /// Maximum difference between the clocks of two nodes, in milliseconds; `None` if unknown.
+    /// By how much the cluster's measure of a duration may be wrong, in milliseconds; `None` if unknown.
     pub clock_skew_ms: Option<u64>,
 }
 

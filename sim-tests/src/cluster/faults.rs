@@ -11,6 +11,7 @@ use super::{CLIENTS, Cluster, Failure, Life, OBSERVER, failure, host, panics};
 use crate::clock::NodeClock;
 use crate::disk::Disk;
 use crate::net::Links;
+use crate::plan::ClockFault;
 use crate::rpc::RpcFaults;
 
 impl Cluster {
@@ -117,8 +118,18 @@ impl Cluster {
 
     /// The clock of a node, for injecting faults.
     pub fn clock(&mut self, node: &str) -> &NodeClock {
-        self.clocks_agree = false;
+        self.clock_skew_ms = None;
         &self.node(node).clock
+    }
+
+    /// Makes the wall clock of a node wrong by `ms`, or right again with 0. The checks of locks, expiries and idle times still
+    /// apply. So a scenario must not restart all nodes between a step of a majority and the next command.
+    pub fn set_wall_clock(&mut self, node: &str, ms: i64) {
+        self.nemesis(format_args!("{node}'s wall clock is wrong by {ms} ms"));
+        // A node with a wrong clock learns the cluster's time from messages.
+        let round_trip_ms = 4 * self.latency_max.as_millis() as u64;
+        self.clock_skew_ms = self.clock_skew_ms.map(|_| round_trip_ms);
+        self.node(node).clock.begin(u64::MAX, ClockFault::Jump { ms });
     }
 
     pub fn disk(&self, node: &str) -> &Disk {

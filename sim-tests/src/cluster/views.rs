@@ -132,7 +132,7 @@ impl Cluster {
         let first = self.faults_at.first().map_or(ms(self.elapsed()), |first| ms(*first));
         let last = self.faults_at.last().map_or(ms(self.elapsed()), |last| ms(*last + RECOVERY));
         let calm = vec![(0, first), (last, ms(self.elapsed()))];
-        let clock_skew_ms = self.clocks_agree.then_some(0);
+        let clock_skew_ms = self.clock_skew_ms;
         Evidence { replicas: replicas.collect(), calm, clock_skew_ms, ..self.workload.evidence() }
     }
 }

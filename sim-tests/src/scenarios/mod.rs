@@ -75,6 +75,8 @@ pub const SCENARIOS: &[Scenario] = &[
     disks::POWER_CUTS_UNDER_REDB,
     disks::BACKPRESSURE_ENDS,
     clocks::CLOCK_JUMPS_ON_THE_LEADER,
+    clocks::ONE_IS_WRONG,
+    clocks::MAJORITY_STEPS,
     resp::LEADER_KILLED_UNDER_PRODUCERS,
     resp::ANSWERS_OF_THE_LEADER_LOST,
     resp::COMMANDS_WITHOUT_ANSWER,

@@ -20,7 +20,7 @@ pub(super) const LATE_COMMITS: Scenario =
     Scenario { name: "scripts_after_late_commits", setup: short_calls, run: late_commits };
 
 /// Few clients of streams, so that the run is short. Their commands share log entries with scripts.
-fn values(setup: &mut Setup) {
+pub(super) fn values(setup: &mut Setup) {
     short_log(setup);
     setup.nodes.checkpoint_entries = 150;
     let load = Load { producers: 1, consumers: 1, small_streams: 0, pause_max_ms: 200, ..Load::default() };
@@ -35,7 +35,7 @@ fn short_calls(setup: &mut Setup) {
 }
 
 /// Fails unless the clients have reached each of these marks.
-fn require_marks(cluster: &Cluster, names: &[&str]) -> Result<(), Failure> {
+pub(super) fn require_marks(cluster: &Cluster, names: &[&str]) -> Result<(), Failure> {
     let counts = cluster.marks().counts();
     names.iter().try_for_each(|name| require(name, counts.contains_key(*name), cluster))
 }
@@ -89,7 +89,7 @@ fn without_answer(cluster: &mut Cluster) -> Result<(), Failure> {
     repair_and_verify(cluster)
 }
 
-/// The clocks of the followers are ahead, so keys expire there first. Then a node with such a clock leads.
+/// The clocks of the followers are ahead, so keys seem to expire there first. Then a node with such a clock leads.
 ///
 /// This found that WATCH took a key for missing by the clock of the client's node. A read still returned the value, and the
 /// transaction was executed although the key had expired in between.

@@ -105,6 +105,11 @@ impl Witness {
         self.lock().log.lives().get(node).and_then(|lives| lives.last()).copied()
     }
 
+    /// The cluster's Unix time at the last committed command, in milliseconds.
+    pub fn unix_ms(&self) -> u64 {
+        time::unix_ms(&self.committed())
+    }
+
     pub fn committed(&self) -> Committed {
         self.lock().log.clone()
     }

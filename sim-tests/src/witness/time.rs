@@ -1,10 +1,9 @@
 //! Checks that the state's clock advances about as fast as real time, regardless of the leader's wall clock.
 //!
-//! Idle times, retention and the expiry of sessions depend on this clock. If the leader's wall clock is behind the
-//! state's clock or does not advance, the leader uses its monotonic clock. Under one busy leader, the state's clock
-//! therefore never stops for long.
+//! Idle times, leases and expiries depend on this clock. The leader advances it with its monotonic clock, so under one busy
+//! leader it never stops for long.
 
-use millstream_streams::Proposal;
+use millstream_streams::{Command, Proposal, TimeOffset};
 
 use super::log::Committed;
 use crate::history::Call;
@@ -46,6 +45,19 @@ pub(super) fn check(calls: &[Call], log: &Committed) -> Result<(), String> {
         Some(Point { term, made_ms: call.made_ms, answered_ms: response.ms, clock_ms })
     };
     passes(calls.iter().filter_map(point).collect())
+}
+
+/// The cluster's Unix time at the last committed command, in milliseconds.
+pub(super) fn unix_ms(log: &Committed) -> u64 {
+    let mut clock_ms = 0;
+    let mut offset = TimeOffset::default();
+    for proposal in log.entries().filter_map(|(_, applied)| Proposal::decode(&applied.proposal).ok()) {
+        clock_ms = clock_ms.max(proposal.at_ms);
+        if let Command::SetTimeOffset(command) = proposal.command {
+            offset = TimeOffset(command.offset_ms);
+        }
+    }
+    offset.to_unix(clock_ms)
 }
 
 fn passes(mut points: Vec<Point>) -> Result<(), String> {

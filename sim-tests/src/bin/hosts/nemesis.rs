@@ -17,8 +17,8 @@ use crate::outages::Role;
 /// Free bytes that a full disk still has. A node refuses entries that add data below 64 MiB, and stops to count as one
 /// with space below 256 MiB.
 const LEFT: [u64; 3] = [0, 32 << 20, 128 << 20];
-/// Largest jumps of a clock, in milliseconds. The node would ignore a jump of more than an hour.
-const JUMPS_MS: [u64; 3] = [1_000, 30_000, 600_000];
+/// Largest jumps of a clock, in milliseconds.
+const JUMPS_MS: [u64; 4] = [1_000, 30_000, 600_000, 7_200_000];
 /// Time limit for a new node to receive the log before it votes.
 const CATCH_UP: Duration = Duration::from_secs(20);
 

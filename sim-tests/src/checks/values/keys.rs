@@ -1,6 +1,6 @@
 //! The calls on each key are linearizable.
 //!
-//! A key with an expiry may vanish at any point of the order, but never comes back. If all clocks are right, it also vanishes
+//! A key with an expiry may vanish at any point of the order, but never comes back. If the cluster can measure durations, it also vanishes
 //! neither early nor late.
 //!
 //! The search goes through the responses in their order, and keeps all states that the key may have. It puts a call into the
@@ -69,15 +69,15 @@ pub(in crate::checks) fn check(evidence: &Evidence) -> Result<(), String> {
             by_key.entry(key).or_default().push((action, call));
         }
     }
-    let clocks_agree = evidence.clock_skew_ms == Some(0);
-    by_key.into_iter().try_for_each(|(key, calls)| Search { kind: key.kind, calls, clocks_agree }.run())
+    let skew_ms = evidence.clock_skew_ms;
+    by_key.into_iter().try_for_each(|(key, calls)| Search { kind: key.kind, calls, skew_ms }.run())
 }
 
 struct Search<'a> {
     kind: KeyKind,
     /// In the order in which they were made.
     calls: Vec<(KeyAction, &'a ValueCall)>,
-    clocks_agree: bool,
+    skew_ms: Option<u64>,
 }
 
 impl Search<'_> {
@@ -157,12 +157,12 @@ impl Search<'_> {
 
     /// The earliest and the latest expiry of a value that `call` sets.
     fn expiry_ms(&self, ttl_ms: u64, call: &ValueCall) -> (u64, u64) {
-        let earliest_ms = (call.made.ms + ttl_ms).saturating_sub(ROUNDING_MS);
+        let Some(skew_ms) = self.skew_ms else { return (0, u64::MAX) };
+        let earliest_ms = (call.made.ms + ttl_ms).saturating_sub(ROUNDING_MS + skew_ms);
         match self.kind {
-            _ if !self.clocks_agree => (0, u64::MAX),
             // XRANGE returns the entries of a stream until the leader has deleted it.
             KeyKind::Stream => (earliest_ms, u64::MAX),
-            _ => (earliest_ms, call.answered.ms.saturating_add(ttl_ms + ROUNDING_MS)),
+            _ => (earliest_ms, call.answered.ms.saturating_add(ttl_ms + ROUNDING_MS + skew_ms)),
         }
     }
 }

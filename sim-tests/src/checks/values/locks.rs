@@ -1,7 +1,7 @@
 //! A lock never has two holders.
 //!
 //! A client holds a lock from the response that grants it until it sends the release. Its lease counts from the time at which it
-//! sent the last successful request. Leases require correct clocks; without them, only [`keys`](super::keys) checks the lock.
+//! sent the last successful request. Leases require correct monotonic clocks; without them, only [`keys`](super::keys) checks the lock.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +9,7 @@ use crate::checks::Evidence;
 use crate::history::values::{KeyAction, ValueAction};
 
 pub(in crate::checks) fn check(evidence: &Evidence) -> Result<(), String> {
-    if evidence.clock_skew_ms != Some(0) {
-        return Ok(());
-    }
+    let Some(skew_ms) = evidence.clock_skew_ms else { return Ok(()) };
     // The times in milliseconds, by key and token.
     let mut held = BTreeMap::new();
     for call in &evidence.values {
@@ -19,10 +17,10 @@ pub(in crate::checks) fn check(evidence: &Evidence) -> Result<(), String> {
         let has_succeeded = call.returned() == Some(&[1]);
         match action {
             KeyAction::Acquire { token, ttl_ms } if has_succeeded => {
-                held.insert((key, token), call.answered.ms..call.made.ms + ttl_ms);
+                held.insert((key, token), call.answered.ms..(call.made.ms + ttl_ms).saturating_sub(skew_ms));
             }
             KeyAction::Extend { token, ttl_ms } if has_succeeded => {
-                held.entry((key, token)).and_modify(|time| time.end = call.made.ms + ttl_ms);
+                held.entry((key, token)).and_modify(|time| time.end = (call.made.ms + ttl_ms).saturating_sub(skew_ms));
             }
             KeyAction::Release { token } => {
                 held.entry((key, token)).and_modify(|time| time.end = time.end.min(call.made.ms));
