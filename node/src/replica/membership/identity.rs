@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use millstream_proto::internal::v1 as pb;
-use millstream_streams::levels::FEATURE_LEVEL;
+use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_4};
 
 use crate::network::{IdentityError, PeerContext, Stamp};
 use crate::replica::subsystems::Subsystems;
@@ -104,8 +104,12 @@ impl PeerContext for Identity {
                 self.0.contact.note_silent_members(envelope.from, &envelope.silent_members);
                 self.0.feature_levels.note(envelope.from, envelope.feature_level);
                 self.0.feature_levels.note_cluster(envelope.cluster_feature_level);
-                let is_leader = self.vote().is_some_and(|leader| leader.node_id == envelope.from);
-                self.0.clock.note(envelope.from, envelope.clocks.as_ref(), is_leader);
+                if let Some(clocks) = &envelope.clocks {
+                    let is_leader = self.vote().is_some_and(|leader| leader.node_id == envelope.from);
+                    self.0.clock.note(envelope.from, clocks, is_leader);
+                } else if envelope.feature_level < VERSION_0_4 {
+                    self.0.clock.note_earlier_version(envelope.from);
+                }
                 Ok(())
             }
         }

@@ -97,13 +97,14 @@ impl ClusterClock {
         }
     }
 
+    /// Notes that `peer` runs a version that does not send its clocks.
+    pub(crate) fn note_earlier_version(&self, peer: NodeId) {
+        self.known.lock().peers.insert(peer, None);
+    }
+
     /// Notes the clocks in a message from `peer`. `is_leader`: this node has voted for it, or follows it.
-    pub(crate) fn note(&self, peer: NodeId, clocks: Option<&pb::Clocks>, is_leader: bool) {
+    pub(crate) fn note(&self, peer: NodeId, clocks: &pb::Clocks, is_leader: bool) {
         let mut known = self.known.lock();
-        let Some(clocks) = clocks else {
-            known.peers.insert(peer, None);
-            return;
-        };
         let now_us = self.monotonic_us();
         // An echo from the future is that of an earlier process of this node.
         let echo_us = clocks.echo_us.map(signed).filter(|echo_us| *echo_us <= now_us);
@@ -124,22 +125,27 @@ impl ClusterClock {
         });
     }
 
-    /// The wall clocks of `voters`; `None` if too few of them are known. Voters that cannot send their clocks do not count.
+    /// The wall clocks of `voters`; `None` if too few of them are known.
     pub(super) fn majority(&self, own_id: NodeId, voters: &[NodeId]) -> Option<Majority> {
         let own = self.own_wall();
         let known = self.known.lock();
         let now_us = self.monotonic_us();
         let mut readings = Vec::with_capacity(voters.len());
-        let mut counted = voters.len();
+        let mut earlier = 0;
         for voter in voters {
             match known.peers.get(voter) {
                 _ if *voter == own_id => readings.push(own),
                 Some(Some(peer)) if now_us - peer.arrived_us <= self.age_us_max => readings.extend(peer.wall),
-                Some(None) => counted -= 1,
+                Some(None) => earlier += 1,
                 Some(Some(_)) | None => {}
             }
         }
-        Majority::of(own, &readings, counted)
+        if readings.len() + earlier <= voters.len() / 2 {
+            return None;
+        }
+        // Voters of earlier versions do not count. A cluster that needs them for its majority must still serve, so the known
+        // clocks are then enough.
+        Majority::of(own, &readings, (voters.len() - earlier).min((2 * readings.len()).saturating_sub(1)))
     }
 
     /// Returns true if this node can continue the state's clock.

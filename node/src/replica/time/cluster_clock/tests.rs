@@ -57,7 +57,7 @@ impl Nodes {
         for (from, to) in [(0, follower), (follower, 0)] {
             let clocks = self.node(from).clocks_for(to);
             self.wait(delay_ms);
-            self.node(to).note(from, Some(&clocks), from == 0);
+            self.node(to).note(from, &clocks, from == 0);
         }
     }
 
@@ -132,9 +132,13 @@ fn slow_messages_and_old_readings_cause_no_step() {
 #[test]
 fn voters_of_an_earlier_version_do_not_count() {
     let nodes = Nodes::new(&[0, 0, 0]);
-    nodes.node(0).note(1, None, false);
-    assert_eq!(nodes.majority(), None);
-    nodes.node(0).note(2, None, false);
+    nodes.node(0).note_earlier_version(1);
+    nodes.start(&State::new());
+    assert_eq!(nodes.node(0).stamp_ms(0), START_MS, "the third voter has never answered");
+
+    let nodes = Nodes::new(&[HOUR_MS, HOUR_MS, 0]);
+    nodes.node(0).note_earlier_version(1);
+    nodes.heartbeat(2, 0);
     nodes.start(&State::new());
     assert_eq!(nodes.node(0).stamp_ms(0), START_MS);
 }
@@ -172,7 +176,7 @@ fn absurd_clocks_of_another_node_cause_no_overflow() {
         echo_us: Some(0),
         echo_age_us: most,
     };
-    nodes.node(0).note(1, Some(&clocks), true);
+    nodes.node(0).note(1, &clocks, true);
     assert_eq!(nodes.node(0).stamp_ms(most), TIME_US_MAX / 1_000);
     assert_eq!(nodes.node(0).unix_us(&state(most, i64::MIN)), 0);
     assert!(nodes.corrected(&state(most, i64::MAX)).is_some());
