@@ -128,6 +128,18 @@ impl Channels {
         self.registry.lock().subscriptions[kind].get(name).map_or(0, BTreeMap::len)
     }
 
+    /// The number of subscriptions that a message to this channel would reach.
+    pub(crate) fn receivers(&self, channel: &Blob, is_sharded: bool) -> usize {
+        let direct = self.subscribers_of(SubscriptionKind::of_channel(is_sharded), channel);
+        if is_sharded {
+            return direct;
+        }
+        let registry = self.registry.lock();
+        let patterns = registry.subscriptions[SubscriptionKind::Pattern].iter();
+        let matching = patterns.filter(|(pattern, _)| glob::matches(pattern, channel));
+        direct + matching.map(|(_, subscriptions)| subscriptions.len()).sum::<usize>()
+    }
+
     /// Wakes all subscribers, so that they check their permissions.
     pub(crate) fn wake_all(&self) {
         self.registry.lock().mailboxes.values().for_each(|mailbox| mailbox.wake());

@@ -108,6 +108,8 @@ fn in_cluster_mode_each_node_counts_only_its_own_subscribers() {
             ("PUBSUB CHANNELS", [r#"["news"]"#, r#"["log" "news"]"#, "[]"]),
             ("PUBSUB CHANNELS l*", ["[]", r#"["log"]"#, "[]"]),
             ("PUBSUB SHARDCHANNELS", ["[]", r#"["news"]"#, "[]"]),
+            ("PUBLISH news x", [":1", ":2", ":0"]),
+            ("SPUBLISH news x", [":0", ":1", ":0"]),
         ] {
             for (client, expected) in clients.iter_mut().zip(expected) {
                 assert_eq!(client.ask(line).await, expected, "{line}");
@@ -115,8 +117,10 @@ fn in_cluster_mode_each_node_counts_only_its_own_subscribers() {
                 assert_eq!([&replies[1], &replies[5]], [expected, &format!("[{expected} OK]")], "{line}");
             }
         }
-        clients[2].ask("PUBLISH news x").await;
-        assert_eq!(plain.reply().await, message("news", "x"));
+        // Each node has published three times.
+        for _ in 0..9 {
+            assert_eq!(plain.reply().await, message("news", "x"));
+        }
     });
 }
 

@@ -18,10 +18,16 @@ impl Connection {
             return;
         }
         let Call::Execute(operation) = call else { return };
-        if let [Command::Query(Query::Values(ReadValues { operation: ValueRead::Channel(read), .. }))] =
-            &operation.commands[..]
-        {
-            *call = Call::Reply(self.describe_own_subscribers(read));
+        match &operation.commands[..] {
+            [Command::Query(Query::Values(ReadValues { operation: ValueRead::Channel(read), .. }))] => {
+                *call = Call::Reply(self.describe_own_subscribers(read));
+            }
+            [Command::Publish(publish)] => {
+                let receivers =
+                    self.server.service.replica.watch().channels().receivers(&publish.channel, publish.is_sharded);
+                operation.set_reply(encode::integer(receivers as u64));
+            }
+            _ => {}
         }
     }
 

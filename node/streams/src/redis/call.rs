@@ -103,6 +103,8 @@ enum Encode {
     Presence { missing: Vec<Resp>, present: Resp },
     /// The query checks the type of a key. The reply is its refusal, `missing` if it finds nothing, or else `present`.
     KeyChecked { missing: Resp, present: Resp },
+    /// The reply is the refusal of the only command, or else this one.
+    Fixed(Resp),
     /// The number of queries that name something that exists.
     Existing,
 }
@@ -219,6 +221,11 @@ impl Operation {
         self.is_split || self.commands.iter().all(returns)
     }
 
+    /// Replaces the reply for the case that the only command succeeds.
+    pub fn set_reply(&mut self, reply: Resp) {
+        self.encode = Encode::Fixed(reply);
+    }
+
     pub fn is_read_only(&self) -> bool {
         self.commands.iter().all(|command| matches!(command, Command::Query(_)))
     }
@@ -283,6 +290,12 @@ impl Operation {
                     Some((Err(refusal), _)) => encode::refused(refusal),
                     Some((Ok(Reply::Answer(Answer::Values(Datum::Null | Datum::Integer(0)))), _)) => missing,
                     _ => present,
+                };
+            }
+            Encode::Fixed(reply) => {
+                return match executed.first() {
+                    Some((Err(refusal), _)) => encode::refused(refusal),
+                    _ => reply,
                 };
             }
             Encode::Existing => {
