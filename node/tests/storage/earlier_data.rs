@@ -1,4 +1,4 @@
-//! Data directories and a backup that commit b2219df wrote (`fixtures/write_data.py`) open with all their content.
+//! Data directories and backups that the releases wrote (`fixtures/write_data.py`) open with all their content.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,24 +8,78 @@ use millstream_node::offline;
 use millstream_node::replica::{Restore, restore};
 use millstream_node::world::World;
 
-use crate::resp::support::{Redis, with_resp};
+use crate::resp::support::{Redis, request, with_resp};
 use crate::support::{Cluster, peer, run};
 
-fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/data-b2219df").join(name)
+const HOUR_MS: u64 = 3_600_000;
+
+/// The fixtures of one release.
+struct Release {
+    commit: &'static str,
+    /// The number of recorded replies.
+    replies: usize,
+    /// Changes the data, which shows the parts of the state that no query returns.
+    use_data: fn(&mut Cluster, &Recorded),
 }
 
-/// Starts the node, and connects to it as the administrator.
-fn boot(cluster: &mut Cluster) -> Redis {
-    cluster.boot(1).expect("the node starts");
-    cluster.leader();
+const VERSION_0_2: Release = Release { commit: "b2219df", replies: 5, use_data: use_streams_of_0_2 };
+const VERSION_0_3: Release = Release { commit: "e84e9cd", replies: 30, use_data: use_data_of_0_3 };
+
+impl Release {
+    fn fixture(&self, name: &str) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/data-{}", self.commit)).join(name)
+    }
+}
+
+/// What the node that wrote a fixture has answered.
+struct Recorded {
+    /// Milliseconds since the Unix epoch. `None` if nothing in the fixture has a deadline.
+    written_at_ms: Option<u64>,
+    /// Queries and their replies.
+    replies: Vec<(String, String)>,
+}
+
+impl Recorded {
+    fn read(path: &Path) -> Self {
+        let text = std::fs::read_to_string(path).expect("the fixture exists");
+        let time = text.lines().find_map(|line| line.strip_prefix("written at "));
+        let replies = text.lines().filter_map(|line| line.split_once(" => "));
+        Self {
+            written_at_ms: time.map(|time| time.parse().expect("a number")),
+            replies: replies.map(|(query, reply)| (query.to_owned(), reply.to_owned())).collect(),
+        }
+    }
+
+    /// Makes the node's next start happen this long after the fixture was written, whatever today's date is.
+    fn set_clock(&self, cluster: &mut Cluster, later_ms: u64) {
+        if let Some(written_at_ms) = self.written_at_ms {
+            let ahead_ms = (written_at_ms + later_ms).cast_signed() - World::real().clock.wall_ms().cast_signed();
+            cluster.set_wall_clock(1, ahead_ms);
+        }
+    }
+
+    fn compare(&self, client: &mut Redis) {
+        for (query, expected) in &self.replies {
+            assert_eq!(without_seen_times(&run(client.ask(query))), without_seen_times(expected), "{query}");
+        }
+    }
+}
+
+/// Connects to the node as the administrator.
+fn log_in(cluster: &Cluster) -> Redis {
     cluster.eventually("a node that has applied its log", || {
         run(async {
             let mut client = Redis::connect(cluster, 1);
-            let replies = client.ask_all(&["AUTH admin admin-password", "DBSIZE"]).await;
-            (replies == ["OK", ":3"]).then_some(client)
+            let replies = client.ask_all(&["AUTH admin admin-password", "XLEN orders"]).await;
+            (replies == ["OK", ":122"]).then_some(client)
         })
     })
+}
+
+fn boot(cluster: &mut Cluster) -> Redis {
+    cluster.boot(1).expect("the node starts");
+    cluster.leader();
+    log_in(cluster)
 }
 
 /// A new leader reports the start of its term as the time at which it has seen a consumer.
@@ -35,47 +89,97 @@ fn without_seen_times(reply: &str) -> String {
 }
 
 /// Compares the node's replies with those of the node that wrote the data, then uses the data.
-fn check_content(mut cluster: Cluster, replies: &str) {
-    let replies = std::fs::read_to_string(fixture(replies)).expect("the fixture exists");
-    assert_eq!(replies.lines().count(), 5);
-    let compare = |client: &mut Redis| {
-        for line in replies.lines() {
-            let (query, expected) = line.split_once(" => ").expect("a query and its reply");
-            assert_eq!(without_seen_times(&run(client.ask(query))), without_seen_times(expected), "{query}");
-        }
-    };
-    compare(&mut boot(&mut cluster));
-    // The same from the migrated store, with a checkpoint that this version has added.
+fn check_content(release: &Release, mut cluster: Cluster, replies: &str) {
+    let recorded = Recorded::read(&release.fixture(replies));
+    assert_eq!(recorded.replies.len(), release.replies);
+    recorded.set_clock(&mut cluster, 60_000);
+    recorded.compare(&mut boot(&mut cluster));
+    // The same from a migrated store, with a checkpoint that this version has added.
     cluster.eventually("a migrated store", || (cluster.status(1).store_format == 2).then_some(()));
     cluster.stop(1);
     let report = offline::verify(&World::real(), &cluster.data_dir(1), None, &mut |_, _| ()).expect("can be checked");
     assert!(report.fine, "{report:#?}");
-    let mut client = boot(&mut cluster);
-    compare(&mut client);
-    run(async {
-        for (line, expected) in [
-            // That version ignored the releases of released entries, before and after the checkpoint.
-            ("XPENDING orders billing 2 4 9", r#"[["2-0" "" :-1 :4] ["3-0" "" :-1 :4] ["4-0" "" :-1 :1]]"#),
-            ("XADD payments IDMP till first * total 9", r#""9000000000000-1""#),
-            ("XADD payments IDMP till second * total 9", r#""9000000000000-2""#),
-            ("AUTH former former-password", "-WRONGPASS"),
-            ("AUTH reader reader-password", "OK"),
-            ("XLEN orders", ":122"),
-            ("XDEL orders 2", "-NOPERM"),
-            ("AUTH worker worker-password", "OK"),
-            ("XLEN payments", "-NOPERM"),
-            ("XREADGROUP GROUP billing ada COUNT 2 CLAIM 9000000000000 STREAMS orders >", r#"[["orders" [["2-0" "#),
-            ("XPENDING orders billing 3 4 9", r#"[["3-0" "" :-1 :4] ["4-0" "ada" "#),
-            ("XNACK orders billing FAIL IDS 2 3 3", ":2"),
-            ("XADD orders 125-* number 126", r#""125-1""#),
-        ] {
-            let reply = client.ask(line).await;
-            assert!(reply.starts_with(expected), "{line}: {reply}");
-        }
-    });
+    recorded.compare(&mut boot(&mut cluster));
+    (release.use_data)(&mut cluster, &recorded);
 }
 
-fn check_directory(name: &str, engine: Engine) {
+/// Checks that the reply to each request starts with the expected text.
+fn expect_replies(client: &mut Redis, requests: &[(&str, &str)]) {
+    for (line, expected) in requests {
+        let reply = run(client.ask(line));
+        assert!(reply.starts_with(expected), "{line}: {reply}");
+    }
+}
+
+/// Uses the streams and users that all fixtures have.
+fn use_streams(cluster: &Cluster) {
+    let requests = [
+        ("XADD payments IDMP till first * total 9", r#""9000000000000-1""#),
+        ("XADD payments IDMP till second * total 9", r#""9000000000000-2""#),
+        ("AUTH former former-password", "-WRONGPASS"),
+        ("AUTH reader reader-password", "OK"),
+        ("XLEN orders", ":122"),
+        ("XDEL orders 2", "-NOPERM"),
+        ("AUTH worker worker-password", "OK"),
+        ("XLEN payments", "-NOPERM"),
+    ];
+    expect_replies(&mut log_in(cluster), &requests);
+}
+
+fn use_streams_of_0_2(cluster: &mut Cluster, _: &Recorded) {
+    use_streams(cluster);
+    let requests = [
+        ("AUTH worker worker-password", "OK"),
+        // That version ignored the releases of released entries, before and after the checkpoint.
+        ("XPENDING orders billing 2 4 9", r#"[["2-0" "" :-1 :4] ["3-0" "" :-1 :4] ["4-0" "" :-1 :1]]"#),
+        ("XREADGROUP GROUP billing ada COUNT 2 CLAIM 9000000000000 STREAMS orders >", r#"[["orders" [["2-0" "#),
+        ("XPENDING orders billing 3 4 9", r#"[["3-0" "" :-1 :4] ["4-0" "ada" "#),
+        ("XNACK orders billing FAIL IDS 2 3 3", ":2"),
+        ("XADD orders 125-* number 126", r#""125-1""#),
+    ];
+    expect_replies(&mut log_in(cluster), &requests);
+}
+
+fn use_data_of_0_3(cluster: &mut Cluster, recorded: &Recorded) {
+    use_streams(cluster);
+    let mut client = log_in(cluster);
+    run(client.send(&request(&[&b"GET"[..], b"binary\xff"])));
+    assert_eq!(run(client.reply()), r#""\x00\xfe""#);
+    let requests = [
+        // SCRIPT LOAD has stored the first script, and EVAL the second.
+        ("EVALSHA da8455f0535fd532821b3713a4eccd80fc4b8457 1 counter", ":43"),
+        ("EVALSHA 9e8ca2f8c84ec1a2aff35b05f72f6a2ea2e2a7c8 1 counter", ":44"),
+        ("FCALL one 0", ":1"),
+        ("FCALL two 0", ":2"),
+        ("XREADGROUP GROUP paused ada STREAMS jobs >", "nil"),
+        // Entry 1 is in its backoff, 2 was redriven, and 6 waits for 5, which has the same key.
+        ("XREADGROUP GROUP workers bob STREAMS jobs >", r#"[["jobs" [["2-0" ["key" "b"]] ["8-0" ["key" "g"]]]]]"#),
+        ("XACK jobs workers 5", ":1"),
+        ("XREADGROUP GROUP workers bob STREAMS jobs >", r#"[["jobs" [["6-0" ["key" "e"]]]]]"#),
+        ("XREDRIVE dead jobs workers", r#"["0-0" :2 :0]"#),
+        ("XREADGROUP GROUP workers bob STREAMS jobs >", r#"[["jobs" [["3-0" ["key" "c"]] ["4-0" ["key" "d"]]]]]"#),
+        ("AUTH listener listener-password", "OK"),
+        ("PUBLISH news hello", ":0"),
+        ("PUBLISH other hello", "-NOPERM"),
+    ];
+    expect_replies(&mut client, &requests);
+
+    // The deadlines of one hour pass, and those of nine hours do not.
+    cluster.stop(1);
+    recorded.set_clock(cluster, 2 * HOUR_MS);
+    let mut client = boot(cluster);
+    for (line, expected) in [
+        ("XLEN later", ":2"),
+        ("XREADGROUP GROUP workers bob STREAMS jobs >", r#"[["jobs" [["1-0" ["key" "a"]]]]]"#),
+        ("MGET lock session", r#"[nil "token"]"#),
+        ("SELECT 3", "OK"),
+        ("EXISTS orders", ":0"),
+    ] {
+        cluster.eventually(&format!("{expected} for {line}"), || (run(client.ask(line)) == expected).then_some(()));
+    }
+}
+
+fn check_directory(release: &Release, name: &str, engine: Engine) {
     let cluster = Cluster::prepare(1, |config| {
         with_resp(config);
         config.engine = engine;
@@ -85,7 +189,7 @@ fn check_directory(name: &str, engine: Engine) {
     let mut tar = Command::new("tar");
     assert!(
         tar.arg("-xzf")
-            .arg(fixture(&format!("{name}.tar.gz")))
+            .arg(release.fixture(&format!("{name}.tar.gz")))
             .arg("-C")
             .arg(&path)
             .status()
@@ -98,24 +202,13 @@ fn check_directory(name: &str, engine: Engine) {
     let checkpoint = report.parts.iter().find(|checked| checked.part == "checkpoint").expect("the part");
     let count = |what: &str| checkpoint.counts.iter().find(|(name, _)| *name == what).expect("the count").1;
     assert!(120 < count("log index") && 10 < count("proposals behind it"), "{checkpoint:?}");
-    check_content(cluster, &format!("{name}.txt"));
+    check_content(release, cluster, &format!("{name}.txt"));
 }
 
-#[test]
-fn a_directory_with_redb_opens() {
-    check_directory("redb", Engine::Redb);
-}
-
-#[test]
-fn a_directory_with_sled_opens() {
-    check_directory("sled", Engine::Sled);
-}
-
-#[test]
-fn a_backup_is_restored() {
+fn check_backup(release: &Release) {
     let cluster = Cluster::prepare(1, with_resp);
     let asked = Restore {
-        file: fixture("redb.backup"),
+        file: release.fixture("redb.backup"),
         data_dir: cluster.data_dir(1),
         node_id: 1,
         peer_advertise: peer(1),
@@ -124,5 +217,35 @@ fn a_backup_is_restored() {
         with_users: true,
     };
     run(restore(&World::real(), &asked)).expect("restored");
-    check_content(cluster, "redb.txt");
+    check_content(release, cluster, "redb.txt");
+}
+
+#[test]
+fn a_directory_of_0_2_with_redb_opens() {
+    check_directory(&VERSION_0_2, "redb", Engine::Redb);
+}
+
+#[test]
+fn a_directory_of_0_2_with_sled_opens() {
+    check_directory(&VERSION_0_2, "sled", Engine::Sled);
+}
+
+#[test]
+fn a_backup_of_0_2_is_restored() {
+    check_backup(&VERSION_0_2);
+}
+
+#[test]
+fn a_directory_of_0_3_with_redb_opens() {
+    check_directory(&VERSION_0_3, "redb", Engine::Redb);
+}
+
+#[test]
+fn a_directory_of_0_3_with_sled_opens() {
+    check_directory(&VERSION_0_3, "sled", Engine::Sled);
+}
+
+#[test]
+fn a_backup_of_0_3_is_restored() {
+    check_backup(&VERSION_0_3);
 }
