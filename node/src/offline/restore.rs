@@ -32,7 +32,7 @@ pub async fn restore(world: &World, data_dir: &Path, arguments: RestoreArguments
     let data_dir = data_dir.to_owned();
     let segment_bytes = LogOptions::default().segment_bytes;
     let asked = Restore { file, data_dir, node_id, peer_advertise, engine, segment_bytes, with_users: !without_users };
-    let Restored { cluster_id, log_index, rows } =
+    let Restored { cluster_id, log_index, rows, .. } =
         replica::restore(world, &asked).await.map_err(|error| error.to_string())?;
     Ok(format!(
         "restored {rows} rows up to log index {log_index} into {}, as node {node_id} of the new cluster {cluster_id}. \

@@ -24,7 +24,7 @@ async fn entries(client: &Client, stream: &str) -> Vec<(EntryId, Vec<u8>)> {
 }
 
 /// Writes a backup to a file, and returns its log index.
-async fn back_up(client: &Client, path: &Path) -> u64 {
+pub(super) async fn back_up(client: &Client, path: &Path) -> u64 {
     let mut backup = client.backup().await.expect("begun");
     let mut bytes = Vec::new();
     while let Some(piece) = backup.next().await.expect("goes on") {
@@ -35,7 +35,7 @@ async fn back_up(client: &Client, path: &Path) -> u64 {
     backup.log_index
 }
 
-fn restore_to(file: &Path, data_dir: PathBuf) -> Result<millstream_node::replica::Restored, String> {
+pub(super) fn restore_to(file: &Path, data_dir: PathBuf) -> Result<millstream_node::replica::Restored, String> {
     let asked = Restore {
         file: file.to_owned(),
         data_dir,
@@ -56,7 +56,7 @@ fn a_backup_under_load_becomes_a_new_cluster() {
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("backup");
 
-    // What is acknowledged before the backup, in a session that will continue.
+    // What is acknowledged before the backup.
     let (mut ids, group) = (Vec::new(), CreateGroup::new("orders", "billing", GroupPosition::After(EntryId::MIN)));
     run(async {
         client.create_group(group.create_stream()).await.expect("created");
@@ -117,7 +117,7 @@ fn a_backup_under_load_becomes_a_new_cluster() {
     run(check(&restored_client));
     let status = new.status(1);
     assert_eq!(*status.cluster_id, restored.cluster_id);
-    assert!(index < status.last_log_index && status.members.len() == 1, "{status:?}");
+    assert!(restored.restored_at < status.last_log_index && status.members.len() == 1, "{status:?}");
     assert!(run(append(&restored_client, "orders", 301)) > *ids.last().expect("some"), "ids go on");
 
     new.join(2, |_| ()).expect("it starts");

@@ -4,5 +4,6 @@ mod backup;
 mod corruption;
 mod disk_full;
 mod earlier_data;
+mod restored_clients;
 mod slow_checkpoints;
 mod state_rebuild;

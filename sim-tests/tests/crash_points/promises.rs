@@ -23,7 +23,9 @@ pub(crate) struct Promises {
     pub(crate) vote: Option<Vote>,
     /// The last requested vote.
     pub(crate) vote_asked: Option<Vote>,
-    /// Terms of the acknowledged entries from index 1 on, including purged ones.
+    /// The log begins after this index. It is 0 except after a restore.
+    pub(crate) start: u64,
+    /// Terms of the acknowledged entries after `start`, including purged ones.
     pub(crate) terms: Vec<u64>,
     /// The terms after the operation in progress.
     pub(crate) terms_asked: Vec<u64>,
@@ -79,7 +81,7 @@ impl Promises {
             self.vote = vote;
             self.vote_asked = vote;
             self.terms_asked.clone_from(&terms);
-            self.kept = terms.len() as u64;
+            self.kept = self.start + terms.len() as u64;
             self.terms = terms;
             Ok(())
         })?;
@@ -101,9 +103,10 @@ impl Promises {
         if found.len() as u64 != last.saturating_sub(purged) {
             return Err(format!("{} entries are found after {purged} and up to {last}", found.len()));
         }
-        let at = |terms: &[u64], index: u64| terms.get(index as usize - 1).copied();
+        let at = |terms: &[u64], index: u64| terms.get((index - self.start) as usize - 1).copied();
+        let purged_entries = purged.checked_sub(self.start).ok_or_else(|| format!("the log begins after {purged}"))?;
         let mut terms = self.terms.clone();
-        terms.truncate(purged as usize);
+        terms.truncate(purged_entries as usize);
         for entry_found in found {
             let index = entry_found.log_id.index;
             let term = entry_found.log_id.leader_id.term;

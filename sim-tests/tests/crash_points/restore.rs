@@ -100,11 +100,12 @@ fn promised(machine: &Machine) -> Promises {
     let (_state_dir, store) = StateDir::open(&world, &data_dir.state_path(), machine.engine).expect("opens");
     let rows = all_rows(&*store).expect("reads");
     assert!(10 < rows.len());
-    let terms = vec![purged.leader_id.term; purged.index as usize];
+    let terms = vec![purged.leader_id.term];
     Promises {
         incarnation: None,
         vote,
         vote_asked: vote,
+        start: purged.index - 1,
         terms_asked: terms.clone(),
         terms,
         kept: purged.index,

@@ -358,13 +358,13 @@ impl<'m> Node<'m> {
     }
 
     async fn append(&mut self, promises: &mut Promises, term: u64, count: u64) -> io::Result<()> {
-        let next = promises.terms_asked.len() as u64 + 1;
+        let next = promises.start + promises.terms_asked.len() as u64 + 1;
         promises.terms_asked.extend((0..count).map(|_| term));
         self.log.append((next..next + count).map(|index| entry(term, index)), IOFlushed::noop()).await?;
         self.log.barrier().await?;
         self.alive()?;
         promises.terms.clone_from(&promises.terms_asked);
-        promises.kept = promises.terms.len() as u64;
+        promises.kept = promises.start + promises.terms.len() as u64;
         Ok(())
     }
 

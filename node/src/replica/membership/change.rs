@@ -191,9 +191,8 @@ impl Replica {
         if node_id == self.inner.shared.node_id() {
             return Ok(raft.metrics().borrow_watched().current_term);
         }
-        let lag = self.lag(node_id);
-        if LAG_MAX < lag {
-            return Err(not_ready(node_id, format!("the node is {lag} entries behind")));
+        if let Some(problem) = self.describe_lag(node_id) {
+            return Err(not_ready(node_id, problem));
         }
         // There is no leader until a failed transfer is noticed, so this checks that it can succeed.
         let lease = self.inner.shared.config.raft.lease();
@@ -308,13 +307,18 @@ impl Replica {
         Members::of(&self.inner.shared.machine().membership)
     }
 
-    /// Number of entries that a member lacks, as far as the leader knows.
-    fn lag(&self, node_id: NodeId) -> u64 {
+    /// Describes the lag of a member that lacks more than [`LAG_MAX`] entries, as far as the leader knows.
+    fn describe_lag(&self, node_id: NodeId) -> Option<String> {
         let receiver = self.inner.raft.metrics();
         let metrics = receiver.borrow_watched();
         let matched = metrics.replication.as_ref().and_then(|progress| progress.get(&node_id));
-        let matched = matched.and_then(|matched| matched.as_ref()).map_or(0, |id| id.index);
-        metrics.last_log_index.unwrap_or(0).saturating_sub(matched)
+        let matched = matched.and_then(|matched| matched.as_ref()).map(|id| id.index);
+        let lag = metrics.last_log_index.unwrap_or(0).saturating_sub(matched.unwrap_or(0));
+        (LAG_MAX < lag).then(|| match matched {
+            Some(_) => format!("the node is {lag} entries behind"),
+            // The last index is not a number of entries, because the log of a restored cluster does not begin at 0.
+            None => format!("the node has confirmed no entry yet, and may be more than {LAG_MAX} entries behind"),
+        })
     }
 
     /// Waits until a learner has registered and is near the end of the log.
@@ -328,9 +332,8 @@ impl Replica {
             if members.voters.contains(&node_id) {
                 return Ok(());
             }
-            let lag = self.lag(node_id);
-            let problem = if LAG_MAX < lag {
-                format!("the node is {lag} entries behind: it may vote when it has caught up")
+            let problem = if let Some(lag) = self.describe_lag(node_id) {
+                format!("{lag}: it may vote when it has caught up")
             } else if self.with_state(|state| state.node(node_id).is_none()) {
                 // Unless its incarnation is registered, a node that loses its disk could vote twice.
                 "the node has not registered yet".to_owned()

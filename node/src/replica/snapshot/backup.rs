@@ -1,18 +1,19 @@
 //! Backups: copies the newest checkpoint to a file, and creates the first node of a new cluster from such a file.
 //!
 //! A backup has the format of a snapshot. A restore replaces the cluster id and the membership, and drops the records
-//! of the old cluster's nodes. The log continues from the backup's index, so log indexes, receipts, sessions and their
-//! ids stay valid.
+//! of the old cluster's nodes and its sessions. The log continues at [a greater index](super::restored_index) than the old
+//! cluster has reached, so the new cluster repeats no number that clients of the old one may hold.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millstream_streams::rows::in_new_cluster;
+use millstream_streams::rows::NewCluster;
 use openraft::storage::RaftLogStorage;
 use tokio::sync::OwnedMutexGuard;
 
+use super::restored_index::restored_index;
 use crate::config::Engine;
 use crate::network::SnapshotBytes;
 use crate::replica::checkpoint::rows;
@@ -104,8 +105,10 @@ pub struct Restore {
 pub struct Restored {
     /// The new cluster's id.
     pub cluster_id: String,
-    /// The log continues after this index.
+    /// The log index of the backup.
     pub log_index: u64,
+    /// The log of the new cluster begins after this index.
+    pub restored_at: u64,
     /// Number of rows of the state.
     pub rows: u64,
 }
@@ -152,12 +155,14 @@ pub async fn restore(world: &World, restore: &Restore) -> Result<Restored, Resto
     }
     // Reads the whole file first, so that nothing is created from a damaged backup.
     let covered = verify(world, &restore.file).map_err(backup)?;
-    let (Some(last_log_id), _) = rows::decode_coverage(&covered).map_err(io::Error::other).map_err(backup)? else {
+    let (Some(backup_log_id), _) = rows::decode_coverage(&covered).map_err(io::Error::other).map_err(backup)? else {
         return Err(backup(io::Error::other("its cluster has no log entry")));
     };
 
     let restoring = Restoring::begin(world, target)?.ok_or_else(not_empty)?;
     let cluster_id = format!("{:016x}{:016x}", world.random.next_u64(), world.random.next_u64());
+    let restored_at = restored_index(backup_log_id.index, world.clock.wall_ms(), world.random.next_u64());
+    let last_log_id = LogId { index: restored_at, ..backup_log_id };
     let rows = {
         let data_dir = DataDir::open(world, restoring.path(), restore.node_id)?;
         data_dir.set_cluster_id(&cluster_id)?;
@@ -168,10 +173,11 @@ pub async fn restore(world: &World, restore: &Restore) -> Result<Restored, Resto
         )]));
         let membership = StoredMembership::new(Some(last_log_id), membership);
         let coverage = rows::encode_coverage(Some(&last_log_id), &membership);
-        seed_state(world, restore, &data_dir, &cluster_id, coverage)?
+        let new_cluster = NewCluster::new(&cluster_id, restored_at, restore.with_users);
+        seed_state(world, restore, &data_dir, new_cluster, coverage)?
     };
     restoring.finish()?;
-    Ok(Restored { cluster_id, log_index: last_log_id.index, rows })
+    Ok(Restored { cluster_id, log_index: backup_log_id.index, restored_at, rows })
 }
 
 /// Reads the whole backup, and returns its coverage row.
@@ -210,7 +216,7 @@ fn seed_state(
     world: &World,
     restore: &Restore,
     data_dir: &DataDir,
-    cluster_id: &str,
+    mut new_cluster: NewCluster,
     coverage: Bytes,
 ) -> Result<u64, RestoreError> {
     let backup = |problem: io::Error| RestoreError::Backup { path: restore.file.clone(), problem: problem.to_string() };
@@ -225,8 +231,9 @@ fn seed_state(
             continue;
         }
         let value = match rows::from_core_key(&key) {
-            Some(core_key) => in_new_cluster(&core_key, value, cluster_id, restore.with_users)
-                .map_err(|error| backup(io::Error::other(error.to_string())))?,
+            Some(core_key) => {
+                new_cluster.convert(&core_key, value).map_err(|error| backup(io::Error::other(error.to_string())))?
+            }
             None => Some(value),
         };
         let Some(value) = value else { continue };
@@ -237,6 +244,10 @@ fn seed_state(
             store.commit(std::mem::take(&mut batch))?;
             bytes = 0;
         }
+    }
+    for (key, value) in new_cluster.finish() {
+        rows += 1;
+        batch.push((rows::core_key(&key), Some(value)));
     }
     // Written last: without this row the store holds no state.
     batch.push((rows::COVERAGE.to_vec(), Some(coverage)));

@@ -1,5 +1,6 @@
-//! The parts of the state that are not in the key space: nodes, sessions and users.
+//! The parts of the state that are not in the key space: nodes, sessions, users, and the origin of a restored cluster.
 
 pub(crate) mod nodes;
+pub(crate) mod origin;
 pub(crate) mod sessions;
 pub(crate) mod users;

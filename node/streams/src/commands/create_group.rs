@@ -58,6 +58,7 @@ impl Apply for CreateGroup {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupCreated, Stop> {
+        let first_token = context.state.counters_start();
         let keyspace = &mut context.state.keyspace;
         match keyspace.stream(&self.stream) {
             None if !self.create_stream => return Err(Refusal::StreamNotFound { stream: self.stream.clone() }.into()),
@@ -70,7 +71,8 @@ impl Apply for CreateGroup {
         let mut stream = keyspace.stream_or_create(&self.stream, self.defaults);
         let counters = stream.entries.counters();
         let entries_read = counters.cap_entries_read(self.entries_read);
-        let group = Group::new(incarnation, self.position.resolve(counters), entries_read);
+        let group =
+            Group::new(incarnation, self.position.resolve(counters), entries_read).with_tokens_from(first_token);
         stream.add_group(self.group.clone(), group);
         stream.touch(context.index);
         Ok(GroupCreated {})

@@ -13,7 +13,7 @@ pub struct OpenSession {
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SessionOpened {
-    /// The log index of the command, so that it is never reused.
+    /// The log index of the command, so that it is never reused, not even by a cluster that is restored from a backup.
     #[n(0)]
     pub session: u64,
 }

@@ -62,9 +62,10 @@ impl Apply for ScheduleEntry {
             Due::AtMs(due_ms) => due_ms,
         };
         Refusal::check_limit("delay_ms", due_ms.saturating_sub(context.unix_ms()), SCHEDULE_MS_MAX)?;
+        let counters_start = context.state.counters_start();
         // The schedule of a new stream has space for any entry, so a refusal leaves no empty stream.
         let mut stream = context.state.keyspace.stream_or_create(&self.stream, None);
-        let ticket = stream.schedule_mut().add(due_ms, &self.fields)?;
+        let ticket = stream.schedule_mut().add(due_ms, &self.fields, counters_start)?;
         stream.touch(context.index);
         context.state.require_level(levels::WITH_POLICIES);
         Ok(EntryScheduled { ticket })

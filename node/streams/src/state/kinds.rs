@@ -10,6 +10,7 @@ use super::State;
 use super::garbage::ObsoleteBlocksKey;
 use super::meta::MetaKey;
 use crate::cluster::nodes::NodeKey;
+use crate::cluster::origin::OriginKey;
 use crate::cluster::sessions::{RepliesKey, SessionKey};
 use crate::cluster::users::UserKey;
 use crate::encoding::block::BodyKey;
@@ -84,6 +85,10 @@ kinds! {
     NoteKey => |builder, key, row| builder.keyspace.add_note(key, &row);
     ScheduledKey => |builder, key, row| builder.keyspace.add_scheduled(key, &row);
     ValueKey => |builder, key, row| builder.keyspace.add_value(&key, &row);
+    OriginKey => |builder, _, row| {
+        builder.state.origin = Some(OriginKey::decode_value(&row)?);
+        Ok(())
+    };
     BodyKey => |_, _, _| Ok(());
 }
 

@@ -14,6 +14,7 @@ use bytes::Bytes;
 
 use self::meta::{Meta, MetaKey};
 use crate::cluster::nodes::{NodeRecord, Nodes};
+use crate::cluster::origin::{Origin, OriginKey};
 use crate::cluster::sessions::{RequestId, Sessions};
 use crate::cluster::users::{UserRecord, Users};
 use crate::encoding::block::{Block, BlockError, Blocks};
@@ -34,6 +35,8 @@ pub struct State {
     pub(crate) nodes: Nodes,
     pub(crate) sessions: Sessions,
     pub(crate) users: Users,
+    /// `None` unless the cluster was restored from a backup.
+    pub(crate) origin: Option<Origin>,
     /// What the commands since the last freeze add to [`State::dirty_bytes`]. It is 0 only if there were none.
     pub(crate) command_bytes: u64,
     /// The sum of the memory of all flushed values and copied streams, which the limit on values does not count. It is not stored,
@@ -106,6 +109,11 @@ impl State {
     /// Sets the cluster's id if it has none, and returns the current one.
     pub(crate) fn create_cluster(&mut self, cluster_id: &str) -> &str {
         self.meta.cluster_id.get_or_insert_with(|| cluster_id.to_owned())
+    }
+
+    /// The number from which delivery tokens and tickets count. It is 0 unless the cluster was restored.
+    pub(crate) fn counters_start(&self) -> u64 {
+        self.origin.map_or(0, |origin| origin.restored_at)
     }
 
     /// The registered nodes, by id.
@@ -189,6 +197,9 @@ impl State {
         self.keyspace.all_rows(blocks, &mut all)?;
         self.sessions.all_rows(&mut all);
         self.users.all_rows(&mut all);
+        if let Some(origin) = self.origin {
+            all.put(OriginKey {}, origin);
+        }
         let all = Frozen { pieces: vec![all, self.keyspace.values.all_rows()] };
         Ok(all.into_rows().rows.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
     }

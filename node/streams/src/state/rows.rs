@@ -7,12 +7,15 @@ use bytes::Bytes;
 pub use super::garbage::{Garbage, garbage_range};
 use super::meta::{Meta, MetaKey};
 use crate::cluster::nodes::NodeKey;
+use crate::cluster::origin::{Origin, OriginKey};
 use crate::cluster::sessions::{RepliesKey, SessionKey};
 use crate::cluster::users::UserKey;
 use crate::encoding::block::{Block, BlockKey, BodyKey};
 use crate::encoding::codec::{self, DecodeError};
 use crate::encoding::row::{RowKey, RowKind};
+use crate::levels;
 use crate::stream::entries::BlockIndexKey;
+use crate::stream::group::GroupKey;
 
 /// The first byte of the key of the row with the clock, the digest and the cluster id.
 pub const META_PREFIX: u8 = MetaKey::NUMBER;
@@ -40,20 +43,55 @@ pub fn body_of(key: &RowKey, value: &[u8]) -> Result<Option<(BlockKey, u32)>, De
     Ok(BlockIndexKey::decode_value(value)?.body_of(stream, first))
 }
 
-/// Converts a row for a new cluster: the meta row gets the new cluster id, and node records are removed (`None`), as are
-/// users unless `with_users` is set.
-pub fn in_new_cluster(
-    key: &RowKey,
-    value: Bytes,
-    cluster_id: &str,
+/// Converts the rows of a backup to those of a new cluster.
+#[derive(Debug)]
+pub struct NewCluster {
+    cluster_id: String,
+    restored_at: u64,
     with_users: bool,
-) -> Result<Option<Bytes>, DecodeError> {
-    if MetaKey::decode(key).is_some() {
-        let meta = MetaKey::decode_value(&value)?;
-        let users_changed_at = meta.users_changed_at.filter(|_| with_users);
-        let cluster_id = Some(cluster_id.to_owned());
-        return Ok(Some(codec::encode(&Meta { cluster_id, users_changed_at, ..meta }).into()));
+    /// A backup of a cluster that has applied no command has no meta row.
+    meta: Meta,
+}
+
+impl NewCluster {
+    /// The log of the new cluster begins after the index `restored_at`, which must be greater than all log indexes, delivery
+    /// tokens and numbers of tickets of the old cluster.
+    pub fn new(cluster_id: &str, restored_at: u64, with_users: bool) -> NewCluster {
+        NewCluster { cluster_id: cluster_id.to_owned(), restored_at, with_users, meta: Meta::default() }
     }
-    let is_removed = NodeKey::decode(key).is_some() || !with_users && UserKey::decode(key).is_some();
-    Ok((!is_removed).then_some(value))
+
+    /// The value of a row in the new cluster. `None`: the row is removed, or [`NewCluster::finish`] returns it.
+    ///
+    /// Sessions are removed, because their clients may have continued after the backup: a session would refuse their sequence
+    /// numbers for good, or apply a retried request of which it has lost the record.
+    pub fn convert(&mut self, key: &RowKey, value: Bytes) -> Result<Option<Bytes>, DecodeError> {
+        Ok(match key.kind() {
+            MetaKey::NUMBER => {
+                self.meta = MetaKey::decode_value(&value)?;
+                None
+            }
+            NodeKey::NUMBER | SessionKey::NUMBER | RepliesKey::NUMBER | OriginKey::NUMBER => None,
+            UserKey::NUMBER if !self.with_users => None,
+            GroupKey::NUMBER => {
+                Some(codec::encode(&GroupKey::decode_value(&value)?.with_tokens_from(self.restored_at)).into())
+            }
+            _ => Some(value),
+        })
+    }
+
+    /// The rows that describe the new cluster. Must be called after all rows were converted.
+    pub fn finish(self) -> [(RowKey, Bytes); 2] {
+        let NewCluster { cluster_id, restored_at, with_users, meta } = self;
+        let meta = Meta {
+            cluster_id: Some(cluster_id),
+            users_changed_at: meta.users_changed_at.filter(|_| with_users),
+            // The level of the row with the origin.
+            feature_level: meta.feature_level.max(Some(levels::VERSION_0_4)),
+            ..meta
+        };
+        [
+            (MetaKey {}.encode(), codec::encode(&meta).into()),
+            (OriginKey {}.encode(), codec::encode(&Origin { restored_at }).into()),
+        ]
+    }
 }

@@ -20,7 +20,7 @@ pub(crate) struct Schedule {
     entries: TrackedMap<EntryId, Fields>,
     /// The size of the entries, as [`SCHEDULED_BYTES_MAX`] counts it.
     bytes: u64,
-    /// The number of entries that were ever scheduled. The stream's head row stores it.
+    /// The number of the last ticket. The stream's head row stores it.
     added: u64,
     /// That number at [`Schedule::begin`].
     saved_added: u64,
@@ -52,10 +52,10 @@ impl Schedule {
         self.entries.items().first_key_value().map(|(ticket, fields)| (*ticket, fields))
     }
 
-    /// Adds an entry and returns its ticket. Refuses it if the schedule is full.
-    pub(crate) fn add(&mut self, due_ms: u64, fields: &Fields) -> Result<EntryId, Refusal> {
+    /// Adds an entry and returns its ticket, whose number is greater than `after`. Refuses it if the schedule is full.
+    pub(crate) fn add(&mut self, due_ms: u64, fields: &Fields, after: u64) -> Result<EntryId, Refusal> {
         Refusal::check_limit("scheduled bytes", self.bytes + size(fields), SCHEDULED_BYTES_MAX)?;
-        self.added += 1;
+        self.added = self.added.max(after) + 1;
         let ticket = EntryId::new(due_ms, self.added);
         self.set(ticket, Some(fields.clone()));
         Ok(ticket)

@@ -25,6 +25,7 @@ pub(super) struct StreamCopy {
 impl StreamCopy {
     /// Refuses a stream that is too large to copy in one log entry.
     pub(super) fn read(name: &StreamName, context: &mut Context<'_>) -> Result<StreamCopy, Stop> {
+        let first_token = context.state.counters_start();
         let keyspace = &mut context.state.keyspace;
         let stream = keyspace.find_stream(name)?;
         let (counters, config) = (*stream.entries.counters(), *stream.config());
@@ -38,8 +39,12 @@ impl StreamCopy {
             true
         })?;
         let incarnations = keyspace.incarnations() + 1..;
-        let groups: Vec<_> =
-            stream.groups.iter().zip(incarnations).map(|((name, it), n)| (name.clone(), it.copy(n))).collect();
+        let groups: Vec<_> = stream
+            .groups
+            .iter()
+            .zip(incarnations)
+            .map(|((name, it), n)| (name.clone(), it.copy(n, first_token)))
+            .collect();
         groups.iter().for_each(|_| _ = keyspace.next_incarnation());
         let memory_bytes = counters.bytes + ITEM_BYTES * (counters.length + in_groups);
         Ok(StreamCopy { entries, counters, config, groups, memory_bytes })

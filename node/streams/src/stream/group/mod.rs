@@ -80,6 +80,13 @@ pub(crate) struct GroupHead {
     paused: Option<bool>,
 }
 
+impl GroupHead {
+    /// The head of a group that issues no delivery token below `first`.
+    pub(crate) fn with_tokens_from(self, first: u64) -> GroupHead {
+        GroupHead { next_put: self.next_put.max(first), ..self }
+    }
+}
+
 impl Group {
     pub(crate) fn new(incarnation: u64, last_id: EntryId, entries_read: Option<u64>) -> Group {
         Group {
@@ -95,9 +102,14 @@ impl Group {
         }
     }
 
+    /// Makes a new group count its delivery tokens from `first`.
+    pub(crate) fn with_tokens_from(self, first: u64) -> Group {
+        Group { head: self.head.with_tokens_from(first), ..self }
+    }
+
     /// A new group with the same position, consumers and pending entries, but without a policy.
-    pub(crate) fn copy(&self, incarnation: u64) -> Group {
-        let mut copy = Group::new(incarnation, self.last_id(), self.entries_read());
+    pub(crate) fn copy(&self, incarnation: u64, first_token: u64) -> Group {
+        let mut copy = Group::new(incarnation, self.last_id(), self.entries_read()).with_tokens_from(first_token);
         for consumer in self.consumers.values() {
             let (number, _) = copy.create_consumer(consumer.name(), consumer.seen_ms());
             consumer.active_ms().into_iter().for_each(|active_ms| copy.active(number, active_ms));
