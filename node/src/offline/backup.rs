@@ -84,7 +84,7 @@ async fn replay(
         _ => ToolError::Damaged(error.to_string()),
     })?;
     let progress = |index| progress("log entries", index);
-    let replayed = replay_to_file(world, state.store.clone(), wal.group(0), file, progress).await;
+    let replayed = replay_to_file(world, state.store.clone(), stored.engine, wal.group(0), file, progress).await;
     wal.close().await;
     replayed.map_err(store_failed)?.ok_or_else(empty)
 }

@@ -40,7 +40,8 @@ pub enum Tool {
     Backup(BackupArguments),
     /// Creates the data directory of the first node of a new cluster from a backup
     ///
-    /// The directory must be absent or empty. Other nodes join with --join and `millstream cluster add`.
+    /// The directory must be absent or empty. Start other nodes with --join, add them with `millstream cluster add`, and
+    /// give them votes with `millstream cluster promote`.
     Restore(RestoreArguments),
 }
 

@@ -18,9 +18,10 @@ pub struct RestoreArguments {
     /// Address at which other nodes will reach this node; start it with the same --peer-advertise or --peer-listen
     #[arg(long, env = "MILLSTREAM_PEER_ADVERTISE", default_value = "127.0.0.1:7421")]
     pub peer_advertise: String,
-    /// Storage engine of the state: sled, redb or memory
-    #[arg(long, env = "MILLSTREAM_ENGINE", default_value = "sled")]
-    pub engine: Engine,
+    /// Storage engine of the state: sled, redb or memory [default: that of the node that made the backup; sled for a backup
+    /// of a version before 0.4.0]
+    #[arg(long, env = "MILLSTREAM_ENGINE")]
+    pub engine: Option<Engine>,
     /// Restore without users and their passwords, for example if all administrators have lost theirs
     #[arg(long)]
     pub without_users: bool,
@@ -29,16 +30,30 @@ pub struct RestoreArguments {
 /// Restores a backup into an empty data directory, and returns a message with the next steps, or an error message.
 pub async fn restore(world: &World, data_dir: &Path, arguments: RestoreArguments) -> Result<String, String> {
     let RestoreArguments { file, node_id, peer_advertise, engine, without_users } = arguments;
+    let engine = match engine {
+        Some(engine) => engine,
+        None => Restore::engine_of(world, &file).map_err(|error| error.to_string())?.unwrap_or_default(),
+    };
     let data_dir = data_dir.to_owned();
     let segment_bytes = LogOptions::default().segment_bytes;
     let asked = Restore { file, data_dir, node_id, peer_advertise, engine, segment_bytes, with_users: !without_users };
-    let Restored { cluster_id, log_index, rows, .. } =
-        replica::restore(world, &asked).await.map_err(|error| error.to_string())?;
-    Ok(format!(
-        "restored {rows} rows up to log index {log_index} into {}, as node {node_id} of the new cluster {cluster_id}. \
-         Start it with --node-id {node_id} and --peer-advertise {}, start others with --join, and add them with \
-         `millstream cluster add`",
-        asked.data_dir.display(),
-        asked.peer_advertise
-    ))
+    let restored = replica::restore(world, &asked).await.map_err(|error| error.to_string())?;
+    Ok(describe(&asked, &restored))
+}
+
+/// Describes the new node, and the steps that make it a cluster that tolerates failures.
+fn describe(asked: &Restore, restored: &Restored) -> String {
+    let Restore { data_dir, node_id, peer_advertise, engine, .. } = asked;
+    let Restored { cluster_id, log_index, restored_at, rows } = restored;
+    let engine = format!("{engine:?}").to_lowercase();
+    format!(
+        "restored {rows} rows up to log index {log_index} into {}, as node {node_id} of the new cluster {cluster_id}, with \
+         the engine {engine}. Its log begins after index {restored_at}.\n\
+         This node is the only voter: until others are promoted, a write is acknowledged when one disk has it.\n\
+         1. Start it with --node-id {node_id} and --peer-advertise {peer_advertise}.\n\
+         2. Start each further node with its own id, an empty directory and --join.\n\
+         3. For each of them, run `millstream cluster add ID HOST:PORT` and then `millstream cluster promote ID`.\n\
+         4. Check that `millstream cluster status` shows all nodes, and no learner.",
+        data_dir.display()
+    )
 }

@@ -166,6 +166,22 @@ pub fn decode_stored_membership(bytes: &[u8]) -> Result<StoredMembership, WireEr
     stored_membership_from_pb(pb::StoredMembership::decode(bytes)?)
 }
 
+/// Further fields of an encoded `StoredMembership` in a snapshot file. Decoders of that message skip them.
+#[derive(Message)]
+pub struct SnapshotOrigin {
+    /// The storage engine of the node that wrote the file; 0 in files of versions before 0.4.0.
+    #[prost(uint32, tag = "100")]
+    pub engine: u32,
+}
+
+pub fn encode_snapshot_origin(origin: &SnapshotOrigin) -> Vec<u8> {
+    origin.encode_to_vec()
+}
+
+pub fn decode_snapshot_origin(bytes: &[u8]) -> Result<SnapshotOrigin, WireError> {
+    Ok(SnapshotOrigin::decode(bytes)?)
+}
+
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;

@@ -2,7 +2,9 @@
 
 use std::path::Path;
 use std::process::{Command, Output};
+use std::time::Duration;
 
+use millstream_client::Append;
 use millstream_node::config::{Administrator, Config, Engine, Secret};
 use millstream_node::replica::Unhealthy;
 use millstream_node::world::RpcKind;
@@ -61,7 +63,7 @@ fn a_cluster_starts_without_one_member_and_reports_if_that_one_has_another_clust
     }
 
     cluster.kill(3);
-    run(cluster.client([1, 2]).change_voters([], [3], std::time::Duration::ZERO)).expect("removed");
+    run(cluster.client([1, 2]).change_voters([], [3], Duration::ZERO)).expect("removed");
     cluster.eventually("the end of the report", || (1..=2).all(|id| health(&cluster, id).is_ok()).then_some(()));
 }
 
@@ -101,9 +103,9 @@ fn one_survivor_becomes_a_new_cluster() {
 
         // The new node takes the place of the survivor, with the same flags.
         wipe(&survivor);
-        let engine = format!("{engine:?}").to_lowercase();
-        let restore = ["restore", "last.backup", "--node-id", "3", "--peer-advertise", &peer(3), "--engine", &engine];
-        succeed(&survivor, &restore);
+        let steps = succeed(&survivor, &["restore", "last.backup", "--node-id", "3", "--peer-advertise", &peer(3)]);
+        assert!(steps.contains(&format!("the engine {engine:?}").to_lowercase()), "{steps}");
+        assert!(steps.contains("`millstream cluster promote ID`"), "{steps}");
         cluster.boot(3).expect("it starts");
         assert_eq!(cluster.leader(), 3);
         assert_ne!(cluster.status(3).cluster_id, old_cluster);
@@ -113,10 +115,19 @@ fn one_survivor_becomes_a_new_cluster() {
         // An old member that returns cannot be added, and does not disturb the new cluster.
         cluster.boot(1).expect("it starts");
         run(cluster.client([3]).add_learner(1, peer(1))).expect_err("it belongs to the old cluster");
-        cluster.join(4, configure).expect("it starts");
-        run(cluster.client([3]).add_learner(4, peer(4))).expect("added");
+        for id in [4, 5] {
+            cluster.join(id, configure).expect("it starts");
+            run(cluster.client([3]).add_learner(id, peer(id))).expect("added");
+            run(cluster.client([3]).change_voters([id], [], Duration::from_secs(30))).expect("promoted");
+        }
+        let voters = cluster.status(3).members.into_iter().filter(|member| member.voter);
+        assert_eq!(voters.map(|member| member.node_id).collect::<Vec<_>>(), [3, 4, 5]);
+        cluster.eventually("a healthy node", || cluster.server(3).replica().health().ok());
+
+        // The new cluster survives the loss of the restored node.
+        [1, 3].into_iter().for_each(|id| cluster.kill(id));
+        run(cluster.client([4, 5]).append(Append::to("later").field("a", "b"))).expect("appended");
         assert_eq!(run(Redis::connect(&cluster, 4).ask_all(&QUERIES)), before);
-        assert_eq!(cluster.server(3).replica().health(), Ok(()));
     }
 }
 

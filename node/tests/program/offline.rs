@@ -1,15 +1,20 @@
-//! `millstream-node verify` and `dump`: their output for an intact and for a damaged directory, and that they change
-//! neither.
+//! The tools for a stopped node: the output of `verify` and `dump` for an intact and for a damaged directory, and that they
+//! change neither; `backup` of a new node; and the engine of `restore`.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use crate::support::{Cluster, image, run, write_image};
+use crate::resp::support::{Redis, with_resp};
+use crate::support::{Cluster, image, peer, run, write_image};
 use millstream_client::{Append, CreateGroup, EntryId, GroupPosition, ReadGroup};
 use millstream_node::config::{Config, Engine};
 use millstream_node::offline::{self, Dump, Part, Report, ToolError};
-use millstream_node::storage::DataDirError;
+use millstream_node::storage::{DataDir, DataDirError, StateDir, Wal, WalOptions, engine_of};
+use millstream_node::types::{LeaderId, LogEntry, LogId, LogPayload, Proposal};
 use millstream_node::world::World;
+use millstream_streams::redis::dispatch;
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::vote::RaftLeaderId;
 
 const ENGINES: [Engine; 3] = [Engine::Sled, Engine::Redb, Engine::Memory];
 
@@ -241,4 +246,70 @@ fn the_exit_code_reports_the_result() {
 
     let shown = tool(&["dump", "log", "--limit", "2"], &path);
     assert_eq!((shown.status.code(), String::from_utf8_lossy(&shown.stdout).lines().count()), (Some(0), 2));
+}
+
+/// Returns the output of a verb that must succeed.
+fn succeed(arguments: &[&str], path: &Path) -> String {
+    let output = tool(arguments, path);
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).expect("text")
+}
+
+/// The directory of a node that has logged one XADD, but not yet the command that creates the cluster's id.
+fn write_new_node(path: &Path) {
+    let words = ["XADD", "orders", "1", "a", "b"].map(bytes::Bytes::from);
+    let call = dispatch::find(&words).and_then(|found| dispatch::parse(found, &words, 0)).expect("a request");
+    let command = call.to_command().expect("a command");
+    let proposal = millstream_streams::Proposal { at_ms: 1, request: None, command, bytes_max: 0, users_at: 0 };
+    let payloads = [LogPayload::Blank, LogPayload::Normal(Proposal(proposal.encode()))];
+    let entry = |(payload, index)| LogEntry { log_id: LogId::new(LeaderId::new(1, 1), index), payload };
+
+    let world = World::real();
+    let directory = DataDir::open(&world, path, 1).expect("created");
+    StateDir::open(&world, &directory.state_path(), Engine::Memory).expect("created");
+    run(async {
+        let options = WalOptions { segment_bytes: 1 << 20, ..WalOptions::default() };
+        let wal = Wal::open(&world, &directory.wal_path(), options).expect("created");
+        let mut log = wal.group(0);
+        log.append(payloads.into_iter().zip(0..).map(entry), IOFlushed::noop()).await.expect("appended");
+        log.barrier().await.expect("stored");
+        wal.close().await;
+    });
+}
+
+#[test]
+fn a_node_that_has_no_cluster_id_yet_gives_a_backup_of_its_writes() {
+    let mut cluster = Cluster::prepare(1, |config| {
+        with_resp(config);
+        config.engine = Engine::Memory;
+    });
+    let (old, file) = (cluster.directory.path().join("old"), cluster.directory.path().join("backup"));
+    let file = file.to_str().expect("text");
+    write_new_node(&old);
+    succeed(&["backup", file], &old);
+    let report = succeed(&["restore", file, "--peer-advertise", &peer(1)], &cluster.data_dir(1));
+    cluster.boot(1).expect("it starts");
+    cluster.leader();
+    assert_eq!(run(Redis::connect(&cluster, 1).ask("XRANGE orders - +")), r#"[["1-0" ["a" "b"]]]"#);
+    let cluster_id = cluster.status(1).cluster_id;
+    assert!(report.contains(&format!("the new cluster {cluster_id},")), "{report}");
+}
+
+#[test]
+fn a_restore_keeps_the_engine_of_the_backup_unless_one_is_named() {
+    let cluster = Cluster::start(1, |config| config.engine = Engine::Redb);
+    let file = cluster.directory.path().join("backup");
+    run(async {
+        let backup = cluster.server(1).replica().backup().await.expect("made");
+        std::fs::write(&file, backup.read(0, backup.length() as usize).await.expect("read")).expect("written");
+    });
+    let earlier = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/data-e84e9cd/redb.backup");
+    for (file, flags, engine) in
+        [(&file, &[][..], Engine::Redb), (&file, &["--engine=memory"], Engine::Memory), (&earlier, &[], Engine::Sled)]
+    {
+        let target = cluster.directory.path().join(format!("{engine:?}"));
+        succeed(&[&["restore", file.to_str().expect("text")], flags].concat(), &target);
+        assert_eq!(engine_of(&World::real(), &target), Some(engine));
+        assert!(verify(&target).fine, "{:#?}", verify(&target));
+    }
 }

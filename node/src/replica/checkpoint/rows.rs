@@ -9,6 +9,7 @@ use bytes::Bytes;
 use millstream_streams::rows::{BLOCK_INDEX_PREFIX, BODY_PREFIX};
 use millstream_streams::{BlockKey, RowKey};
 
+use crate::config::Engine;
 use crate::types::{LogId, StoredMembership, wire};
 
 /// Key of the coverage row.
@@ -53,14 +54,40 @@ pub(crate) fn encode_coverage(last_applied: Option<&LogId>, membership: &StoredM
     row.into()
 }
 
+/// The encoded log id and membership of the coverage row.
+fn split_coverage(row: &[u8]) -> Result<(&[u8], &[u8]), &'static str> {
+    let parts = row.split_first_chunk::<4>();
+    let parts = parts.and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
+    parts.ok_or("the coverage row is cut short")
+}
+
 pub(crate) fn decode_coverage(row: &[u8]) -> Result<(Option<LogId>, StoredMembership), String> {
-    let (length, rest) = row.split_first_chunk::<4>().ok_or("the coverage row is cut short")?;
-    let length = u32::from_le_bytes(*length) as usize;
-    let (log_id, membership) = rest.split_at_checked(length).ok_or("the coverage row is cut short")?;
+    let (log_id, membership) = split_coverage(row)?;
     let log_id = match log_id.is_empty() {
         true => None,
         false => Some(wire::decode_log_id(log_id).map_err(|error| error.to_string())?),
     };
     let membership = wire::decode_stored_membership(membership).map_err(|error| error.to_string())?;
     Ok((log_id, membership))
+}
+
+/// The number of an engine in a snapshot file. It never changes.
+fn engine_number(engine: Engine) -> u32 {
+    match engine {
+        Engine::Sled => 1,
+        Engine::Redb => 2,
+        Engine::Memory => 3,
+    }
+}
+
+/// The coverage row for a snapshot file, which also names the engine of the store. All versions can read it.
+pub(crate) fn coverage_with_engine(row: &[u8], engine: Engine) -> Vec<u8> {
+    [row, &wire::encode_snapshot_origin(&wire::SnapshotOrigin { engine: engine_number(engine) })].concat()
+}
+
+/// The engine in the coverage row of a snapshot file. `None` if the row names none that this version has.
+pub(crate) fn engine_in_coverage(row: &[u8]) -> Result<Option<Engine>, String> {
+    let (_, membership) = split_coverage(row)?;
+    let origin = wire::decode_snapshot_origin(membership).map_err(|error| error.to_string())?;
+    Ok([Engine::Sled, Engine::Redb, Engine::Memory].into_iter().find(|engine| engine_number(*engine) == origin.engine))
 }

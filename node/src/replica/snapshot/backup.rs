@@ -100,6 +100,20 @@ pub struct Restore {
     pub with_users: bool,
 }
 
+impl Restore {
+    /// The storage engine of the node that made the backup `file`. `None` for a backup of a version before 0.4.0. Blocks on
+    /// files.
+    pub fn engine_of(world: &World, file: &Path) -> Result<Option<Engine>, RestoreError> {
+        let backup = |problem: String| RestoreError::Backup { path: file.to_owned(), problem };
+        // The coverage row has the smallest key.
+        let first = SnapshotFile::open(world, file).and_then(|mut rows| rows.next().transpose());
+        match first.map_err(|error| backup(error.to_string()))? {
+            Some((key, coverage)) if key == rows::COVERAGE => rows::engine_in_coverage(&coverage).map_err(backup),
+            _ => Ok(None),
+        }
+    }
+}
+
 /// The result of a restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restored {

@@ -158,6 +158,8 @@ pub(crate) fn fill(world: &World, store: &dyn StateStore, meta: &SnapshotMeta, p
     if covered != (meta.last_log_id, meta.last_membership.clone()) {
         return Err(io::Error::other("the snapshot does not have the announced coverage"));
     }
+    // Encoded again, without the engine of the sender.
+    let coverage = rows::encode_coverage(meta.last_log_id.as_ref(), &meta.last_membership);
     batch.push((rows::COVERAGE.to_vec(), Some(coverage)));
     store.commit(batch).map_err(io::Error::other)
 }

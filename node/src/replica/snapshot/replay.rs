@@ -14,6 +14,7 @@ use openraft::RaftLogReader;
 
 use super::install::{restore_state, why_not_restored};
 use super::send;
+use crate::config::Engine;
 use crate::replica::checkpoint::blocks::StoredBlocks;
 use crate::replica::checkpoint::write;
 use crate::replica::integrity::inspect;
@@ -46,6 +47,7 @@ pub struct Replayed {
 pub(crate) async fn replay_to_file(
     world: &World,
     store: Arc<dyn StateStore>,
+    engine: Engine,
     mut log: LogStore,
     path: &Path,
     mut progress: impl FnMut(u64),
@@ -87,9 +89,10 @@ pub(crate) async fn replay_to_file(
         }
         progress(index);
     }
-    let Some(last) = covered.last_log_id.filter(|_| state.cluster_id().is_some()) else { return Ok(None) };
+    // Not the cluster's id: a new leader may accept writes before it has created one.
+    let Some(last) = covered.last_log_id.filter(|_| 0 < state.applied_index()) else { return Ok(None) };
     checkpoint(&mut state, &*store, &covered)?;
-    let (log_index, term, length) = (last.index, last.leader_id.term, send::copy_all(world, &*store, path)?);
+    let (log_index, term, length) = (last.index, last.leader_id.term, send::copy_all(world, &*store, engine, path)?);
     Ok(Some(Replayed { log_index, term, unconfirmed, clock_ms: state.time_offset().to_unix(state.clock_ms()), length }))
 }
 

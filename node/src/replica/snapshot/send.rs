@@ -20,6 +20,7 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
 use super::install::{CheckpointSnapshot, SnapshotData};
+use crate::config::Engine;
 use crate::network::{SnapshotBytes, SnapshotSource};
 use crate::replica::checkpoint::write::Checkpoints;
 use crate::replica::checkpoint::{blocks, rows};
@@ -253,7 +254,8 @@ impl Outgoing {
         let started = Instant::now();
 
         let (index, path, source, copied) = (world.clone(), spool.path.clone(), store.clone(), self.progress.clone());
-        let job = move || Ok(copy_index(&index, &*source, &path, &copied));
+        let engine = shared.config.engine;
+        let job = move || Ok(copy_index(&index, &*source, engine, &path, &copied));
         let (writer, bodies) = world.blocking(job).await?.map_err(|error| not_copied(shared, error))?;
         let pinned = started.elapsed();
         drop(pin);
@@ -383,9 +385,9 @@ fn malformed(error: millstream_streams::DecodeError) -> StoreError {
 }
 
 /// Copies a store that does not change meanwhile to a snapshot file, and returns its length in bytes. Blocks.
-pub(super) fn copy_all(world: &World, store: &dyn StateStore, path: &Path) -> Result<u64, StoreError> {
+pub(super) fn copy_all(world: &World, store: &dyn StateStore, engine: Engine, path: &Path) -> Result<u64, StoreError> {
     let copied = AtomicU64::new(0);
-    let (writer, bodies) = copy_index(world, store, path, &copied)?;
+    let (writer, bodies) = copy_index(world, store, engine, path, &copied)?;
     copy_bodies(writer, store, bodies, &copied)
 }
 
@@ -393,6 +395,7 @@ pub(super) fn copy_all(world: &World, store: &dyn StateStore, path: &Path) -> Re
 fn copy_index(
     world: &World,
     store: &dyn StateStore,
+    engine: Engine,
     path: &Path,
     copied: &AtomicU64,
 ) -> Result<(SnapshotWriter, Vec<(BlockKey, u32)>), StoreError> {
@@ -404,6 +407,10 @@ fn copy_index(
         let (key, value) = row?;
         copied.fetch_add((key.len() + value.len()) as u64, Ordering::Relaxed);
         if garbage.range(..=key.clone()).next_back().is_some_and(|(_, end)| key < *end) {
+            continue;
+        }
+        if key == rows::COVERAGE {
+            writer.row(&key, &rows::coverage_with_engine(&value, engine))?;
             continue;
         }
         if let Some(key) = rows::from_core_key(&key) {
@@ -445,7 +452,7 @@ mod tests {
     fn copy(fixture: &StoredState) -> Result<Vec<Vec<u8>>, StoreError> {
         let (world, directory, copied) = (World::real(), tempfile::tempdir().unwrap(), AtomicU64::new(0));
         let path = directory.path().join("copy");
-        let (writer, bodies) = copy_index(&world, &*fixture.store(), &path, &copied)?;
+        let (writer, bodies) = copy_index(&world, &*fixture.store(), Engine::Memory, &path, &copied)?;
         let before = copied.load(Ordering::Relaxed);
         copy_bodies(writer, &*fixture.store(), bodies, &copied)?;
         assert!(0 < before && before < copied.load(Ordering::Relaxed), "both phases count progress");
