@@ -15,7 +15,12 @@ impl Deleted for Vec<Objects> {
 impl Keyspace {
     /// Dirty bytes since the last freeze, besides the size of the commands.
     pub(crate) fn dirty_bytes(&self) -> u64 {
-        self.changes.dirty_bytes + self.values.dirty_bytes()
+        self.changes.dirty_bytes + self.values.dirty_bytes() + self.deleted_memory_bytes()
+    }
+
+    /// The memory of deleted data that the next checkpoint frees, and does not write.
+    pub(crate) fn deleted_memory_bytes(&self) -> u64 {
+        self.values.flushed_memory_bytes()
     }
 
     /// See [`crate::State::begin_freeze`].

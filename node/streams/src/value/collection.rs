@@ -8,9 +8,11 @@
 //!
 //! A collection is searched item by item until it has more than [`LINEAR_ITEMS_MAX`] items. From then on it is *hashed*.
 
+use std::sync::Weak;
+
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::pages::{Item, Pages, Position};
+use super::pages::{DirtyPages, Item, Pages, Position};
 use crate::limits::{CURSOR_BITS, LINEAR_ITEMS_MAX};
 use crate::types::value_type::ValueType;
 
@@ -21,6 +23,18 @@ pub(crate) struct Collection {
     pub(crate) items: Pages,
     pub(super) index: Pages,
     pub(super) is_hashed: bool,
+    /// `None` until it is edited. It belongs to this version, so a rollback restores it and a new key keeps it.
+    pub(super) edits: Option<Edits>,
+}
+
+/// How a collection differs from the version that it had at a freeze.
+#[derive(Debug, Clone)]
+pub(super) struct Edits {
+    /// The number of that freeze.
+    pub(super) freeze: u64,
+    /// Only identifies that version.
+    pub(super) base: Weak<Collection>,
+    pub(super) dirty: DirtyPages,
 }
 
 /// The position of a name in a scan. It determines the order of stored items, so it must never change.
@@ -42,7 +56,7 @@ pub(super) fn hashed<'a>(items: impl Iterator<Item = Item<'a>>) -> Pages {
 
 impl Collection {
     pub(crate) fn new(kind: ValueType) -> Collection {
-        Collection { kind, items: Pages::default(), index: Pages::default(), is_hashed: false }
+        Collection { kind, items: Pages::default(), index: Pages::default(), is_hashed: false, edits: None }
     }
 
     /// A set of distinct members.
@@ -122,8 +136,12 @@ impl Collection {
         self.items.memory_bytes() + self.index.memory_bytes()
     }
 
-    /// See [`Pages::take_dirty_bytes`].
-    pub(super) fn take_dirty_bytes(&mut self) -> Option<u64> {
-        [self.items.take_dirty_bytes(), self.index.take_dirty_bytes()].into_iter().flatten().reduce(|a, b| a + b)
+    pub(super) fn page_count(&self) -> u64 {
+        (self.items.pages().len() + self.index.pages().len()) as u64
+    }
+
+    /// See [`Pages::take_dirty`].
+    pub(super) fn take_dirty(&mut self) -> Option<DirtyPages> {
+        [self.items.take_dirty(), self.index.take_dirty()].into_iter().flatten().reduce(|a, b| a + b)
     }
 }

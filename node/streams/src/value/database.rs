@@ -8,6 +8,7 @@ use super::chunked_map::ChunkedMap;
 use super::collection::{Collection, cursor_of};
 use super::record::{Record, Value};
 use super::rows::Changed;
+use super::sizes::{deletion_bytes, written_bytes};
 use crate::encoding::freeze::{Deferred, Deleted, Rows};
 use crate::types::blob::Blob;
 
@@ -24,8 +25,16 @@ impl Name {
     }
 }
 
-/// Changed keys, each with the large collection whose pages are stored under it.
-type Dirty = BTreeMap<Name, Option<Arc<Collection>>>;
+/// A key that has changed since the last freeze.
+#[derive(Debug)]
+struct DirtyKey {
+    /// The large collection whose pages are stored under the key.
+    stored: Option<Arc<Collection>>,
+    /// What the key adds to [`Database::dirty_bytes`].
+    bytes: u64,
+}
+
+type Dirty = BTreeMap<Name, DirtyKey>;
 
 #[derive(Debug, Default)]
 pub(super) struct Database {
@@ -37,6 +46,12 @@ pub(super) struct Database {
     pub(super) expiry_sum_ms: u128,
     /// The sum of [`Record::memory_bytes`].
     pub(super) memory_bytes: u64,
+    /// The approximate size of the rows that the next freeze takes.
+    pub(super) dirty_bytes: u64,
+    /// The approximate size of a checkpoint that deletes all current records, once they are stored.
+    pub(super) deletion_bytes: u64,
+    /// The approximate size of the next checkpoint if the database is flushed now.
+    pub(super) flush_bytes: u64,
     dirty: Dirty,
     /// The keys that the current freeze has not taken yet.
     awaiting: Dirty,
@@ -47,16 +62,27 @@ impl Database {
         Database { number, ..Database::default() }
     }
 
-    /// Must be called before a key changes. For its first change since the last freeze, it returns the bytes that are written again
-    /// however little of the value changes: those of a string or a small collection.
-    pub(super) fn open(&mut self, name: &Name, taken: &mut Vec<Changed>) -> Option<u64> {
-        if let Some((name, stored)) = self.awaiting.remove_entry(name) {
-            taken.push(self.changed(name, stored));
+    /// Must be called before a key changes. Returns true for its first change since the last freeze.
+    pub(super) fn open(&mut self, name: &Name, taken: &mut Vec<Changed>) -> bool {
+        if let Some((name, dirty)) = self.awaiting.remove_entry(name) {
+            taken.push(self.changed(name, dirty));
         }
-        let Entry::Vacant(vacant) = self.dirty.entry(name.clone()) else { return None };
+        let Entry::Vacant(vacant) = self.dirty.entry(name.clone()) else { return false };
         let value = self.records.get(name).map(|record| &record.value);
-        let is_paged = vacant.insert(value.and_then(Value::paged).cloned()).is_some();
-        Some(value.filter(|_| !is_paged).map_or(0, Value::memory_bytes))
+        vacant.insert(DirtyKey { stored: value.and_then(Value::paged).cloned(), bytes: 0 });
+        if value.is_none() {
+            self.flush_bytes += deletion_bytes(&name.bytes, None);
+        }
+        true
+    }
+
+    /// Undoes the first [`Database::open`] of a key that has its record of the last freeze again.
+    pub(super) fn mark_unchanged(&mut self, name: &Name) {
+        let Some(dirty) = self.dirty.remove(name) else { return };
+        self.dirty_bytes -= dirty.bytes;
+        if self.records.get(name).is_none() {
+            self.flush_bytes -= deletion_bytes(&name.bytes, None);
+        }
     }
 
     /// Sets or removes a record, and returns the previous one.
@@ -64,11 +90,22 @@ impl Database {
         let expiry = |record: &Option<Record>| record.as_ref()?.expires_at_ms;
         let size = |record: &Option<Record>| record.as_ref().map_or(0, |record| record.memory_bytes(&name.bytes));
         let (new_expiry, new_size) = (expiry(&record), size(&record));
+        let deleted =
+            |record: &Option<Record>| record.as_ref().map_or(0, |it| deletion_bytes(&name.bytes, it.value.paged()));
+        let new_deletion_bytes = deleted(&record);
+        if let Some(DirtyKey { stored, bytes }) = self.dirty.get_mut(name) {
+            let new_bytes = match &record {
+                Some(record) => written_bytes(&name.bytes, stored.as_ref(), &record.value),
+                None => deletion_bytes(&name.bytes, stored.as_ref()),
+            };
+            self.dirty_bytes = self.dirty_bytes + new_bytes - std::mem::replace(bytes, new_bytes);
+        }
         let old = match record {
             Some(record) => self.records.insert(name.clone(), record),
             None => self.records.remove(name),
         };
         self.memory_bytes = self.memory_bytes + new_size - size(&old);
+        self.deletion_bytes = self.deletion_bytes + new_deletion_bytes - deleted(&old);
         if expiry(&old) != new_expiry {
             if let Some(at_ms) = expiry(&old) {
                 self.expiries.remove(&(at_ms.get(), name.clone()));
@@ -80,21 +117,32 @@ impl Database {
         old
     }
 
-    fn changed(&self, name: Name, stored: Option<Arc<Collection>>) -> Changed {
+    /// Takes the value of a key for an edit. The record keeps its place until [`Database::replace`] is called.
+    pub(super) fn take_value(&mut self, name: &Name) -> Option<Record> {
+        let record = self.records.get_mut(name)?;
+        let value = std::mem::replace(&mut record.value, Value::String(Blob::from("")));
+        self.memory_bytes -= value.memory_bytes();
+        self.deletion_bytes -= deletion_bytes(&name.bytes, value.paged()) - deletion_bytes(&name.bytes, None);
+        Some(Record { value, expires_at_ms: record.expires_at_ms, last_change_index: record.last_change_index })
+    }
+
+    fn changed(&self, name: Name, DirtyKey { stored, .. }: DirtyKey) -> Changed {
         Changed { db: self.number, record: self.records.get(&name).cloned(), name: name.bytes, stored }
     }
 
     /// The previous freeze must be complete.
     pub(super) fn begin_freeze(&mut self) {
         self.awaiting = std::mem::take(&mut self.dirty);
+        self.dirty_bytes = 0;
+        self.flush_bytes = self.deletion_bytes;
     }
 
     /// Takes at most `keys_max` keys for the current freeze. Returns true if none are left.
     pub(super) fn continue_freeze(&mut self, keys_max: &mut usize, taken: &mut Vec<Changed>) -> bool {
         while 0 < *keys_max
-            && let Some((name, stored)) = self.awaiting.pop_first()
+            && let Some((name, dirty)) = self.awaiting.pop_first()
         {
-            taken.push(self.changed(name, stored));
+            taken.push(self.changed(name, dirty));
             *keys_max -= 1;
         }
         self.awaiting.is_empty()
@@ -105,7 +153,8 @@ impl Deleted for Database {
     fn delete_rows(mut self, rows: &mut Rows) {
         self.dirty.keys().for_each(|name| drop(self.records.remove(name)));
         let unchanged = self.records.into_entries().map(|(name, record)| (name, record.value.paged().cloned()));
-        for (name, stored) in unchanged.chain(self.dirty) {
+        let changed = self.dirty.into_iter().map(|(name, dirty)| (name, dirty.stored));
+        for (name, stored) in unchanged.chain(changed) {
             Changed { db: self.number, name: name.bytes, stored, record: None }.write_rows(rows);
         }
     }

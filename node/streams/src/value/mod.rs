@@ -9,6 +9,7 @@ mod database;
 pub(crate) mod pages;
 pub(crate) mod record;
 pub(crate) mod rows;
+pub(crate) mod sizes;
 mod sorted_set;
 mod store;
 

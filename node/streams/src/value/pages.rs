@@ -31,8 +31,23 @@ pub(crate) struct Pages {
     bytes: u64,
     /// The number of the next new page.
     next_number: u64,
-    /// Set by a change: the size of the pages that a checkpoint must write because of it.
-    dirty_bytes: Option<u64>,
+    /// Set by a change.
+    dirty: Option<DirtyPages>,
+}
+
+/// What changes add to the pages that a checkpoint must write. It is negative if they remove pages that are not stored yet.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct DirtyPages {
+    pub(super) count: i64,
+    pub(super) bytes: i64,
+}
+
+impl std::ops::Add for DirtyPages {
+    type Output = DirtyPages;
+
+    fn add(self, other: DirtyPages) -> DirtyPages {
+        DirtyPages { count: self.count + other.count, bytes: self.bytes + other.bytes }
+    }
 }
 
 /// The place of an item, or the place after the last item of a page. A change of the pages makes it invalid.
@@ -80,7 +95,7 @@ impl Page {
 impl Pages {
     pub(super) fn from_pages(pages: Vec<Page>, next_number: u64) -> Pages {
         let (len, bytes) = (pages.iter().map(|it| it.len).sum(), pages.iter().map(|it| it.bytes.len() as u64).sum());
-        Pages { pages, len, bytes, next_number, dirty_bytes: None }
+        Pages { pages, len, bytes, next_number, dirty: None }
     }
 
     /// Packs items in their order.
@@ -97,7 +112,7 @@ impl Pages {
         }
         let next_number = pages.len() as u64;
         let pages = Pages::from_pages(pages, next_number);
-        Pages { dirty_bytes: Some(pages.bytes), ..pages }
+        Pages { dirty: Some(DirtyPages { count: next_number as i64, bytes: pages.bytes as i64 }), ..pages }
     }
 
     pub(super) fn pages(&self) -> &[Page] {
@@ -117,9 +132,14 @@ impl Pages {
         self.bytes + PAGE_OVERHEAD_BYTES * self.pages.len() as u64
     }
 
+    /// The size of all items in bytes.
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// Returns `None` if nothing has changed since the last call.
-    pub(super) fn take_dirty_bytes(&mut self) -> Option<u64> {
-        self.dirty_bytes.take()
+    pub(super) fn take_dirty(&mut self) -> Option<DirtyPages> {
+        self.dirty.take()
     }
 
     /// The position of the item that has `rank` items before it, or the end.
@@ -235,7 +255,7 @@ impl Pages {
         let end = bytes.len() - rest.len();
         bytes.get_mut(end - value.len()..end)?.copy_from_slice(value);
         // The page has been counted; see `set_pages`.
-        self.dirty_bytes.get_or_insert(0);
+        self.dirty.get_or_insert_default();
         Some(())
     }
 
@@ -323,14 +343,16 @@ impl Pages {
     fn set_pages(&mut self, range: Range<usize>, pages: Vec<Page>) {
         let added_bytes: u64 = pages.iter().map(|page| page.bytes.len() as u64).sum();
         self.len += pages.iter().map(|page| page.len).sum::<usize>();
-        // A page that no other version shares was written since the last checkpoint, and has been counted.
-        let mut counted_bytes = 0;
+        let dirty = self.dirty.get_or_insert_default();
+        *dirty = *dirty + DirtyPages { count: pages.len() as i64, bytes: added_bytes as i64 };
         for old in self.pages.splice(range, pages) {
             (self.len, self.bytes) = (self.len - old.len, self.bytes - old.bytes.len() as u64);
-            counted_bytes += if Arc::strong_count(&old.bytes) == 1 { old.bytes.len() as u64 } else { 0 };
+            // A page that no other version shares was written since the last checkpoint, and has been counted.
+            if Arc::strong_count(&old.bytes) == 1 {
+                *dirty = *dirty + DirtyPages { count: -1, bytes: -(old.bytes.len() as i64) };
+            }
         }
         self.bytes += added_bytes;
-        *self.dirty_bytes.get_or_insert(0) += added_bytes.saturating_sub(counted_bytes);
     }
 }
 

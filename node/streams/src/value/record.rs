@@ -53,7 +53,7 @@ impl Record {
 impl Value {
     /// Returns `None` if the collection is empty.
     pub(crate) fn from_collection(mut collection: Collection) -> Option<Value> {
-        collection.take_dirty_bytes();
+        collection.take_dirty();
         match collection.items.pages() {
             [] => None,
             [page] if !collection.is_hashed => {

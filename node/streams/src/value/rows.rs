@@ -140,7 +140,9 @@ impl ValueBuilder {
                 .filter(|(items, index)| {
                     index.len() == if is_hashed && kind == ValueType::SortedSet { items.len() } else { 0 }
                 })
-                .and_then(|(items, index)| Value::from_collection(Collection { kind, items, index, is_hashed })),
+                .and_then(|(items, index)| {
+                    Value::from_collection(Collection { kind, items, index, is_hashed, edits: None })
+                }),
         };
         let value = value.filter(|_| self.pages.is_empty());
         let value = value.ok_or_else(|| DecodeError::malformed("the head of a value contradicts its pages"))?;

@@ -22,7 +22,7 @@ impl Collection {
         let items = || encoded.iter().map(|(member, score)| -> Item<'_> { (member, score) });
         let is_hashed = LINEAR_ITEMS_MAX < members.len();
         let index = if is_hashed { hashed(items()) } else { Pages::default() };
-        Collection { kind: ValueType::SortedSet, items: Pages::from_items(items()), index, is_hashed }
+        Collection { kind: ValueType::SortedSet, items: Pages::from_items(items()), index, is_hashed, edits: None }
     }
 
     pub(crate) fn score(&self, member: &[u8]) -> Option<Score> {

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU64;
+use std::sync::Arc;
 
-use super::collection::Collection;
+use super::collection::{Collection, Edits};
 use super::database::{Database, Name};
+use super::pages::DirtyPages;
 use super::record::{Record, Value};
 use super::rows::Changed;
 use crate::encoding::freeze::Piece;
@@ -13,9 +15,6 @@ use crate::timers::{Timer, Timers, updated_tick};
 use crate::types::blob::Blob;
 use crate::types::names::{ALL_DATABASES, Key, SUBSCRIBERS_DB};
 use crate::types::value_type::ValueType;
-
-/// What a changed key adds to the dirty bytes besides its name and value.
-const KEY_DIRTY_BYTES: u64 = 128;
 
 #[derive(Debug, Default)]
 pub(crate) struct Values {
@@ -27,7 +26,12 @@ pub(crate) struct Values {
     flushed: Vec<Database>,
     /// The changes that the current freeze has taken.
     taken: Vec<Changed>,
-    dirty_bytes: u64,
+    /// The number of freezes that have begun.
+    freezes: u64,
+    /// The approximate size of the rows that delete the databases in `flushed`.
+    flush_bytes: u64,
+    /// The memory of those databases.
+    flushed_memory_bytes: u64,
     journal: Option<Journal>,
     /// No key expires earlier. It may be too early while a log entry is applied.
     first_expiry_ms: Option<u64>,
@@ -46,7 +50,13 @@ struct Journal {
 
 #[derive(Debug)]
 enum Undo {
-    Changed(u8, Name, Option<Record>),
+    Changed {
+        db: u8,
+        name: Name,
+        record: Option<Record>,
+        /// It was the first change of the key since the last freeze.
+        is_first: bool,
+    },
     /// The last flush took place.
     Flushed,
 }
@@ -104,7 +114,6 @@ impl Values {
     /// Sets or removes a record, and returns the previous one.
     pub(crate) fn set(&mut self, key: &Key, record: Option<Record>) -> Option<Record> {
         let name = Name::new(key.as_bytes());
-        self.dirty_bytes += record.as_ref().map_or(0, |record| record.value.memory_bytes());
         self.open(key.db(), &name);
         self.replace(key.db(), &name, record)
     }
@@ -128,24 +137,20 @@ impl Values {
     ) -> R {
         let (db, name) = (key.db(), Name::new(key.as_bytes()));
         self.open(db, &name);
-        let database = self.database_mut(db);
-        // The record keeps its place, and its expiry.
-        let (old, expires_at_ms, last_change_index) =
-            database.records.get_mut(&name).map_or((None, None, index), |it| {
-                (
-                    Some(std::mem::replace(&mut it.value, Value::String(Blob::from("")))),
-                    it.expires_at_ms,
-                    it.last_change_index,
-                )
-            });
-        database.memory_bytes -= old.as_ref().map_or(0, Value::memory_bytes);
+        let (old, expires_at_ms, last_change_index) = match self.database_mut(db).take_value(&name) {
+            Some(Record { value, expires_at_ms, last_change_index }) => (Some(value), expires_at_ms, last_change_index),
+            None => (None, None, index),
+        };
+        let base = old.as_ref().and_then(Value::paged).map(Arc::downgrade).unwrap_or_default();
         let mut collection = old.and_then(Value::into_collection).unwrap_or_else(|| Collection::new(kind));
+        let earlier = collection.edits.take().filter(|edits| edits.freeze == self.freezes);
+        let mut edits = earlier.unwrap_or(Edits { freeze: self.freezes, base, dirty: DirtyPages::default() });
         let result = edit(&mut collection);
-        let dirty_bytes = collection.take_dirty_bytes();
-        let last_change_index = if dirty_bytes.is_some() { index } else { last_change_index };
+        let dirty = collection.take_dirty();
+        edits.dirty = edits.dirty + dirty.unwrap_or_default();
+        collection.edits = Some(edits);
+        let last_change_index = if dirty.is_some() { index } else { last_change_index };
         let record = Value::from_collection(collection).map(|value| Record { value, expires_at_ms, last_change_index });
-        self.dirty_bytes +=
-            dirty_bytes.filter(|_| record.as_ref().is_some_and(|it| it.value.paged().is_some())).unwrap_or(0);
         self.replace(db, &name, record);
         result
     }
@@ -154,11 +159,12 @@ impl Values {
     fn open(&mut self, db: u8, name: &Name) {
         self.database_mut(db);
         let database = &mut self.databases[usize::from(db)];
-        self.dirty_bytes += database.open(name, &mut self.taken).map_or(0, |bytes| KEY_DIRTY_BYTES + bytes);
+        let is_first = database.open(name, &mut self.taken);
         if let Some(journal) = &mut self.journal
             && journal.saved.insert((db, name.clone()))
         {
-            journal.undo.push(Undo::Changed(db, name.clone(), database.records.get(name).cloned()));
+            let record = database.records.get(name).cloned();
+            journal.undo.push(Undo::Changed { db, name: name.clone(), record, is_first });
         }
     }
 
@@ -179,7 +185,8 @@ impl Values {
         };
         database.continue_freeze(&mut { usize::MAX }, &mut self.taken);
         let count = database.records.len();
-        self.dirty_bytes += database.memory_bytes;
+        self.flush_bytes += database.flush_bytes;
+        self.flushed_memory_bytes += database.memory_bytes;
         self.flushed.push(std::mem::replace(database, Database::new(db)));
         self.is_timer_outdated = true;
         if let Some(journal) = &mut self.journal {
@@ -230,16 +237,22 @@ impl Values {
         self.journal = None;
     }
 
-    /// Undoes the changes since [`Values::begin`]. Dirty marks are kept.
+    /// Undoes the changes since [`Values::begin`]. They add nothing to the next checkpoint.
     pub(crate) fn rollback(&mut self) {
         let Some(Journal { configured_bytes_max, undo, .. }) = self.journal.take() else { return };
         self.configured_bytes_max = configured_bytes_max;
         for undo in undo.into_iter().rev() {
             match undo {
-                Undo::Changed(db, name, record) => drop(self.replace(db, &name, record)),
+                Undo::Changed { db, name, record, is_first } => {
+                    self.replace(db, &name, record);
+                    if is_first {
+                        self.database_mut(db).mark_unchanged(&name);
+                    }
+                }
                 Undo::Flushed => {
                     let Some(database) = self.flushed.pop() else { continue };
-                    self.dirty_bytes = self.dirty_bytes.saturating_sub(database.memory_bytes);
+                    self.flush_bytes -= database.flush_bytes;
+                    self.flushed_memory_bytes -= database.memory_bytes;
                     let db = database.number;
                     *self.database_mut(db) = database;
                 }
@@ -247,14 +260,25 @@ impl Values {
         }
     }
 
-    /// The dirty bytes since the last freeze, besides the size of the commands.
+    /// The approximate size of the rows that the next freeze takes.
     pub(crate) fn dirty_bytes(&self) -> u64 {
-        self.dirty_bytes
+        self.flush_bytes + self.databases.iter().map(|it| it.dirty_bytes).sum::<u64>()
+    }
+
+    /// The memory of flushed values, which the next checkpoint frees.
+    pub(crate) fn flushed_memory_bytes(&self) -> u64 {
+        self.flushed_memory_bytes
+    }
+
+    /// The approximate size of a checkpoint that deletes all values.
+    pub(crate) fn deletion_bytes(&self) -> u64 {
+        self.databases.iter().map(|it| it.deletion_bytes).sum()
     }
 
     /// See [`crate::State::begin_freeze`]. The previous freeze must be complete.
     pub(crate) fn begin_freeze(&mut self, frozen: &mut Piece) {
-        self.dirty_bytes = 0;
+        self.freezes += 1;
+        (self.flush_bytes, self.flushed_memory_bytes) = (0, 0);
         self.flushed.drain(..).for_each(|database| frozen.delete(database));
         self.databases.iter_mut().for_each(Database::begin_freeze);
     }
@@ -281,5 +305,7 @@ impl Values {
     /// Adds a record from its rows.
     pub(crate) fn restore(&mut self, key: &Key, record: Record) {
         self.replace(key.db(), &Name::new(key.as_bytes()), Some(record));
+        let database = self.database_mut(key.db());
+        database.flush_bytes = database.deletion_bytes;
     }
 }

@@ -6,6 +6,7 @@
 mod access;
 mod channels;
 mod copy_stream;
+mod disk_space;
 mod hashes;
 mod keys;
 mod lists;
