@@ -43,7 +43,7 @@ fn hear(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) {
 
 /// Whether this node rejects these entries because its disk is full. It still takes entries that add no data, since
 /// deletions free space. It also takes all entries of a leader without free space: that one accepts no more data, and
-/// deletions wait behind what it accepted before.
+/// deletions wait behind what it accepted before. For the same reason it takes the entries that cannot be committed without it.
 fn refuses(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) -> bool {
     if request.entries.is_empty() || !shared.free_space.is_full() {
         return false;
@@ -54,8 +54,13 @@ fn refuses(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) -> b
         }
         LogPayload::Blank | LogPayload::Membership(_) => false,
     };
-    let may_grow = shared.free_space.has_last_bytes() && shared.free_space.is_without(request.vote.leader_id.node_id);
-    shared.log.waits_for_disk_space() || !may_grow && request.entries.iter().any(grows)
+    let free_space = &shared.free_space;
+    let commit = request.leader_commit.map_or(0, |id| id.index);
+    let is_needed =
+        || request.entries.iter().any(|entry| commit < entry.log_id.index) && free_space.blocks_commits(commit);
+    let may_grow =
+        || free_space.has_last_bytes() && (free_space.is_without(request.vote.leader_id.node_id) || is_needed());
+    shared.log.waits_for_disk_space() || request.entries.iter().any(grows) && !may_grow()
 }
 
 /// Whether a request is a heartbeat that names only entries which are on stable storage. openraft would answer it after

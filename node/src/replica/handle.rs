@@ -124,8 +124,8 @@ impl Replica {
         }
         let arrived = inner.shared.config.traces.as_ref().map(|_| inner.shared.world.clock.monotonic());
         let probe = &*inner.shared.world.probe;
-        pressure::check_growth(&inner.shared, &inner.raft, command.growth())
-            .inspect_err(|_| probe.mark("disk_full_refused"))?;
+        let (growth, refused) = (command.growth(), |_: &Unavailable| probe.mark("disk_full_refused"));
+        pressure::check_growth(&inner.shared, &inner.raft, growth).inspect_err(refused)?;
         if !matches!(command, Command::SetTimeOffset(_)) {
             self.synchronize_time().await?;
         }
@@ -134,6 +134,10 @@ impl Replica {
         if !self.is_ready() {
             return Err(Unavailable::NotReady);
         }
+
+        // The disk may have become full while the command waited.
+        pressure::check_growth(&inner.shared, &inner.raft, growth).inspect_err(refused)?;
+        let _reserved = pressure::reserve(&inner.shared, &inner.raft, command).inspect_err(refused)?;
 
         // Other proposals may get an earlier place in the log with a later time. The state's clock never goes back.
         let at_ms = self.stamp_ms();

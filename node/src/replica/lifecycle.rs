@@ -81,7 +81,7 @@ impl Replica {
             world.probe.restored(machine.applied_index(), &machine.state, &Uncached(&shared.blocks));
         }
         let backpressure = &shared.checkpoints.backpressure;
-        shared.free_space.check(&shared, backpressure);
+        shared.free_space.check(&shared);
         let context: Arc<dyn PeerContext> = Arc::new(Identity(shared.clone()));
         let peers = Peers::new(world, context, options);
         let network = NetworkFactory(peers.clone());

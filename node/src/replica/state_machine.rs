@@ -139,7 +139,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                     }
                 }
                 self.0.refresh_users(&machine.state);
-                self.0.checkpoints.set_dirty(machine.state.dirty_bytes());
+                self.0.checkpoints.set_dirty(&machine.state);
                 let first_ms = machine.state.timers().next().map(|(deadline_ms, _)| deadline_ms);
                 self.0.first_deadline_ms.send_if_modified(|known| std::mem::replace(known, first_ms) != first_ms);
                 machine.applied_index()
@@ -173,7 +173,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> io::Result<()> {
         install::install(&self.0, &self.0.digests, meta, snapshot).await?;
-        self.0.checkpoints.set_dirty(self.0.machine().state.dirty_bytes());
+        self.0.checkpoints.set_dirty(&self.0.machine().state);
         Ok(())
     }
 

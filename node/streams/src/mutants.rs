@@ -110,6 +110,10 @@ table! {
     InstallNotDurable: "a node does not start on its own state", ["snapshot_install_interrupted_at_each_step"];
     /// Backpressure never ends.
     GateStaysShut: "liveness", ["backpressure_ends_after_each_checkpoint"];
+    /// Backpressure delays deletions while a checkpoint waits for the disk space that only they can free.
+    DeletionsWaitForCheckpoint: "service returns", ["checkpoint_larger_than_the_free_space"];
+    /// The rows for which the disk had no space are missing in the next checkpoint.
+    UnwrittenRowsLost: "a node stops; replicas agree after the power cycle", ["checkpoint_larger_than_the_free_space"];
     /// Garbage collection also deletes the bodies of existing streams.
     SweepDeletesLiveRows: "a node stops; the stream is read at the end", [];
 

@@ -7,6 +7,9 @@
 //!
 //! A follower cannot refuse entries. It waits before it applies them while it is at the limit, and falls behind without delaying
 //! the other nodes.
+//!
+//! Nothing is delayed while a checkpoint waits for disk space, because only further commands can make it smaller. The node is
+//! full then, and refuses those that add data.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -34,6 +37,8 @@ pub(crate) struct Backpressure {
     queues: [Mutex<Debt>; CLASSES],
     /// Apply never waits again: no further checkpoint will come.
     ended: AtomicBool,
+    /// The disk has no space for what checkpoints have taken.
+    waits_for_disk: AtomicBool,
     /// Number of [`Suspended`].
     suspended: AtomicUsize,
     changed: Notify,
@@ -64,6 +69,7 @@ impl Backpressure {
             frozen: AtomicU64::new(0),
             queues: Default::default(),
             ended: AtomicBool::new(false),
+            waits_for_disk: AtomicBool::new(false),
             suspended: AtomicUsize::new(0),
             changed: Notify::new(),
         }
@@ -86,8 +92,25 @@ impl Backpressure {
 
     /// Records that a checkpoint takes all changes from the state. Call it while the state is locked.
     pub(crate) fn frozen(&self, bytes: u64) {
-        self.frozen.store(bytes, Ordering::Release);
+        self.frozen.fetch_add(bytes, Ordering::AcqRel);
         self.set_dirty(0);
+    }
+
+    /// Records the size of the rows that checkpoints have taken and could not store.
+    pub(crate) fn set_frozen(&self, bytes: u64) {
+        self.frozen.store(bytes, Ordering::Release);
+        self.changed.notify_waiters();
+    }
+
+    /// Records whether a checkpoint waits for disk space. [`Self::stored`] ends that.
+    pub(crate) fn set_waits_for_disk(&self, waits: bool) {
+        self.waits_for_disk.store(waits, Ordering::Release);
+        self.changed.notify_waiters();
+    }
+
+    /// Whether no checkpoint would end a wait.
+    fn is_off(&self) -> bool {
+        self.ended.load(Ordering::Acquire) || self.waits_for_disk.load(Ordering::Acquire)
     }
 
     /// Records that the checkpoint has stored what it took.
@@ -96,7 +119,7 @@ impl Backpressure {
             return;
         }
         self.frozen.store(0, Ordering::Release);
-        self.changed.notify_waiters();
+        self.set_waits_for_disk(false);
     }
 
     /// Approximate bytes of changed state that the store does not have yet.
@@ -121,7 +144,7 @@ impl Backpressure {
     /// Bytes per second that are admitted in a class. `None`: there is no limit.
     fn rate(&self, class: usize) -> Option<f64> {
         let (bytes_max, unstored) = (self.bytes_max(), self.unstored_bytes());
-        if unstored <= bytes_max / 2 || self.ended.load(Ordering::Acquire) {
+        if unstored <= bytes_max / 2 || self.is_off() {
             return None;
         }
         let reserved = if class == 0 { 0 } else { bytes_max / RESERVED_SHARE };
@@ -154,7 +177,7 @@ impl Backpressure {
 
     /// Whether apply must wait before it applies entries that [`Self::throttle`] has not seen.
     pub(crate) fn is_full(&self) -> bool {
-        let is_off = self.ended.load(Ordering::Acquire) || 0 < self.suspended.load(Ordering::Acquire);
+        let is_off = self.is_off() || 0 < self.suspended.load(Ordering::Acquire);
         self.bytes_max() <= self.unstored_bytes() && !is_off
     }
 

@@ -74,8 +74,9 @@ async fn round(checkpoints: &Checkpoints) -> Result<Collected, StoreError> {
     let shared = &checkpoints.shared;
     let _writer = checkpoints.writer.lock().await;
     let _turn = checkpoints.pins.write().await;
-    // A deletion needs disk space before it frees any, and a commit that fails for lack of space ends the node.
-    if checkpoints.pins.bodies_held() || shared.failure.is_corrupt() || !checkpoints.has_space() {
+    // A deletion needs disk space before it frees any, and a commit that fails for lack of space ends the node. A batch is small,
+    // and does not wait for the space that the next checkpoint needs.
+    if checkpoints.pins.bodies_held() || shared.failure.is_corrupt() || !checkpoints.has_space(0) {
         return Ok(Collected::Nothing);
     }
     let store = shared.blocks.store();

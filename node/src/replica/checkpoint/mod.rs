@@ -8,4 +8,5 @@ pub(crate) mod migrate;
 pub(crate) mod pins;
 pub(crate) mod rows;
 pub(crate) mod schedule;
+mod unwritten;
 pub(crate) mod write;

@@ -56,7 +56,12 @@ pub(crate) fn schedule_checkpoints(replica: &Replica) {
             let is_much = shared.config.log.reserve_bytes / SHORT_SHARE <= unstored;
             let is_urgent =
                 shared.free_space.is_short_of_disk() && (is_much || SHORT_INTERVAL <= last_written.elapsed());
-            if is_due(&shared, is_urgent) {
+            // Each attempt takes time in proportion to the rows that wait.
+            let is_due = match shared.checkpoints.has_unwritten_rows() {
+                true => SHORT_INTERVAL <= last_written.elapsed(),
+                false => is_due(&shared, is_urgent),
+            };
+            if is_due {
                 last_written = Instant::now();
                 // An error has ended this node.
                 let Ok(is_written) = shared.checkpoints.write().await else { return };

@@ -3,6 +3,9 @@
 //! A checkpoint must never be ahead of the durable log: after a crash the log would lack entries that the state has
 //! applied. So the changes are frozen at some log id, then the log is flushed up to there, then the batch is written.
 //! Only freezing holds up apply, for a moment at a time; the rows are encoded on a thread that may block.
+//!
+//! The size of the encoded rows decides whether the disk has space for a checkpoint, and no estimate does. Rows that do not fit
+//! stay [`Unwritten`].
 
 use std::io;
 use std::sync::Arc;
@@ -10,18 +13,19 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use millstream_streams::rows::Garbage;
-use millstream_streams::{FrozenBody, FrozenRows, RowKey};
+use millstream_streams::{FrozenBody, FrozenRows, RowKey, State};
 use tokio::sync::Notify;
 
 use super::backpressure::Backpressure;
 use super::blocks::Uncached;
 use super::pins::Pins;
 use super::rows;
+use super::unwritten::Unwritten;
 use crate::config::Engine;
 use crate::replica::disk::space::{self, FreeSpace};
 use crate::replica::shared::Shared;
 use crate::storage::{Batch, StoreError};
-use crate::types::{NodeId, SnapshotMeta};
+use crate::types::{LogId, NodeId, SnapshotMeta};
 use crate::world::spawn;
 
 /// Obsolete bodies that are listed in one row of garbage.
@@ -52,6 +56,8 @@ pub(crate) struct Checkpoints {
     /// state until the state knows that its rows are stored. Taken before a [`WriteTurn`](super::pins::WriteTurn),
     /// never after.
     pub(crate) writer: Arc<tokio::sync::Mutex<()>>,
+    /// The rows for which the disk had no space. Used only while `writer` is held.
+    unwritten: parking_lot::Mutex<Option<Unwritten>>,
 }
 
 impl Checkpoints {
@@ -63,7 +69,8 @@ impl Checkpoints {
         }
         let (backpressure, deletions_max) = (Backpressure::new(bytes_max), AtomicUsize::new(deletions_max));
         let (due, pins, writer) = (Notify::new(), Arc::default(), Arc::default());
-        Arc::new(Self { shared, free_space, backpressure, due, deletions_max, pins, writer })
+        let unwritten = parking_lot::Mutex::default();
+        Arc::new(Self { shared, free_space, backpressure, due, deletions_max, pins, writer, unwritten })
     }
 
     /// Lifts the lower limits of a store without packs.
@@ -85,9 +92,10 @@ impl Checkpoints {
     }
 
     /// Records the bytes of changes in the state. Call it while the state is locked.
-    pub(crate) fn set_dirty(&self, bytes: u64) {
+    pub(crate) fn set_dirty(&self, state: &State) {
+        let bytes = state.dirty_bytes();
         self.backpressure.set_dirty(bytes);
-        self.free_space.set_dirty(bytes);
+        self.free_space.set_dirty(state.checkpoint_bytes());
         if self.dirty_bytes_due() <= bytes {
             self.due.notify_one();
         }
@@ -110,13 +118,12 @@ impl Checkpoints {
     async fn write_whole(&self) -> io::Result<bool> {
         let shared = &self.shared;
         let _writer = self.writer.lock().await;
-        if shared.failure.is_corrupt() || !self.has_space() {
+        if shared.failure.is_corrupt() {
             shared.world.probe.mark("checkpoint_refused");
             return Ok(false);
         }
-        let Some(meta) = self.begin() else { return Ok(false) };
-        match self.store(&meta).await {
-            Ok(()) => Ok(true),
+        match self.store_if_it_fits().await {
+            Ok(is_written) => Ok(is_written),
             Err(error @ StoreError::Corrupt { .. }) => {
                 // No further checkpoint is written, and the next start rebuilds the state.
                 shared.failure.store_failed(&error);
@@ -130,57 +137,110 @@ impl Checkpoints {
         }
     }
 
-    /// Whether the disk has space for a checkpoint, or for a batch of garbage collection, and for what the log writes
-    /// meanwhile. Also called when the disk is full: only a checkpoint allows the log to be purged and deleted data to
-    /// leave the store.
-    pub(super) fn has_space(&self) -> bool {
+    /// Takes the changes from the state, and stores them together with those that had no space before.
+    async fn store_if_it_fits(&self) -> Result<bool, StoreError> {
+        let Some(unwritten) = self.take_changes().await? else {
+            self.note_stored();
+            return Ok(false);
+        };
+        self.free_space.set_frozen(unwritten.bytes);
+        if !self.is_ready_to_store(unwritten.bytes).await? {
+            self.shared.world.probe.mark("checkpoint_refused");
+            if self.shared.config.log.reserve_bytes != 0 {
+                self.wait_for_space(unwritten.bytes);
+            }
+            self.backpressure.set_frozen(unwritten.bytes);
+            *self.unwritten.lock() = Some(unwritten);
+            return Ok(false);
+        }
+        self.store(&unwritten.meta, unwritten.frozen).await?;
+        Ok(true)
+    }
+
+    /// Waits until the log is durable, unless the disk has no space for rows of this size. Returns whether it has.
+    async fn is_ready_to_store(&self, bytes: u64) -> io::Result<bool> {
+        if !self.has_space(bytes) {
+            return Ok(false);
+        }
+        if !millstream_streams::mutant!(CheckpointAheadOfLog) {
+            self.shared.log.barrier().await?;
+        }
+        // The log may have taken the space meanwhile.
+        Ok(self.has_space(bytes))
+    }
+
+    /// Makes this node refuse new data, and lets deletions pass the backpressure: only they can end the wait.
+    fn wait_for_space(&self, bytes: u64) {
+        if self.free_space.set_store_waits(true) {
+            tracing::warn!(
+                free = self.free_bytes(),
+                bytes,
+                "writes to the state store wait for free disk space: delete the newest data, or enlarge the disk"
+            );
+        }
+        self.backpressure.set_waits_for_disk(!millstream_streams::mutant!(DeletionsWaitForCheckpoint));
+    }
+
+    /// Notes that the store has all that checkpoints have taken from the state.
+    fn note_stored(&self) {
+        self.free_space.stored(&self.shared);
+        self.backpressure.stored();
+    }
+
+    /// Whether there are rows for which the disk had no space.
+    pub(super) fn has_unwritten_rows(&self) -> bool {
+        self.unwritten.lock().is_some()
+    }
+
+    /// Whether the disk has space for a commit with rows of this size, and for what the log writes meanwhile. Also called when
+    /// the disk is full: only a checkpoint allows the log to be purged and deleted data to leave the store.
+    pub(super) fn has_space(&self, bytes: u64) -> bool {
         let shared = &self.shared;
         let log = &shared.config.log;
         if log.reserve_bytes == 0 {
             return !self.free_space.is_full();
         }
-        let dirty = shared.machine().state.dirty_bytes();
-        let mut needed = 2 * dirty + log.segment_bytes.min(log.reserve_bytes / LOG_SHARE);
-        if shared.config.engine == Engine::Memory {
-            // This engine writes a new file of the whole state beside the old one.
-            needed += shared.blocks.store().disk_bytes().unwrap_or(0);
-        }
-        // If the free space is unknown, the write itself shows it.
-        let free = shared.world.fs.free_bytes(&shared.data_dir.state_path()).unwrap_or(u64::MAX);
-        if free < needed {
-            // The rows are written to unused parts of the store's files first.
-            needed -= (2 * dirty).min(space::reusable_bytes(shared));
-        }
-        if self.free_space.store_waits(free < needed) {
-            tracing::warn!(free, needed, "writes to the state store wait for free disk space");
-        }
-        needed <= free
+        let for_rows = space::needed_for(bytes);
+        let needed = for_rows + space::rewritten_bytes(shared) + log.segment_bytes.min(log.reserve_bytes / LOG_SHARE);
+        let free = self.free_bytes();
+        // The rows are written to unused parts of the store's files first.
+        needed <= free || needed - for_rows.min(space::reusable_bytes(shared)) <= free
+    }
+
+    /// If the free space is unknown, the write itself shows it.
+    fn free_bytes(&self) -> u64 {
+        self.shared.world.fs.free_bytes(&self.shared.data_dir.state_path()).unwrap_or(u64::MAX)
     }
 
     /// Whether the disk has space for a step of a migration, beside the reserve.
     pub(super) fn has_space_to_migrate(&self) -> bool {
         let reserve_bytes = self.shared.config.log.reserve_bytes;
-        let free = self.shared.world.fs.free_bytes(&self.shared.data_dir.state_path()).unwrap_or(u64::MAX);
+        let free = self.free_bytes();
         !self.free_space.is_short() && reserve_bytes.saturating_add(MIGRATION_BYTES.min(reserve_bytes)) <= free
     }
 
-    /// Begins to take the changes from the state. `None`: there are none.
-    fn begin(&self) -> Option<SnapshotMeta> {
+    /// Begins to take the changes after `taken` from the state. `None`: there are none.
+    fn begin(&self, taken: Option<LogId>) -> Option<SnapshotMeta> {
         let shared = &self.shared;
         let mut machine = shared.machine_mut();
-        let covered = shared.checkpoint().and_then(|meta| meta.last_log_id);
-        if machine.last_applied == covered {
+        if machine.last_applied == taken {
             return None;
         }
         self.backpressure.frozen(machine.state.dirty_bytes());
+        self.free_space.frozen(machine.state.checkpoint_bytes());
         shared.world.probe.checkpoint(machine.applied_index(), &machine.state, &Uncached(&shared.blocks));
         machine.state.begin_freeze();
         Some(SnapshotMeta { last_log_id: machine.last_applied, last_membership: machine.membership.clone() })
     }
 
-    /// Takes the rest of the changes, and stores them.
-    async fn store(&self, meta: &SnapshotMeta) -> Result<(), StoreError> {
+    /// All rows that the store does not have yet. `None`: it covers everything that is applied.
+    async fn take_changes(&self) -> io::Result<Option<Unwritten>> {
         let shared = &self.shared;
+        let covered = shared.checkpoint().and_then(|meta| meta.last_log_id);
+        // An installed snapshot has replaced the state from which older rows came.
+        let earlier = self.unwritten.lock().take().filter(|earlier| earlier.after == covered);
+        let taken = earlier.as_ref().map_or(covered, |earlier| earlier.meta.last_log_id);
+        let Some(meta) = self.begin(taken) else { return Ok(earlier) };
         let frozen = loop {
             // Commands are applied in between.
             tokio::task::yield_now().await;
@@ -189,18 +249,21 @@ impl Checkpoints {
                 break frozen;
             }
         };
+        let encode = move || match earlier.filter(|_| !millstream_streams::mutant!(UnwrittenRowsLost)) {
+            Some(earlier) => Ok(earlier.followed_by(meta, frozen.into_rows())),
+            None => Ok(Unwritten::new(covered, meta, frozen.into_rows())),
+        };
+        shared.world.blocking(encode).await.map(Some)
+    }
 
-        if !millstream_streams::mutant!(CheckpointAheadOfLog) {
-            shared.log.barrier().await?;
-        }
-
-        let FrozenRows { mut rows, bodies } = shared.world.blocking(move || Ok(frozen.into_rows())).await?;
+    async fn store(&self, meta: &SnapshotMeta, FrozenRows { mut rows, bodies }: FrozenRows) -> Result<(), StoreError> {
+        let shared = &self.shared;
         if millstream_streams::mutant!(CheckpointLosesRow) && !rows.is_empty() {
             rows.remove(meta.last_log_id.map_or(0, |id| id.index as usize) % rows.len());
         }
         if meta.last_log_id.is_some_and(|id| id.index % 2 == 1) && millstream_streams::mutant!(CheckpointNotStored) {
             shared.set_checkpoint(meta.clone());
-            self.backpressure.stored();
+            self.note_stored();
             return Ok(());
         }
         {
@@ -224,7 +287,7 @@ impl Checkpoints {
             })
             .await?;
         thaw(shared, bodies).await?;
-        self.backpressure.stored();
+        self.note_stored();
         shared.world.probe.mark("checkpoint_written");
         tracing::debug!(index = meta.last_log_id.map_or(0, |id| id.index), "checkpoint written");
         Ok(())

@@ -5,16 +5,20 @@
 //! consumers need to work off what is there, votes and membership changes use the reserve. A node that is *full*
 //! rejects log entries that add data before it writes any of them, so the leader backs off and no write of the node
 //! fails. A full leader hands over. All this ends as soon as there is free space again.
+//!
+//! A short command such as COPY can make a checkpoint write a large value. The leader refuses it if its own disk has no space
+//! for that.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_streams::Growth;
+use millstream_streams::{Command, Growth};
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+use super::space::Reservation;
 use crate::replica::leader::leadership::leadership_of;
 use crate::replica::outcome::{Leadership, Unavailable};
 use crate::replica::state_machine::Raft;
@@ -26,6 +30,8 @@ use crate::world::spawn;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The interval while the free space is near a threshold.
 const INTERVAL_NEAR: Duration = Duration::from_millis(100);
+/// A command needs no reservation if it makes a checkpoint write less than 1/N of the reserve. The marks cover it.
+const UNRESERVED_SHARE: u64 = 1_024;
 
 /// The voters without free space, as far as this node knows.
 pub(crate) fn voters_without(shared: &Subsystems, raft: &Raft) -> BTreeSet<NodeId> {
@@ -52,11 +58,36 @@ pub(crate) fn check_growth(shared: &Subsystems, raft: &Raft, growth: Growth) -> 
     if without.is_empty() {
         return Ok(());
     }
-    let voters = raft.metrics().borrow_watched().membership_config.voter_ids().count();
-    let majority = voters / 2 + 1;
-    let enough = majority <= voters.saturating_sub(without.len()) && !shared.free_space.is_full();
+    let voters: Vec<NodeId> = raft.metrics().borrow_watched().membership_config.voter_ids().collect();
+    // If a voter is down, commits depend on the others. Once those are full, no deletion could be committed.
+    let silent = shared.contact.silent_members();
+    let with_space = voters.iter().filter(|id| !without.contains(id) && !silent.contains(id)).count();
+    let enough = voters.len() / 2 < with_space && !shared.free_space.is_full();
     let leads = matches!(leadership_of(shared, raft), Leadership::Leader { .. });
     if enough || !leads { Ok(()) } else { Err(Unavailable::DiskFull { nodes: without.into_iter().collect() }) }
+}
+
+/// Reserves disk space for the values that a checkpoint must write again because of a command. Refuses the command if this node
+/// leads and has too little.
+pub(crate) fn reserve<'a>(
+    shared: &'a Subsystems,
+    raft: &Raft,
+    command: &Command,
+) -> Result<Option<Reservation<'a>>, Unavailable> {
+    let reserve_bytes = shared.config.log.reserve_bytes;
+    if reserve_bytes == 0 {
+        return Ok(None);
+    }
+    let bytes = shared.machine().state.rewritten_bytes(command);
+    if bytes <= reserve_bytes / UNRESERVED_SHARE {
+        return Ok(None);
+    }
+    match shared.free_space.reserve(bytes) {
+        None if matches!(leadership_of(shared, raft), Leadership::Leader { .. }) => {
+            Err(Unavailable::DiskFull { nodes: vec![shared.node_id()] })
+        }
+        reservation => Ok(reservation),
+    }
 }
 
 /// Checks the disks while the replica runs, and hands over leadership while this node is full.
@@ -75,7 +106,7 @@ pub(crate) fn watch_space(shared: &Arc<Subsystems>, raft: &Raft, mut ready: watc
             let (checked, done) = oneshot::channel();
             let checking = shared.clone();
             let job = move || {
-                checking.free_space.check(&checking, &checking.checkpoints.backpressure);
+                checking.free_space.check(&checking);
                 // The receiver is gone if the node has stopped.
                 let _ = checked.send(());
             };

@@ -7,16 +7,19 @@
 //!
 //! Unused space within the store's files counts as free where the reserve is concerned, because the next checkpoints
 //! are written there.
+//!
+//! A checkpoint needs space even to delete values. If that is more than half of the reserve, new data is refused earlier.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::config::Engine;
-use crate::replica::checkpoint::backpressure::Backpressure;
 use crate::replica::shared::Shared;
 use crate::types::NodeId;
 
@@ -32,6 +35,10 @@ const LAST_SHARE: u64 = 16;
 const SLACK_SHARE: u64 = 8;
 /// The free space is checked whenever the changed state has grown by 1/N of the reserve.
 const CHECK_SHARE: u64 = 16;
+/// Rows take up to this many times their size on the disk while a commit writes them.
+const WRITE_FACTOR: u64 = 2;
+/// If the leader commits nothing for this long while a full node rejects its entries, the majority needs that node.
+const COMMIT_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Level {
@@ -48,38 +55,106 @@ pub(crate) struct FreeSpace {
     reserve_bytes: u64,
     level: AtomicU8,
     /// Bytes that were free in the file system when last checked.
+    unused_bytes: AtomicU64,
+    /// Those bytes, less what the changed state needed at that check.
     free_bytes: AtomicU64,
+    /// The approximate size of the rows that the next checkpoint takes from the state.
+    dirty_bytes: AtomicU64,
+    /// The size of the rows that checkpoints have taken and not stored yet.
+    frozen_bytes: AtomicU64,
+    /// The sum of all [`Reservation`]s.
+    reserved_bytes: AtomicU64,
     /// Less than twice the reserve is free in the file system, not counting unused space of the store.
     short_of_disk: AtomicBool,
-    /// The last attempt to write to the store found too little free space.
+    /// The last attempt to write a checkpoint found too little free space.
     store_waits: AtomicBool,
     /// Other nodes without free space, by their last message. A std lock, held for moments.
     without: Mutex<BTreeSet<NodeId>>,
-    /// The changed state, in steps of [`CHECK_SHARE`].
-    dirty_steps: AtomicU64,
+    /// The leader's commit index when this node last rejected entries, and the first time at which it did so at that index.
+    rejected_at: Mutex<Option<(u64, Instant)>>,
     /// Requests a check before its time.
     pub(super) check_due: Notify,
 }
 
+/// Disk space for the rows of a command that is not applied yet.
+pub(crate) struct Reservation<'a> {
+    free_space: &'a FreeSpace,
+    bytes: u64,
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        self.free_space.reserved_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
 impl FreeSpace {
     pub(crate) fn new(reserve_bytes: u64) -> Self {
-        let level = AtomicU8::new(Level::Enough as u8);
-        let (short_of_disk, store_waits) = (AtomicBool::new(false), AtomicBool::new(false));
-        let (free_bytes, without) = (AtomicU64::new(u64::MAX), Mutex::default());
-        let (dirty_steps, check_due) = (AtomicU64::new(0), Notify::new());
-        Self { reserve_bytes, level, free_bytes, short_of_disk, store_waits, without, dirty_steps, check_due }
+        Self {
+            reserve_bytes,
+            level: AtomicU8::new(Level::Enough as u8),
+            unused_bytes: AtomicU64::new(u64::MAX),
+            free_bytes: AtomicU64::new(u64::MAX),
+            dirty_bytes: AtomicU64::new(0),
+            frozen_bytes: AtomicU64::new(0),
+            reserved_bytes: AtomicU64::new(0),
+            short_of_disk: AtomicBool::new(false),
+            store_waits: AtomicBool::new(false),
+            without: Mutex::default(),
+            rejected_at: Mutex::default(),
+            check_due: Notify::new(),
+        }
     }
 
-    /// Notes the bytes of changed state. Between two timed checks, fast clients could add more of it than a checkpoint has space
-    /// for, and without a checkpoint the node can free nothing.
+    /// Notes the size of the next checkpoint. Between two timed checks, fast clients could make it larger than the free space.
     pub(crate) fn set_dirty(&self, bytes: u64) {
-        let steps = bytes.checked_div(self.reserve_bytes / CHECK_SHARE).unwrap_or(0);
-        if self.dirty_steps.swap(steps, Ordering::Relaxed) < steps {
+        let steps = |bytes: u64| bytes.checked_div(self.reserve_bytes / CHECK_SHARE).unwrap_or(0);
+        if steps(self.dirty_bytes.swap(bytes, Ordering::Relaxed)) < steps(bytes) {
             self.check_due.notify_one();
         }
     }
 
+    /// Notes that a checkpoint takes all changes from the state, with their approximate size. Call it while the state is locked.
+    pub(crate) fn frozen(&self, bytes: u64) {
+        self.frozen_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.dirty_bytes.store(0, Ordering::Relaxed);
+    }
+
+    /// Notes the exact size of all rows that checkpoints have taken.
+    pub(crate) fn set_frozen(&self, bytes: u64) {
+        self.frozen_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Notes that those rows are stored, and how much space they have left.
+    pub(crate) fn stored(&self, shared: &Shared) {
+        self.unused_bytes.store(free_bytes(shared), Ordering::Relaxed);
+        self.set_frozen(0);
+        self.set_store_waits(false);
+    }
+
+    /// The free bytes that are left when the changed state is stored, and further rows of this size.
+    fn left_after(&self, bytes: u64) -> u64 {
+        let unstored = self.dirty_bytes.load(Ordering::Relaxed) + self.frozen_bytes.load(Ordering::Relaxed);
+        self.unused_bytes.load(Ordering::Relaxed).saturating_sub(needed_for(unstored.saturating_add(bytes)))
+    }
+
+    /// Reserves the space for rows of this size. `None`: they would leave less than half of the reserve.
+    pub(crate) fn reserve(&self, bytes: u64) -> Option<Reservation<'_>> {
+        let add =
+            |reserved: u64| reserved.checked_add(bytes).filter(|all| self.reserve_bytes / 2 <= self.left_after(*all));
+        self.reserved_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+        Some(Reservation { free_space: self, bytes })
+    }
+
     fn level(&self) -> Level {
+        if self.store_waits.load(Ordering::Relaxed) {
+            return Level::Full;
+        }
+        self.checked_level()
+    }
+
+    /// The level at the last check.
+    fn checked_level(&self) -> Level {
         match self.level.load(Ordering::Relaxed) {
             0 => Level::Enough,
             1 => Level::Reserve,
@@ -109,7 +184,17 @@ impl FreeSpace {
 
     /// Whether there is space for the last entries of a leader that is full, too.
     pub(crate) fn has_last_bytes(&self) -> bool {
-        self.reserve_bytes / LAST_SHARE <= self.free_bytes()
+        // What a checkpoint needs is not subtracted: deletions that make it smaller may be behind those entries.
+        self.reserve_bytes / LAST_SHARE <= self.unused_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Notes that this node is about to reject entries after the leader's commit index `commit`. Returns true if it has done so
+    /// for a while and nothing was committed meanwhile.
+    pub(crate) fn blocks_commits(&self, commit: u64) -> bool {
+        let mut rejected_at = self.rejected_at.lock();
+        rejected_at.take_if(|(index, _)| *index != commit);
+        let (_, since) = rejected_at.get_or_insert_with(|| (commit, Instant::now()));
+        COMMIT_PAUSE_MAX <= since.elapsed()
     }
 
     /// Whether another node has no free space, by its last message.
@@ -127,8 +212,8 @@ impl FreeSpace {
         self.short_of_disk.load(Ordering::Relaxed)
     }
 
-    /// Notes whether writes to the store wait for free space. Returns whether they have just begun to.
-    pub(crate) fn store_waits(&self, waits: bool) -> bool {
+    /// Notes whether a checkpoint waits for free space. Returns whether it has just begun to.
+    pub(crate) fn set_store_waits(&self, waits: bool) -> bool {
         !self.store_waits.swap(waits, Ordering::Relaxed) && waits
     }
 
@@ -142,24 +227,27 @@ impl FreeSpace {
     }
 
     /// Checks the disks. Blocks.
-    pub(crate) fn check(&self, shared: &Shared, backpressure: &Backpressure) {
-        // The next checkpoint takes about as much: see `Checkpoints::has_space`.
-        let free_bytes = free_bytes(shared).saturating_sub(2 * backpressure.unstored_bytes());
+    pub(crate) fn check(&self, shared: &Shared) {
+        self.unused_bytes.store(free_bytes(shared), Ordering::Relaxed);
+        let deletion_bytes = shared.machine().state.value_deletion_bytes();
+        let for_deletion = needed_for(deletion_bytes) + rewritten_bytes(shared);
         let returnable = || reusable_bytes(shared).saturating_add(purgeable_bytes(shared));
-        self.judge(free_bytes, shared.log.waits_for_disk_space(), returnable);
+        self.judge(self.left_after(0), for_deletion, shared.log.waits_for_disk_space(), returnable);
     }
 
     /// Notes how much is free, and whether the log waits for free space. `returnable_bytes` are the unused bytes of the
-    /// store and those of the log that can be purged; they are determined only when it matters.
-    fn judge(&self, free_bytes: u64, waits: bool, returnable_bytes: impl FnOnce() -> u64) {
+    /// store and those of the log that can be purged; they are determined only when it matters. `for_deletion` is the space that a
+    /// checkpoint needs to delete everything.
+    fn judge(&self, free_bytes: u64, for_deletion: u64, waits: bool, returnable_bytes: impl FnOnce() -> u64) {
         self.free_bytes.store(free_bytes, Ordering::Relaxed);
-        let before = self.level();
+        let before = self.checked_level();
         let slack = self.reserve_bytes / SLACK_SHARE;
         let marks = |mark: u64, is_below: bool| if is_below { mark.saturating_add(slack) } else { mark };
         let short_of_disk = free_bytes < marks(self.reserve_bytes.saturating_mul(2), self.is_short_of_disk());
         self.short_of_disk.store(short_of_disk, Ordering::Relaxed);
         let is_full = waits || free_bytes < marks(self.reserve_bytes / FULL_SHARE, before == Level::Full);
-        let reserve = marks(self.reserve_bytes, Level::Enough < before);
+        let reserve = self.reserve_bytes.max(for_deletion.saturating_add(self.reserve_bytes / 2));
+        let reserve = marks(reserve, Level::Enough < before);
         // The log cannot use the unused space of the store, so that does not count while this node is full.
         let available = match free_bytes < reserve && !is_full {
             true => free_bytes.saturating_add(returnable_bytes()),
@@ -200,10 +288,27 @@ fn purgeable_bytes(shared: &Shared) -> u64 {
 /// Approximate bytes that the store needs for the current state, rather too many than too few (docs/performance.md has
 /// figures). Visits each stream.
 pub(crate) fn live_bytes(shared: &Shared) -> u64 {
-    let entries = shared.machine().state.entry_bytes();
+    let bytes = {
+        let state = &shared.machine().state;
+        state.entry_bytes() + state.value_memory().0
+    };
     match shared.config.engine {
-        Engine::Redb | Engine::Memory => entries + entries / 2,
-        Engine::Sled => 3 * entries,
+        Engine::Redb | Engine::Memory => bytes + bytes / 2,
+        Engine::Sled => 3 * bytes,
+    }
+}
+
+/// The disk space that a commit needs for rows of this size.
+pub(crate) fn needed_for(row_bytes: u64) -> u64 {
+    row_bytes.saturating_mul(WRITE_FACTOR)
+}
+
+/// The disk space that each commit needs whatever its rows are.
+pub(crate) fn rewritten_bytes(shared: &Shared) -> u64 {
+    match shared.config.engine {
+        // This engine writes a new file of the whole state beside the old one.
+        Engine::Memory => shared.blocks.store().disk_bytes().unwrap_or(0),
+        Engine::Redb | Engine::Sled => 0,
     }
 }
 
@@ -246,14 +351,36 @@ mod tests {
             (0, Level::Full),
             (5000, Level::Enough),
         ] {
-            free_space.judge(free, false, || 0);
+            free_space.judge(free, 0, false, || 0);
             assert_eq!(free_space.level(), level, "{free} bytes free");
         }
-        free_space.judge(5000, true, || 0);
+        free_space.judge(5000, 0, true, || 0);
         assert!(free_space.is_full(), "the log waits for free space");
         let unguarded = FreeSpace::new(0);
-        unguarded.judge(0, false, || 0);
+        unguarded.judge(0, 0, false, || 0);
         assert!(!unguarded.is_short() && !unguarded.is_short_of_disk());
+    }
+
+    #[test]
+    fn new_data_is_refused_while_there_is_still_space_to_delete_everything() {
+        for (free, for_deletion, level) in
+            [(800, 400, Level::Enough), (2_400, 2_000, Level::Enough), (2_399, 2_000, Level::Reserve)]
+        {
+            let free_space = FreeSpace::new(800);
+            free_space.judge(free, for_deletion, false, || 0);
+            assert_eq!(free_space.level(), level, "{free} bytes free");
+        }
+    }
+
+    #[test]
+    fn reservations_count_until_they_are_dropped() {
+        let free_space = FreeSpace::new(800);
+        free_space.unused_bytes.store(2_600, Ordering::Relaxed);
+        free_space.set_dirty(100);
+        let first = free_space.reserve(600);
+        assert!(first.is_some() && free_space.reserve(401).is_none() && free_space.reserve(400).is_some());
+        drop(first);
+        assert!(free_space.reserve(u64::MAX).is_none() && free_space.reserve(1_000).is_some());
     }
 
     #[test]
@@ -279,13 +406,13 @@ mod tests {
             (299, 5000, Level::Full),
             (300, 5000, Level::Enough),
         ] {
-            free_space.judge(free, false, || reusable);
+            free_space.judge(free, 0, false, || reusable);
             assert_eq!(free_space.level(), level, "{free} bytes free and {reusable} reusable");
             assert!(free_space.is_short_of_disk());
         }
-        free_space.judge(900, false, || unreachable!("enough is free without it"));
+        free_space.judge(900, 0, false, || unreachable!("enough is free without it"));
         assert!(!free_space.is_short() && free_space.is_short_of_disk());
-        free_space.judge(1_700, false, || unreachable!("enough is free without it"));
+        free_space.judge(1_700, 0, false, || unreachable!("enough is free without it"));
         assert!(!free_space.is_short_of_disk());
     }
 }

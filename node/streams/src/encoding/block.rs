@@ -297,7 +297,7 @@ impl BlockKey {
     }
 
     /// The key of the row that starts with the entry at `position`.
-    pub(crate) fn part(&self, position: u32) -> RowKey {
+    pub fn part(&self, position: u32) -> RowKey {
         BodyKey { key: *self, position }.encode()
     }
 }
