@@ -481,6 +481,168 @@ fn a_leader_with_a_full_disk_transfers_leadership() {
     cluster.converged();
 }
 
+// --- checkpoints of values ---
+
+/// Starts a node for each disk. Changed state of 8 MiB reaches the limit of backpressure.
+fn start_with_resp(disks: &[Quota]) -> Cluster {
+    let adjust = |config: &mut Config| {
+        with_resp(config);
+        config.log.reserve_bytes = RESERVE;
+        (config.checkpoint.dirty_bytes, config.checkpoint.dirty_bytes_max) = (4 * MIB, 8 * MIB);
+    };
+    let cluster = start_on(disks.len() as u64, adjust, |id| Arc::new(disks[id as usize - 1].clone()) as Arc<dyn Fs>);
+    for id in cluster.running() {
+        cluster.eventually("a migrated store", || (cluster.status(id).store_format == 2).then_some(()));
+    }
+    cluster
+}
+
+/// Repeats requests until the reply to the last one starts with `expected`.
+fn until_reply(cluster: &Cluster, id: u64, lines: &[&str], expected: &str) {
+    let start = std::time::Instant::now();
+    loop {
+        let reply = run(async { Redis::connect(cluster, id).ask_all(lines).await.pop().expect("a reply") });
+        if reply.starts_with(expected) {
+            return;
+        }
+        assert!(start.elapsed() < crate::support::TIMEOUT, "{:?}: {reply}", lines.last());
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// Waits until a checkpoint of the node covers the log up to this index.
+fn until_checkpoint(cluster: &Cluster, id: u64, index: u64) {
+    cluster.eventually("a checkpoint", || (index <= cluster.status(id).checkpoint_index).then_some(()));
+}
+
+#[test]
+fn many_changes_of_one_value_need_only_the_space_of_that_value() {
+    let cluster = start_with_resp(&[Quota::new(4 * RESERVE)]);
+    until_reply(&cluster, 1, &["SETRANGE a 999999 x"], ":1000000");
+    let changes = ["APPEND a x", "RENAME a b", "COPY b c REPLACE", "RENAME b a"].repeat(200);
+    until_reply(&cluster, 1, &[&["MULTI"][..], &changes, &["EXEC"]].concat(), "[:1000001 OK :1 OK :1000002 ");
+    assert!(cluster.status(1).nodes_without_room.is_empty());
+    until_reply(&cluster, 1, &["SET small 1"], "OK");
+    until_reply(&cluster, 1, &["STRLEN c"], ":1000200");
+}
+
+#[test]
+fn commands_whose_checkpoint_would_not_fit_are_refused() {
+    let disk = Quota::new(PLENTY);
+    let cluster = start_with_resp(std::slice::from_ref(&disk));
+    let push = format!("RPUSH list {}", "x".repeat(MIB as usize));
+    (0..24).for_each(|_| until_reply(&cluster, 1, &[&push], ":"));
+    until_reply(&cluster, 1, &["SETRANGE string 7999999 x"], ":8000000");
+    until_checkpoint(&cluster, 1, cluster.status(1).applied_index);
+    disk.set_free(RESERVE * 3 / 2);
+    // This leaves nothing behind if the node has not checked its disk yet.
+    until_reply(&cluster, 1, &["MULTI", "COPY list other", "DEL other", "EXEC"], "-OOM");
+    let script = "EVAL return(redis.call('COPY','list','other')) 0";
+    let chain = ["MULTI", "COPY string a", "COPY a b", "COPY b c", "EXEC"];
+    for lines in [&["COPY list other"][..], &["RENAME list other"], &["MOVE list 1"], &[script], &chain] {
+        until_reply(&cluster, 1, lines, "-OOM");
+    }
+    until_reply(&cluster, 1, &["DBSIZE"], ":2");
+    until_reply(&cluster, 1, &["COPY string a"], ":1");
+    disk.set_free(PLENTY);
+    until_reply(&cluster, 1, &["RENAME list other"], "OK");
+}
+
+#[test]
+fn a_flush_needs_less_space_than_the_values() {
+    let disk = Quota::new(PLENTY);
+    let cluster = start_with_resp(std::slice::from_ref(&disk));
+    (0..4).for_each(|key| until_reply(&cluster, 1, &[&format!("SETRANGE {key} 7999999 x")], ":8000000"));
+    until_checkpoint(&cluster, 1, cluster.status(1).applied_index);
+    disk.set_free(RESERVE / 8);
+    cluster.eventually("a full node", || cluster.status(1).nodes_without_room.contains(&1).then_some(()));
+    until_reply(&cluster, 1, &["FLUSHALL"], "OK");
+    until_checkpoint(&cluster, 1, cluster.status(1).applied_index);
+}
+
+/// Only the leader has space for the checkpoint, so it accepts the command.
+#[test]
+fn a_deletion_ends_the_wait_of_checkpoints_that_do_not_fit() {
+    let disks = [(); 3].map(|()| Quota::new(PLENTY));
+    let mut cluster = start_with_resp(&disks);
+    until_reply(&cluster, 1, &["SET before 1"], "OK");
+    let leader = cluster.leader();
+    let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
+    followers.iter().for_each(|id| disks[*id as usize - 1].set_free(2 * RESERVE));
+    let fill: Vec<_> = (0..5).map(|key| format!("SETRANGE {key} 7999999 x")).collect();
+    let fill: Vec<_> = fill.iter().map(String::as_str).collect();
+    let transaction = [&["MULTI", "XADD kept 1 f v"][..], &fill, &["EXEC"]].concat();
+    until_reply(&cluster, leader, &transaction, "[");
+    let filled = cluster.status(leader).applied_index;
+    until_reply(&cluster, leader, &["SET after 1"], "-OOM");
+    for id in &followers {
+        assert!(cluster.status(*id).checkpoint_index < filled);
+    }
+    // A restart arrives at the same state.
+    cluster.kill(followers[0]);
+    cluster.boot(followers[0]).expect("the node starts");
+
+    until_reply(&cluster, followers[1], &["DEL 0 1 2 3 4"], ":");
+    followers.iter().for_each(|id| until_checkpoint(&cluster, *id, filled));
+    until_reply(&cluster, leader, &["SET after 1"], "OK");
+    cluster.kill(followers[1]);
+    cluster.boot(followers[1]).expect("the node starts");
+    until_reply(&cluster, followers[1], &["XRANGE kept - +"], r#"[["1-0" ["f" "v"]]]"#);
+    until_reply(&cluster, followers[1], &["DBSIZE"], ":3");
+}
+
+#[test]
+fn deletions_do_not_wait_behind_an_append_that_full_followers_reject() {
+    let disks = [(); 3].map(|()| Quota::new(PLENTY));
+    let cluster = start_with_resp(&disks);
+    until_reply(&cluster, 1, &["SET old 1"], "OK");
+    let leader = cluster.leader();
+    let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
+    // The leader goes on appending until it learns that the followers are full.
+    followers.iter().for_each(|id| disks[*id as usize - 1].set_free(RESERVE / 5));
+    let client = cluster.client([leader]);
+    run(futures::future::join_all((0..4).map(|_| until_refused(&client))));
+    until_reply(&cluster, leader, &["DEL old"], ":");
+}
+
+#[test]
+fn a_voter_that_is_down_counts_as_one_without_space() {
+    let disks = [(); 3].map(|()| Quota::new(PLENTY));
+    let mut cluster = start_with_resp(&disks);
+    until_reply(&cluster, 1, &["SET old 1"], "OK");
+    let leader = cluster.leader();
+    let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
+    cluster.kill(followers[0]);
+    disks[followers[1] as usize - 1].set_free(RESERVE / 2);
+    until_reply(&cluster, leader, &["SET new 1"], "-OOM");
+    until_reply(&cluster, leader, &["DEL old"], ":");
+    cluster.boot(followers[0]).expect("the node starts");
+    until_reply(&cluster, leader, &["SET new 1"], "OK");
+}
+
+/// Release 0.3.0 wrote the directory, and then refused all commands. It got one transaction: `SETRANGE a 7999999 x`, and 4,999 times
+/// `RENAME a b` and `RENAME b a`. Its estimate of the checkpoint was 80 GB.
+#[test]
+fn a_directory_that_an_earlier_version_left_stuck_starts() {
+    let mut cluster = Cluster::prepare(1, |config| {
+        with_resp(config);
+        config.engine = Engine::Redb;
+    });
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/stuck-e84e9cd.tar.gz");
+    std::fs::create_dir(cluster.data_dir(1)).expect("created");
+    let unpacked =
+        std::process::Command::new("tar").arg("-xzf").arg(fixture).arg("-C").arg(cluster.data_dir(1)).status();
+    assert!(unpacked.expect("tar runs").success());
+    cluster.boot(1).expect("the node starts");
+    until_reply(&cluster, 1, &["STRLEN a"], ":8000000");
+    until_reply(&cluster, 1, &["SET small 1"], "OK");
+    until_reply(&cluster, 1, &["DEL a"], ":1");
+    let applied = cluster.status(1).applied_index;
+    cluster.stop(1);
+    cluster.boot(1).expect("the node starts");
+    assert!(applied <= cluster.status(1).checkpoint_index);
+}
+
 // --- the log alone ---
 
 fn quota_world(disk: &Quota, threads: bool) -> (World, Arc<crate::wal::support::Aborts>) {
