@@ -5,6 +5,7 @@
 mod faults;
 mod host;
 mod panics;
+mod service;
 mod steps;
 mod views;
 

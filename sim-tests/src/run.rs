@@ -2,8 +2,8 @@
 //!
 //! A plan has these phases: the cluster boots; faults occur while clients work; everything is repaired, or first only a
 //! majority; the cluster must recover within a time limit, that is, agree on a leader and the members and process new
-//! appends; clients consume the rest; all checks run; all nodes lose power at the same time and must have the same data
-//! after the restart.
+//! appends; clients consume the rest; a write, a deletion and checkpoints succeed; all checks run; all nodes lose power
+//! at the same time and must have the same data after the restart.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -276,6 +276,7 @@ impl<'a> Run<'a> {
         self.wait_for_catch_up()?;
         self.cluster.all_serve(&self.undamaged())?;
         self.note("drain", start);
+        self.cluster.service_returns(&self.undamaged())?;
         Ok(())
     }
 

@@ -261,6 +261,7 @@ pub(super) fn repair_and_verify(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.run_until("everything is consumed and read", DRAIN, Cluster::has_read)?;
     cluster.run_until("all nodes are level", RECOVERY, |cluster| cluster.have_caught_up(&undamaged))?;
     cluster.all_serve(&undamaged)?;
+    cluster.service_returns(&undamaged)?;
     cluster.phase("all nodes lose their power at one instant, and start from their disks");
     let running: Vec<_> = cluster.machines().into_iter().filter(|node| cluster.life(node) == Life::Runs).collect();
     set(cluster, &running, Life::PoweredOff)?;

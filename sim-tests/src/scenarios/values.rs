@@ -18,6 +18,8 @@ pub(super) const CLOCKS_DIFFER: Scenario =
     Scenario { name: "keys_expire_while_clocks_differ", setup: values, run: clocks_differ };
 pub(super) const LATE_COMMITS: Scenario =
     Scenario { name: "scripts_after_late_commits", setup: short_calls, run: late_commits };
+pub(super) const CHECKPOINT_TOO_LARGE: Scenario =
+    Scenario { name: "checkpoint_larger_than_the_free_space", setup: little_memory, run: checkpoint_too_large };
 
 /// Few clients of streams, so that the run is short. Their commands share log entries with scripts.
 pub(super) fn values(setup: &mut Setup) {
@@ -32,6 +34,12 @@ pub(super) fn values(setup: &mut Setup) {
 fn short_calls(setup: &mut Setup) {
     values(setup);
     setup.nodes.call_time_max_ms = 400;
+}
+
+fn little_memory(setup: &mut Setup) {
+    values(setup);
+    setup.nodes.reserve_bytes = 512 << 10;
+    (setup.nodes.dirty_bytes, setup.nodes.dirty_bytes_max) = (128 << 10, 512 << 10);
 }
 
 /// Fails unless the clients have reached each of these marks.
@@ -116,5 +124,31 @@ fn late_commits(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.nodes().iter().for_each(|node| cluster.disk(node).inject(DiskFault::Stall { ms: 900, area: Area::Log }));
     cluster.run_for(secs(5))?;
     require("scripts on an outdated state", 0 < marks(cluster, "scripts_refused"), cluster)?;
+    repair_and_verify(cluster)
+}
+
+/// A short command creates a string for which only the leader has space. The followers cannot write their checkpoints, and are beyond
+/// the limit of backpressure. A deletion must end this, although no disk gets more space.
+fn checkpoint_too_large(cluster: &mut Cluster) -> Result<(), Failure> {
+    let leader = boot(cluster)?;
+    let followers = others(cluster, &[&leader]);
+    for node in &followers {
+        cluster.nemesis(format_args!("{node} has no room for the string"));
+        cluster.disk(node).inject(DiskFault::Full { bytes_left: 2 << 20 });
+    }
+    done(cluster, Order::Redis("SETRANGE large 1500000 x"))?;
+    cluster.run_until("checkpoints wait, and writes are refused", secs(20), |cluster| {
+        followers.iter().all(|node| 1 < mark(cluster, node, "checkpoint_refused"))
+            && 0 < marks(cluster, "disk_full_refused")
+    })?;
+    let written = |cluster: &Cluster, node: &str| mark(cluster, node, "checkpoint_written");
+    let before: Vec<_> = followers.iter().map(|node| written(cluster, node)).collect();
+    done(cluster, Order::Redis("DEL large"))?;
+    cluster.run_until("service returns", secs(20), |cluster| {
+        followers.iter().zip(&before).all(|(node, before)| *before < written(cluster, node))
+    })?;
+    work_goes_on(cluster)?;
+    // The rows that have waited must be in those checkpoints.
+    cycle(cluster, &followers, Life::PoweredOff, secs(1))?;
     repair_and_verify(cluster)
 }

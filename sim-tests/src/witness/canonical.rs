@@ -13,6 +13,7 @@ use millstream_streams::{
 
 use crate::history::{Action, After, GroupName, Guard, Id, JOBS, Keep, Mode, Put, Trim};
 use crate::trace::fingerprint;
+use crate::workload::Order;
 
 /// The field that holds an entry's content.
 const CONTENT: &[u8] = b"content";
@@ -120,6 +121,7 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         | Command::SetTimeOffset(_)
         | Command::ReportSubscribers(_)
         | Command::EnforceRetention(_) => return None,
+        _ if command.keys().iter().any(|key| key.as_str() == Order::TEMPORARY_STREAM) => return None,
         Command::Append(append) => of_append(append),
         Command::CommitScripts(_) => "effects of scripts".into(),
         Command::Batch(Batch { operations, guards, mode }) => {

@@ -5,16 +5,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_client::{Client, Error};
+use millstream_client::{Append, Client, Error};
 use millstream_node::world::Net;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::HOT;
 use super::perform::{failed, perform};
+use super::resp::{Request, RespClient};
 use super::worker::connect;
 use crate::entropy::Rng;
 use crate::history::{Action, Fresh, History, Outcome, Put};
+use crate::marks::Marks;
 
 /// Time limit for a call.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -38,6 +40,14 @@ pub enum Order {
         to: u64,
     },
     Backup,
+    /// Makes a backup on this node, which writes a checkpoint for it.
+    BackupAt {
+        endpoint: String,
+    },
+    /// Appends to a stream that no client uses, and deletes it.
+    WriteAndDelete,
+    /// Sends a Redis request in database 1. Its keys must be unknown to the clients of values.
+    Redis(&'static str),
     /// Changes a user by rules of ACL SETUSER.
     SetUser {
         name: String,
@@ -52,6 +62,11 @@ pub enum Order {
     AppendAt {
         endpoint: String,
     },
+}
+
+impl Order {
+    /// The stream of [`Order::WriteAndDelete`]. Its calls are not in the history.
+    pub const TEMPORARY_STREAM: &str = "temporary";
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,6 +84,7 @@ pub enum OrderResult {
     Read(usize),
     Appended,
     UserSet,
+    Done,
 }
 
 /// The driver's handle of the operator. Cheap to clone.
@@ -127,9 +143,11 @@ impl Admin {
         }
     }
 
-    async fn carry_out(&self, number: u64, order: Order) -> Result<OrderResult, Error> {
+    async fn carry_out(&self, number: u64, order: Order) -> Result<OrderResult, Box<dyn std::error::Error>> {
         let endpoints = match &order {
-            Order::ReadAt { endpoint } | Order::AppendAt { endpoint } => vec![endpoint.clone()],
+            Order::ReadAt { endpoint } | Order::AppendAt { endpoint } | Order::BackupAt { endpoint } => {
+                vec![endpoint.clone()]
+            }
             _ => self.endpoints.clone(),
         };
         let rng = Rng::stream(self.seed, &format!("admin {number}"));
@@ -142,7 +160,19 @@ impl Admin {
             Order::AddLearner { id, address } => members(client.add_learner(id, address).await?),
             Order::ChangeVoters { add, remove } => members(client.change_voters(add, remove, CATCH_UP).await?),
             Order::Transfer { to } => OrderResult::Leads(client.transfer_leader(to).await?),
-            Order::Backup => backup(&client).await?,
+            Order::Backup | Order::BackupAt { .. } => backup(&client).await?,
+            Order::WriteAndDelete => {
+                client.append(Append::to(Order::TEMPORARY_STREAM).field("order", number.to_string())).await?;
+                client.delete_stream(Order::TEMPORARY_STREAM).await?;
+                OrderResult::Done
+            }
+            Order::Redis(line) => {
+                let rng = Rng::stream(self.seed, &format!("admin resp {number}"));
+                let mut resp = RespClient::new(self.net.clone(), &self.endpoints, rng, DEADLINE, Marks::default());
+                let reply = resp.request(vec![Request::of("SELECT 1"), Request::of(line)], false).await;
+                reply.map_err(|outcome| format!("{outcome:?}"))?;
+                OrderResult::Done
+            }
             Order::SetUser { name, rules } => {
                 client.set_user(name, rules).await?;
                 OrderResult::UserSet
