@@ -204,7 +204,7 @@ impl Checkpoints {
         let needed = for_rows + space::rewritten_bytes(shared) + log.segment_bytes.min(log.reserve_bytes / LOG_SHARE);
         let free = self.free_bytes();
         // The rows are written to unused parts of the store's files first.
-        needed <= free || needed - for_rows.min(space::reusable_bytes(shared)) <= free
+        needed <= free || needed - for_rows.min(space::reusable_bytes_now(shared)) <= free
     }
 
     /// If the free space is unknown, the write itself shows it.

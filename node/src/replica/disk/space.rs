@@ -292,6 +292,11 @@ pub(crate) fn live_bytes(shared: &Shared) -> u64 {
         let state = &shared.machine().state;
         state.entry_bytes() + state.value_memory().0
     };
+    on_disk(shared, bytes)
+}
+
+/// The approximate bytes that the engine uses for rows of this size.
+fn on_disk(shared: &Shared, bytes: u64) -> u64 {
     match shared.config.engine {
         Engine::Redb | Engine::Memory => bytes + bytes / 2,
         Engine::Sled => 3 * bytes,
@@ -313,7 +318,7 @@ pub(crate) fn rewritten_bytes(shared: &Shared) -> u64 {
 }
 
 /// Approximate unused bytes in the store's files. They are used again before the files grow.
-pub(crate) fn reusable_bytes(shared: &Shared) -> u64 {
+fn reusable_bytes(shared: &Shared) -> u64 {
     match shared.config.engine {
         // This engine writes a new file each time.
         Engine::Memory => 0,
@@ -321,6 +326,13 @@ pub(crate) fn reusable_bytes(shared: &Shared) -> u64 {
             shared.blocks.store().disk_bytes().map_or(0, |held| held.saturating_sub(live_bytes(shared)))
         }
     }
+}
+
+/// The part of [`reusable_bytes`] that the next commit can use: without the rows that are deleted from the state and still stored.
+pub(crate) fn reusable_bytes_now(shared: &Shared) -> u64 {
+    let store = shared.blocks.store();
+    let stored = store.packed_bytes().map_or(u64::MAX, |bytes| on_disk(shared, bytes));
+    reusable_bytes(shared).min(store.disk_bytes().unwrap_or(0).saturating_sub(stored))
 }
 
 /// The free bytes of the fullest file system that the node writes to. Those that do not report it are ignored.

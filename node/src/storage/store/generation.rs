@@ -395,6 +395,10 @@ impl StateStore for Generation {
         self.store()?.disk_bytes()
     }
 
+    fn packed_bytes(&self) -> Result<u64, StoreError> {
+        self.store()?.packed_bytes()
+    }
+
     fn verify(&self, start: &[u8], bytes_max: u64) -> Result<Verified, StoreError> {
         self.store()?.verify(start, bytes_max)
     }

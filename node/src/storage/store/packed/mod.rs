@@ -284,6 +284,10 @@ impl StateStore for PackedStore {
         self.packs.rows.disk_bytes()
     }
 
+    fn packed_bytes(&self) -> Result<u64, StoreError> {
+        Ok(self.version().index.runs().flat_map(|run| &run.packs).map(|pack| u64::from(pack.bytes)).sum())
+    }
+
     fn verify(&self, start: &[u8], bytes_max: u64) -> Result<Verified, StoreError> {
         let mut verified = Verified::default();
         let mut start = start.to_vec();
