@@ -22,6 +22,8 @@ use crate::types::refusal::Refusal;
 /// What a changed session adds to the dirty bytes. More than its rows need: this limits how many sessions a freeze
 /// processes in one step.
 const SESSION_DIRTY_BYTES: u64 = 2048;
+/// The approximate size of the key of a row, and that of a record besides its outcome.
+const OVERHEAD_BYTES: u64 = 20;
 
 /// Identifies a request of a session, so that a retry is recognised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -97,6 +99,12 @@ struct Record {
     fingerprint: u64,
     /// Encoded.
     outcome: Bytes,
+}
+
+impl Record {
+    fn stored_bytes(&self) -> u64 {
+        OVERHEAD_BYTES + self.outcome.len() as u64
+    }
 }
 
 /// A record with its sequence.
@@ -180,7 +188,9 @@ impl Sessions {
         let Some(mut closed) = self.sessions.remove(&session) else { return false };
         self.by_age.remove(&(closed.noted_ms, session));
         self.dirty.insert(session);
+        self.dirty_bytes -= closed.dirty_pages.iter().map(|page| closed.page_bytes(*page)).sum::<u64>();
         closed.dirty_pages.extend(closed.replies.iter().map(|(sequence, _)| page_of(*sequence)));
+        self.dirty_bytes += OVERHEAD_BYTES * (1 + closed.dirty_pages.len() as u64);
         for page in closed.dirty_pages {
             self.deleted.insert((session, page));
         }
@@ -214,7 +224,7 @@ impl Sessions {
             session.replies.clear();
         }
         session.head.active_ms = now_ms;
-        session.raise_floor(completed_below);
+        session.raise_floor(completed_below, &mut self.dirty_bytes);
         session.admission(sequence, session.head.floor, fingerprint)
     }
 
@@ -232,8 +242,9 @@ impl Sessions {
     #[inline(always)]
     pub(crate) fn record(&mut self, request: RequestId, fingerprint: u64, outcome: Bytes) {
         if let Some(session) = self.sessions.get_mut(&request.session) {
-            session.mark_dirty(request.sequence);
-            session.insert(request.sequence, Record { fingerprint, outcome });
+            let record = Record { fingerprint, outcome };
+            self.dirty_bytes += session.mark_dirty(request.sequence) + record.stored_bytes();
+            session.insert(request.sequence, record);
         }
     }
 }
@@ -279,28 +290,39 @@ impl Session {
         }
     }
 
-    fn mark_dirty(&mut self, sequence: u64) {
+    /// Must be called before a record is added or removed. Returns the size of its page, unless that is dirty already.
+    fn mark_dirty(&mut self, sequence: u64) -> u64 {
         let page = page_of(sequence);
-        if self.last_dirty.replace(page) != Some(page) {
-            self.dirty_pages.insert(page);
-        }
+        let is_new = self.last_dirty.replace(page) != Some(page) && self.dirty_pages.insert(page);
+        if is_new { self.page_bytes(page) } else { 0 }
     }
 
-    fn raise_floor(&mut self, completed_below: u64) {
+    /// Updates `dirty_bytes`, the total of all sessions.
+    fn raise_floor(&mut self, completed_below: u64, dirty_bytes: &mut u64) {
         if completed_below <= self.head.floor {
             return;
         }
         self.head.floor = completed_below;
-        while let Some((sequence, _)) = self.replies.pop_front_if(|(sequence, _)| *sequence < completed_below) {
-            self.mark_dirty(sequence);
+        while let Some(&(sequence, _)) = self.replies.front()
+            && sequence < completed_below
+        {
+            *dirty_bytes += self.mark_dirty(sequence);
+            *dirty_bytes -= self.replies.pop_front().map_or(0, |(_, record)| record.stored_bytes());
         }
+    }
+
+    fn records_of(&self, page: u64) -> impl Iterator<Item = &SessionRecord> {
+        let (Ok(from) | Err(from)) = self.position(page * SESSION_PAGE_REPLIES);
+        self.replies.range(from..).take_while(move |(sequence, _)| page_of(*sequence) == page)
+    }
+
+    fn page_bytes(&self, page: u64) -> u64 {
+        OVERHEAD_BYTES + self.records_of(page).map(|(_, record)| record.stored_bytes()).sum::<u64>()
     }
 
     /// Returns `None` if the page is empty.
     fn page(&self, page: u64) -> Option<RepliesPage> {
-        let (Ok(from) | Err(from)) = self.position(page * SESSION_PAGE_REPLIES);
-        let records = self.replies.range(from..).take_while(|(sequence, _)| page_of(*sequence) == page);
-        Some(RepliesPage(records.cloned().collect())).filter(|page| !page.0.is_empty())
+        Some(RepliesPage(self.records_of(page).cloned().collect())).filter(|page| !page.0.is_empty())
     }
 }
 
@@ -318,7 +340,7 @@ impl Encode<()> for RepliesPage {
 
 /// Rows: a head per session, and pages of records.
 impl Sessions {
-    /// Dirty bytes since the last freeze, besides those of the recorded outcomes.
+    /// The approximate size of the rows that the next freeze takes.
     pub(crate) fn dirty_bytes(&self) -> u64 {
         self.dirty_bytes
     }

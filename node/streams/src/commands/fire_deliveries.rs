@@ -103,6 +103,7 @@ impl Firing {
             }
             if let Some(mut found) = context.state.keyspace.stream_mut(stream) {
                 found.schedule_mut().set(ticket, None);
+                found.touch(context.index);
             }
             self.fired.scheduled += 1;
         }
@@ -117,16 +118,14 @@ impl Firing {
         let last_id = context.state.keyspace.stream(name).map_or(EntryId::MIN, |it| it.entries.counters().last_id);
         let Ok(id) = NewId::Auto.resolve(last_id, context.unix_ms()) else { return false };
         let mut stream = context.state.keyspace.stream_or_create(name, None);
-        stream.entries.append(id, fields);
+        stream.entries.append_copy(id, fields);
         stream.touch(context.index);
         context.changes.push(Change::Appended { stream: name.clone(), entries: 1 });
         self.appended_bytes += fields.packed_len() as u64;
         true
     }
 
-    pub(super) fn finish(self, context: &mut Context<'_>) -> Option<DeliveriesFired> {
-        // These bytes are not part of the command, so the state does not count them otherwise.
-        context.state.command_bytes += self.appended_bytes;
+    pub(super) fn finish(self) -> Option<DeliveriesFired> {
         Some(self.fired).filter(|fired| *fired != DeliveriesFired::default())
     }
 }

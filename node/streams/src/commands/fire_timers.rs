@@ -88,7 +88,7 @@ impl Apply for FireTimers {
                 }
             }
         }
-        Ok(TimersFired { deliveries: deliveries.finish(context), ..fired })
+        Ok(TimersFired { deliveries: deliveries.finish(), ..fired })
     }
 }
 

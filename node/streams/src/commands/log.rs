@@ -138,9 +138,7 @@ impl State {
                 if let Some(request) = request
                     && !is_recorded_later(&command, &outcome)
                 {
-                    let encoded = encode_outcome(&outcome);
-                    self.command_bytes += encoded.len() as u64;
-                    self.sessions.record(request, fingerprint, encoded);
+                    self.sessions.record(request, fingerprint, encode_outcome(&outcome));
                 }
                 (outcome, false)
             }

@@ -4,9 +4,9 @@ use super::object::Object;
 use crate::encoding::freeze::{Frozen, Piece};
 use crate::types::names::Key;
 
-/// What a changed object adds to the dirty bytes, besides the size of the commands: for a stream, the rows of its head and of
-/// its open block.
-const OBJECT_DIRTY_BYTES: u64 = 384;
+/// What a changed object adds to the dirty bytes, besides its name and the rows of its parts: its head, and the memory that
+/// a freeze needs for it.
+const OBJECT_DIRTY_BYTES: u64 = 280;
 
 /// Objects per [`Piece`] of a freeze.
 const PIECE_OBJECTS: usize = 128;
@@ -25,6 +25,8 @@ pub(super) struct Changes {
     taken_count: usize,
     /// Dirty bytes since the last freeze, besides the size of the commands.
     pub(super) dirty_bytes: u64,
+    /// The dirty bytes that the objects had which were deleted since the last freeze. They take memory until the next one.
+    pub(super) deleted_bytes: u64,
     /// Undoes the changes of an atomic batch.
     pub(super) journal: Option<Journal>,
     /// Objects whose timers must be updated at the end of the current log entry.
@@ -63,18 +65,46 @@ impl Changes {
         if object.dirty_for.is_none() {
             object.dirty_for = Some(self.freeze);
             self.dirty.push(incarnation);
-            self.dirty_bytes += OBJECT_DIRTY_BYTES;
         }
     }
 
     /// Must be called after the command at log index `index` has changed an object.
     pub(super) fn touch(&mut self, object: &mut Object, index: u64) {
         object.info.last_change_index = index;
-        self.dirty_bytes += object.mark_changed();
+        // The head contains the index.
+        object.stream.mark_head();
+        self.count(object);
         let incarnation = object.info.incarnation;
         if (object.timer_ms.is_some() || object.may_have_deadline()) && self.unscheduled.last() != Some(&incarnation) {
             self.unscheduled.push(incarnation);
         }
+    }
+
+    /// Updates what an object adds to the dirty bytes.
+    pub(super) fn count(&mut self, object: &mut Object) {
+        if object.dirty_for == Some(self.freeze) {
+            let bytes = OBJECT_DIRTY_BYTES + object.info.key.as_bytes().len() as u64 + object.stream.dirty_bytes();
+            self.dirty_bytes = self.dirty_bytes + bytes - std::mem::replace(&mut object.counted_bytes, bytes);
+        }
+    }
+
+    /// What an object adds to the dirty bytes while it exists, and when it is deleted.
+    fn sizes(&self, object: &Object) -> (u64, u64) {
+        let counted = if object.dirty_for == Some(self.freeze) { object.counted_bytes } else { 0 };
+        (counted, object.info.key.as_bytes().len() as u64 + object.stream.deletion_bytes())
+    }
+
+    pub(super) fn count_deletion(&mut self, object: &Object) {
+        let (counted, deletion) = self.sizes(object);
+        self.dirty_bytes = self.dirty_bytes + deletion - counted;
+        self.deleted_bytes += counted;
+    }
+
+    /// Undoes [`Changes::count_deletion`].
+    pub(super) fn count_return(&mut self, object: &Object) {
+        let (counted, deletion) = self.sizes(object);
+        self.dirty_bytes = self.dirty_bytes + counted - deletion;
+        self.deleted_bytes -= counted;
     }
 
     pub(super) fn record(&mut self, undo: Undo) {

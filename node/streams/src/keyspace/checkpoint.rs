@@ -20,7 +20,7 @@ impl Keyspace {
 
     /// The memory of deleted data that the next checkpoint frees, and does not write.
     pub(crate) fn deleted_memory_bytes(&self) -> u64 {
-        self.values.flushed_memory_bytes()
+        self.changes.deleted_bytes + self.values.flushed_memory_bytes()
     }
 
     /// See [`crate::State::begin_freeze`].
@@ -34,7 +34,7 @@ impl Keyspace {
         self.changes.awaiting = std::mem::take(&mut self.changes.dirty);
         // Objects are taken from the end, so the rows come in the order of their keys, and the objects in their order in memory.
         self.changes.awaiting.sort_unstable_by(|a, b| b.cmp(a));
-        self.changes.dirty_bytes = 0;
+        (self.changes.dirty_bytes, self.changes.deleted_bytes) = (0, 0);
     }
 
     /// See [`crate::State::continue_freeze`].

@@ -117,6 +117,7 @@ impl Keyspace {
         if objects.len() == 1 {
             objects.values_mut().for_each(|object| self.changes.take(object));
         }
+        objects.values().for_each(|object| self.changes.count_deletion(object));
         self.changes.record(Undo::Deleted);
         self.gone.push(objects);
     }
@@ -152,11 +153,13 @@ impl Keyspace {
                 Undo::Created(incarnation) => {
                     if let Some(object) = self.objects.remove(&incarnation) {
                         self.unlink(&object.info.key);
+                        self.changes.dirty_bytes -= object.counted_bytes;
                     }
                 }
                 Undo::Deleted => {
                     for (incarnation, object) in self.gone.pop().unwrap_or_default() {
                         self.link(&object.info.key, incarnation);
+                        self.changes.count_return(&object);
                         self.objects.insert(incarnation, object);
                     }
                 }
@@ -165,6 +168,7 @@ impl Keyspace {
                     if let Some(object) = self.objects.get_mut(&incarnation) {
                         (object.info.last_change_index, object.info.expires_at_ms) = (last_change_index, expires_at_ms);
                         object.stream.rollback();
+                        self.changes.count(object);
                     }
                 }
             }

@@ -13,6 +13,8 @@ pub(crate) struct Object {
     pub(crate) stream: Stream,
     /// The number of the freeze that will take its changes; `None`: there are none.
     pub(super) dirty_for: Option<u64>,
+    /// What it adds to the dirty bytes of the key space until that freeze.
+    pub(super) counted_bytes: u64,
     /// The deadline of its timer; `None`: it has none.
     pub(super) timer_ms: Option<u64>,
     /// How often its timer has fired without effect since the last change.
@@ -38,7 +40,15 @@ impl EarlierKeys {
 
 impl Object {
     pub(super) fn new(info: KeyInfo, stream: Stream) -> Box<Object> {
-        Box::new(Object { info, stream, dirty_for: None, timer_ms: None, idle_firings: 0, renamed: None })
+        Box::new(Object {
+            info,
+            stream,
+            dirty_for: None,
+            counted_bytes: 0,
+            timer_ms: None,
+            idle_firings: 0,
+            renamed: None,
+        })
     }
 
     pub(crate) fn properties(&self) -> Properties {
@@ -54,15 +64,9 @@ impl Object {
             || self.renamed.is_some()
     }
 
-    /// Marks the row that contains the [`KeyInfo`] for the next freeze, and returns the dirty bytes since the last call.
-    pub(super) fn mark_changed(&mut self) -> u64 {
-        self.stream.mark_head();
-        std::mem::take(&mut self.stream.dirty_bytes)
-    }
-
     /// Takes the changes since the last freeze.
     pub(super) fn freeze(&mut self, frozen: &mut Piece) {
-        self.dirty_for = None;
+        (self.dirty_for, self.counted_bytes) = (None, 0);
         if let Some(name) = self.renamed.as_mut().and_then(|earlier| earlier.in_rows.take()) {
             frozen.delete(StreamKey { name });
         }

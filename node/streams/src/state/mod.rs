@@ -141,8 +141,8 @@ impl State {
         self.users.changed_at()
     }
 
-    /// Approximate size of the next checkpoint in bytes. Mostly an upper bound, since a row that changes several times
-    /// is counted several times.
+    /// The approximate bytes of the changes since the last freeze: [`State::checkpoint_bytes`], and the memory of deleted data
+    /// that the next checkpoint frees.
     pub fn dirty_bytes(&self) -> u64 {
         self.command_bytes + self.keyspace.dirty_bytes() + self.sessions.dirty_bytes()
     }

@@ -25,8 +25,10 @@ use self::producers::Producers;
 use self::schedule::Schedule;
 use crate::types::names::GroupName;
 
-/// What a changed group adds to the dirty bytes, besides the size of the commands.
-const GROUP_DIRTY_BYTES: u64 = 192;
+/// What a changed group adds to the dirty bytes for its head and its policy, besides its name.
+const GROUP_DIRTY_BYTES: u64 = 128;
+/// The approximate size of the rows that delete a stream or a group, besides its name.
+const DELETION_BYTES: u64 = 32;
 
 /// A stream. It exists until it is deleted, even without entries. The key space has its name.
 #[derive(Debug)]
@@ -47,8 +49,10 @@ pub(crate) struct Stream {
     gone_groups: Vec<(GroupName, Group)>,
     /// Rows of the stream were passed on for writing.
     stored: bool,
-    /// Dirty bytes that are not yet added to those of the key space.
-    pub(crate) dirty_bytes: u64,
+    /// The sum of [`Group::counted_bytes`].
+    group_bytes: u64,
+    /// The group that was last handed out to be changed. Only its [`Group::counted_bytes`] may be outdated.
+    open_group: Option<GroupName>,
     /// Undoes the changes since [`Stream::begin`].
     journal: Option<Box<Journal>>,
 }
@@ -103,7 +107,8 @@ impl Stream {
             dirty_groups: BTreeSet::new(),
             gone_groups: Vec::new(),
             stored: false,
-            dirty_bytes: 0,
+            group_bytes: 0,
+            open_group: None,
             journal: None,
         }
     }
@@ -124,21 +129,43 @@ impl Stream {
 
     /// The entries, and a group to change.
     pub(crate) fn with_group(&mut self, name: &GroupName) -> Option<(&Entries, &mut Group)> {
+        if self.open_group.as_ref() != Some(name) && self.groups.contains_key(name) {
+            self.count_open_group();
+            self.open_group = Some(name.clone());
+            self.dirty_groups.insert(name.clone());
+        }
         let group = self.groups.get_mut(name)?;
         if let Some(journal) = &mut self.journal
             && group.begin()
         {
             journal.undo.push(Undo::Opened(name.clone()));
         }
-        self.dirty_bytes += group.take_dirty_bytes();
-        if !self.dirty_groups.contains(name) {
-            self.dirty_groups.insert(name.clone());
-            self.dirty_bytes += GROUP_DIRTY_BYTES;
-        }
         if group.policy().is_some() {
             self.timers.get_or_insert_default().note_change(name);
         }
         Some((&self.entries, group))
+    }
+
+    fn count_open_group(&mut self) {
+        if let Some(name) = &self.open_group
+            && let Some(group) = self.groups.get_mut(name)
+        {
+            count_group(&mut self.group_bytes, name, group);
+        }
+    }
+
+    /// The approximate size of the rows that the next freeze takes, besides the head and the entries in the commands since the
+    /// last one.
+    pub(crate) fn dirty_bytes(&mut self) -> u64 {
+        self.count_open_group();
+        let groups = self.group_bytes + DELETION_BYTES * self.gone_groups.len() as u64;
+        let schedule = self.schedule.as_ref().map_or(0, |schedule| schedule.dirty_bytes());
+        self.entries.dirty_bytes() + self.producers.dirty_bytes() + groups + schedule
+    }
+
+    /// The approximate size of the rows that delete the stream, besides its name.
+    pub(crate) fn deletion_bytes(&self) -> u64 {
+        DELETION_BYTES * (1 + self.groups.len() + self.gone_groups.len()) as u64
     }
 
     /// Must be called after a group has got its policy, so that it gets its timers.
@@ -156,17 +183,19 @@ impl Stream {
     }
 
     /// Adds a group, which must not exist yet.
-    pub(crate) fn add_group(&mut self, name: GroupName, group: Group) {
+    pub(crate) fn add_group(&mut self, name: GroupName, mut group: Group) {
         if let Some(journal) = &mut self.journal {
             journal.undo.push(Undo::Created(name.clone()));
         }
         self.dirty_groups.insert(name.clone());
+        count_group(&mut self.group_bytes, &name, &mut group);
         self.groups.insert(name, Box::new(group));
     }
 
     /// Deletes a group; false if it does not exist.
     pub(crate) fn delete_group(&mut self, name: &GroupName) -> bool {
         let Some(group) = self.groups.remove(name) else { return false };
+        self.group_bytes -= group.counted_bytes;
         if let Some(journal) = &mut self.journal {
             journal.undo.push(Undo::Deleted);
         }
@@ -174,6 +203,12 @@ impl Stream {
         self.gone_groups.push((name.clone(), *group));
         true
     }
+}
+
+/// Updates what a dirty group adds to `total`.
+fn count_group(total: &mut u64, name: &GroupName, group: &mut Group) {
+    let bytes = GROUP_DIRTY_BYTES + name.as_bytes().len() as u64 + group.dirty_bytes();
+    *total = *total + bytes - std::mem::replace(&mut group.counted_bytes, bytes);
 }
 
 /// Rollback, for atomic batches.
@@ -215,16 +250,18 @@ impl Stream {
         for undo in journal.undo.into_iter().rev() {
             match undo {
                 Undo::Created(name) => {
-                    self.groups.remove(&name);
+                    self.group_bytes -= self.groups.remove(&name).map_or(0, |group| group.counted_bytes);
                 }
                 Undo::Deleted => {
                     if let Some((name, group)) = self.gone_groups.pop() {
+                        self.group_bytes += group.counted_bytes;
                         self.groups.insert(name, Box::new(group));
                     }
                 }
                 Undo::Opened(name) => {
                     if let Some(group) = self.groups.get_mut(&name) {
                         group.rollback();
+                        count_group(&mut self.group_bytes, &name, group);
                     }
                 }
             }

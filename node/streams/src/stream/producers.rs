@@ -43,6 +43,8 @@ pub(crate) struct Producers {
     by_id: BTreeSet<(EntryId, u64)>,
     /// Pages that changed since the last freeze, including deleted ones.
     dirty: BTreeSet<u64>,
+    /// The approximate size of those pages.
+    dirty_bytes: u64,
     /// Undoes the changes since [`Producers::begin`].
     journal: Option<Box<Journal>>,
 }
@@ -81,6 +83,15 @@ enum Undo {
     /// The key with this number was added.
     Added(u64),
     Removed(Record),
+}
+
+/// The approximate size of the key of a page, and that of a record besides its producer and its key.
+const OVERHEAD_BYTES: u64 = 20;
+
+impl Record {
+    fn stored_bytes(&self) -> u64 {
+        OVERHEAD_BYTES + (self.producer.as_bytes().len() + self.key.as_bytes().len()) as u64
+    }
 }
 
 fn page_of(number: u64) -> u64 {
@@ -180,7 +191,8 @@ impl Producers {
         let is_new = keys.numbers.insert(record.key.clone(), number).is_none();
         keys.oldest_first.insert(number);
         self.by_id.insert((record.id, number));
-        self.dirty.insert(page_of(number));
+        self.mark_dirty(page_of(number));
+        self.dirty_bytes += record.stored_bytes();
         self.records.insert(number, record);
         is_new
     }
@@ -195,8 +207,24 @@ impl Producers {
             }
         }
         self.by_id.remove(&(record.id, number));
-        self.dirty.insert(page_of(number));
+        if !self.mark_dirty(page_of(number)) {
+            self.dirty_bytes -= record.stored_bytes();
+        }
         Some(record)
+    }
+
+    /// Returns false if the page is dirty already. Otherwise it counts the records that the page has now.
+    fn mark_dirty(&mut self, page: u64) -> bool {
+        let is_new = self.dirty.insert(page);
+        if is_new {
+            self.dirty_bytes += OVERHEAD_BYTES + self.records_of(page).map(Record::stored_bytes).sum::<u64>();
+        }
+        is_new
+    }
+
+    fn records_of(&self, page: u64) -> impl Iterator<Item = &Record> {
+        let from = page.saturating_mul(IDEMPOTENCY_PAGE_KEYS);
+        self.records.range(from..from.saturating_add(IDEMPOTENCY_PAGE_KEYS)).map(|(_, record)| record)
     }
 }
 
@@ -251,17 +279,22 @@ impl Producers {
             }
         }
         producers.dirty.clear();
+        producers.dirty_bytes = 0;
         Ok(producers)
     }
 
     fn page(&self, page: u64) -> Vec<Record> {
-        let from = page.saturating_mul(IDEMPOTENCY_PAGE_KEYS);
-        let numbers = from..from.saturating_add(IDEMPOTENCY_PAGE_KEYS);
-        self.records.range(numbers).map(|(_, record)| record.clone()).collect()
+        self.records_of(page).cloned().collect()
+    }
+
+    /// The approximate size of the rows that the next freeze takes.
+    pub(crate) fn dirty_bytes(&self) -> u64 {
+        self.dirty_bytes
     }
 
     /// Takes the pages that changed since the last freeze. `stream` is the stream's incarnation.
     pub(crate) fn freeze(&mut self, stream: u64, frozen: &mut Piece) {
+        self.dirty_bytes = 0;
         for page in std::mem::take(&mut self.dirty) {
             frozen.set(ProducersKey { stream, page }, Some(self.page(page)).filter(|records| !records.is_empty()));
         }

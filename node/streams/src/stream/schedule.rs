@@ -5,7 +5,7 @@
 
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
-use crate::encoding::tracked::TrackedMap;
+use crate::encoding::tracked::{RowValue, TrackedMap};
 use crate::limits::{KEPT_ENTRY_BYTES, SCHEDULED_BYTES_MAX};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
@@ -24,6 +24,12 @@ pub(crate) struct Schedule {
     added: u64,
     /// That number at [`Schedule::begin`].
     saved_added: u64,
+}
+
+impl RowValue for Fields {
+    fn stored_bytes(&self) -> u64 {
+        self.packed_len() as u64
+    }
 }
 
 fn size(fields: &Fields) -> u64 {
@@ -82,6 +88,11 @@ impl Schedule {
     pub(super) fn rollback(&mut self) {
         self.added = self.saved_added;
         self.entries.end().for_each(|(ticket, fields)| drop(self.set(ticket, fields)));
+    }
+
+    /// The approximate size of the rows that the next freeze takes.
+    pub(super) fn dirty_bytes(&self) -> u64 {
+        self.entries.dirty_bytes()
     }
 
     /// Takes the changes since the last freeze. `stream` is the stream's incarnation.

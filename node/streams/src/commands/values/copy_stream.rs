@@ -52,16 +52,14 @@ impl StreamCopy {
 
     /// Creates the stream, whose key must not exist.
     pub(super) fn write(self, name: &StreamName, expires_at_ms: Option<u64>, context: &mut Context<'_>) {
-        let Counters { last_id, entries_added, max_deleted_id, bytes, .. } = self.counters;
+        let Counters { last_id, entries_added, max_deleted_id, .. } = self.counters;
         let mut stream = context.state.keyspace.stream_or_create(name, None);
         stream.set_config(self.config);
-        self.entries.iter().for_each(|entry| stream.entries.append(entry.id, &entry.fields));
+        self.entries.iter().for_each(|entry| stream.entries.append_copy(entry.id, &entry.fields));
         stream.entries.set_last_id(last_id, entries_added, max_deleted_id);
         self.groups.into_iter().for_each(|(name, group)| stream.add_group(name, group));
         stream.touch(context.index);
         context.state.keyspace.set_expiry(name, expires_at_ms, context.index);
-        // These bytes are not part of the command, so the state does not count them otherwise.
-        context.state.command_bytes += bytes;
         context.state.uncounted_bytes = context.state.uncounted_bytes.wrapping_add(self.memory_bytes);
     }
 }

@@ -13,6 +13,9 @@ use crate::value::sizes::written_bytes;
 impl State {
     /// The approximate size of the next checkpoint in bytes: [`State::dirty_bytes`] without the deleted data that only takes
     /// memory until then.
+    ///
+    /// It is at least a quarter of the size of the rows. It is at most four times that size, plus what the log has grown by, plus
+    /// 4 KiB for each operation.
     pub fn checkpoint_bytes(&self) -> u64 {
         self.dirty_bytes() - self.keyspace.deleted_memory_bytes()
     }

@@ -106,6 +106,11 @@ pub(super) struct GoneBlock {
 }
 
 impl GoneBlock {
+    /// The number of rows to delete.
+    pub(super) fn rows(&self) -> u64 {
+        u64::from(self.index) + u64::from(self.parts.count_ones())
+    }
+
     /// For a deleted block; `None` if nothing of it was passed on for writing.
     pub(super) fn whole(first: EntryId, block: &IndexedBlock) -> Option<GoneBlock> {
         let gone = GoneBlock { first, version: block.meta.version, parts: block.parts, index: block.indexed };

@@ -43,6 +43,10 @@ pub(crate) struct Entries {
     dirty_blocks: BTreeSet<EntryId>,
     /// Obsolete blocks and bodies that a freeze has passed on for writing, so that their rows must be deleted.
     gone: Vec<GoneBlock>,
+    /// The number of those rows.
+    gone_rows: u64,
+    /// The size of the entries that the next freeze writes although no command since the last one contains them.
+    copied_bytes: u64,
     /// Undoes the changes since [`Entries::begin`].
     journal: Option<Box<Journal>>,
 }
@@ -54,6 +58,8 @@ struct Journal {
     open: Option<Open>,
     /// The length of [`Entries::gone`].
     gone: usize,
+    gone_rows: u64,
+    copied_bytes: u64,
     /// The blocks that changed, as they were; `None`: the block did not exist.
     blocks: BTreeMap<EntryId, Option<IndexedBlock>>,
 }
@@ -82,6 +88,8 @@ impl Entries {
             dirty_head: true,
             dirty_blocks: BTreeSet::new(),
             gone: Vec::new(),
+            gone_rows: 0,
+            copied_bytes: 0,
             journal: None,
         }
     }
@@ -138,6 +146,12 @@ impl Entries {
             counters.first_id = id;
         }
         self.dirty_head = true;
+    }
+
+    /// Appends an entry that comes from the state, and not from a command. See [`Entries::append`].
+    pub(crate) fn append_copy(&mut self, id: EntryId, fields: &Fields) {
+        self.append(id, fields);
+        self.copied_bytes += size(fields.packed_len());
     }
 
     /// Deletes the entry; false if it does not exist.
@@ -300,7 +314,11 @@ impl Entries {
         if mostly_dead {
             let mut rewritten = Block::from_entries(body.live(dead).map(|(_, entry)| entry));
             rewritten.seal();
-            self.gone.extend(GoneBlock::body(first, block));
+            if let Some(gone) = GoneBlock::body(first, block) {
+                self.gone_rows += gone.rows();
+                self.copied_bytes += u64::from(block.meta.live_bytes);
+                self.gone.push(gone);
+            }
             self.counters.bodies += 1;
             if let Some(rewritten) = IndexedBlock::of(rewritten, self.counters.bodies) {
                 *block = IndexedBlock { indexed: block.indexed, ..rewritten };
@@ -320,7 +338,13 @@ impl Entries {
         let Some(block) = self.blocks.remove(first) else { return };
         self.counters.length = self.counters.length.saturating_sub(block.meta.live());
         self.counters.bytes = self.counters.bytes.saturating_sub(block.meta.live_bytes.into());
-        self.gone.extend(GoneBlock::whole(first, &block));
+        if let Some(gone) = GoneBlock::whole(first, &block) {
+            self.gone_rows += gone.rows();
+            self.gone.push(gone);
+        }
+        if block.written == 0 {
+            self.copied_bytes = self.copied_bytes.saturating_sub(block.meta.bytes.into());
+        }
         if let Some(journal) = &mut self.journal {
             journal.save(first, Some(&block));
         }
@@ -499,8 +523,10 @@ impl Cursor<'_> {
 impl Entries {
     /// Starts to record how to undo changes.
     pub(crate) fn begin(&mut self) {
-        let (counters, open, gone) = (self.counters, self.open, self.gone.len());
-        self.journal = Some(Box::new(Journal { counters, open, gone, blocks: BTreeMap::new() }));
+        let Entries { counters, open, gone_rows, copied_bytes, .. } = *self;
+        let gone = self.gone.len();
+        self.journal =
+            Some(Box::new(Journal { counters, open, gone, gone_rows, copied_bytes, blocks: BTreeMap::new() }));
     }
 
     /// Keeps the changes and stops recording.
@@ -511,7 +537,8 @@ impl Entries {
     /// Undoes the changes since [`Entries::begin`]. Dirty marks are kept.
     pub(crate) fn rollback(&mut self) {
         let Some(journal) = self.journal.take() else { return };
-        let Journal { counters, open, gone, blocks } = *journal;
+        let Journal { counters, open, gone, gone_rows, copied_bytes, blocks } = *journal;
+        (self.gone_rows, self.copied_bytes) = (gone_rows, copied_bytes);
         self.counters = counters;
         self.open = open;
         self.gone.truncate(gone);

@@ -11,7 +11,17 @@ use crate::limits::BLOCK_ENTRIES;
 use crate::stream::counters::Counters;
 use crate::types::entry_id::EntryId;
 
+/// The approximate size of an index row with the key of a body.
+const INDEX_ROW_BYTES: u64 = 96;
+/// The key of an index row or of a body, which is all that its deletion writes.
+const KEY_BYTES: u64 = 36;
+
 impl Entries {
+    /// The approximate size of the rows that the next freeze takes, besides the entries in the commands since the last one.
+    pub(crate) fn dirty_bytes(&self) -> u64 {
+        INDEX_ROW_BYTES * self.dirty_blocks.len() as u64 + KEY_BYTES * self.gone_rows + self.copied_bytes
+    }
+
     /// Returns true if the head row must be written, and resets the mark.
     pub(crate) fn take_dirty_head(&mut self) -> bool {
         std::mem::take(&mut self.dirty_head)
@@ -19,6 +29,7 @@ impl Entries {
 
     /// Takes the changes since the last freeze.
     pub(crate) fn freeze(&mut self, frozen: &mut Piece) {
+        (self.gone_rows, self.copied_bytes) = (0, 0);
         if !self.gone.is_empty() {
             frozen.delete(GoneBlocks(self.stream, std::mem::take(&mut self.gone)));
         }

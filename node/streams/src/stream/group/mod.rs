@@ -26,6 +26,9 @@ use crate::types::names::{ConsumerName, GroupName};
 
 pub(crate) use consumer::{Consumer, ConsumerKey, ConsumerRow};
 
+/// The approximate size of the row of a consumer besides its name.
+const CONSUMER_BYTES: u64 = 40;
+
 row_kind! {
     5 "Group" GroupKey { stream: u64, name: GroupName } => GroupHead,
     ["incarnation", "last_id", "entries_read", "next_consumer", "next_put", "paused"]
@@ -46,6 +49,10 @@ pub(crate) struct Group {
     stored: bool,
     /// Consumers that changed since the last freeze, including deleted ones.
     dirty_consumers: BTreeSet<u64>,
+    /// The length of the names of those consumers.
+    dirty_name_bytes: u64,
+    /// What the group adds to the dirty bytes of its stream.
+    pub(super) counted_bytes: u64,
     /// Undoes the changes since [`Group::begin`].
     journal: Option<Box<Journal>>,
 }
@@ -98,6 +105,8 @@ impl Group {
             dirty_head: true,
             stored: false,
             dirty_consumers: BTreeSet::new(),
+            dirty_name_bytes: 0,
+            counted_bytes: 0,
             journal: None,
         }
     }
@@ -174,7 +183,9 @@ impl Group {
 
     /// Must be called before a consumer is changed, created or deleted.
     fn change_consumer(&mut self, number: u64) {
-        self.dirty_consumers.insert(number);
+        if self.dirty_consumers.insert(number) {
+            self.dirty_name_bytes += self.consumers.get(&number).map_or(0, |it| it.name().as_bytes().len() as u64);
+        }
         if let Some(journal) = &mut self.journal {
             let before = || self.consumers.get(&number).map(|was| (was.row.clone(), was.attempted_ms()));
             journal.consumers.entry(number).or_insert_with(before);
@@ -189,6 +200,10 @@ impl Group {
         let number = self.head.next_consumer;
         self.head.next_consumer = number.saturating_add(1);
         self.dirty_head = true;
+        // A rollback may have left the number marked.
+        if !self.dirty_consumers.contains(&number) {
+            self.dirty_name_bytes += name.as_bytes().len() as u64;
+        }
         self.change_consumer(number);
         self.numbers.insert(name.clone(), number);
         let row = ConsumerRow { name: name.clone(), seen_ms: now_ms, active_ms: None };
@@ -348,6 +363,7 @@ impl Group {
     pub(crate) fn freeze(&mut self, stream: u64, name: &GroupName, frozen: &mut Piece) {
         let group = self.head.incarnation;
         self.stored = true;
+        (self.dirty_name_bytes, self.counted_bytes) = (0, 0);
         if std::mem::take(&mut self.dirty_head) {
             let mut head = self.head;
             if crate::mutant!(GroupPositionNotStored) {
@@ -388,9 +404,10 @@ impl Group {
         }
     }
 
-    /// Bytes that became dirty since the last call or the last freeze.
-    pub(crate) fn take_dirty_bytes(&mut self) -> u64 {
-        self.pending.take_dirty_bytes() + self.queue.as_mut().map_or(0, |queue| std::mem::take(&mut queue.dirty_bytes))
+    /// The approximate size of the rows that the next freeze takes, without the head.
+    pub(crate) fn dirty_bytes(&self) -> u64 {
+        let consumers = CONSUMER_BYTES * self.dirty_consumers.len() as u64 + self.dirty_name_bytes;
+        consumers + self.pending.dirty_bytes() + self.queue.as_ref().map_or(0, |queue| queue.dirty_bytes())
     }
 
     /// Starts to restore with the head row; consumers and then pages are added later.

@@ -11,7 +11,7 @@ use minicbor::{Decode, Encode};
 use super::policy::{Policy, PolicyCounters};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
-use crate::encoding::tracked::TrackedMap;
+use crate::encoding::tracked::{RowValue, TrackedMap};
 use crate::limits::KEPT_ENTRY_BYTES;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
@@ -19,6 +19,8 @@ use crate::types::names::ConsumerName;
 
 /// Limits the search for the entry that a held one waits for.
 const REDRIVEN_LOOKS_MAX: usize = 1_000;
+/// The approximate size of a stored note besides its texts and fields.
+const NOTE_BYTES: u64 = 24;
 
 row_kind! {
     14 "Policy" PolicyKey { group: u64 } => PolicyRow,
@@ -99,8 +101,6 @@ pub(crate) struct Queue {
     saved_row: Option<Option<PolicyRow>>,
     notes: TrackedMap<EntryId, Note>,
     pub(crate) index: Index,
-    /// Bytes of rows that became dirty since they were last taken.
-    pub(super) dirty_bytes: u64,
 }
 
 /// The entries by their stages and keys.
@@ -158,7 +158,23 @@ impl Note {
     }
 }
 
+impl RowValue for Note {
+    fn stored_bytes(&self) -> u64 {
+        let of_failure = |it: &Failure| it.reason.len() + it.consumer.as_ref().map_or(0, |name| name.as_bytes().len());
+        NOTE_BYTES
+            + self.failure.as_deref().map_or(0, of_failure) as u64
+            + self.copy.as_ref().map_or(0, Fields::stored_bytes)
+    }
+}
+
 impl Queue {
+    /// The approximate size of the rows that the next freeze takes.
+    pub(super) fn dirty_bytes(&self) -> u64 {
+        let names = |policy: &Policy| policy.dead_letter_stream.as_ref().map_or(0, |name| name.as_bytes().len() as u64);
+        let policy = self.row.as_ref().filter(|_| self.dirty_row).map_or(0, |row| names(&row.policy));
+        policy + self.notes.dirty_bytes()
+    }
+
     pub(crate) fn row(&self) -> Option<&PolicyRow> {
         self.row.as_ref()
     }
@@ -206,8 +222,6 @@ impl Queue {
         old.iter().for_each(|old| self.index.update(id, old, false));
         if let Some(note) = self.notes.items().get(&id) {
             self.index.update(id, note, true);
-            let reason_bytes = note.failure.as_ref().map_or(0, |failure| failure.reason.len() as u64);
-            self.dirty_bytes += if old.is_none() { 64 + note.copied_bytes() } else { 0 } + reason_bytes;
         }
         old
     }
@@ -249,7 +263,6 @@ impl Queue {
 
     /// Takes the changes since the last freeze. `group` is the group's incarnation.
     pub(super) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
-        self.dirty_bytes = 0;
         if std::mem::take(&mut self.dirty_row) {
             frozen.set(PolicyKey { group }, self.row.clone());
         }

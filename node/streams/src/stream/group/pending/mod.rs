@@ -177,9 +177,9 @@ impl PendingList {
         self.pages.all_rows(group, frozen);
     }
 
-    /// Bytes that became dirty since the last call or the last freeze.
-    pub(crate) fn take_dirty_bytes(&mut self) -> u64 {
-        self.pages.take_dirty_bytes()
+    /// The approximate size of the rows that the next freeze takes.
+    pub(crate) fn dirty_bytes(&self) -> u64 {
+        self.pages.dirty_bytes()
     }
 
     /// Adds a page from its row and returns its entries. Pages must be added in order.

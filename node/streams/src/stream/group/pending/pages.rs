@@ -17,8 +17,8 @@ use crate::types::entry_id::EntryId;
 
 /// What a changed page, and each entry in it, adds to the dirty bytes that a checkpoint must write. Less than their
 /// size in the store: they remain in memory, so only the duration of the checkpoint matters.
-const PAGE_DIRTY_BYTES: u64 = 64;
-const ENTRY_DIRTY_BYTES: u64 = 8;
+const PAGE_DIRTY_BYTES: u64 = 48;
+const ENTRY_DIRTY_BYTES: u64 = 12;
 
 row_kind! {
     /// The pending entries from the id `from` to the next page.
@@ -49,15 +49,15 @@ struct Marks {
     dirty: BTreeSet<EntryId>,
     /// The pages that changed since [`Pages::begin`], as they were; `None`: the page did not exist.
     saved: Option<BTreeMap<EntryId, Option<Arc<Vec<Pending>>>>>,
-    dirty_bytes: u64,
+    /// The number of entries in the dirty pages.
+    dirty_entries: u64,
 }
 
 impl Marks {
     /// Must be called before a page changes; `before` is the page, or `None` if it does not exist.
     fn change(&mut self, key: EntryId, before: Option<&Arc<Vec<Pending>>>) {
         if self.dirty.insert(key) {
-            let entries = before.map_or(0, |page| page.len() as u64);
-            self.dirty_bytes += PAGE_DIRTY_BYTES + ENTRY_DIRTY_BYTES * entries;
+            self.dirty_entries += before.map_or(0, |page| page.len() as u64);
         }
         if let Some(saved) = &mut self.saved {
             saved.entry(key).or_insert_with(|| before.cloned());
@@ -76,6 +76,7 @@ impl Pages {
         let id = pending.id;
         let Some((&key, page)) = self.pages.range_mut(..=id).next_back() else {
             self.marks.change(EntryId::MIN, None);
+            self.marks.dirty_entries += 1;
             self.pages.insert(EntryId::MIN, Arc::new(vec![pending]));
             return None;
         };
@@ -106,6 +107,7 @@ impl Pages {
                 }
             }
         }
+        self.marks.dirty_entries += 1;
         None
     }
 
@@ -115,6 +117,7 @@ impl Pages {
         self.marks.change(key, Some(page));
         let page = Arc::make_mut(page);
         let pending = page.remove(at);
+        self.marks.dirty_entries -= 1;
         if page.is_empty() {
             self.pages.remove(&key);
         }
@@ -155,6 +158,7 @@ impl Pages {
                 self.pages.insert(key, page);
             }
         }
+        self.marks.dirty_entries = self.marks.dirty_entries + back.len() as u64 - gone.len() as u64;
         (gone, back)
     }
 }
@@ -166,16 +170,16 @@ impl Pages {
         for from in std::mem::take(&mut self.marks.dirty) {
             frozen.set(PendingKey { group, from }, self.pages.get(&from).cloned().map(SharedPage));
         }
-        self.marks.dirty_bytes = 0;
+        self.marks.dirty_entries = 0;
     }
 
     pub(super) fn all_rows(&self, group: u64, frozen: &mut Piece) {
         self.pages.iter().for_each(|(&from, page)| frozen.put(PendingKey { group, from }, SharedPage(page.clone())));
     }
 
-    /// Bytes that became dirty since the last call or the last freeze.
-    pub(super) fn take_dirty_bytes(&mut self) -> u64 {
-        std::mem::take(&mut self.marks.dirty_bytes)
+    /// The approximate size of the rows that the next freeze takes.
+    pub(super) fn dirty_bytes(&self) -> u64 {
+        PAGE_DIRTY_BYTES * self.marks.dirty.len() as u64 + ENTRY_DIRTY_BYTES * self.marks.dirty_entries
     }
 
     /// Adds a page from its row and returns its entries. Pages must be added in order.
