@@ -45,7 +45,7 @@ pub async fn restore(world: &World, data_dir: &Path, arguments: RestoreArguments
 fn describe(asked: &Restore, restored: &Restored) -> String {
     let Restore { data_dir, node_id, peer_advertise, engine, .. } = asked;
     let Restored { cluster_id, log_index, restored_at, rows } = restored;
-    let engine = format!("{engine:?}").to_lowercase();
+    let engine = engine.name();
     format!(
         "restored {rows} rows up to log index {log_index} into {}, as node {node_id} of the new cluster {cluster_id}, with \
          the engine {engine}. Its log begins after index {restored_at}.\n\
