@@ -98,7 +98,7 @@ pub struct Limits {
     pub entry_bytes_max: usize,
     /// Bytes of entries in one answer: 2 MiB, plus one entry. This is below the default limit of gRPC clients, 4 MiB.
     pub response_bytes_max: usize,
-    /// Blocking reads at a time: 10,000. A read counts once for each of its streams, and takes a few hundred bytes.
+    /// Waiting calls of this node's clients: 10,000. A call counts once, whatever the number of its keys.
     pub waiters_max: usize,
     /// Mutating calls in progress or queued at this node: 8,192. Further ones are answered OVERLOADED.
     pub proposals_max: usize,
