@@ -96,6 +96,10 @@ impl Health {
             _ if member.answers == Some(false) => "does not answer the leader".to_owned(),
             // This program need not reach a member that the others reach.
             _ if !view.runs(member) && view.leader_id() != Some(node_id) => "does not answer".to_owned(),
+            // The lag is then the last index, which in a restored cluster is not a number of entries.
+            Some(lag) if self.max_lag < lag && member.matched_index == Some(0) => {
+                "has confirmed no log entry yet".to_owned()
+            }
             Some(lag) if self.max_lag < lag => format!("is {lag} log entries behind"),
             _ if view.statuses().any(|status| status.nodes_without_room.contains(&node_id)) => {
                 "has a nearly full disk".to_owned()
@@ -143,6 +147,10 @@ mod tests {
         report(&mut cluster, 4).status.leader_id = 0;
         let problems = ["node 2 is 6 log entries behind", "node 3 has a nearly full disk", "node 4 knows no leader"];
         check(&cluster, Verdict::Degraded, &problems);
+
+        let mut cluster = view(3, &[]);
+        report(&mut cluster, 1).status.members[3].matched_index = Some(0);
+        check(&cluster, Verdict::Degraded, &["node 4 has confirmed no log entry yet"]);
 
         let mut cluster = view(1, &[]);
         report(&mut cluster, 1).status.states_disputed = "at index 1024".to_owned();
