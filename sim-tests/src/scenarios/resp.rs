@@ -281,7 +281,12 @@ fn late_reads_after_a_change(cluster: &mut Cluster) -> Result<(), Failure> {
 fn readers_wait(cluster: &mut Cluster, are_late: bool) -> Result<(), Failure> {
     boot(cluster)?;
     let mut across = 0;
-    for round in 0..8 {
+    let has_ruled_out = |cluster: &Cluster| 3 < marks(cluster, "late_delivery_ruled_out");
+    for round in 0..24 {
+        // Whether a wait ends empty soon after a failover depends on chance, so there are further rounds if necessary.
+        if 8 <= round && (are_late || has_ruled_out(cluster)) {
+            break;
+        }
         let leader = a_leader(cluster)?;
         let is_long = |action: &Action| matches!(action, Action::ReadGroup { wait_ms: 3_000.., .. });
         let waiting = |cluster: &Cluster| {
@@ -316,8 +321,7 @@ fn readers_wait(cluster: &mut Cluster, are_late: bool) -> Result<(), Failure> {
         require("repeated group reads", 10 < rpc_faults(cluster, "rpc request replayed"), cluster)?;
         require("lost deliveries", 10 < rpc_faults(cluster, "rpc answer dropped"), cluster)?;
     } else {
-        let ruled_out = marks(cluster, "late_delivery_ruled_out");
-        require("group reads without a result whose sequence number was used up", 3 < ruled_out, cluster)?;
+        require("group reads without a result whose sequence number was used up", has_ruled_out(cluster), cluster)?;
     }
     repair_and_verify(cluster)
 }
