@@ -64,6 +64,7 @@ pub const EXPECTED: &[&str] = &[
     "dead_letter_redriven",
     "scheduled_appended",
     "settlement_refused",
+    "time_stepped",
     "key_expired",
     "lock_acquired",
     "lock_expired",
