@@ -17,7 +17,7 @@ pub(crate) fn dangers(view: &View) -> Vec<String> {
     dangers
 }
 
-/// One or two members cannot survive a failure, and nobody expects them to.
+/// A cluster of one or two members cannot survive a failure by design, so it gets no warning.
 fn lack_of_tolerance(view: &View) -> Vec<String> {
     let Some(leader_id) = view.leader_id() else { return Vec::new() };
     let members = view.members();

@@ -48,7 +48,7 @@ fn warnings(status: &Status) -> Vec<String> {
     warnings
 }
 
-/// One or two members cannot survive a failure, and nobody expects them to.
+/// A cluster of one or two members cannot survive a failure by design, so it gets no warning.
 fn lack_of_tolerance(status: &Status) -> Option<String> {
     let members = status.members.len();
     if members < 3 || status.failures_tolerated() != Some(0) {
