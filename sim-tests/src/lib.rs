@@ -15,8 +15,8 @@
 //! `workload` → `cluster` → `nemesis` → `scenarios`, `run` → the binary `sim`. Only the binary interposes the C
 //! library's clock and random source.
 //!
-//! [`real`] and the binaries `power`, `bounds` and `hosts` run real processes, for what a simulation cannot show. `hosts`
-//! uses the clients and checkers of the simulation, the others only its random numbers.
+//! The package in `process/` runs real processes, for what a simulation cannot show. It uses the clients, the checks
+//! and the random numbers of this crate.
 
 // The flag belongs to tokio, so cargo does not know it.
 #![expect(unexpected_cfgs)]
@@ -39,7 +39,6 @@ pub mod mutants;
 pub mod nemesis;
 pub mod net;
 pub mod plan;
-pub mod real;
 pub mod rpc;
 pub mod run;
 pub mod scenarios;

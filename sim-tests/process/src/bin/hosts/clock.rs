@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use millstream_sim_tests::real::Outcome;
+use millstream_process_tests::Outcome;
 
 /// Seconds for which libfaketime uses a time offset without reading it again.
 pub(crate) const CACHED_SECONDS: u64 = 1;

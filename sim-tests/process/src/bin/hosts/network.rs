@@ -8,7 +8,7 @@ use std::io::Write as _;
 use std::net::Ipv4Addr;
 use std::process::{Command, Stdio};
 
-use millstream_sim_tests::real::Outcome;
+use millstream_process_tests::Outcome;
 
 use crate::isolation::run;
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use millstream_client::{Append, Batch, Client, EntryId, Error, OperationResult};
-use millstream_sim_tests::real::Outcome;
+use millstream_process_tests::Outcome;
 
 /// Entries in a batch.
 pub(crate) const BATCH: u64 = 2_000;

@@ -25,7 +25,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
-use millstream_sim_tests::real::{Outcome, Scratch, node, until_interrupted};
+use millstream_process_tests::{Outcome, Scratch, node, until_interrupted};
 
 use crate::scaling::Dimension;
 use crate::table::Table;

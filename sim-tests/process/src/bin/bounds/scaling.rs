@@ -14,8 +14,8 @@ use bytes::Bytes;
 use clap::ValueEnum;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use millstream_client::{Append, Batch, Client, CreateGroup, EntryId, GroupPosition, ReadGroup, Trim};
-use millstream_sim_tests::real::node::{NodeProcess, NodeSpec, client};
-use millstream_sim_tests::real::{Outcome, loopback};
+use millstream_process_tests::node::{NodeProcess, NodeSpec, client};
+use millstream_process_tests::{Outcome, loopback};
 
 use crate::Cli;
 use crate::load::{BATCH, slow};

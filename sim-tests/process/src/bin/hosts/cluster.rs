@@ -7,9 +7,9 @@ use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use millstream_sim_tests::real::disk::{PowerSwitch, Volume};
-use millstream_sim_tests::real::node::{NodeProcess, NodeSpec, client, leader};
-use millstream_sim_tests::real::{Outcome, wait_for};
+use millstream_process_tests::disk::{PowerSwitch, Volume};
+use millstream_process_tests::node::{NodeProcess, NodeSpec, client, leader};
+use millstream_process_tests::{Outcome, wait_for};
 
 use crate::clock::Clock;
 use crate::network::{Network, address, launcher};

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use millstream_process_tests::disk::{PowerSwitch, Volume, changed_last};
+use millstream_process_tests::node::{NodeProcess, NodeSpec};
+use millstream_process_tests::{Outcome, Scratch, loopback};
 use millstream_sim_tests::entropy::Rng;
-use millstream_sim_tests::real::disk::{PowerSwitch, Volume, changed_last};
-use millstream_sim_tests::real::node::{NodeProcess, NodeSpec};
-use millstream_sim_tests::real::{Outcome, Scratch, loopback};
 
 /// Size of a node's disk, in bytes. The image is sparse.
 const VOLUME_BYTES: u64 = 2 << 30;

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use millstream_client::Client;
-use millstream_sim_tests::real::node::{NodeProcess, NodeSpec, agreed, client, leader};
-use millstream_sim_tests::real::{Outcome, loopback, wait_for};
+use millstream_process_tests::node::{NodeProcess, NodeSpec, agreed, client, leader};
+use millstream_process_tests::{Outcome, loopback, wait_for};
 
 use crate::Cli;
 use crate::load::{Filling, Latencies, Probe, fill};

@@ -5,8 +5,8 @@ use millstream_client::{
     Append, Batch, Claim, Client, CreateGroup, DeleteEntries, EntryId, Error, ErrorReason, GroupPosition, ListPending,
     Nack, NackMode, OperationResult, Range, ReadGroup, Trim,
 };
+use millstream_process_tests::Outcome;
 use millstream_sim_tests::entropy::Rng;
-use millstream_sim_tests::real::Outcome;
 use tokio::sync::watch;
 
 use crate::model::{CONSUMERS, Content, Length, Model, Op, Response, fields, pending, recognise};

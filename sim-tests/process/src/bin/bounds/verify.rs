@@ -6,8 +6,8 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use millstream_sim_tests::real::node::NodeSpec;
-use millstream_sim_tests::real::{Outcome, wait_for};
+use millstream_process_tests::node::NodeSpec;
+use millstream_process_tests::{Outcome, wait_for};
 
 /// Verifies the data directory of a stopped node, and fails if it is damaged. Returns the peak resident memory of the
 /// process in bytes. Linux includes the time before `exec` in it, so it is at least the memory of this program.

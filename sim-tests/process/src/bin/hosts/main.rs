@@ -23,7 +23,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
-use millstream_sim_tests::real::{Outcome, until_interrupted};
+use millstream_process_tests::{Outcome, until_interrupted};
 
 use crate::fault::Kind;
 

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use millstream_client::Client;
-use millstream_sim_tests::real::node::NodeSpec;
-use millstream_sim_tests::real::{Outcome, loopback, wait_for};
+use millstream_process_tests::node::NodeSpec;
+use millstream_process_tests::{Outcome, loopback, wait_for};
 
 use crate::Cli;
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_node::world::TcpNet;
+use millstream_process_tests::node::{agreed, program};
+use millstream_process_tests::{Outcome, Scratch, wait_for};
 use millstream_sim_tests::checks::{self, Violation};
 use millstream_sim_tests::entropy::Time;
 use millstream_sim_tests::history::{History, Tally};
 use millstream_sim_tests::marks::Marks;
-use millstream_sim_tests::real::node::{agreed, program};
-use millstream_sim_tests::real::{Outcome, Scratch, wait_for};
 use millstream_sim_tests::trace::Trace;
 use millstream_sim_tests::workload::{Load, Workload};
 use tokio::time::sleep;

@@ -6,7 +6,7 @@
 use std::io;
 use std::process::Command;
 
-use millstream_sim_tests::real::{Outcome, disk};
+use millstream_process_tests::{Outcome, disk};
 
 /// Programs that this one starts, and the Debian package of each.
 const TOOLS: [(&str, &str); 3] = [("ip", "iproute2"), ("nft", "nftables"), ("nsenter", "util-linux")];

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use millstream_sim_tests::real::Outcome;
-use millstream_sim_tests::real::node::NodeProcess;
+use millstream_process_tests::Outcome;
+use millstream_process_tests::node::NodeProcess;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use millstream_client::{Client, CreateGroup, EntryId, GroupPosition, Range, ReadGroup, Trim};
-use millstream_sim_tests::real::Outcome;
-use millstream_sim_tests::real::disk::bytes_on_disk;
-use millstream_sim_tests::real::node::{NodeProcess, client};
+use millstream_process_tests::Outcome;
+use millstream_process_tests::disk::bytes_on_disk;
+use millstream_process_tests::node::{NodeProcess, client};
 
 use crate::Cli;
 use crate::idle;

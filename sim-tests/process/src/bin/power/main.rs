@@ -22,10 +22,10 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use millstream_client::Freshness;
+use millstream_process_tests::disk::missing;
+use millstream_process_tests::node::{agreed, client, leader, program};
+use millstream_process_tests::{Outcome, until_interrupted};
 use millstream_sim_tests::entropy::Rng;
-use millstream_sim_tests::real::disk::missing;
-use millstream_sim_tests::real::node::{agreed, client, leader, program};
-use millstream_sim_tests::real::{Outcome, until_interrupted};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 

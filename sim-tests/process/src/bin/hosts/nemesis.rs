@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use millstream_client::{Client, Error, Member};
+use millstream_process_tests::node::client;
+use millstream_process_tests::{Outcome, wait_for};
 use millstream_sim_tests::entropy::Rng;
-use millstream_sim_tests::real::node::client;
-use millstream_sim_tests::real::{Outcome, wait_for};
 use tokio::time::sleep;
 
 use crate::clock::CACHED_SECONDS;

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::Outcome;
+use crate::Outcome;
 
 /// `_IOR('X', 125, __u32)` of ext4.
 const EXT4_IOC_SHUTDOWN: u32 = 0x8004_587d;
@@ -157,7 +157,7 @@ fn sync(directory: &Path) -> io::Result<()> {
 }
 
 /// Removes mounts below `path` that a killed run has left.
-pub(super) fn unmount_below(path: &Path) -> io::Result<()> {
+pub(crate) fn unmount_below(path: &Path) -> io::Result<()> {
     let mounts = std::fs::read_to_string("/proc/self/mounts")?;
     // The newest first, since one may lie on another.
     for directory in mounts.lines().rev().filter_map(|line| line.split(' ').nth(1)).map(Path::new) {

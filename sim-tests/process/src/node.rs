@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use millstream_client::{Client, ClientOptions, NodeRole, NodeStatus};
 
-use super::{Outcome, POLL_INTERVAL, wait_for};
+use crate::{Outcome, POLL_INTERVAL, wait_for};
 
 /// Ports are the same for every node; the addresses differ.
 const CLIENT_PORT: u16 = 7420;
@@ -26,7 +26,7 @@ pub struct NodeSpec {
     /// A program with its arguments that replaces itself by the node, such as `nsenter`; empty: none.
     pub launcher: Vec<String>,
     pub id: u64,
-    /// See [`loopback`](super::loopback).
+    /// See [`loopback`](crate::loopback).
     pub address: Ipv4Addr,
     pub data_dir: PathBuf,
     /// Initial members; if empty, the node forms a cluster by itself.

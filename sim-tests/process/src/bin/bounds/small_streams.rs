@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::stream::{self, StreamExt};
 use millstream_client::{Append, Batch, Client, Range};
-use millstream_sim_tests::real::Outcome;
-use millstream_sim_tests::real::disk::bytes_on_disk;
-use millstream_sim_tests::real::node::{Memory, NodeProcess, client};
+use millstream_process_tests::Outcome;
+use millstream_process_tests::disk::bytes_on_disk;
+use millstream_process_tests::node::{Memory, NodeProcess, client};
 
 use crate::Cli;
 use crate::standalone::{self, TIMEOUT, settle};
