@@ -38,7 +38,6 @@ mod users;
 mod write;
 
 pub use handle::Replica;
-pub(crate) use handle::Turn;
 pub use health::Unhealthy;
 pub use integrity::digests::Comparison;
 pub(crate) use integrity::inspect;
@@ -53,4 +52,5 @@ pub(crate) use snapshot::replay::replay_to_file;
 pub use start_error::StartError;
 pub use status::{MemberStatus, Position, Role, Status};
 pub(crate) use write::admission::SMALL_BYTES_MAX;
+pub(crate) use write::propose::Turn;
 pub(crate) use write::sandbox::{Interrupted, Sandbox};

@@ -1,4 +1,4 @@
-//! Lets the servers of a node wait for changes of the users.
+//! Lets the servers of a node read the users, and wait for their changes.
 
 use std::sync::Arc;
 
@@ -8,6 +8,16 @@ use super::handle::Replica;
 use crate::access::Users;
 
 impl Replica {
+    /// The users as of the last applied command.
+    pub(crate) fn users(&self) -> Arc<Users> {
+        self.inner.shared.users()
+    }
+
+    /// The log index of their last change; 0: there was none.
+    pub(crate) fn users_changed_at(&self) -> u64 {
+        self.inner.shared.users_changed_at()
+    }
+
     /// Sees every later change of the users. A borrow delays the application of the log, so keep it short.
     pub(crate) fn watch_users(&self) -> watch::Receiver<Arc<Users>> {
         self.inner.shared.users.subscribe()

@@ -3,4 +3,5 @@
 pub(super) mod acknowledgements;
 pub(super) mod contact;
 pub(super) mod leadership;
+mod observe;
 pub(super) mod transfer;

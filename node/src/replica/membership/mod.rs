@@ -8,3 +8,4 @@ pub(super) mod identity;
 pub(super) mod join;
 pub(super) mod other_clusters;
 pub(super) mod removed;
+mod supported;

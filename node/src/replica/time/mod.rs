@@ -11,7 +11,9 @@
 //!   clocks of a minority have no effect.
 //!
 //! [`majority`] has the arithmetic, [`cluster_clock`] what a node knows about clocks, and [`steps`] the actions of the leader.
+//! [`now`] returns the current time to the services.
 
 pub(super) mod cluster_clock;
 mod majority;
+mod now;
 pub(super) mod steps;

@@ -1,0 +1,55 @@
+//! Tells the services which node leads, and lets them wait for a change.
+
+use std::time::Duration;
+
+use super::leadership::{View, leadership_of};
+use crate::replica::handle::Replica;
+use crate::replica::outcome::Leadership;
+
+impl Replica {
+    /// Who leads and can serve calls, as far as this node knows.
+    pub fn leadership(&self) -> Leadership {
+        leadership_of(&self.inner.shared, &self.inner.raft)
+    }
+
+    /// For how long this node has led; `None` if it does not.
+    pub(crate) fn leads_for(&self) -> Option<Duration> {
+        let leadership = self.leadership();
+        let Leadership::Leader { .. } = leadership else { return None };
+        let now = self.inner.shared.world.clock.monotonic();
+        let view = self.inner.view.borrow();
+        // If the view does not show it yet, it has just begun.
+        let since = if view.leadership == leadership { view.since } else { now };
+        Some(now.saturating_sub(since))
+    }
+
+    /// For how long this node has known no leader; `None` if it knows one.
+    pub(crate) fn time_without_leader(&self) -> Option<Duration> {
+        let view = self.inner.view.borrow();
+        let now = || self.inner.shared.world.clock.monotonic();
+        (view.leadership == Leadership::NoLeader).then(|| now().saturating_sub(view.since))
+    }
+
+    /// Resolves when this node has known no leader for `time` without interruption, counted from this call at the
+    /// earliest.
+    pub(crate) async fn without_leader_for(&self, time: Duration) {
+        let mut view = self.inner.view.clone();
+        let has_leader = |view: &View| view.leadership != Leadership::NoLeader;
+        // The channel is closed only when the replica is dropped.
+        while view.wait_for(|view| !has_leader(view)).await.is_ok() {
+            if !tokio::time::timeout(time, view.wait_for(has_leader)).await.is_ok_and(|found| found.is_ok()) {
+                return;
+            }
+        }
+    }
+
+    /// Resolves when the leader, its term or the readiness of this node differs from what it was at the call.
+    pub fn leadership_changed(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mut view = self.inner.view.clone();
+        view.mark_unchanged();
+        async move {
+            // An error means that the replica is being dropped, which is a change as well.
+            let _ = view.changed().await;
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Proposes a command: checks that it may enter the log, adds the leader's time, and waits until it is applied.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use millstream_streams::limits::COMMAND_BYTES_MAX;
+use millstream_streams::{Applied, Command, Refusal, RequestId, encode_proposal};
+use openraft::errors::RaftError;
+use tokio::sync::RwLockWriteGuard;
+
+use super::admission::Admitted;
+use crate::replica::disk::pressure;
+use crate::replica::handle::Replica;
+use crate::replica::leader::leadership::{is_alone, not_written};
+use crate::replica::membership::feature_levels::without_newer_fields;
+use crate::replica::outcome::{Committed, Leadership, Unavailable};
+use crate::types::Proposal;
+
+/// How long a command waits to be proposed if its caller sets no timeout: 2 s. Clients usually wait longer for an
+/// answer.
+const ADMISSION_TIME: Duration = Duration::from_secs(2);
+
+/// A leader that makes progress commits something more often than this: 2 s.
+const SILENCE_MAX: Duration = Duration::from_secs(2);
+/// The limit for a leader that is the only voter, whose commits depend on its own disk alone: 10 s.
+const SILENCE_MAX_ALONE: Duration = Duration::from_secs(10);
+
+/// The right to make the next proposal.
+pub(crate) struct Turn<'a>(RwLockWriteGuard<'a, ()>);
+
+impl Replica {
+    /// Proposes a command and waits until it is applied here. The caller has validated the command. It is refused if it
+    /// needs a permission and the cluster has users.
+    pub fn propose(
+        &self,
+        request: Option<RequestId>,
+        command: Command,
+    ) -> BoxFuture<'_, Result<Committed, Unavailable>> {
+        // Boxed, so that programs that call this do not compile the code behind it again.
+        Box::pin(async move { self.propose_within(request, &command, 0, None).await })
+    }
+
+    /// Like [`propose`](Self::propose), with the permission as of the change of the users at the log index `users_at`.
+    /// While too much is in progress, the command waits at most `timeout` to be proposed; `None` means 2 s.
+    pub(crate) async fn propose_within(
+        &self,
+        request: Option<RequestId>,
+        command: &Command,
+        users_at: u64,
+        timeout: Option<Duration>,
+    ) -> Result<Committed, Unavailable> {
+        let _shared = self.inner.turns.read().await;
+        self.propose_now(request, command, users_at, timeout, || {}).await
+    }
+
+    /// Makes new proposals wait, and returns when the earlier ones are applied or given up.
+    pub(crate) async fn stop_proposals(&self) -> Turn<'_> {
+        Turn(self.inner.turns.write().await)
+    }
+
+    /// Proposes a command that needs no permission, and then lets the other proposals continue.
+    pub(crate) async fn propose_in_turn(&self, turn: Turn<'_>, command: &Command) -> Result<Committed, Unavailable> {
+        let mut shared = None;
+        self.propose_now(None, command, 0, None, || shared = Some(turn.0.downgrade())).await
+    }
+
+    /// Calls `on_queued` when the place of the command in the log is certain.
+    pub(in crate::replica) async fn propose_now(
+        &self,
+        request: Option<RequestId>,
+        command: &Command,
+        users_at: u64,
+        timeout: Option<Duration>,
+        on_queued: impl FnOnce(),
+    ) -> Result<Committed, Unavailable> {
+        let inner = &*self.inner;
+        if !*inner.ready.borrow() {
+            return Err(Unavailable::NotReady);
+        }
+        let arrived = inner.shared.config.traces.as_ref().map(|_| inner.shared.world.clock.monotonic());
+        let probe = &*inner.shared.world.probe;
+        let (growth, refused) = (command.growth(), |_: &Unavailable| probe.mark("disk_full_refused"));
+        pressure::check_growth(&inner.shared, &inner.raft, growth).inspect_err(refused)?;
+        if !matches!(command, Command::SetTimeOffset(_)) {
+            self.synchronize_time().await?;
+        }
+        let admitted = self.wait_for_admission(command.byte_len(), timeout.unwrap_or(ADMISSION_TIME)).await;
+        let admitted = admitted.inspect_err(|_| probe.mark("overloaded"))?;
+        if !self.is_ready() {
+            return Err(Unavailable::NotReady);
+        }
+
+        // The disk may have become full while the command waited.
+        pressure::check_growth(&inner.shared, &inner.raft, growth).inspect_err(refused)?;
+        let _reserved = pressure::reserve(&inner.shared, &inner.raft, command).inspect_err(refused)?;
+
+        // Other proposals may get an earlier place in the log with a later time. The state's clock never goes back.
+        let at_ms = self.stamp_ms();
+        let bytes_max = inner.shared.config.limits.response_bytes_max as u64;
+        if let Err(refusal) = self.check_supported(command) {
+            return Ok(Committed::refused(refusal));
+        }
+        let older = without_newer_fields(command, || self.feature_level());
+        let proposal =
+            Proposal(encode_proposal(at_ms, request, older.as_ref().unwrap_or(command), bytes_max, users_at));
+        if COMMAND_BYTES_MAX < proposal.0.len() {
+            let limit = COMMAND_BYTES_MAX as u64;
+            return Ok(Committed::refused(Refusal::LimitExceeded { field: "command".to_owned(), limit }));
+        }
+        let written = inner.proposer.propose(proposal);
+        on_queued();
+        let response = match written.await {
+            Ok(Ok(response)) => response,
+            // The node stops cleanly.
+            Ok(Err(RaftError::Fatal(_))) if !self.is_ready() => {
+                return Err(Unavailable::CommitUnknown("this node stops".into()));
+            }
+            Ok(Err(error)) => return Err(not_written(&inner.shared, error)),
+            Err(_) if millstream_streams::mutant!(TimeoutMeansNothing) => return Err(Unavailable::NoLeader),
+            Err(_) => {
+                probe.mark("commit_unknown");
+                return Err(Unavailable::CommitUnknown("not committed in time".into()));
+            }
+        };
+        admitted.committed();
+        let (index, term) = (response.log_id.index, response.log_id.committed_leader_id().term);
+        if let Some(arrived) = arrived {
+            probe.answered(index, command.name(), arrived);
+        }
+        match response.response {
+            Some(Applied { outcome, entries, .. }) => Ok(Committed { log_index: index, term, outcome, entries }),
+            None => Err(Unavailable::CommitUnknown("the log entry held another payload".into())),
+        }
+    }
+
+    /// Waits at most `timeout` until there is memory for the effects of a command, and room in the log.
+    async fn wait_for_admission(&self, bytes: usize, mut timeout: Duration) -> Result<Admitted<'_>, Unavailable> {
+        let shared = &self.inner.shared;
+        let backpressure = &shared.checkpoints.backpressure;
+        // A follower refuses the command anyway, with a better reason.
+        if backpressure.delays(bytes) && matches!(self.leadership(), Leadership::Leader { .. }) {
+            shared.world.probe.mark("writes_throttled");
+            let deadline = tokio::time::Instant::now() + timeout;
+            let throttled = Box::pin(tokio::time::timeout_at(deadline, backpressure.throttle(bytes))).await;
+            throttled.map_err(|_| Unavailable::Overloaded { limit: backpressure.bytes_max() })?;
+            timeout = deadline.saturating_duration_since(tokio::time::Instant::now());
+        }
+        shared.admission.admit(bytes, timeout).await
+    }
+
+    /// Whether this node leads and has committed something recently: then commands in progress will probably be
+    /// committed.
+    pub(crate) fn makes_progress(&self) -> bool {
+        let silence_max = if is_alone(&self.inner.raft) { SILENCE_MAX_ALONE } else { SILENCE_MAX };
+        matches!(self.leadership(), Leadership::Leader { .. })
+            && self.inner.shared.admission.since_commit() < silence_max
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+mod tests {
+    use millstream_streams::{Append, Batch, BatchMode, Fields, NewId};
+
+    use super::*;
+    use crate::replica::testing::{SingleNode, stream};
+
+    /// A batch that appends entries with this many bytes in total.
+    fn batch(bytes: usize) -> Command {
+        let append = |bytes| {
+            let fields = Fields::from_pairs([("f", vec![b'x'; bytes])]).unwrap();
+            let stream = stream("large");
+            Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None, defaults: None }
+                .into()
+        };
+        let operations = vec![append(bytes / 2), append(bytes - bytes / 2)];
+        Batch { operations, guards: Vec::new(), mode: BatchMode::AllOrNothing }.into()
+    }
+
+    #[tokio::test]
+    async fn a_command_of_one_byte_too_many_is_refused_before_the_log() {
+        let node = SingleNode::start().await;
+        let bytes_max = node.shared().config.limits.response_bytes_max as u64;
+        let at_ms = node.replica.stamp_ms();
+        let encoded = |bytes| encode_proposal(at_ms, None, &batch(bytes), bytes_max, 0).len();
+        let most = COMMAND_BYTES_MAX - (encoded(COMMAND_BYTES_MAX) - COMMAND_BYTES_MAX);
+        assert_eq!(encoded(most), COMMAND_BYTES_MAX);
+        let done = node.replica.propose(None, batch(most)).await.unwrap();
+        assert!(done.outcome.is_ok() && 0 < done.log_index);
+        let refused = node.replica.propose(None, batch(most + 1)).await.unwrap();
+        let limit = COMMAND_BYTES_MAX as u64;
+        assert_eq!(refused.outcome, Err(Refusal::LimitExceeded { field: "command".into(), limit }));
+        assert_eq!((refused.log_index, node.shared().log.last_index()), (0, done.log_index));
+        node.stop().await;
+    }
+}
