@@ -11,8 +11,8 @@ use prost::Message;
 use super::call::{Api, Call, Encoded, Envelope, RpcResult, Rpcs};
 use super::codec::decode;
 use super::errors::{ApiError, Result};
+use super::parse::{self, must_be_true, stream_in, unknown_value, unset};
 use super::response::{self, Payloads};
-use super::values::{self, must_be_true, stream_in, unknown_value, unset};
 use crate::access::Caller;
 use crate::config::Limits;
 use crate::service::Error;
@@ -113,7 +113,7 @@ fn guard((n, guard): (usize, &pb::Guard)) -> Result<Guard> {
 impl Api {
     async fn execute_batch(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let mut request: pb::BatchRequest = decode(request)?;
-        let identity = values::request_id(request.request.take())?;
+        let identity = parse::request_id(request.request.take())?;
         let (batch, operations) = self::batch(request, &self.service.limits)?;
         let command = Command::Batch(batch);
         let caller = &*self.permit(caller, &command).await?;

@@ -15,8 +15,8 @@ use tonic::{Response, Status};
 use super::codec::decode;
 use super::credentials;
 use super::errors::{ApiError, Result};
+use super::parse;
 use super::response::{self, Payloads};
-use super::values;
 use crate::access::Caller;
 use crate::config::Limits;
 use crate::replica::Freshness;
@@ -147,7 +147,7 @@ impl Api {
     ) -> BoxFuture<'a, RpcResult<Encoded>> {
         Box::pin(async move {
             let (Envelope { request: identity, options, .. }, command) = request?;
-            let (identity, freshness) = (values::request_id(identity)?, values::freshness(options)?);
+            let (identity, freshness) = (parse::request_id(identity)?, parse::freshness(options)?);
             let command = command?;
             if let Command::Query(query) = &command {
                 // Boxed, because the future of a command would otherwise be as large.

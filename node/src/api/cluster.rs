@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status};
 use super::call::{Api, Encoded, RpcResult, Rpcs};
 use super::codec::{BytesCodec, decode};
 use super::errors::ApiError;
-use super::values;
+use super::parse;
 use crate::access::Caller;
 use crate::network::{MemberChange, MembersChanged, VOTERS_WAIT_MAX};
 use crate::replica::{self, Replica, Role};
@@ -81,7 +81,7 @@ impl Api {
         if add.is_empty() && remove.is_empty() {
             return Err(ApiError::invalid("add_node_ids", "no node is to be added or removed").into());
         }
-        let wait = values::wait(wait)?;
+        let wait = parse::wait(wait)?;
         if VOTERS_WAIT_MAX < wait {
             return Err(ApiError::too_large("wait", VOTERS_WAIT_MAX.as_secs(), "seconds").into());
         }

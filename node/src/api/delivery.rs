@@ -10,10 +10,10 @@ use millstream_streams::{
 
 use super::call::{Call, Rpcs, call, query_call, write_call};
 use super::errors::{ApiError, Result};
-use super::response::{self, Payloads};
-use super::values::{
+use super::parse::{
     PAGE_DEFAULT, consumer, count, fields, group, id, range_end, range_start, stream, stream_in, unknown_value, unset,
 };
+use super::response::{self, Payloads};
 use crate::config::Limits;
 
 pub(super) const RPCS: Rpcs = &[

@@ -11,7 +11,7 @@ use tonic::Response;
 use super::call::{Api, Encoded, RpcResult, Rpcs};
 use super::codec::decode;
 use super::errors::{ApiError, Result};
-use super::values::{self, PAGE_DEFAULT};
+use super::parse::{self, PAGE_DEFAULT};
 use super::{credentials, response};
 use crate::access::Caller;
 use crate::replica::Freshness;
@@ -27,8 +27,8 @@ pub(super) const RPCS: Rpcs = &[
 impl Api {
     async fn explain(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let pb::ExplainRequest { stream, group, id, options } = decode(request)?;
-        let (stream, group) = (values::stream(&stream)?, values::group(&group)?);
-        let caller = self.after_barrier(caller, values::freshness(options)?).await?;
+        let (stream, group) = (parse::stream(&stream)?, parse::group(&group)?);
+        let caller = self.after_barrier(caller, parse::freshness(options)?).await?;
         let check = |caller: &Caller| caller.check(const { table::named("xpending") }, [stream.as_bytes()].into_iter());
         let caller = match check(&caller) {
             Ok(()) => caller,
@@ -36,7 +36,7 @@ impl Api {
                 credentials::permit_again(&self.service, &caller, "explain", check).await.map_err(ApiError::from)?
             }
         };
-        let explained = self.service.explain(&caller, (&stream, &group), id.map(values::id), true).await;
+        let explained = self.service.explain(&caller, (&stream, &group), id.map(parse::id), true).await;
         let explained = explained.map_err(ApiError::from)?;
         let response = pb::ExplainResponse {
             header: Some(self.header()),
@@ -55,10 +55,10 @@ impl Api {
         if NAME_BYTES_MAX < prefix.len() {
             return Err(ApiError::too_large("prefix", NAME_BYTES_MAX as u64, "bytes").into());
         }
-        let prefix = (!prefix.is_empty()).then(|| values::stream_in("prefix", &prefix)).transpose()?;
-        let count = values::count("count", count, PAGE_DEFAULT)? as usize;
+        let prefix = (!prefix.is_empty()).then(|| parse::stream_in("prefix", &prefix)).transpose()?;
+        let count = parse::count("count", count, PAGE_DEFAULT)? as usize;
         let by_name = by_name.map(cursor).transpose()?;
-        let caller = self.after_barrier(caller, values::freshness(options)?).await?;
+        let caller = self.after_barrier(caller, parse::freshness(options)?).await?;
         let mut response = pb::ReportResponse { time_ms: self.service.now_ms(), ..Default::default() };
         if let Some(after) = by_name {
             let page = self.service.report_by_name(&caller, prefix.as_ref(), after, count).await;
@@ -103,7 +103,7 @@ fn cursor(pb::ReportCursor { stream, group }: pb::ReportCursor) -> Result<Option
     if stream.is_empty() {
         return Ok(None);
     }
-    Ok(Some((values::stream_in("by_name.stream", &stream)?, group.as_deref().map(values::group).transpose()?)))
+    Ok(Some((parse::stream_in("by_name.stream", &stream)?, group.as_deref().map(parse::group).transpose()?)))
 }
 
 fn group(report: &GroupReport) -> pb::GroupReport {

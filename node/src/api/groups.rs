@@ -15,12 +15,12 @@ use super::call::{Api, Call, Encoded, Envelope, RpcResult, Rpcs, call, query_cal
 use super::codec::decode;
 use super::credentials;
 use super::errors::{ApiError, Result};
-use super::response::{self, Payloads, bare_entry, removals};
-use super::values::{
+use super::parse::{
     self, DELIVERY_DEFAULT, PAGE_DEFAULT, check_streams, consumer, count, counts, foreign_token, group, group_position,
     id, ids, must_be_true, name_in_token, range_end, range_start, references, stream, stream_in, token_after,
     unknown_value, unset,
 };
+use super::response::{self, Payloads, bare_entry, removals};
 use crate::access::Caller;
 use crate::config::Limits;
 
@@ -435,8 +435,8 @@ impl Api {
     async fn deliver(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let (arrived, mut request) = (Instant::now(), decode::<pb::ReadGroupRequest>(request)?);
         let Envelope { request: identity, wait, .. } = request.take_envelope();
-        let deadline = arrived + values::wait(wait)?;
-        let identity = values::request_id(identity)?;
+        let deadline = arrived + parse::wait(wait)?;
+        let identity = parse::request_id(identity)?;
         let command = request.command(&self.service.limits)?;
         let caller = &*self.permit(caller, &command).await?;
         self.permit_session(caller, identity.map(|identity| identity.session)).await?;

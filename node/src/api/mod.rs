@@ -3,7 +3,7 @@
 //! - [`streams`], [`groups`], [`delivery`], [`diagnostics`], [`batch`], [`sessions`], [`cluster`]: a file for each service,
 //!   with the conversions of its messages. [`consume`]: the streaming call of deliveries.
 //! - [`call`]: the one handler for all calls that are one command or query of the state machine.
-//! - [`values`], [`response`]: parts of requests and responses. [`codec`]: their bytes.
+//! - [`parse`], [`response`]: parts of requests and responses. [`codec`]: their bytes.
 //! - [`errors`]: errors with their reasons.
 //! - [`router`]: the handler of each path, and what applies to every call, such as deadlines. [`credentials`]: who calls.
 //! - [`users`]: the service for users.
@@ -20,6 +20,7 @@ mod diagnostics;
 mod errors;
 mod groups;
 mod health;
+mod parse;
 mod response;
 mod router;
 mod sessions;
@@ -27,7 +28,6 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod users;
-mod values;
 
 use std::sync::Arc;
 

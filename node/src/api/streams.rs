@@ -17,11 +17,11 @@ use super::call::{Api, Call, Encoded, Envelope, RpcResult, Rpcs, call, query_cal
 use super::codec::decode;
 use super::credentials;
 use super::errors::{ApiError, Result};
-use super::response::{self, Payloads, removals};
-use super::values::{
+use super::parse::{
     self, INSPECT_DEFAULT, PAGE_DEFAULT, check_streams, count, counts, fields, id, idempotency, ids, key, must_be_true,
     new_id, page_token, producer, range_end, range_start, references, required, stream, stream_in, trim_policy, unset,
 };
+use super::response::{self, Payloads, removals};
 use crate::access::{self, Caller};
 use crate::config::Limits;
 
@@ -389,7 +389,7 @@ impl Api {
     async fn read_streams(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let (arrived, mut request) = (Instant::now(), decode::<pb::ReadRequest>(request)?);
         let Envelope { options, wait, .. } = request.take_envelope();
-        let (wait, freshness) = (values::wait(wait)?, values::freshness(options)?);
+        let (wait, freshness) = (parse::wait(wait)?, parse::freshness(options)?);
         let limits = &self.service.limits;
         let command = request.command(limits)?;
         let caller = &*self.permit(caller, &command).await?;
@@ -406,7 +406,7 @@ impl Api {
 
     async fn list_all_streams(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let pb::ListStreamsRequest { prefix, page_size, page_token: token, options } = decode(request)?;
-        let freshness = values::freshness(options)?;
+        let freshness = parse::freshness(options)?;
         if NAME_BYTES_MAX < prefix.len() {
             return Err(ApiError::too_large("prefix", NAME_BYTES_MAX as u64, "bytes").into());
         }

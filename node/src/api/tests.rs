@@ -13,8 +13,8 @@ use super::batch::{batch, convert};
 use super::call::Call;
 use super::errors::{ApiError, Result};
 use super::groups::{delivery_time, group_reads};
+use super::parse::*;
 use super::streams::stream_reads;
-use super::values::*;
 use crate::config::Limits;
 use crate::replica::Freshness;
 

@@ -33,8 +33,8 @@ use self::window::Window;
 use super::call::{Api, Call, Encoded};
 use super::codec::{BytesCodec, decode};
 use super::errors::{ApiError, Result, explain_unreadable_message};
+use super::parse::{self, DELIVERY_DEFAULT, must_be_true, unset};
 use super::response::{self, Payloads};
-use super::values::{self, DELIVERY_DEFAULT, must_be_true, unset};
 use super::{credentials, delivery};
 use crate::access::Caller;
 use crate::replica::{Committed, Freshness, Unavailable};
@@ -174,14 +174,14 @@ struct Consumer<'a> {
 impl<'a> Consumer<'a> {
     /// Checks the first message, and answers it.
     async fn start(api: &'a Api, caller: &Caller, start: pb::ConsumeStart, responses: &'a Responses) -> Result<Self> {
-        let entries_max = values::count("start.max_entries", start.max_entries, DELIVERY_DEFAULT)?;
+        let entries_max = parse::count("start.max_entries", start.max_entries, DELIVERY_DEFAULT)?;
         let bytes_max = if start.max_bytes == 0 { WINDOW_BYTES_DEFAULT } else { start.max_bytes };
         let consumer = Consumer {
             api,
             caller: Mutex::new(caller.clone()),
-            stream: values::stream(&start.stream)?,
-            group: values::group(&start.group)?,
-            name: values::consumer(&start.consumer)?,
+            stream: parse::stream(&start.stream)?,
+            group: parse::group(&start.group)?,
+            name: parse::consumer(&start.consumer)?,
             window: Mutex::new(Window::new(entries_max, bytes_max)),
             window_freed: Notify::new(),
             phase: watch::Sender::new(Phase::Delivering),

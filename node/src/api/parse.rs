@@ -1,4 +1,5 @@
-//! Parts of requests, as values of the state machine: the defaults and limits that the .proto comments state.
+//! Checks the fields of requests and converts them to the types of the state machine, with the defaults and limits that
+//! the .proto comments state.
 //!
 //! A function that takes a `field` names it in its errors, by the path that the .proto spells: `streams[3].position`. What
 //! [`Command::check`](millstream_streams::Command::check) rejects is not checked here as well, unless it would name another
