@@ -8,15 +8,15 @@
 //!   nothing is not written to the log.
 //! - [`pop`] does the same for blocking pops, and [`scripts`] runs scripts on the leader.
 //! - [`presence`] checks that a follower still runs before one of its waiting clients is served.
-//! - [`pipeline`] executes independent commands as one log entry, and [`batching`] collects those of concurrent Redis clients.
+//! - [`pipeline`] executes independent commands as one log entry, and [`coalesce`] collects those of concurrent Redis clients.
 //! - [`users`] authenticates callers and changes the users.
 //! - [`membership`] changes the members, on the leader or through it.
 //! - [`measure`] counts the calls.
 //! - [`consumer_times`] keeps the times of group reads that found nothing.
 //! - [`diagnostics`] explains entries and groups, and reads for the console. [`login`] keeps the users of browsers.
 
-mod batch_queue;
-mod batching;
+mod coalesce;
+mod coalesce_queue;
 mod consumer_times;
 mod diagnostics;
 mod leader;
@@ -55,7 +55,7 @@ pub(crate) use crate::replica::Unavailable;
 use crate::replica::{Committed, Freshness, LeaderHint, Leadership, Replica};
 use crate::transport::Tls;
 use crate::watch::Full;
-use batch_queue::BatchQueue;
+use coalesce_queue::CoalesceQueue;
 pub(crate) use diagnostics::{ClusterView, Explanation, NodeView, Report, Searched, words};
 use diagnostics::{ReportCache, Trends};
 pub(crate) use leader::LeaderCalls;
@@ -146,7 +146,7 @@ pub(crate) struct Service {
     timeouts: Timeouts,
     /// For commands without a request id. `None`: such a command is sent only once, so its outcome may remain unknown.
     sessions: Option<Sessions>,
-    batch_queue: Arc<BatchQueue<Result<Committed>>>,
+    coalesce_queue: Arc<CoalesceQueue<Result<Committed>>>,
     /// One permit for each command that waits for another node.
     remote_calls: Arc<Semaphore>,
     followers: Arc<Followers>,
@@ -174,7 +174,7 @@ impl Service {
             metrics: None,
             timeouts,
             sessions: None,
-            batch_queue: Arc::new(BatchQueue::new()),
+            coalesce_queue: Arc::new(CoalesceQueue::new()),
             remote_calls,
             followers: Arc::default(),
             scripts: Arc::new(Scripts::new()),

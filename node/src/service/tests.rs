@@ -27,8 +27,8 @@ fn append(name: &str, ms: u64, bytes: usize) -> Command {
 
 /// Executes commands at the same time, while another one is in progress.
 async fn together(service: &Service, calls: &[(&Caller, Command)]) -> Vec<Result<Committed>> {
-    let _other = service.batch_queue.begin();
-    join_all(calls.iter().map(|(caller, command)| service.execute_batched(caller, command))).await
+    let _other = service.coalesce_queue.begin();
+    join_all(calls.iter().map(|(caller, command)| service.execute_coalesced(caller, command))).await
 }
 
 fn id(result: &Result<Committed>) -> u64 {
@@ -57,7 +57,7 @@ async fn commands_share_an_entry_and_keep_their_outcomes() {
 }
 
 #[tokio::test]
-async fn a_batch_is_small_and_has_one_user_and_one_kind_of_command() {
+async fn a_shared_entry_is_small_and_has_one_user_and_one_kind_of_command() {
     let (node, service, _) = start().await;
     let ada = set_user(&service, "ada", "on nopass ~* +@all").await;
     let default = service.anonymous().unwrap();

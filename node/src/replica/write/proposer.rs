@@ -1,8 +1,9 @@
-//! Passes the proposals of all connections to openraft in batches.
+//! Passes the proposals of all connections to openraft, several at a time.
 //!
-//! A round of replication costs the nodes a message, a sync and several wake-ups each, however few entries it has: as much as
-//! twenty small commands. openraft starts a round for whatever has arrived. So proposals wait here while the batch before them is
-//! being committed, and share the next round. Each is still a log entry of its own. A single proposal is passed on at once.
+//! A round of replication costs each node a message, a sync and several wake-ups, however few entries it has: as much
+//! as twenty small commands. openraft starts a round for whatever has arrived. So proposals wait here while earlier
+//! ones are being committed, and share the next round. Each is still a log entry of its own. A single proposal is
+//! passed on at once.
 
 use std::time::Duration;
 
@@ -17,13 +18,14 @@ use crate::replica::state_machine::Raft;
 use crate::types::{Proposal, TypeConfig};
 use crate::world::spawn;
 
-/// The longest wait for the batch before. With slower disks or networks, several batches are in progress.
+/// The longest wait for the previous round. With slower disks or networks, several rounds are in progress.
 const DELAY_MAX: Duration = Duration::from_millis(1);
-/// A batch that reaches one of these sizes does not wait: the leader can read further requests while it is being committed.
+/// Proposals that together reach one of these sizes do not wait: the leader can read further requests during their
+/// commit.
 const FULL_PROPOSALS: usize = 128;
 const FULL_BYTES: usize = 32 << 10;
-/// A batch is complete if no proposal arrives during this number of yields of its task: the runtime first polls the
-/// sockets, then runs their connections, and then the task that batches their commands.
+/// A round starts if no proposal arrives during this number of yields of its task: the runtime first polls the
+/// sockets, then runs their connections, and then the task that coalesces their commands.
 const IDLE_YIELDS: u32 = 3;
 
 /// The log id and the outcome of a proposal, or why openraft has none.
@@ -31,7 +33,7 @@ pub(crate) type Written = Result<WriteResponse<TypeConfig>, RaftError<TypeConfig
 
 type Queued = (Proposal, oneshot::Sender<Written>);
 type Queue = mpsc::UnboundedReceiver<Queued>;
-/// Of the proposals of a batch, in their order.
+/// The results of the proposals of one round, in their order.
 type Results = BoxStream<'static, Result<WriteResult<TypeConfig>, Fatal<TypeConfig>>>;
 
 /// The queue of proposals. [`admission`](super::admission) limits its length.
@@ -41,7 +43,7 @@ impl Proposer {
     /// Starts the task that passes on the proposals. It ends when this is dropped. `timeout` limits the wait for a commit.
     pub(crate) fn start(raft: Raft, timeout: Duration) -> Self {
         let (sender, queue) = mpsc::unbounded_channel();
-        spawn(async move { run(|batch| raft.client_write_many(batch), queue, timeout).await });
+        spawn(async move { run(|proposals| raft.client_write_many(proposals), queue, timeout).await });
         Self(sender)
     }
 
@@ -59,7 +61,7 @@ async fn run<F>(write: impl Fn(Vec<Proposal>) -> F, mut queue: Queue, timeout: D
 where
     F: Future<Output = Result<Results, Fatal<TypeConfig>>>,
 {
-    let mut next = Batch::default();
+    let mut next = Proposals::default();
     // Several clients write at the same time.
     let mut is_busy = false;
     while next.begin(&mut queue).await {
@@ -67,7 +69,7 @@ where
         if is_busy {
             next.take_imminent(&mut queue).await;
         }
-        let Batch { proposals, callers, .. } = std::mem::take(&mut next);
+        let Proposals { proposals, callers, .. } = std::mem::take(&mut next);
         is_busy = 1 < proposals.len();
         let deadline = Instant::now() + timeout;
         let Ok(results) = timeout_at(deadline, write(proposals)).await else { continue };
@@ -92,8 +94,9 @@ async fn answer(callers: Vec<oneshot::Sender<Written>>, results: Results) {
     }
 }
 
+/// The proposals that are passed to openraft together.
 #[derive(Default)]
-struct Batch {
+struct Proposals {
     proposals: Vec<Proposal>,
     callers: Vec<oneshot::Sender<Written>>,
     bytes: usize,
@@ -101,7 +104,7 @@ struct Batch {
     due: Option<Instant>,
 }
 
-impl Batch {
+impl Proposals {
     fn push(&mut self, (proposal, caller): Queued) {
         self.due.get_or_insert_with(|| Instant::now() + DELAY_MAX);
         self.bytes += proposal.0.len();
@@ -131,7 +134,7 @@ impl Batch {
         before < self.proposals.len()
     }
 
-    /// Lets the connections run, and adds their proposals until they have no more requests or the batch is due.
+    /// Lets the connections run, and adds their proposals until they have no more requests or the round is due.
     async fn take_imminent(&mut self, queue: &mut Queue) {
         let mut idle = 0;
         while idle < IDLE_YIELDS && !self.is_due() {
@@ -140,7 +143,7 @@ impl Batch {
         }
     }
 
-    /// Adds proposals until the batch is due. Cancelling it loses none.
+    /// Adds proposals until the round is due. Cancelling it loses none.
     async fn fill(&mut self, queue: &mut Queue) {
         self.begin(queue).await;
         let Some(due) = self.due else { return };
@@ -166,14 +169,14 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 
-    /// A batch that has reached the log: the lengths of its proposals, and where the test sends their indexes to commit them.
+    /// A round that has reached the log: the lengths of its proposals, and where the test sends their indexes to commit them.
     type Passed = (Vec<usize>, mpsc::UnboundedSender<u64>);
 
     fn start() -> (impl Fn(usize) -> oneshot::Receiver<Written>, mpsc::UnboundedReceiver<Passed>) {
         let ((sender, queue), (pass, passed)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        let write = move |batch: Vec<Proposal>| {
+        let write = move |round: Vec<Proposal>| {
             let (commit, indexes) = mpsc::unbounded_channel();
-            pass.send((batch.iter().map(|proposal| proposal.0.len()).collect(), commit)).unwrap();
+            pass.send((round.iter().map(|proposal| proposal.0.len()).collect(), commit)).unwrap();
             let written = |index| {
                 Ok(Ok(WriteResponse { log_id: LogId::new(CommittedLeaderId::new(1, 1), index), response: None }))
             };
@@ -185,7 +188,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn proposals_that_arrive_during_a_commit_share_the_next_batch() {
+    async fn proposals_that_arrive_during_a_commit_share_the_next_round() {
         let ((propose, mut passed), began) = (start(), Instant::now());
         let mut callers = vec![propose(1)];
         let (_, commit) = passed.recv().await.unwrap();
@@ -197,8 +200,8 @@ mod tests {
         // A cancelled call must not shift the results of the others.
         drop(callers.remove(2));
         commit.send(11).unwrap();
-        let (batch, commit) = passed.recv().await.unwrap();
-        assert_eq!(batch, [2, 3, 4]);
+        let (round, commit) = passed.recv().await.unwrap();
+        assert_eq!(round, [2, 3, 4]);
         (12..=14).for_each(|index| commit.send(index).unwrap());
         for (caller, index) in callers.into_iter().zip([11, 12, 14]) {
             assert_eq!(caller.await.unwrap().unwrap().log_id.index, index);
@@ -207,7 +210,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_batch_that_is_full_or_due_does_not_wait_for_the_one_before() {
+    async fn a_round_that_is_full_or_due_does_not_wait_for_the_one_before() {
         for (sizes, wait) in
             [(vec![1], DELAY_MAX), (vec![FULL_BYTES], Duration::ZERO), (vec![1; FULL_PROPOSALS], Duration::ZERO)]
         {

@@ -30,7 +30,7 @@ impl Connection {
     pub(crate) async fn write(&mut self, command: &Command) -> service::Result<Executed> {
         let (began, arrivals) = (self.begin_write().await?, self.wire.arrivals());
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
-        let result = self.server.service.execute_batched(caller, command).await;
+        let result = self.server.service.execute_coalesced(caller, command).await;
         self.deadline.note(&result, began, self.server.options.wait);
         match result {
             Ok(committed) => {

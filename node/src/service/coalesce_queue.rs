@@ -1,4 +1,4 @@
-//! The commands that wait to share a log entry, and their division into batches.
+//! The commands that wait to share a log entry, and their division into entries.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -9,11 +9,11 @@ use tokio::sync::oneshot;
 use crate::access::Caller;
 use crate::replica::SMALL_BYTES_MAX;
 
-/// So many of the newest batches are searched for one that a command fits into.
-const KINDS_MAX: usize = 16;
+/// How many of the most recent entries to search for one with compatible commands.
+const SEARCHED_ENTRIES_MAX: usize = 16;
 
 /// `R` is the result of a command.
-pub(super) struct BatchQueue<R> {
+pub(super) struct CoalesceQueue<R> {
     /// Number of [`InProgress`].
     in_progress: AtomicUsize,
     queued: Mutex<Vec<Queued<R>>>,
@@ -22,7 +22,7 @@ pub(super) struct BatchQueue<R> {
 pub(super) struct Queued<R> {
     pub(super) caller: Caller,
     pub(super) command: Command,
-    /// Of the command in a batch.
+    /// What the command adds to the size of a shared entry.
     pub(super) bytes: usize,
     pub(super) result: oneshot::Sender<R>,
 }
@@ -40,7 +40,7 @@ impl Drop for InProgress<'_> {
     }
 }
 
-impl<R> BatchQueue<R> {
+impl<R> CoalesceQueue<R> {
     pub(super) fn new() -> Self {
         Self { in_progress: AtomicUsize::new(0), queued: Mutex::default() }
     }
@@ -49,28 +49,29 @@ impl<R> BatchQueue<R> {
         InProgress { count: &self.in_progress, is_alone: self.in_progress.fetch_add(1, Ordering::Relaxed) == 0 }
     }
 
-    /// Returns whether the queue was empty. Then the caller must see to it that [`take`](Self::take) is called.
+    /// Returns whether the queue was empty. Then the caller must arrange a call of [`take`](Self::take).
     pub(super) fn push(&self, command: Queued<R>) -> bool {
         let mut queued = self.queued();
         queued.push(command);
         queued.len() == 1
     }
 
-    /// Takes all commands, in batches that still count as small commands, which pass large ones under overload.
+    /// Takes all commands, divided into log entries. Each entry stays small, because admission lets small commands pass
+    /// large ones under overload.
     pub(super) fn take(&self) -> Vec<Vec<Queued<R>>> {
         let queued = std::mem::take(&mut *self.queued());
-        let mut batches: Vec<(usize, Vec<Queued<R>>)> = Vec::new();
+        let mut entries: Vec<(usize, Vec<Queued<R>>)> = Vec::new();
         for next in queued {
-            let is_alike = |batch: &[Queued<R>]| batch.first().is_some_and(|first| first.kind() == next.kind());
-            match batches.iter_mut().rev().take(KINDS_MAX).find(|(_, batch)| is_alike(batch)) {
-                Some((bytes, batch)) if *bytes + next.bytes <= SMALL_BYTES_MAX => {
+            let is_alike = |entry: &[Queued<R>]| entry.first().is_some_and(|first| first.kind() == next.kind());
+            match entries.iter_mut().rev().take(SEARCHED_ENTRIES_MAX).find(|(_, entry)| is_alike(entry)) {
+                Some((bytes, entry)) if *bytes + next.bytes <= SMALL_BYTES_MAX => {
                     *bytes += next.bytes;
-                    batch.push(next);
+                    entry.push(next);
                 }
-                _ => batches.push((next.bytes, vec![next])),
+                _ => entries.push((next.bytes, vec![next])),
             }
         }
-        batches.into_iter().map(|(_, batch)| batch).collect()
+        entries.into_iter().map(|(_, entry)| entry).collect()
     }
 
     fn queued(&self) -> MutexGuard<'_, Vec<Queued<R>>> {
@@ -79,7 +80,8 @@ impl<R> BatchQueue<R> {
 }
 
 impl<R> Queued<R> {
-    /// A batch has one permission, and a full disk refuses all of it. So its commands are alike in this.
+    /// What the commands of an entry must have in common: an entry has one permission, and a full disk refuses all of
+    /// its commands.
     fn kind(&self) -> (Growth, u64, bool, &str) {
         (self.command.growth(), self.caller.users_at, self.caller.is_anonymous, self.caller.name())
     }

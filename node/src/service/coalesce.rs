@@ -11,7 +11,7 @@ use futures::future::join_all;
 use millstream_streams::Command;
 use tokio::sync::oneshot;
 
-use super::batch_queue::Queued;
+use super::coalesce_queue::Queued;
 use super::{Error, Result, Service};
 use crate::access::Caller;
 use crate::replica::{Committed, SMALL_BYTES_MAX, Unavailable};
@@ -19,17 +19,17 @@ use crate::world::spawn;
 
 impl Service {
     /// [`execute`](Self::execute) without a request id, perhaps in one log entry with the commands of other callers.
-    pub(crate) async fn execute_batched(&self, caller: &Caller, command: &Command) -> Result<Committed> {
+    pub(crate) async fn execute_coalesced(&self, caller: &Caller, command: &Command) -> Result<Committed> {
         let measured = self.measure(command.name());
-        // Boxed, so that the future of a command in a batch stays small.
+        // Boxed, so that the future of a command that shares an entry stays small.
         let alone = || self.execute_alone(caller, command).boxed();
-        let Some(bytes) = bytes_in_batch(command) else { return measured.end(alone().await) };
-        let in_progress = self.batch_queue.begin();
+        let Some(bytes) = bytes_in_shared_entry(command) else { return measured.end(alone().await) };
+        let in_progress = self.coalesce_queue.begin();
         if in_progress.is_alone {
             return measured.end(alone().await);
         }
         let (result, outcome) = oneshot::channel();
-        if self.batch_queue.push(Queued { caller: caller.clone(), command: command.clone(), bytes, result }) {
+        if self.coalesce_queue.push(Queued { caller: caller.clone(), command: command.clone(), bytes, result }) {
             // In a task, because the other commands must continue if this caller is cancelled.
             spawn(self.clone().execute_queued());
         }
@@ -39,12 +39,13 @@ impl Service {
     async fn execute_queued(self) {
         // The connections that have a request run first.
         tokio::task::yield_now().await;
-        join_all(self.batch_queue.take().into_iter().map(|batch| self.execute_batch(batch).boxed())).await;
+        join_all(self.coalesce_queue.take().into_iter().map(|entry| self.execute_entry(entry).boxed())).await;
     }
 
-    async fn execute_batch(&self, batch: Vec<Queued<Result<Committed>>>) {
-        let Some(caller) = batch.first().map(|first| first.caller.clone()) else { return };
-        let (commands, senders): (_, Vec<_>) = batch.into_iter().map(|queued| (queued.command, queued.result)).unzip();
+    /// Executes the commands of one log entry, and sends each caller its result.
+    async fn execute_entry(&self, entry: Vec<Queued<Result<Committed>>>) {
+        let Some(caller) = entry.first().map(|first| first.caller.clone()) else { return };
+        let (commands, senders): (_, Vec<_>) = entry.into_iter().map(|queued| (queued.command, queued.result)).unzip();
         let mut results = self.execute_all(&caller, commands).await;
         if millstream_streams::mutant!(BatchedAnswersExchanged) {
             results.reverse();
@@ -76,7 +77,7 @@ impl Service {
 }
 
 /// `None` if the command must have an entry of its own.
-fn bytes_in_batch(command: &Command) -> Option<usize> {
+fn bytes_in_shared_entry(command: &Command) -> Option<usize> {
     let bytes = command.check().is_ok().then(|| command.byte_len_in_batch());
     bytes.filter(|bytes| *bytes <= SMALL_BYTES_MAX / 2)
 }
