@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
 use crate::limits::{APPEND_EXPIRES_MAX, APPEND_SCAN_MAX};
 use crate::stream::config::StreamDefaults;

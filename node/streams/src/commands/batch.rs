@@ -2,9 +2,9 @@ use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use super::Command;
 use super::Outcome;
-use super::apply::{Apply, Context, Stop};
-use super::nesting::{decode_operation_results, decode_operations};
-use super::transaction_memory::TransactionMemory;
+use super::common::apply::{Apply, Context, Stop};
+use super::common::nesting::{decode_operation_results, decode_operations};
+use super::common::transaction_memory::TransactionMemory;
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
 use crate::levels;

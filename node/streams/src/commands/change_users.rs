@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::cluster::users::{DEFAULT_USER, User};
 use crate::encoding::digest::Summary;
 use crate::levels;

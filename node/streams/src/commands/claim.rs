@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop, check_ids};
+use super::common::apply::{Apply, Context, Stop, check_ids};
 use crate::encoding::digest::Summary;
 use crate::limits::DELIVERY_COUNT_MAX;
 use crate::types::entry_id::EntryId;

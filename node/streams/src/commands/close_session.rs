@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::types::names::StreamName;
 
 /// Closes a session and discards its recorded outcomes.

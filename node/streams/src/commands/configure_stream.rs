@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::stream::config::{Retention, StreamConfig, check_idempotency};
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;

@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::limits::CLUSTER_ID_BYTES_MAX;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;

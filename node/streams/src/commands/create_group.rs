@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::stream::config::StreamDefaults;
 use crate::stream::counters::Counters;
 use crate::stream::group::Group;

@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
 use crate::limits::DATABASES;
 use crate::types::names::StreamName;

@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
 use crate::stream::group::retries::{CONSUMER_DELETED, Retry};
 use crate::types::names::{ConsumerName, GroupName, StreamName};

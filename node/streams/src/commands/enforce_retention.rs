@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
 use crate::limits::{RETENTION_ENTRIES_MAX, RETENTION_STREAMS_MAX, TRIM_SCAN_MAX};

@@ -1,9 +1,11 @@
 //! The command table. It describes each command once, and everything else derives from it: the types of the log
 //! ([`Command`], [`Reply`], [`Query`]), RESP dispatch, COMMAND, permissions, admission, feature levels and metrics.
 //!
-//! The table is a macro that passes its rows to another macro. [`command`] and [`query`] make the types of the log from them,
-//! and [`crate::redis`] makes the Redis commands. So the commands of the log do not depend on their parsers, and the names of
-//! parsers and encoders in a row are those of `redis/table.rs`.
+//! Each module beside the table implements commands, except for `common`, which decodes and applies all of them.
+//!
+//! The table is a macro that passes its rows to another macro. `common/command.rs` and `query.rs` make the types of the
+//! log from them, and [`crate::redis`] makes the Redis commands. So the commands of the log do not depend on their
+//! parsers, and the names of parsers and encoders in a row are those of `redis/table.rs`.
 //!
 //! ```text
 //! commands: number "name in metrics" module::Command => Reply, scope, growth, feature level [Redis commands]
@@ -17,13 +19,12 @@
 mod ack;
 mod ack_and_delete;
 mod append;
-mod apply;
 mod auto_claim;
 mod batch;
 mod change_users;
 mod claim;
 mod close_session;
-mod command;
+mod common;
 mod configure_stream;
 mod create_cluster;
 mod create_consumer;
@@ -33,19 +34,13 @@ mod delete_consumer;
 mod delete_entries;
 mod delete_group;
 mod delete_stream;
-mod earlier_versions;
 mod enforce_retention;
-mod fire_deliveries;
 mod fire_timers;
-mod log;
 mod nack;
-mod nesting;
 mod open_session;
 mod pipeline;
-mod proposal;
 mod publish;
 mod query;
-mod read_ahead;
 mod read_group;
 mod record_idempotency;
 mod redrive;
@@ -58,30 +53,28 @@ mod set_policy;
 mod set_time_offset;
 mod settle;
 mod subscribers;
-mod transaction_limits;
-mod transaction_memory;
 mod trim;
 pub mod values;
 
 pub use append::NewId;
 pub use batch::{BatchMode, Guard};
 pub use claim::DeliveryTime;
-pub use command::*;
-pub use create_group::GroupPosition;
-pub use fire_deliveries::DeliveriesFired;
-pub use log::{Applied, ApplyError, Decoded};
-pub use nack::NackMode;
-pub use proposal::{
+pub use common::command::*;
+pub use common::log::{Applied, ApplyError, Decoded};
+pub use common::proposal::{
     Proposal, decode_applied, decode_outcome, describe_proposal, encode_applied, encode_outcome, encode_proposal,
 };
+pub use common::read_ahead::ReadAhead;
+pub use common::transaction_memory::TransactionMemory;
+pub use create_group::GroupPosition;
+pub use fire_timers::DeliveriesFired;
+pub use nack::NackMode;
 pub use query::{Found, QueryPlan, ReadFrom, ReadStreams, StreamRead};
-pub use read_ahead::ReadAhead;
 pub use read_group::{Delivery, GroupRead, GroupReadFrom, Redelivery};
 pub use schedule::Due;
 pub use scripts::{ScriptOutcome, Trial, Tried};
 pub use settle::{SettleAction, Settlement};
 pub use subscribers::SubscriberCount;
-pub use transaction_memory::TransactionMemory;
 pub use values::ReadValues;
 
 macro_rules! command_table {

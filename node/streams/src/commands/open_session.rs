@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::types::names::StreamName;
 
 /// Opens a session, in which requests are safe to retry. Also closes sessions that have expired.

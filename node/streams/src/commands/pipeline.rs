@@ -1,8 +1,8 @@
 use minicbor::{Decode, Encode};
 
 use super::Outcome;
-use super::apply::{Apply, Context, Stop};
-use super::nesting::{decode_request_results, decode_requests};
+use super::common::apply::{Apply, Context, Stop};
+use super::common::nesting::{decode_request_results, decode_requests};
 use super::{Command, batch};
 use crate::encoding::digest::Summary;
 use crate::limits::{

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use super::subscribers;
 use crate::encoding::digest::Summary;
 use crate::levels;

@@ -5,8 +5,8 @@
 
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
 use super::command_table;
+use super::common::apply::{Apply, Context, Stop};
 use super::values::{ReadValues, ValuePlan, encoded_len};
 use crate::encoding::block::{BlockError, Blocks, EntryRef};
 use crate::levels;

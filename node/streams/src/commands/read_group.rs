@@ -2,7 +2,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
 use crate::limits::{COUNT_MAX, DELIVERY_COUNT_MAX, GROUP_READ_STREAMS_MAX, HOLD_LOOKS};

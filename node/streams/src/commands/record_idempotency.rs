@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::limits::APPEND_EXPIRES_MAX;
 use crate::stream::idempotency::{IdempotencyKey, ProducerId};
 use crate::types::entry_id::EntryId;

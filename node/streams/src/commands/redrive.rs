@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
 use crate::limits::{COPIED_BYTES_MAX, COUNT_MAX, KEPT_ENTRY_BYTES, REDRIVEN_BYTES_MAX};

@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::cluster::nodes::NodeRecord;
 use crate::levels;
 use crate::limits::ADDRESS_BYTES_MAX;

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop, check_ids};
+use super::common::apply::{Apply, Context, Stop, check_ids};
 use crate::encoding::digest::Summary;
 use crate::levels;
 use crate::limits::SCHEDULE_MS_MAX;

@@ -7,9 +7,9 @@
 use minicbor::{Decode, Encode};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::apply::{Apply, Context, Stop};
-use super::nesting::decode_operations;
-use super::proposal::decode_outcome;
+use super::common::apply::{Apply, Context, Stop};
+use super::common::nesting::decode_operations;
+use super::common::proposal::decode_outcome;
 use super::values::encoded_len;
 use super::{Command, Outcome};
 use crate::cluster::sessions::{Admission, RequestId};

@@ -1,7 +1,7 @@
 use minicbor::{Decode, Encode};
 
 use super::GroupPosition;
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;

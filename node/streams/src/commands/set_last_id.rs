@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::limits::ENTRIES_ADDED_MAX;
 use crate::stream::counters::Counters;
 use crate::types::entry_id::EntryId;

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::levels;
 use crate::stream::group::policy::Policy;
 use crate::types::change::Change;

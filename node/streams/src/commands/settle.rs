@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use super::nack::NackMode;
 use crate::encoding::digest::Summary;
 use crate::limits::{IDS_MAX, REASON_BYTES_MAX};

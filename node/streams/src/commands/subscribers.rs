@@ -10,7 +10,7 @@ use std::num::NonZeroU64;
 
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::levels;
 use crate::limits::{NAME_BYTES_MAX, SUBSCRIBER_COUNTS_MAX, SUBSCRIBER_LEASE_MS};
 use crate::state::State;

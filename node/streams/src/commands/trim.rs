@@ -1,6 +1,6 @@
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
 use crate::limits::TRIM_SCAN_MAX;
 use crate::stream::trim::TrimPolicy;

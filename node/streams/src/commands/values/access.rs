@@ -8,7 +8,7 @@ use std::ops::Range;
 use minicbor::{Decode, Encode};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::commands::apply::Context;
+use crate::commands::common::apply::Context;
 use crate::limits::REPLY_ITEM_BYTES;
 use crate::state::State;
 use crate::types::blob::Blob;

@@ -1,6 +1,6 @@
 //! COPY of a stream.
 
-use crate::commands::apply::{Context, Stop};
+use crate::commands::common::apply::{Context, Stop};
 use crate::limits::{COPIED_ENTRIES_MAX, COPIED_STREAM_BYTES_MAX};
 use crate::stream::config::StreamConfig;
 use crate::stream::counters::Counters;

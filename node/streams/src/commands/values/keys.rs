@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::access::{Checked, Expiry, Found, Reader, Scan, Writer};
 use super::copy_stream::StreamCopy;
-use crate::commands::apply::Stop;
+use crate::commands::common::apply::Stop;
 use crate::limits::{INTEGER_SET_MEMBERS_MAX, LOOKS_MAX};
 use crate::state::State;
 use crate::types::change::Change;

@@ -27,7 +27,7 @@ pub use self::sorted_sets::{
     AddMembers, Aggregate, Combination, Interval, NameBound, Selection, SortedSetRead, SortedSetWrite,
 };
 pub use self::strings::{NewExpiry, SetIf, StringRead, StringWrite};
-use super::apply::{Apply, Context, Stop};
+use super::common::apply::{Apply, Context, Stop};
 use super::subscribers::{self, Counts};
 use crate::encoding::digest::Summary;
 use crate::levels;

@@ -3,8 +3,8 @@
 use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
-use super::command_table;
-use super::values::ReadValues;
+use crate::commands::command_table;
+use crate::commands::values::ReadValues;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
 use crate::levels;
@@ -56,7 +56,7 @@ macro_rules! commands {
         )*}
         $($rest:tt)*
     ) => {
-        $(pub use super::$module::{$name, $reply};)*
+        $(pub use crate::commands::$module::{$name, $reply};)*
 
         #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
         pub enum Command {

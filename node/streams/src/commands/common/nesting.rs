@@ -6,8 +6,8 @@
 use minicbor::Decoder;
 use minicbor::decode::{Decode, Error};
 
-use super::Command;
-use super::Outcome;
+use crate::commands::Command;
+use crate::commands::Outcome;
 use crate::limits::BATCH_OPERATIONS_MAX;
 
 /// The numbers of the commands that contain others, and of their replies.
@@ -15,19 +15,25 @@ const BATCH: u32 = 24;
 const PIPELINE: u32 = 27;
 const COMMIT_SCRIPTS: u32 = 37;
 
-pub(super) fn decode_operations<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Vec<Command>, Error> {
+pub(in crate::commands) fn decode_operations<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Vec<Command>, Error> {
     decode_list(d, context, |command| refuse_variants(command, &[BATCH, PIPELINE, COMMIT_SCRIPTS]))
 }
 
-pub(super) fn decode_operation_results<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Vec<Outcome>, Error> {
+pub(in crate::commands) fn decode_operation_results<C>(
+    d: &mut Decoder<'_>,
+    context: &mut C,
+) -> Result<Vec<Outcome>, Error> {
     decode_list(d, context, |outcome| refuse_replies(outcome, &[BATCH, PIPELINE]))
 }
 
-pub(super) fn decode_requests<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Vec<Command>, Error> {
+pub(in crate::commands) fn decode_requests<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Vec<Command>, Error> {
     decode_list(d, context, |command| refuse_variants(command, &[PIPELINE, COMMIT_SCRIPTS]))
 }
 
-pub(super) fn decode_request_results<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Vec<Outcome>, Error> {
+pub(in crate::commands) fn decode_request_results<C>(
+    d: &mut Decoder<'_>,
+    context: &mut C,
+) -> Result<Vec<Outcome>, Error> {
     decode_list(d, context, |outcome| refuse_replies(outcome, &[PIPELINE]))
 }
 

@@ -2,8 +2,8 @@
 
 use minicbor::{Decode, Encode};
 
-use super::append::NewId;
-use super::apply::Context;
+use crate::commands::append::NewId;
+use crate::commands::common::apply::Context;
 use crate::encoding::block::BlockError;
 use crate::limits::{COPIED_BYTES_MAX, FIRED_ENTRIES_MAX};
 use crate::stream::dead_letter;

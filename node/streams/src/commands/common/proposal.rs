@@ -11,8 +11,8 @@ use bytes::Bytes;
 use minicbor::{Decoder, Encode, Encoder, encode};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Command, Outcome, Reply};
 use crate::cluster::sessions::RequestId;
+use crate::commands::{Command, Outcome, Reply};
 use crate::encoding::codec::{self, DecodeError, at_end, body, decode, definite_array, encode_into};
 use crate::types::entry::{Entry, Fields};
 use crate::types::entry_id::EntryId;

@@ -1,6 +1,6 @@
 //! Finds the parts of commands that earlier versions cannot decode, and removes the fields that they would ignore.
 
-use super::{
+use crate::commands::{
     Ack, AckAndDelete, AutoClaim, Batch, BatchMode, Claim, Command, CreateConsumer, CreateGroup, DeleteConsumer,
     DeleteGroup, Nack, OpenSession, PauseGroup, Pipeline, Query, ReadGroup, Redrive, SetGroupPosition, SetPolicy,
     Settle,

@@ -4,8 +4,8 @@ use bytes::Bytes;
 
 use super::apply::Context;
 use super::proposal::{Proposal, decode_outcome, decode_proposal, encode_outcome};
-use super::{Command, Outcome, Reply};
 use crate::cluster::sessions::Admission;
+use crate::commands::{Command, Outcome, Reply};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::digest::{self, Summary};

@@ -3,8 +3,8 @@
 //! Clients of Redis expect that a transaction is applied completely, and many ignore the errors within the reply to EXEC. So such
 //! a limit refuses the whole transaction. The rules in [`Command::reached_limit`] are part of the format of the log.
 
-use super::values::{HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StringWrite, ValueWrite};
-use super::{Answer, Command, Outcome, Query, Reply, WriteValues};
+use crate::commands::values::{HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StringWrite, ValueWrite};
+use crate::commands::{Answer, Command, Outcome, Query, Reply, WriteValues};
 use crate::limits::{COUNT_MAX, STRING_BYTES_MAX};
 use crate::stream::references::References;
 use crate::types::refusal::{Refusal, ValueError};

@@ -94,7 +94,7 @@ impl From<BlockError> for Stop {
 }
 
 /// Refuses more than [`IDS_MAX`] ids, or fewer than `min`.
-pub(super) fn check_ids(ids: &[EntryId], min: usize) -> Result<(), Refusal> {
+pub(in crate::commands) fn check_ids(ids: &[EntryId], min: usize) -> Result<(), Refusal> {
     if ids.len() < min {
         return Err(Refusal::invalid("ids", "at least one id is needed"));
     }

@@ -1,8 +1,11 @@
+mod deliveries;
+
 use minicbor::{Decode, Encode};
 
-use super::apply::{Apply, Context, Stop};
+pub use self::deliveries::DeliveriesFired;
+use self::deliveries::Firing;
+use super::common::apply::{Apply, Context, Stop};
 use super::enforce_retention::{RetentionEnforced, enforce};
-use super::fire_deliveries::{DeliveriesFired, Firing};
 use crate::encoding::digest::Summary;
 use crate::limits::{EXPIRIES_MAX, SESSION_EXPIRIES_MAX, TIMERS_MAX};
 use crate::timers::Timer;
