@@ -145,6 +145,11 @@ impl Shared {
     }
 
     pub(crate) fn set_checkpoint(&self, meta: SnapshotMeta) {
+        debug_assert!(
+            self.checkpoint_index() <= meta.last_log_id.map_or(0, |id| id.index)
+                || millstream_streams::mutant!(AppliesTwice),
+            "a checkpoint covers less of the log than the previous one"
+        );
         self.checkpoint.send_replace(Some(meta));
     }
 

@@ -49,6 +49,11 @@ impl StateMachine {
         serve: bool,
     ) -> Result<Option<Applied>, ApplyError> {
         let (index, term) = (entry.log_id.index, entry.log_id.leader_id.term);
+        debug_assert!(
+            machine.last_applied.is_none_or(|last| last.index + 1 == index),
+            "entry {index} is applied after entry {}",
+            machine.applied_index()
+        );
         let probe = &*self.0.world.probe;
         let applied = match entry.payload {
             LogPayload::Blank => {

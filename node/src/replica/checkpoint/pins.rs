@@ -60,7 +60,9 @@ impl Pins {
     /// Keeps every block body in the store. Call it while holding a pin: a checkpoint has then deleted obsolete bodies
     /// before, or will see that they are held.
     pub(crate) fn hold_bodies(self: &Arc<Self>) -> HeldBodies {
-        self.state.lock().holders += 1;
+        let mut state = self.state.lock();
+        assert!(0 < state.readers, "bodies can be held only while the store is pinned");
+        state.holders += 1;
         HeldBodies(self.clone())
     }
 
@@ -84,7 +86,10 @@ impl Pins {
     }
 
     fn leave(&self, exit: impl FnOnce(&mut PinState)) {
-        exit(&mut self.state.lock());
+        let mut state = self.state.lock();
+        assert!(!state.writing || state.readers == 0, "the store is written while it is pinned");
+        exit(&mut state);
+        drop(state);
         self.changed.notify_waiters();
     }
 }

@@ -26,6 +26,7 @@ pub(crate) struct Unwritten {
 
 impl Unwritten {
     pub(super) fn new(after: Option<LogId>, meta: SnapshotMeta, frozen: FrozenRows) -> Self {
+        debug_assert!(frozen.rows.is_sorted_by(|(a, _), (b, _)| a < b), "the keys of a checkpoint are not ascending");
         let size = |(key, value): &Row| (key.as_bytes().len() + value.as_ref().map_or(0, Bytes::len)) as u64;
         let bytes = frozen.rows.iter().map(|row| ROW_OVERHEAD_BYTES + size(row)).sum();
         Self { after, meta, frozen, bytes }
@@ -33,6 +34,7 @@ impl Unwritten {
 
     /// Adds the rows of the next freeze. It takes time in proportion to all rows.
     pub(super) fn followed_by(self, meta: SnapshotMeta, later: FrozenRows) -> Self {
+        debug_assert!(self.meta.last_log_id <= meta.last_log_id, "older rows would replace newer ones");
         let FrozenRows { rows: earlier, mut bodies } = self.frozen;
         let mut garbage = garbage_ranges(&later.rows).into_iter().peekable();
         let mut rows = later.rows;

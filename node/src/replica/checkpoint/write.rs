@@ -139,6 +139,7 @@ impl Checkpoints {
 
     /// Takes the changes from the state, and stores them together with those that had no space before.
     async fn store_if_it_fits(&self) -> Result<bool, StoreError> {
+        assert!(self.writer.try_lock().is_err(), "a checkpoint needs the lock of the writer");
         let Some(unwritten) = self.take_changes().await? else {
             self.note_stored();
             return Ok(false);
@@ -258,8 +259,11 @@ impl Checkpoints {
 
     async fn store(&self, meta: &SnapshotMeta, FrozenRows { mut rows, bodies }: FrozenRows) -> Result<(), StoreError> {
         let shared = &self.shared;
+        let index = meta.last_log_id.map_or(0, |id| id.index);
+        debug_assert!(index <= shared.machine().applied_index(), "checkpoint {index} is ahead of the state");
+        debug_assert!(index <= shared.log.last_index(), "checkpoint {index} is ahead of the log");
         if millstream_streams::mutant!(CheckpointLosesRow) && !rows.is_empty() {
-            rows.remove(meta.last_log_id.map_or(0, |id| id.index as usize) % rows.len());
+            rows.remove(index as usize % rows.len());
         }
         if meta.last_log_id.is_some_and(|id| id.index % 2 == 1) && millstream_streams::mutant!(CheckpointNotStored) {
             shared.set_checkpoint(meta.clone());
@@ -289,7 +293,7 @@ impl Checkpoints {
         thaw(shared, bodies).await?;
         self.note_stored();
         shared.world.probe.mark("checkpoint_written");
-        tracing::debug!(index = meta.last_log_id.map_or(0, |id| id.index), "checkpoint written");
+        tracing::debug!(index, "checkpoint written");
         Ok(())
     }
 }

@@ -135,6 +135,7 @@ impl Files {
 
     fn write_here(&mut self, bytes: &mut [u8]) -> io::Result<Place> {
         let segment = &self.active.segment;
+        debug_assert!(self.end + bytes.len() as u64 <= segment.size, "a batch does not fit into its segment");
         frame::seal_batch(bytes, segment.sequence, segment.seed, self.next_batch)?;
         segment.file.write_all_at(bytes, self.end)?;
         let place = Place { segment: Arc::clone(segment), offset: self.end, frame: 0 };
@@ -167,6 +168,7 @@ impl Files {
             false => Unwritten::Failed(error),
         })?;
         let next = Used::new(next);
+        assert_eq!(next.segment.sequence, self.active.segment.sequence + 1, "segments are numbered without gaps");
         self.registry.add(&next.segment);
         let sealed = std::mem::replace(&mut self.active, next);
         self.sealed.push_back(sealed);
@@ -313,6 +315,7 @@ impl Flusher {
     /// Records the changes of a batch that is on stable storage, and notifies its waiters in order.
     fn complete(&mut self, chunk: Chunk, place: Option<Place>) {
         let Chunk { bytes, changes, done } = chunk;
+        debug_assert!(place.is_some() || changes.is_empty(), "changes are reported as durable, but were not written");
         let mut purges = false;
         if let Some(place) = place {
             for change in changes {

@@ -47,6 +47,11 @@ pub(super) struct Span {
 impl Index {
     /// Adds the entries `first..next`, which follow each other from `place` on.
     pub(super) fn append(&mut self, first: u64, next: u64, place: &Place) {
+        debug_assert!(first < next, "an append has no entries");
+        debug_assert!(
+            self.next <= first || millstream_streams::mutant!(TruncateNotWritten),
+            "entry {first} is written again without a truncation"
+        );
         let continues = !self.broken
             && first == self.next
             && self.runs.back().is_some_and(|run| {

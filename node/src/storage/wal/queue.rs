@@ -280,6 +280,8 @@ fn take(state: &mut State) -> Taken {
         return if state.closed { Taken::Closed } else { Taken::Nothing };
     };
     state.urgent &= !state.chunks.is_empty();
+    // Recovery relies on this: it accepts damage only in the last batch.
+    debug_assert_eq!(state.taken, 0, "a batch is taken before the previous one is synced");
     state.taken = chunk.bytes.len();
     Taken::Chunk(chunk)
 }

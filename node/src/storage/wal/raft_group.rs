@@ -79,6 +79,7 @@ impl RaftGroup {
 
     /// To be called when the removal of the entries up to `last` is on stable storage.
     pub(super) fn purged(&self, epoch: u64, last: u64, next: u64) {
+        debug_assert!(last < next, "the log ends at {next}, before the purged entry {last}");
         let mut log = self.lock();
         log.index.purge(last);
         log.flushed(epoch, next);
@@ -105,6 +106,30 @@ impl Log {
 
     pub(super) fn is_empty(&self) -> bool {
         self.first == self.next
+    }
+
+    /// Checks the invariants in constant time, if debug assertions are enabled.
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let Self { first, next, durable_next, .. } = *self;
+        debug_assert!(first <= next, "the log begins at {first}, after its end {next}");
+        debug_assert!(self.purged.is_none_or(|purged| purged.index < first), "entry {first} is purged and in the log");
+        debug_assert!(durable_next <= next, "entries up to {durable_next} are durable, but the log ends at {next}");
+        debug_assert!(
+            self.is_empty() || self.leaders.front().is_some_and(|(from, _)| *from <= first),
+            "entry {first} has no leader"
+        );
+
+        debug_assert!(self.tail.len() as u64 <= next - first, "memory has more entries than the log");
+        let tail_first = next - self.tail.len() as u64;
+        debug_assert!(tail_first <= durable_next.max(first), "an entry has left memory before it was durable");
+        debug_assert_eq!(self.tail.is_empty(), self.tail_bytes == 0, "the size of the entries in memory is wrong");
+        if let (Some(oldest), Some(newest)) = (self.tail.front(), self.tail.back()) {
+            let indexes = oldest.log_id.index..newest.log_id.index + 1;
+            debug_assert_eq!(indexes, tail_first..next, "the entries in memory are not the end of the log");
+        }
     }
 
     /// The last entry, or the last purged one if there is none.
@@ -163,10 +188,12 @@ impl Log {
         self.extend(&entry.log_id, bytes);
         self.tail_bytes += tail_cost(&entry);
         self.tail.push_back(entry);
+        self.check_invariants();
     }
 
     /// Updates the bounds, leaders and sizes for a new entry.
     fn extend(&mut self, log_id: &LogId, bytes: u64) {
+        debug_assert!(self.check_next(log_id.index).is_ok(), "entry {} does not follow the log", log_id.index);
         if self.is_empty() {
             self.first = log_id.index;
         }
@@ -194,6 +221,7 @@ impl Log {
         }
         self.epoch += 1;
         self.durable_next = self.durable_next.min(next);
+        self.check_invariants();
     }
 
     /// `log_id` may be after the last entry.
@@ -208,6 +236,7 @@ impl Log {
             self.leaders.clear();
             self.sizes = Sizes::default();
             (self.first, self.next) = (first, first);
+            self.check_invariants();
             return;
         }
         self.first = self.first.max(first);
@@ -218,11 +247,13 @@ impl Log {
             self.leaders.pop_front();
         }
         self.sizes.purge(self.first);
+        self.check_invariants();
     }
 
     fn flushed(&mut self, epoch: u64, next: u64) {
         // If the end was moved since, a later frame says so and will set it.
         if epoch == self.epoch {
+            debug_assert!(self.durable_next <= next, "a flush moves the durable end back to {next}");
             self.durable_next = next;
         }
     }
@@ -232,6 +263,7 @@ impl Log {
         while tail_bytes_max < self.tail_bytes && self.next - (self.tail.len() as u64) < self.durable_next {
             self.pop_tail();
         }
+        self.check_invariants();
     }
 
     fn pop_tail(&mut self) {
@@ -269,6 +301,7 @@ impl Log {
         self.extend(log_id, bytes);
         self.index.append(log_id.index, log_id.index + 1, place);
         self.durable_next = self.next;
+        self.check_invariants();
         Ok(())
     }
 

@@ -127,6 +127,12 @@ pub(super) struct PackBuilder {
 impl PackBuilder {
     /// Adds a row or a tombstone. Its key must be greater than the previous one; key and value must be shorter than 64 KiB.
     pub(super) fn push(&mut self, key: &[u8], value: Option<&[u8]>) {
+        debug_assert!(
+            self.slots.last().is_none_or(|last| self.encoded[last.key()] < *key),
+            "the keys of a pack are not ascending"
+        );
+        debug_assert!(key.len() <= usize::from(u16::MAX), "a key is too long for a pack");
+        debug_assert!(value.is_none_or(|value| value.len() < usize::from(TOMBSTONE)), "a value is too long for a pack");
         let (key_len, value_len) = (key.len() as u16, value.map_or(TOMBSTONE, |value| value.len() as u16));
         self.encoded.extend_from_slice(&key_len.to_le_bytes());
         self.encoded.extend_from_slice(&value_len.to_le_bytes());

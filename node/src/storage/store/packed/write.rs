@@ -62,6 +62,7 @@ impl<'s> Writer<'s> {
 
     /// Writes rows, which are sorted and have distinct keys, and then merges runs.
     pub(super) fn write(mut self, rows: Vec<(Vec<u8>, Option<Bytes>)>) -> Result<Written, StoreError> {
+        debug_assert!(rows.is_sorted_by(|(a, _), (b, _)| a < b), "the keys of a commit are not ascending");
         let mut rows = rows.into_iter().peekable();
         while let Some((key, _)) = rows.peek() {
             let position = self.index.position(key);
@@ -71,6 +72,7 @@ impl<'s> Writer<'s> {
         self.flush()?;
         self.merge_due_runs()?;
         self.flush()?;
+        debug_assert!(self.index.0.is_sorted_by(|a, b| a.start < b.start), "the partitions are not in order");
         Ok(Written { index: self.index, next_number: self.next_number, obsolete: self.obsolete })
     }
 
@@ -181,7 +183,9 @@ impl<'s> Writer<'s> {
 
     /// Adds a pack that has the next number.
     fn add_pack(&mut self, pack: PackRef, bytes: Bytes) -> Result<(), StoreError> {
+        assert_eq!(pack.number, self.next_number, "each pack gets a new number");
         self.next_number += 1;
+        debug_assert_eq!(pack.bytes as usize, bytes.len(), "a pack differs from its description");
         self.pending_bytes += bytes.len();
         self.pending.push((keys::pack(pack.number), bytes));
         self.run.push(pack);
@@ -202,6 +206,7 @@ impl<'s> Writer<'s> {
     }
 
     fn new_run(&mut self, partition: &[u8], deleted_bytes: u64, packs: Vec<PackRef>) -> Arc<Run> {
+        debug_assert!(packs.is_sorted_by(|a, b| a.last() < &b.first[..]), "the packs of a run overlap");
         self.next_number += 1;
         Arc::new(Run::new(self.next_number - 1, partition, deleted_bytes, packs, self.sizes))
     }
