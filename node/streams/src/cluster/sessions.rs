@@ -145,6 +145,7 @@ impl Sessions {
         let head = SessionHead { active_ms: now_ms, floor: 1, owner };
         self.sessions.insert(session, Session { queued: true, ..Session::new(head) });
         self.by_age.insert((now_ms, session));
+        debug_assert_eq!(self.by_age.len(), self.sessions.len(), "each session has exactly one age");
         self.dirty.insert(session);
         self.dirty_bytes += SESSION_DIRTY_BYTES;
     }
@@ -187,6 +188,7 @@ impl Sessions {
     pub(crate) fn close(&mut self, session: u64) -> bool {
         let Some(mut closed) = self.sessions.remove(&session) else { return false };
         self.by_age.remove(&(closed.noted_ms, session));
+        debug_assert_eq!(self.by_age.len(), self.sessions.len(), "each session has exactly one age");
         self.dirty.insert(session);
         self.dirty_bytes -= closed.dirty_pages.iter().map(|page| closed.page_bytes(*page)).sum::<u64>();
         closed.dirty_pages.extend(closed.replies.iter().map(|(sequence, _)| page_of(*sequence)));

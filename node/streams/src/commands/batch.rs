@@ -267,8 +267,9 @@ fn undone_if_refused(
     }
     if crate::mutant!(RefusedBatchKept) {
         context.state.keyspace.commit();
+    } else {
+        context.state.keyspace.rollback();
     }
-    context.state.keyspace.rollback();
     context.state.command_bytes = command_bytes;
     context.changes.truncate(changes);
     if let Some(collected) = &mut context.payloads {

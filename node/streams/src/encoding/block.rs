@@ -161,7 +161,8 @@ impl Block {
 
     fn push_packed(&mut self, id: EntryId, packed: &[u8]) {
         let previous = self.last_id().unwrap_or(EntryId::MIN);
-        debug_assert!(previous < id && self.len() < BLOCK_ENTRIES);
+        debug_assert!(previous < id || crate::mutant!(IdsNotClamped), "{id} is not greater than {previous}");
+        debug_assert!(self.len() < BLOCK_ENTRIES, "the block is full");
         let mut out = match std::mem::take(&mut self.encoded) {
             Buffer::Growing(bytes) => bytes,
             Buffer::Sealed(bytes) => bytes.into(),

@@ -72,6 +72,7 @@ impl<K: Ord + Copy, V: RowValue> TrackedMap<K, V> {
 
     /// Starts to record how to undo changes.
     pub(crate) fn begin(&mut self) {
+        debug_assert!(self.journal.is_none(), "transactions cannot be nested");
         self.journal = Some(Vec::new());
     }
 

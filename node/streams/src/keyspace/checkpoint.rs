@@ -25,6 +25,7 @@ impl Keyspace {
 
     /// See [`crate::State::begin_freeze`].
     pub(crate) fn begin_freeze(&mut self, mut piece: Piece) {
+        debug_assert!(self.changes.journal.is_none(), "a checkpoint begins within a transaction");
         self.continue_freeze(usize::MAX);
         piece.delete(std::mem::take(&mut self.gone));
         self.values.begin_freeze(&mut piece);

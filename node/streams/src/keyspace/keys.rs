@@ -72,6 +72,7 @@ impl Keyspace {
 
     /// Gives an existing stream another key, which must not exist.
     pub(crate) fn rename_stream(&mut self, from: &Key, to: &Key, index: u64) {
+        debug_assert!(self.properties(to).is_none(), "a stream is renamed to the existing key {to:?}");
         let Some(&incarnation) = self.names.get(from) else { return };
         let Some(object) = self.objects.get_mut(&incarnation) else { return };
         self.changes.open(object);

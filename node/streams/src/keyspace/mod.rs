@@ -43,6 +43,18 @@ pub(crate) struct Keyspace {
 }
 
 impl Keyspace {
+    /// Checks in constant time what must hold between two log entries, if debug assertions are enabled.
+    #[inline]
+    pub(crate) fn check_invariants(&self) {
+        debug_assert!(self.changes.journal.is_none(), "a transaction is neither committed nor rolled back");
+        debug_assert_eq!(self.names.len(), self.objects.len(), "each stream has exactly one name");
+        debug_assert_eq!(self.counts.iter().sum::<usize>(), self.names.len(), "the numbers of streams are wrong");
+        debug_assert!(
+            self.objects.last_key_value().is_none_or(|(last, _)| *last <= self.incarnations),
+            "the next incarnation is in use"
+        );
+    }
+
     pub(crate) fn stream_count(&self, db: u8) -> usize {
         self.counts.get(usize::from(db)).copied().unwrap_or_default()
     }
@@ -127,12 +139,14 @@ impl Keyspace {
 impl Keyspace {
     /// Starts to record how to undo changes.
     pub(crate) fn begin(&mut self) {
+        debug_assert!(self.changes.journal.is_none(), "transactions cannot be nested");
         self.changes.journal = Some(Journal { incarnations: self.incarnations, undo: Vec::new() });
         self.values.begin();
     }
 
     /// Keeps the changes and stops recording.
     pub(crate) fn commit(&mut self) {
+        debug_assert!(self.changes.journal.is_some(), "commit without begin");
         self.values.commit();
         for undo in self.changes.journal.take().map(|journal| journal.undo).unwrap_or_default() {
             if let Undo::Opened { incarnation, .. } = undo
@@ -145,6 +159,7 @@ impl Keyspace {
 
     /// Undoes the changes since [`Keyspace::begin`].
     pub(crate) fn rollback(&mut self) {
+        debug_assert!(self.changes.journal.is_some(), "rollback without begin");
         self.values.rollback();
         let Some(Journal { incarnations, undo }) = self.changes.journal.take() else { return };
         self.incarnations = incarnations;

@@ -73,6 +73,7 @@ impl Keyspace {
     /// Creates a missing stream with `defaults`, or with the built-in settings.
     pub(crate) fn stream_or_create(&mut self, name: &StreamName, defaults: Option<StreamDefaults>) -> StreamMut<'_> {
         let incarnation = self.incarnation(name).unwrap_or_else(|| {
+            debug_assert!(self.values.get(name).is_none(), "{name:?} would be both a stream and a value");
             let incarnation = self.next_incarnation();
             self.link(name, incarnation);
             self.changes.record(Undo::Created(incarnation));

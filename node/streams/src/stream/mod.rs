@@ -184,6 +184,7 @@ impl Stream {
 
     /// Adds a group, which must not exist yet.
     pub(crate) fn add_group(&mut self, name: GroupName, mut group: Group) {
+        debug_assert!(!self.groups.contains_key(&name), "the group {name:?} exists already");
         if let Some(journal) = &mut self.journal {
             journal.undo.push(Undo::Created(name.clone()));
         }

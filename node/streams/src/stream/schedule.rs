@@ -72,6 +72,7 @@ impl Schedule {
         self.bytes += fields.as_ref().map_or(0, size);
         let old = self.entries.set(ticket, fields);
         self.bytes -= old.as_ref().map_or(0, size);
+        debug_assert_eq!(self.bytes == 0, self.entries.items().is_empty(), "the size of the schedule is wrong");
         old
     }
 

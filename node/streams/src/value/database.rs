@@ -108,12 +108,15 @@ impl Database {
         self.deletion_bytes = self.deletion_bytes + new_deletion_bytes - deleted(&old);
         if expiry(&old) != new_expiry {
             if let Some(at_ms) = expiry(&old) {
-                self.expiries.remove(&(at_ms.get(), name.clone()));
+                let was_listed = self.expiries.remove(&(at_ms.get(), name.clone()));
+                debug_assert!(was_listed, "a key is missing in the index of expiries");
                 self.expiry_sum_ms -= u128::from(at_ms.get());
             }
             self.expiry_sum_ms += new_expiry.map_or(0, |at_ms| u128::from(at_ms.get()));
             self.expiries.extend(new_expiry.map(|at_ms| (at_ms.get(), name.clone())));
         }
+        debug_assert!(self.expiries.len() <= self.records.len(), "more keys expire than exist");
+        debug_assert_eq!(self.memory_bytes == 0, self.records.is_empty(), "the memory of a database is wrong");
         old
     }
 
@@ -132,6 +135,7 @@ impl Database {
 
     /// The previous freeze must be complete.
     pub(super) fn begin_freeze(&mut self) {
+        assert!(self.awaiting.is_empty(), "the previous freeze is not complete");
         self.awaiting = std::mem::take(&mut self.dirty);
         self.dirty_bytes = 0;
         self.flush_bytes = self.deletion_bytes;

@@ -100,7 +100,11 @@ impl State {
     ) -> Result<Applied, ApplyError> {
         let Decoded { bytes, proposal: Proposal { at_ms, request, command, bytes_max, users_at }, fingerprint } =
             decoded;
-        debug_assert!(self.meta.applied < index);
+        debug_assert!(
+            self.meta.applied < index || crate::mutant!(AppliesTwice),
+            "entry {index} is applied after entry {}",
+            self.meta.applied
+        );
         let at_ms = at_ms + u64::from(serve && crate::mutant!(NodeLocalTime));
         self.meta.clock_ms = self.meta.clock_ms.max(at_ms);
 
@@ -151,6 +155,13 @@ impl State {
             }
             Admission::Refused(refusal) => (Err(refusal), false),
         };
+
+        self.keyspace.check_invariants();
+        debug_assert_eq!(
+            entries.len(),
+            outcome.as_ref().ok().filter(|_| serve).map_or(0, |reply| command.payloads(reply)),
+            "the payloads do not match the ids of the reply"
+        );
 
         let mut summary = Summary::new();
         command.summarize_outcome(&outcome, &mut summary);

@@ -279,6 +279,7 @@ impl<'a, 'c> Writer<'a, 'c> {
         edit: impl FnOnce(&mut Collection, &mut Limit) -> Checked<R>,
     ) -> Checked<R> {
         let before = self.len(key, kind)?;
+        debug_assert!(self.context.state.keyspace.get(key).is_none(), "{key:?} would be both a stream and a value");
         let (values, limit) = (&mut self.context.state.keyspace.values, &mut self.limit);
         let (result, after) = values.edit(key, kind, self.context.index, |it| (edit(it, limit), it.len()));
         self.note_added(key, kind, after.saturating_sub(before));
@@ -295,6 +296,7 @@ impl<'a, 'c> Writer<'a, 'c> {
         }
         let Some(value) = value else { return };
         let (kind, len, expires_at_ms) = (value.kind(), value.len(), expires_at_ms.and_then(NonZeroU64::new));
+        debug_assert!(keyspace.get(key).is_none(), "{key:?} would be both a stream and a value");
         keyspace.values.set(key, Some(Record { value, expires_at_ms, last_change_index: index }));
         self.note_added(key, kind, len);
     }

@@ -98,6 +98,24 @@ impl Entries {
         &self.counters
     }
 
+    /// Checks in constant time that the counters agree with the blocks, if debug assertions are enabled.
+    #[inline]
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) || crate::mutant!(IdsNotClamped) {
+            return;
+        }
+        let Counters { length, first_id, last_id, .. } = self.counters;
+        let (Some((_, first)), Some((_, last))) = (self.blocks.first(), self.blocks.last()) else {
+            debug_assert_eq!(length, 0, "a stream without blocks has entries");
+            debug_assert!(self.open.is_none(), "a stream without blocks has an open block");
+            return;
+        };
+        debug_assert!((1..=length).contains(&first.meta.live()), "the first block does not fit the length {length}");
+        debug_assert!((1..=length).contains(&last.meta.live()), "the last block does not fit the length {length}");
+        debug_assert_eq!(first_id, first.meta.first_live, "the first id is not that of the first entry");
+        debug_assert!(last.meta.last_live <= last_id, "the stream has an entry after its last id {last_id}");
+    }
+
     /// The greatest id that is not deleted; `None` if the stream is empty.
     pub(crate) fn last_live(&self) -> Option<EntryId> {
         self.blocks.last().map(|(_, block)| block.meta.last_live)
@@ -105,7 +123,11 @@ impl Entries {
 
     /// Appends an entry. Its id must be greater than the last id.
     pub(crate) fn append(&mut self, id: EntryId, fields: &Fields) {
-        debug_assert!(self.counters.last_id < id);
+        debug_assert!(
+            self.counters.last_id < id || crate::mutant!(IdsNotClamped),
+            "{id} is not greater than the last id {}",
+            self.counters.last_id
+        );
         let size = size(fields.packed_len());
         match (self.blocks.last_mut(), &mut self.open) {
             (Some((first, block)), Some(open)) if block.meta.fits(size) => {
@@ -146,6 +168,7 @@ impl Entries {
             counters.first_id = id;
         }
         self.dirty_head = true;
+        self.check_invariants();
     }
 
     /// Appends an entry that comes from the state, and not from a command. See [`Entries::append`].
@@ -273,7 +296,10 @@ impl Entries {
     /// Sets the last id, which must not be smaller than that of the last entry, and the counters that clients can set;
     /// false if nothing changes.
     pub(crate) fn set_last_id(&mut self, last_id: EntryId, entries_added: u64, max_deleted_id: EntryId) -> bool {
-        debug_assert!(self.last_live().is_none_or(|last_live| last_live <= last_id));
+        debug_assert!(
+            self.last_live().is_none_or(|last_live| last_live <= last_id),
+            "the stream has an entry after the new last id {last_id}"
+        );
         let counters = Counters { last_id, entries_added, max_deleted_id, ..self.counters };
         if counters == self.counters {
             return false;
@@ -362,6 +388,7 @@ impl Entries {
     fn refresh_first_id(&mut self) {
         self.counters.first_id = self.blocks.first().map_or(EntryId::MIN, |(_, b)| b.meta.first_live);
         self.dirty_head = true;
+        self.check_invariants();
     }
 
     fn key(&self, first: EntryId, block: &IndexedBlock) -> BlockKey {
@@ -523,6 +550,7 @@ impl Cursor<'_> {
 impl Entries {
     /// Starts to record how to undo changes.
     pub(crate) fn begin(&mut self) {
+        debug_assert!(self.journal.is_none(), "transactions cannot be nested");
         let Entries { counters, open, gone_rows, copied_bytes, .. } = *self;
         let gone = self.gone.len();
         self.journal =
@@ -548,6 +576,7 @@ impl Entries {
                 None => drop(self.blocks.remove(first)),
             }
         }
+        self.check_invariants();
     }
 }
 

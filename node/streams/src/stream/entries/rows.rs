@@ -29,6 +29,7 @@ impl Entries {
 
     /// Takes the changes since the last freeze.
     pub(crate) fn freeze(&mut self, frozen: &mut Piece) {
+        debug_assert!(self.journal.is_none(), "a checkpoint takes entries that are not committed");
         (self.gone_rows, self.copied_bytes) = (0, 0);
         if !self.gone.is_empty() {
             frozen.delete(GoneBlocks(self.stream, std::mem::take(&mut self.gone)));

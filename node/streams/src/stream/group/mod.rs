@@ -208,6 +208,7 @@ impl Group {
         self.numbers.insert(name.clone(), number);
         let row = ConsumerRow { name: name.clone(), seen_ms: now_ms, active_ms: None };
         self.consumers.insert(number, Consumer::new(row));
+        debug_assert_eq!(self.numbers.len(), self.consumers.len(), "each consumer has exactly one name");
         (number, true)
     }
 
@@ -236,7 +237,11 @@ impl Group {
         self.numbers.remove(name);
         let consumer = self.consumers.remove(&number)?;
         for id in &consumer.pending {
-            self.pending.remove(*id);
+            let removed = self.pending.remove(*id);
+            debug_assert!(
+                removed.is_some_and(|pending| pending.consumer == Some(number)) || crate::mutant!(ClaimKeepsOwner),
+                "a consumer lists {id}, which is not pending for it"
+            );
         }
         Some(consumer.pending.len() as u64)
     }
@@ -269,6 +274,11 @@ impl Group {
     }
 
     fn put(&mut self, pending: Pending) {
+        debug_assert!(
+            pending.consumer.is_none_or(|number| self.consumers.contains_key(&number)),
+            "{} is pending for a consumer that does not exist",
+            pending.id
+        );
         self.head.next_put = pending.put_number.saturating_add(1);
         self.dirty_head = true;
         let old = self.pending.put(pending);
@@ -299,13 +309,15 @@ impl Group {
 
     fn own(&mut self, pending: &Pending) {
         if let Some(owner) = self.owner(pending) {
-            owner.pending.insert(pending.id);
+            let is_new = owner.pending.insert(pending.id);
+            debug_assert!(is_new || crate::mutant!(ClaimKeepsOwner), "a consumer lists {} already", pending.id);
         }
     }
 
     fn disown(&mut self, pending: &Pending) {
         if let Some(owner) = self.owner(pending) {
-            owner.pending.remove(&pending.id);
+            let was_listed = owner.pending.remove(&pending.id);
+            debug_assert!(was_listed, "a consumer does not list its pending entry {}", pending.id);
         }
     }
 }
@@ -351,6 +363,7 @@ impl Group {
             let pending = self.consumers.remove(&number).map(|consumer| consumer.pending).unwrap_or_default();
             self.consumers.insert(number, Consumer { row, pending, attempted_ms: attempted_ms.into() });
         }
+        debug_assert_eq!(self.numbers.len(), self.consumers.len(), "each consumer has exactly one name");
         for pending in &back {
             self.own(pending);
         }
@@ -361,6 +374,7 @@ impl Group {
 impl Group {
     /// Takes the changes since the last freeze.
     pub(crate) fn freeze(&mut self, stream: u64, name: &GroupName, frozen: &mut Piece) {
+        debug_assert!(self.journal.is_none(), "a checkpoint takes a group that is not committed");
         let group = self.head.incarnation;
         self.stored = true;
         (self.dirty_name_bytes, self.counted_bytes) = (0, 0);

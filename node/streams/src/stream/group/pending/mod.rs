@@ -96,7 +96,7 @@ impl PendingList {
             self.leave_order(old);
         }
         let is_free = self.enter_order(&pending);
-        debug_assert!(is_free);
+        debug_assert!(is_free, "{} has the same position as another pending entry", pending.id);
         old
     }
 
@@ -136,7 +136,9 @@ impl PendingList {
 
     fn leave_order(&mut self, pending: &Pending) {
         self.released -= u64::from(pending.consumer.is_none());
-        self.order.remove(&pending.rank());
+        let removed = self.order.remove(&pending.rank());
+        debug_assert_eq!(removed, Some(pending.id), "a pending entry is missing in the order of deliveries");
+        debug_assert!(self.released <= self.len(), "more entries are released than pending");
     }
 }
 

@@ -140,6 +140,7 @@ impl Pages {
 impl Pages {
     /// Starts to record each page before its first change.
     pub(super) fn begin(&mut self) {
+        debug_assert!(self.marks.saved.is_none(), "transactions cannot be nested");
         self.marks.saved = Some(BTreeMap::new());
     }
 
