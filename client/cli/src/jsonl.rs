@@ -37,7 +37,7 @@ const APPEND_BYTES: usize = 64;
 const BATCH_ENTRIES_MAX: usize = 5_000;
 /// The limit if each append trims and may scan entries that groups refer to: the operations of a batch share one scan
 /// limit.
-const BATCH_SCANS_MAX: usize = (limits::LOOKS_MAX / limits::APPEND_SCAN_MAX) as usize;
+const BATCH_SCANS_MAX: usize = (limits::WORK_MAX / limits::APPEND_SCAN_MAX) as usize;
 /// Ranges of line numbers in a message.
 const RANGES_SHOWN: usize = 10;
 

@@ -48,7 +48,7 @@ pub(super) fn follow(replica: Replica, reporter: HealthReporter) {
     spawn(async move {
         let mut reported = None;
         loop {
-            // Before the look, so that a change after it is not missed.
+            // Subscribed before the check, so that a later change is not missed.
             let changed = replica.leadership_changed();
             let health = replica.health();
             let (serves, runs) = (health.is_ok(), health != Err(Unhealthy::Stopping));

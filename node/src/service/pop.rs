@@ -30,7 +30,7 @@ impl Service {
         // A call that may not wait has no permit for the memory of its keys.
         let mut waiter = (Instant::now() < deadline).then(|| self.replica.watch().element_waiter(kind, keys));
         let is_recorded = |state: &State| identity.is_some_and(|identity| state.request_recorded(&identity));
-        // Registered before each look, so that the outcome of another call for the same request is not missed.
+        // Registered before each check, so that the outcome of another call for the same request is not missed.
         let mut attempt = identity.as_ref().map(|identity| self.replica.watch().attempt(identity));
         let (mut is_fresh, mut has_waited) = (false, false);
         loop {
@@ -38,14 +38,14 @@ impl Service {
             self.require_leader()?;
             // As in Redis, another type is an error at first, but does not end a wait.
             let is_ready = |state: &State, key| state.value_type(key).is_some_and(|found| found == kind || !has_waited);
-            let look =
+            let has_effect =
                 || self.replica.with_state(|state| is_recorded(state) || keys.iter().any(|key| is_ready(state, key)));
-            let may_take = self.may_take(&mut presence, look).await?;
+            let may_take = self.may_take(&mut presence, has_effect).await?;
             if let Some(waiter) = &mut waiter {
                 waiter.begin_check();
                 let _ = tokio::time::timeout_at(deadline, waiter.turn()).await;
             }
-            if look() {
+            if has_effect() {
                 if !may_take {
                     continue;
                 }

@@ -1,10 +1,10 @@
 //! XREADGROUP on the leader.
 //!
-//! A delivery is a command in the log; a read that finds nothing is not. So the leader looks at its state first, and proposes
-//! the read only if it will have an effect: there are entries to deliver or to repeat, the consumer must be created, or the
-//! request has an outcome on record. Otherwise the call waits in the queue of its group and looks again when it is woken. The
-//! look may be out of date in both directions: if the entries are gone meanwhile, the log gets an empty delivery; before
-//! "nothing" is believed, one read barrier confirms it.
+//! A delivery is a command in the log; a read that finds nothing is not. So the leader checks its state first, and
+//! proposes the read only if it will have an effect: there are entries to deliver or to repeat, the consumer must be
+//! created, or the request has a recorded outcome. Otherwise the call waits in the queue of its group, and checks again
+//! when it is woken. A check can be outdated. If the entries that it found are gone, the log gets an empty delivery. If
+//! it finds no entries, the leader confirms that after a read barrier.
 //!
 //! With `claim_min_idle_ms`, a read also claims pending entries that have been idle for as long, or were released. As entries
 //! become idle by time alone, such a call wakes up when the next one is due.
@@ -27,8 +27,9 @@ use crate::network::Committed;
 use crate::replica::{Freshness, Leadership, Unavailable};
 use crate::watch::{Attempt, GroupWaiter};
 
-/// Of several calls that wait for the same entries to become due, each looks this much later than the one before it in the
-/// queue, but at most [`CLAIM_STAGGER_MS_MAX`]: by then the first has claimed them, and the others write nothing to the log.
+/// Of several calls that wait for the same entries to become due, each checks this much later than the one before
+/// it in the queue, but at most [`CLAIM_STAGGER_MS_MAX`]. By then the first has claimed them, and the others write
+/// nothing to the log.
 const CLAIM_STAGGER_MS: u64 = 5;
 /// Redis does not wake up more precisely either.
 const CLAIM_STAGGER_MS_MAX: u64 = 100;
@@ -66,12 +67,12 @@ impl Service {
         // after reading their blocks.
         let mut claimed_until_ms: Option<u64> = None;
         loop {
-            // Both before the look, so that a later change wakes this call.
+            // Subscribed before the check, so that a later change wakes this call.
             let leadership_changed = self.replica.leadership_changed();
             // A barrier may have succeeded although this node became a follower meanwhile.
             self.require_leader()?;
             let is_ready = || {
-                let found = self.replica.with_state(|state| look(state, call, identity.as_ref(), claimed_until_ms));
+                let found = self.replica.with_state(|state| check(state, call, identity.as_ref(), claimed_until_ms));
                 found.is_ok_and(|found| found.has_effect(self.replica.stamp_ms()))
             };
             let may_take = self.may_take(&mut presence, is_ready).await?;
@@ -92,7 +93,7 @@ impl Service {
             let now_ms = self.replica.stamp_ms();
             let found = self.replica.with_state(|state| {
                 consumer_times::note(state, call, now_ms);
-                look(state, call, identity.as_ref(), claimed_until_ms)
+                check(state, call, identity.as_ref(), claimed_until_ms)
             });
             let has_effect = found.as_ref().is_ok_and(|found| found.has_effect(now_ms));
             if !has_effect && !is_fresh {
@@ -145,7 +146,7 @@ impl Service {
                 && let Some(identity) = &identity
             {
                 attempt = Some(self.replica.watch().attempt(identity));
-                // Another call may have recorded the outcome since the look.
+                // Another call may have recorded the outcome since the check.
                 if is_recorded() {
                     continue;
                 }
@@ -212,7 +213,8 @@ impl Found {
     }
 }
 
-fn look(
+/// Checks whether the read would have an effect on this state.
+fn check(
     state: &State,
     call: &ReadGroup,
     identity: Option<&RequestId>,

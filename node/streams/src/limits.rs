@@ -51,12 +51,12 @@ pub const BATCH_OPERATIONS_MAX: usize = 10_000;
 pub const BATCH_GUARDS_MAX: usize = 1_000;
 /// Ids of all operations of a batch, for the same reason as [`IDS_MAX`].
 pub const BATCH_IDS_MAX: u64 = 100_000;
-/// Entries, groups, consumers and pending entries that one command, or one whole batch, examines: limits the time for
-/// which it blocks the log, whatever its arguments are.
-pub const LOOKS_MAX: u64 = 100_000;
+/// The work of one command, or of one whole batch. Examining an entry, group, consumer or pending entry costs one work
+/// unit. This limits the time for which a command blocks the log, whatever its arguments are.
+pub const WORK_MAX: u64 = 100_000;
 /// A request of a pipeline is large from this number of examined entries, groups and consumers on. Less than
 /// [`COUNT_MAX`] and [`PLAN_BLOCKS_MAX`], so that every request that reaches one of those is large.
-pub const PIPELINE_LARGE_LOOKS: u64 = 1_000;
+pub const PIPELINE_LARGE_WORK: u64 = 1_000;
 /// A pipeline ends when it has flushed this many bytes of values or copied as many of streams: 16 MiB. A checkpoint can then free them.
 pub const PIPELINE_UNCOUNTED_BYTES_MAX: u64 = 16 << 20;
 /// Streams in one enforcement of retention.
@@ -92,8 +92,8 @@ pub const POLICY_MS_MAX: u64 = 30 * 86_400_000;
 /// Entries of one group that are held back because an earlier entry has the same ordering key. At this number the group reads
 /// no new entries.
 pub const HELD_ENTRIES_MAX: u64 = 100_000;
-/// What holding an entry back counts against [`LOOKS_MAX`]. It is more work than examining one.
-pub const HOLD_LOOKS: u64 = 20;
+/// The cost of holding an entry back, in work units (see [`WORK_MAX`]).
+pub const HOLD_WORK: u64 = 20;
 /// Bytes of the reason for a failed delivery.
 pub const REASON_BYTES_MAX: usize = 1_024;
 /// Bytes of the redriven entries of one group that are not acknowledged yet: 64 MiB. They stay in memory.
@@ -154,7 +154,7 @@ const APPEND_OVERHEAD_BYTES_MAX: usize = 2 * FIELDS_MAX * 5 + NAME_BYTES_MAX + 2
 
 const _: () =
     assert!(ENTRY_BYTES_MAX + APPEND_OVERHEAD_BYTES_MAX <= COMMAND_BYTES_MAX, "the largest entry fits into a command");
-const _: () = assert!(PIPELINE_LARGE_LOOKS <= PLAN_BLOCKS_MAX as u64 && PIPELINE_LARGE_LOOKS <= COUNT_MAX as u64);
+const _: () = assert!(PIPELINE_LARGE_WORK <= PLAN_BLOCKS_MAX as u64 && PIPELINE_LARGE_WORK <= COUNT_MAX as u64);
 const _: () = assert!(BLOCK_ENTRIES <= u128::BITS as usize, "deleted entries of a block are bits of a u128");
 const _: () = assert!(SESSION_WINDOW.is_multiple_of(SESSION_PAGE_REPLIES), "a window is a whole number of pages");
 

@@ -115,14 +115,14 @@ fn a_pipeline_ends_at_a_large_request_and_at_the_limits_of_one_command() {
         Reply::Pipelined(pipelined) => pipelined.results,
         other => panic!("{other:?}"),
     };
-    let (add, large) = (Command::from(append(None)), PIPELINE_LARGE_LOOKS as u32);
+    let (add, large) = (Command::from(append(None)), PIPELINE_LARGE_WORK as u32);
     assert_eq!(applied(vec![add.clone(), range(large - 1), add.clone()]).len(), 3);
     assert_eq!(applied(vec![add.clone(), range(large), add.clone()]).len(), 1, "it ends before a large query");
     assert_eq!(applied(vec![range(large), add.clone()]).len(), 1, "the first request is always applied");
     let batch = Batch { operations: vec![range(large)], guards: Vec::new(), mode: BatchMode::ContinueOnError };
     assert_eq!(applied(vec![add.clone(), batch.into(), add]).len(), 2, "it ends after other large requests");
     let results = applied(vec![range(999); 200]);
-    assert_eq!(results.len() as u64, LOOKS_MAX.div_ceil(999));
+    assert_eq!(results.len() as u64, WORK_MAX.div_ceil(999));
     assert!(results.iter().all(|result| found(result) == (999, true)), "each request has its own limits");
     assert_eq!(applied(vec![Query::Length(orders()).into()]), [Ok(Answer::Length(2_004).into())]);
 }
@@ -150,9 +150,9 @@ fn a_batch_examines_a_limited_number_of_entries_and_reports_the_cut() {
     let batch = Batch { operations, guards: Vec::new(), mode: BatchMode::AllOrNothing };
     let Reply::Batched(Batched { results }) = log.run(batch) else { panic!("not a batch") };
     let looked_at: usize = results[..12].iter().map(|result| found(result).0).sum();
-    assert_eq!(looked_at as u64, LOOKS_MAX);
+    assert_eq!(looked_at as u64, WORK_MAX);
     assert_eq!((found(&results[9]), found(&results[10]), found(&results[11])), ((10_000, false), (0, true), (0, true)));
-    assert!(matches!(results[12], Ok(Reply::Appended(_))), "what is no look is done");
+    assert!(matches!(results[12], Ok(Reply::Appended(_))), "an operation that costs no work is applied");
     // Only existing entries count, not the requested number.
     let nowhere = StreamName::new("nowhere").unwrap();
     let (start, end) = (EntryId::MIN, EntryId::MAX);
@@ -207,7 +207,7 @@ fn a_blocked_key_holds_back_a_limited_number_of_entries_and_then_drains_in_order
     let (mut ids, mut more) = log.read();
     let mut held = 0;
     while more {
-        assert!((1..=LOOKS_MAX / HOLD_LOOKS).contains(&(log.info().held - held)), "one read does limited work");
+        assert!((1..=WORK_MAX / HOLD_WORK).contains(&(log.info().held - held)), "one read does limited work");
         held = log.info().held;
         let (others, has_more) = log.read();
         assert_eq!(others, []);

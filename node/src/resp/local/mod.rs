@@ -33,8 +33,8 @@ use crate::resp::server::settings;
 const MAX_MEMORY: &str = "maxmemory";
 
 /// The shortest and the longest pause between two checks of WAIT.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
-const LOOK_AGAIN_MAX: Duration = Duration::from_millis(250);
+const CHECK_PAUSE_MIN: Duration = Duration::from_millis(10);
+const CHECK_PAUSE_MAX: Duration = Duration::from_millis(250);
 
 impl Connection {
     /// Executes a command that neither depends on earlier requests of a pipeline nor affects them; `None` for other commands.
@@ -207,7 +207,7 @@ impl Connection {
         let blocked: OnceLock<Blocked<'_>> = OnceLock::new();
         let mut found = (0, 0);
         let looking = async {
-            let mut pause = LOOK_AGAIN;
+            let mut pause = CHECK_PAUSE_MIN;
             loop {
                 if let Some(stored) = server.service.replica.stored(last_write).await {
                     found = (i64::from(stored.here), i64::from(stored.elsewhere));
@@ -223,7 +223,7 @@ impl Connection {
                     // With either form of CLIENT UNBLOCK, the reply is what is known.
                     () = client.unblocked.notified() => if blocked.ended().is_some() { return },
                 }
-                pause = (2 * pause).min(LOOK_AGAIN_MAX);
+                pause = (2 * pause).min(CHECK_PAUSE_MAX);
             }
         };
         let _ = self.while_there(looking).await;

@@ -10,9 +10,9 @@ use crate::access::Caller;
 use crate::service::{Result, Service};
 
 /// The work under the lock of the state at a time. It takes about a millisecond.
-const STEP_LOOKS: u64 = 4_000;
+const STEP_WORK: u64 = 4_000;
 /// The work for one page by name.
-const PAGE_LOOKS: u64 = 10 * STEP_LOOKS;
+const PAGE_WORK: u64 = 10 * STEP_WORK;
 
 impl Service {
     /// Returns the `count` worst groups, the worst first. A report on very many streams may be some seconds old.
@@ -43,7 +43,7 @@ impl Service {
                 totals.pending += group.pending;
                 totals.dead_letters += group.dead_letters;
             }
-            report.looks += page.looks;
+            report.work += page.work;
             let last = report.groups.last().filter(|_| report.groups.len() == count).map(GroupReport::rank);
             let is_worse = |group: &GroupReport| last.as_ref().is_none_or(|last| group.rank() < *last);
             report.groups.extend(page.groups.into_iter().filter(is_worse));
@@ -66,13 +66,13 @@ impl Service {
         count: usize,
     ) -> Result<(Vec<GroupReport>, Option<ReportCursor>)> {
         caller.check(const { table::named("xinfo|groups") }, [].into_iter())?;
-        let (mut groups, mut looks) = (Vec::new(), 0);
+        let (mut groups, mut work) = (Vec::new(), 0);
         loop {
             let page = self.report_step(caller, prefix, after.as_ref(), count - groups.len());
             groups.extend(page.groups);
-            (looks, after) = (looks + page.looks, page.next);
+            (work, after) = (work + page.work, page.next);
             // A cursor must not reveal the name of a stream that the user may not read.
-            let may_end = |(stream, _): &ReportCursor| PAGE_LOOKS <= looks && caller.may_read(stream.as_bytes());
+            let may_end = |(stream, _): &ReportCursor| PAGE_WORK <= work && caller.may_read(stream.as_bytes());
             if count <= groups.len() || after.as_ref().is_none_or(may_end) {
                 return Ok((groups, after));
             }
@@ -89,7 +89,7 @@ impl Service {
     ) -> ReportPage {
         let is_wanted = &|stream: &StreamName| caller.may_read(stream.as_bytes());
         let (query, now_ms) =
-            (ReportQuery { prefix, is_wanted, after, groups_max, looks_max: STEP_LOOKS }, self.now_ms());
+            (ReportQuery { prefix, is_wanted, after, groups_max, work_max: STEP_WORK }, self.now_ms());
         self.replica.with_state(|state| state.report(query, now_ms))
     }
 }

@@ -9,9 +9,9 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 /// A report that examined fewer streams and groups is not kept.
-const LOOKS_MIN: u64 = 1_000;
+const WORK_MIN: u64 = 1_000;
 /// How long a report is kept for each stream and group that it examined. It is about 200 times the time of that work.
-const KEPT_PER_LOOK: Duration = Duration::from_micros(50);
+const KEPT_PER_WORK_UNIT: Duration = Duration::from_micros(50);
 const KEPT_MAX: Duration = Duration::from_secs(60);
 const REPORTS_MAX: usize = 16;
 
@@ -23,7 +23,7 @@ pub(crate) struct Report {
     /// When the report began, in milliseconds since the Unix epoch.
     pub(crate) time_ms: u64,
     /// The number of streams, groups, consumers and blocks that it examined.
-    pub(super) looks: u64,
+    pub(super) work: u64,
 }
 
 /// Everything on which a report depends, except the state.
@@ -48,10 +48,10 @@ impl ReportCache {
             return report.clone();
         }
         let report = Arc::new(compute.await);
-        if LOOKS_MIN <= report.looks && kept.len() < REPORTS_MAX {
+        if WORK_MIN <= report.work && kept.len() < REPORTS_MAX {
             // Different requests share the time of the node.
-            let looks = u32::try_from(report.looks * (kept.len() as u64 + 1)).unwrap_or(u32::MAX);
-            kept.push((request, Instant::now() + KEPT_MAX.min(KEPT_PER_LOOK * looks), report.clone()));
+            let work = u32::try_from(report.work * (kept.len() as u64 + 1)).unwrap_or(u32::MAX);
+            kept.push((request, Instant::now() + KEPT_MAX.min(KEPT_PER_WORK_UNIT * work), report.clone()));
         }
         report
     }
@@ -64,9 +64,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_large_reports_are_kept_and_only_for_their_user() {
         let cache = ReportCache::default();
-        let get = async |user: &str, looks, time_ms| {
+        let get = async |user: &str, work, time_ms| {
             let request = Request { user: Some((user.to_owned(), 1)), prefix: None, count: 10 };
-            cache.get(request, async { Report { looks, time_ms, ..Report::default() } }).await.time_ms
+            cache.get(request, async { Report { work, time_ms, ..Report::default() } }).await.time_ms
         };
         assert_eq!((get("a", 999, 1).await, get("a", 999, 2).await), (1, 2));
         assert_eq!((get("a", 200_000, 3).await, get("a", 200_000, 4).await, get("b", 200_000, 5).await), (3, 3, 5));

@@ -9,7 +9,7 @@
 //! with all queries; and the witness of the simulator, which replays the log of a cluster. Only the latter uses
 //! sessions and node records ([`Cluster`]).
 //!
-//! The model does not implement the limits on what a command examines (`LOOKS_MAX`, `TRIM_SCAN_MAX` and others), nor
+//! The model does not implement the limits on what a command examines (`WORK_MAX`, `TRIM_SCAN_MAX` and others), nor
 //! those on held, redriven and scheduled entries: its users must stay below them.
 //!
 //! Nor does it implement values and the expiry of keys. A log that has them must keep them outside database 0; see

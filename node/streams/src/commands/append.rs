@@ -120,10 +120,10 @@ impl Apply for Append {
             let keys_max = stream.config().idempotency_keys_max;
             stream.producers.record(producer, key, id, keys_max);
         }
-        let given = context.budget.looks(APPEND_SCAN_MAX);
+        let given = context.budget.available_work(APPEND_SCAN_MAX);
         let mut passes = given;
         let trimmed = self.trim.map_or(Ok(0), |policy| stream.trim(&policy, &mut passes, blocks))?;
-        context.budget.looked(given - passes);
+        context.budget.spend_work(given - passes);
         stream.touch(index);
         context.changes.push(Change::Appended { stream: self.stream.clone(), entries: 1 });
         Ok(Appended { id, trimmed, duplicate: false })

@@ -81,7 +81,7 @@ impl Apply for AutoClaim {
         let (mut next, mut claimed, mut deleted) = (EntryId::MIN, Vec::new(), Vec::new());
         for (looked_at, pending) in group.pending().iter_from(self.start).enumerate() {
             let is_enough = looked_at == count * AUTOCLAIM_SCAN_FACTOR || claimed.len() + deleted.len() == count;
-            if is_enough || !budget.look() {
+            if is_enough || !budget.examine() {
                 next = pending.id;
                 break;
             }

@@ -20,7 +20,7 @@ pub struct Batch {
     /// 1 to [`BATCH_OPERATIONS_MAX`](crate::limits::BATCH_OPERATIONS_MAX) operations, applied in this order: commands
     /// on streams and groups, and queries, but no batches and no commands on sessions, nodes or the cluster. Together
     /// they contain at most [`BATCH_IDS_MAX`](crate::limits::BATCH_IDS_MAX) ids and examine at most
-    /// [`LOOKS_MAX`](crate::limits::LOOKS_MAX) entries, groups and consumers; after that, operations return, deliver
+    /// [`WORK_MAX`](crate::limits::WORK_MAX) entries, groups and consumers; after that, operations return, deliver
     /// and trim nothing more.
     pub operations: Vec<Command>,
     /// 0 to [`BATCH_GUARDS_MAX`](crate::limits::BATCH_GUARDS_MAX) conditions. If one does not hold, no operation is
@@ -214,9 +214,9 @@ impl Batch {
             return Err(Refusal::OutOfMemory.into());
         }
         context.ignores_memory_limit = true;
-        context.budget.add_spare_look();
+        context.budget.add_spare_work();
         let batched = self.within_limits(wants_more, context);
-        context.budget.looked(1);
+        context.budget.spend_work(1);
         context.ignores_memory_limit = ignored_before;
         if batched.is_ok() {
             context.state.require_level(levels::VERSION_0_4);

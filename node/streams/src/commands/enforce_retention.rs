@@ -76,10 +76,10 @@ pub(super) fn enforce(
     if keyspace.stream(name).and_then(Stream::deadline_ms).is_some_and(|deadline_ms| deadline_ms <= unix_ms)
         && let Some(mut stream) = keyspace.stream_mut(name)
     {
-        let given = context.budget.looks(TRIM_SCAN_MAX);
+        let given = context.budget.available_work(TRIM_SCAN_MAX);
         let mut passes = given;
         let (trimmed, expired) = stream.enforce_retention(unix_ms, limit, &mut passes, blocks)?;
-        context.budget.looked(given - passes);
+        context.budget.spend_work(given - passes);
         (total.trimmed, total.expired, removed) = (total.trimmed + trimmed, total.expired + expired, trimmed + expired);
         if removed > 0 {
             stream.touch(index);

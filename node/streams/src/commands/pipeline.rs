@@ -5,9 +5,7 @@ use super::common::apply::{Apply, Context, Stop};
 use super::common::nesting::{decode_request_results, decode_requests};
 use super::{Command, batch};
 use crate::encoding::digest::Summary;
-use crate::limits::{
-    BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, LOOKS_MAX, PIPELINE_LARGE_LOOKS, PIPELINE_UNCOUNTED_BYTES_MAX,
-};
+use crate::limits::{BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, PIPELINE_LARGE_WORK, PIPELINE_UNCOUNTED_BYTES_MAX, WORK_MAX};
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
@@ -19,7 +17,7 @@ use crate::types::refusal::Refusal;
 /// reached the limits of one command. It also ends at a large request, whose reply may be incomplete, so that the
 /// caller can complete it before the next request is applied: before that request if it is a query and not the first,
 /// and otherwise after it. A request is large if it reaches the limit in bytes, or examines
-/// [`PIPELINE_LARGE_LOOKS`](crate::limits::PIPELINE_LARGE_LOOKS) objects. Finally, it ends at
+/// [`PIPELINE_LARGE_WORK`](crate::limits::PIPELINE_LARGE_WORK) objects. Finally, it ends at
 /// [`PIPELINE_UNCOUNTED_BYTES_MAX`](crate::limits::PIPELINE_UNCOUNTED_BYTES_MAX).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Pipeline {
@@ -74,21 +72,21 @@ impl Apply for Pipeline {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Pipelined, Stop> {
         let (full_budget, uncounted_before) = (context.budget, context.state.uncounted_bytes);
-        let (mut looks, mut bytes) = (0, 0);
+        let (mut work, mut bytes) = (0, 0);
         let mut results = Vec::with_capacity(self.requests.len());
         for request in &self.requests {
             let payloads = context.payloads.as_ref().map_or(0, |payloads| payloads.len());
             context.budget = full_budget;
             let outcome = request.run(context)?;
             let used = context.budget.used_of(&full_budget);
-            let is_large = used.has_reached_bytes_max || PIPELINE_LARGE_LOOKS <= used.looks;
+            let is_large = used.has_reached_bytes_max || PIPELINE_LARGE_WORK <= used.work;
             if is_large && matches!(request, Command::Query(_)) && !results.is_empty() {
                 context.payloads.iter_mut().for_each(|collected| collected.truncate(payloads));
                 break;
             }
             results.push(outcome);
-            (looks, bytes) = (looks + used.looks, bytes + used.bytes);
-            if is_large || LOOKS_MAX <= looks || full_budget.bytes_left().is_some_and(|bytes_max| bytes_max <= bytes) {
+            (work, bytes) = (work + used.work, bytes + used.bytes);
+            if is_large || WORK_MAX <= work || full_budget.bytes_left().is_some_and(|bytes_max| bytes_max <= bytes) {
                 break;
             }
             if PIPELINE_UNCOUNTED_BYTES_MAX <= context.state.uncounted_bytes.wrapping_sub(uncounted_before) {

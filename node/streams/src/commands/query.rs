@@ -362,7 +362,7 @@ impl Limits {
 /// `count`, if it exists; the budget is not charged for it.
 fn page<T>(mut rows: Vec<T>, count: u32, budget: &mut Budget, name: impl Fn(&T) -> &str) -> (Vec<T>, bool) {
     let wanted = rows.iter().take(count as usize);
-    let kept = wanted.take_while(|row| budget.look() && budget.admit_row(name(row))).count();
+    let kept = wanted.take_while(|row| budget.examine() && budget.admit_row(name(row))).count();
     let more = kept < rows.len();
     rows.truncate(kept);
     (rows, more)
@@ -374,7 +374,7 @@ impl State {
     ///
     /// `now_ms` is the current time, for idle times. `bytes_max` limits the size of groups, consumers and pending
     /// entries, each with the length of its name and 64 bytes; 0: no limit. At most
-    /// [`LOOKS_MAX`](crate::limits::LOOKS_MAX) of them are examined. Refuses with `StreamNotFound` and `GroupNotFound`.
+    /// [`WORK_MAX`](crate::limits::WORK_MAX) of them are examined. Refuses with `StreamNotFound` and `GroupNotFound`.
     /// Does not check the arguments: see [`Command::check`](crate::Command::check).
     pub fn plan_query(&self, query: &Query, now_ms: u64, bytes_max: u64) -> Result<QueryPlan, Refusal> {
         self.plan_query_within(query, now_ms, &mut Budget::shared(bytes_max))

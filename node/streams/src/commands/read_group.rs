@@ -5,7 +5,7 @@ use minicbor::{Decode, Encode};
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
-use crate::limits::{COUNT_MAX, DELIVERY_COUNT_MAX, GROUP_READ_STREAMS_MAX, HOLD_LOOKS};
+use crate::limits::{COUNT_MAX, DELIVERY_COUNT_MAX, GROUP_READ_STREAMS_MAX, HOLD_WORK};
 use crate::stream::entries::{Cursor, Entries};
 use crate::stream::group::Group;
 use crate::stream::group::pending::Pending;
@@ -215,7 +215,7 @@ impl Reader<'_> {
         let mut cursor = entries.cursor(blocks);
         let mut found = Vec::new();
         for pending in group.pending().in_order() {
-            if found.len() == count || !pending.is_claimable(min_idle_ms, now_ms) || !budget.look() {
+            if found.len() == count || !pending.is_claimable(min_idle_ms, now_ms) || !budget.examine() {
                 break;
             }
             let Some(entry) = cursor.get(pending.id)? else { continue };
@@ -280,7 +280,7 @@ impl Reader<'_> {
             let is_exhausted =
                 |policy: &Policy| group.pending().get(id).is_some_and(|it| policy.is_exhausted(it.delivery_count));
             if group.policy().is_some_and(is_exhausted) {
-                if !budget.look() {
+                if !budget.examine() {
                     break;
                 }
                 exhausted.push(id);
@@ -374,7 +374,7 @@ impl Reader<'_> {
         budget: &mut Budget,
         taken: &mut Vec<Pending>,
     ) -> Result<bool, BlockError> {
-        if !budget.look() {
+        if !budget.examine() {
             return Ok(false);
         }
         match self.group.packed_len(id, cursor)? {
@@ -386,7 +386,7 @@ impl Reader<'_> {
             }
             Some(_) => return Ok(false),
         }
-        budget.looked(HOLD_LOOKS);
+        budget.spend_work(HOLD_WORK);
         Ok(true)
     }
 
@@ -407,11 +407,11 @@ impl Reader<'_> {
                 return false;
             }
             if is_pending || key.is_some_and(|key| group.has_key(key)) {
-                if !budget.look() {
+                if !budget.examine() {
                     return false;
                 }
                 if !is_pending {
-                    budget.looked(HOLD_LOOKS);
+                    budget.spend_work(HOLD_WORK);
                     group.enqueue(id, key, None);
                 }
             } else if budget.admit(entry.packed_len() as u64) {

@@ -123,7 +123,7 @@ impl Redrive {
                 return false;
             }
             reply.next = Some(letter.id());
-            if letters.len() == self.count as usize || COPIED_BYTES_MAX <= read_bytes || !context.budget.look() {
+            if letters.len() == self.count as usize || COPIED_BYTES_MAX <= read_bytes || !context.budget.examine() {
                 return false;
             }
             read_bytes += letter.packed_len() as u64;

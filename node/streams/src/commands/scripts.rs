@@ -16,7 +16,7 @@ use crate::cluster::sessions::{Admission, RequestId};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
 use crate::levels;
-use crate::limits::PIPELINE_LARGE_LOOKS;
+use crate::limits::PIPELINE_LARGE_WORK;
 use crate::state::State;
 use crate::state::meta::Meta;
 use crate::types::blob::Blob;
@@ -186,7 +186,7 @@ pub struct Tried {
     pub entries: Vec<Option<Entry>>,
     /// The command would end a [`Pipeline`](crate::Pipeline), because its reply may be incomplete.
     pub is_large: bool,
-    /// The command has used up the bytes or the looks of its budget.
+    /// The command has used up the bytes or the work units of its budget.
     pub is_cut: bool,
 }
 
@@ -225,7 +225,7 @@ impl State {
             false => Err(Refusal::invalid("operations", format!("{} cannot stand in a batch", operation.name()))),
         };
         let used = context.budget.used_of(&budget);
-        let is_large = used.has_reached_bytes_max || PIPELINE_LARGE_LOOKS <= used.looks;
+        let is_large = used.has_reached_bytes_max || PIPELINE_LARGE_WORK <= used.work;
         let is_cut = context.budget.is_exhausted();
         Ok(Tried { outcome, entries, is_large, is_cut })
     }

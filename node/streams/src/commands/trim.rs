@@ -46,10 +46,10 @@ impl Apply for Trim {
         let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {
             return Ok(Trimmed { trimmed: 0 });
         };
-        let given = context.budget.looks(TRIM_SCAN_MAX);
+        let given = context.budget.available_work(TRIM_SCAN_MAX);
         let mut passes = given;
         let trimmed = stream.trim(&self.policy, &mut passes, context.blocks)?;
-        context.budget.looked(given - passes);
+        context.budget.spend_work(given - passes);
         if trimmed > 0 {
             stream.touch(context.index);
         }

@@ -4,7 +4,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use minicbor::{Decode, Encode};
 
-use crate::limits::LOOKS_MAX;
+use crate::limits::WORK_MAX;
 use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::entries::{Entries, is_dead};
@@ -130,7 +130,7 @@ impl State {
         let from_ms = after.map(|after_ms| after_ms.saturating_add(1).saturating_sub(min_idle_ms));
         // With a policy, released entries are retried without a claim.
         let from_ms = from_ms.or(group.policy().map(|_| 0));
-        let mut in_order = group.pending().in_order_from(from_ms).take(LOOKS_MAX as usize);
+        let mut in_order = group.pending().in_order_from(from_ms).take(WORK_MAX as usize);
         let first = in_order.find(|pending| group.policy().is_some() || may_be_live(&stream.entries, pending.id));
         Ok(first.map(|pending| pending.consumer.map_or(0, |_| pending.delivered_ms.saturating_add(min_idle_ms))))
     }

@@ -22,7 +22,7 @@ pub struct StreamDetails {
     #[n(1)]
     pub groups: Vec<GroupDetails>,
     /// Groups, consumers or pending entries are missing, because the answer has reached its limit in bytes or
-    /// [`LOOKS_MAX`](crate::limits::LOOKS_MAX).
+    /// [`WORK_MAX`](crate::limits::WORK_MAX).
     #[n(2)]
     pub truncated: bool,
 }
@@ -105,7 +105,7 @@ impl State {
 }
 
 fn has_room(budget: &mut Budget, name: &str) -> bool {
-    budget.look() && budget.admit_row(name)
+    budget.examine() && budget.admit_row(name)
 }
 
 fn consumers(budget: &mut Budget, group: &Group, count: u32, offset: TimeOffset) -> Vec<ConsumerDetails> {
@@ -150,7 +150,7 @@ fn pending<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::LOOKS_MAX;
+    use crate::limits::WORK_MAX;
 
     /// Number of rows returned for a group with 3 pending entries and 2 consumers, of which the first has all entries,
     /// and whether rows are missing. `rows` is the limit.
@@ -159,7 +159,7 @@ mod tests {
         let owners = ["alice", "bob"].map(|name| group.seen(&ConsumerName::new(name).unwrap(), 0));
         (1..=3).for_each(|ms| group.give(EntryId::new(ms, 0), owners[0], 0, 1));
         let mut budget = Budget::shared(0);
-        budget.looked(LOOKS_MAX - rows);
+        budget.spend_work(WORK_MAX - rows);
         let pending = pending(&mut budget, &group, group.pending().iter_from(EntryId::MIN), count, TimeOffset(0)).len();
         let consumers = consumers(&mut budget, &group, count, TimeOffset(0))
             .iter()

@@ -104,7 +104,7 @@ impl State {
         let mut consumers = Vec::new();
         for (name, number) in group.consumers() {
             let count = group.consumer(number).map_or(0, |consumer| consumer.pending().len() as u64);
-            if !budget.look() || (count > 0 && !budget.admit_row(name.as_str())) {
+            if !budget.examine() || (count > 0 && !budget.admit_row(name.as_str())) {
                 break;
             }
             if count > 0 {
@@ -140,7 +140,7 @@ impl State {
             }
             let owner = group.owner_name(pending);
             let is_wanted = pending.is_claimable(*min_idle_ms, now_ms);
-            if !budget.look() || (is_wanted && !budget.admit_row(owner.map_or("", ConsumerName::as_str))) {
+            if !budget.examine() || (is_wanted && !budget.admit_row(owner.map_or("", ConsumerName::as_str))) {
                 page.next = Some(pending.id);
                 return false;
             }

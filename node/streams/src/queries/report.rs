@@ -74,7 +74,7 @@ pub struct ReportPage {
     /// The entries that were ever appended to those streams.
     pub entries_added: u64,
     /// The number of streams, groups, consumers and blocks that were examined.
-    pub looks: u64,
+    pub work: u64,
     /// `None` at the end.
     pub next: Option<ReportCursor>,
 }
@@ -87,8 +87,8 @@ pub struct ReportQuery<'a> {
     pub is_wanted: &'a dyn Fn(&StreamName) -> bool,
     pub after: Option<&'a ReportCursor>,
     pub groups_max: usize,
-    /// The page ends after the stream or group with which [`ReportPage::looks`] reaches this number.
-    pub looks_max: u64,
+    /// The page ends after the stream or group with which [`ReportPage::work`] reaches this number.
+    pub work_max: u64,
 }
 
 /// Returns the milliseconds since the time in an id; `None` if the id is not a time of the past.
@@ -118,7 +118,7 @@ impl State {
 
     /// Reports the groups of some streams at the Unix time `now_ms`. It reads no stored block.
     pub fn report(&self, query: ReportQuery<'_>, now_ms: u64) -> ReportPage {
-        let ReportQuery { prefix, is_wanted, after, groups_max, looks_max } = query;
+        let ReportQuery { prefix, is_wanted, after, groups_max, work_max } = query;
         let mut page = ReportPage::default();
         let from = after.map(|(stream, _)| stream).max(prefix).map_or(Unbounded, Included);
         let streams = self.keyspace.streams_from(from);
@@ -128,20 +128,20 @@ impl State {
                 Some((_, Some(group))) => Excluded(group),
                 None => Unbounded,
             };
-            page.looks += 1;
+            page.work += 1;
             if is_wanted(name) {
                 if first_group == Unbounded {
                     page.streams += 1;
                     page.entries_added = page.entries_added.saturating_add(stream.entries.counters().entries_added);
                 }
                 for (group, found) in stream.groups.range::<GroupName, _>((first_group, Unbounded)) {
-                    page.groups.push(self.describe_group((name, stream), (group, found), now_ms, &mut page.looks));
-                    if looks_max <= page.looks || groups_max <= page.groups.len() {
+                    page.groups.push(self.describe_group((name, stream), (group, found), now_ms, &mut page.work));
+                    if work_max <= page.work || groups_max <= page.groups.len() {
                         return ReportPage { next: Some((name.clone(), Some(group.clone()))), ..page };
                     }
                 }
             }
-            if looks_max <= page.looks {
+            if work_max <= page.work {
                 return ReportPage { next: Some((name.clone(), None)), ..page };
             }
         }
@@ -153,14 +153,14 @@ impl State {
         (stream_name, stream): (&StreamName, &Stream),
         (group_name, group): (&GroupName, &Group),
         now_ms: u64,
-        looks: &mut u64,
+        work: &mut u64,
     ) -> GroupReport {
-        *looks += 1;
+        *work += 1;
         let clock_ms = self.time_offset().to_clock(now_ms);
         let (counters, pending) = (stream.entries.counters(), group.pending());
         let lag = counters.lag(group.entries_read(), group.last_id()).unwrap_or_else(|| {
             let lag = estimate_count(stream, group, EntryId::MAX);
-            *looks += lag / BLOCK_ENTRIES as u64;
+            *work += lag / BLOCK_ENTRIES as u64;
             lag
         });
         let oldest_pending = pending.iter_from(EntryId::MIN).next().map(|first| {
@@ -183,7 +183,7 @@ impl State {
             let ready = group.queue().map_or(pending.released(), |queue| queue.index.ready.len() as u64);
             let is_late = undelivered.is_some() && undelivered_ms.is_none_or(|ms| LATE_MS <= ms)
                 || 0 < ready && LATE_MS <= waiting_ms;
-            is_late && !has_delivered_since(group, clock_ms.saturating_sub(LATE_MS), looks)
+            is_late && !has_delivered_since(group, clock_ms.saturating_sub(LATE_MS), work)
         };
         let health = if group.is_paused() {
             GroupHealth::Paused
@@ -225,7 +225,7 @@ impl State {
 
 /// Returns true if a consumer has received an entry after a time. As in Redis, a read with NOACK is no activity, so the last
 /// read counts for a consumer that has never had a pending entry.
-fn has_delivered_since(group: &Group, since_ms: u64, looks: &mut u64) -> bool {
+fn has_delivered_since(group: &Group, since_ms: u64, work: &mut u64) -> bool {
     let consumers = group.consumers().filter_map(|(_, number)| group.consumer(number));
-    consumers.inspect(|_| *looks += 1).any(|consumer| since_ms < consumer.active_ms().unwrap_or(consumer.seen_ms()))
+    consumers.inspect(|_| *work += 1).any(|consumer| since_ms < consumer.active_ms().unwrap_or(consumer.seen_ms()))
 }

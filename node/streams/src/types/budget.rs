@@ -4,7 +4,7 @@
 //! The arguments of a command do not determine its cost: with a count of one, it may have to skip 100,000 entries. So
 //! the actual work is counted, in the same way on every replica.
 
-use crate::limits::{LOOKS_MAX, REPLY_BYTES_MAX};
+use crate::limits::{REPLY_BYTES_MAX, WORK_MAX};
 use crate::types::refusal::{Refusal, ValueError};
 
 /// Bytes of a row in an answer besides its name: approximately its size in a response.
@@ -21,18 +21,18 @@ pub(crate) struct Budget {
     shared: Level,
     /// Number of entries that can still be returned; `None`: no limit.
     entries_left: Option<u64>,
-    /// Number of objects that can still be examined.
-    looks_left: u64,
+    /// The work units that are left. Examining an object costs one.
+    work_left: u64,
     /// The bytes that commands on values can still return. Such a command is refused instead of being cut.
     value_bytes_left: u64,
-    /// The limit in bytes or looks was reached.
+    /// The limit in bytes or work was reached.
     is_cut: bool,
 }
 
 /// What a command has used of its budget.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Used {
-    pub(crate) looks: u64,
+    pub(crate) work: u64,
     /// 0 if there is no limit.
     pub(crate) bytes: u64,
     /// An entry or a row did not fit.
@@ -65,21 +65,21 @@ impl Level {
 }
 
 impl Budget {
-    /// For a command or a whole batch: at most `bytes_max` bytes (0: no limit) and [`LOOKS_MAX`] looks.
+    /// For a command or a whole batch: at most `bytes_max` bytes (0: no limit) and [`WORK_MAX`] work units.
     pub(crate) fn shared(bytes_max: u64) -> Budget {
         Budget {
             own: Level::new(0),
             shared: Level::new(bytes_max),
             entries_left: None,
-            looks_left: LOOKS_MAX,
+            work_left: WORK_MAX,
             value_bytes_left: REPLY_BYTES_MAX,
             is_cut: false,
         }
     }
 
-    /// For entries that are read outside the log: at most `bytes_max` bytes (0: no limit), and any number of looks.
+    /// For entries that are read outside the log: at most `bytes_max` bytes (0: no limit), and unlimited work.
     pub(crate) fn bytes(bytes_max: u64) -> Budget {
-        Budget { looks_left: u64::MAX, ..Budget::shared(bytes_max) }
+        Budget { work_left: u64::MAX, ..Budget::shared(bytes_max) }
     }
 
     /// For a command within this budget, with its own limits: at most `bytes_max` bytes and `entries_max` entries; 0:
@@ -92,7 +92,7 @@ impl Budget {
     /// Subtracts what a command has used of [`Budget::narrowed`].
     pub(crate) fn settle(&mut self, spent: &Budget) {
         self.shared = spent.shared;
-        self.looks_left = spent.looks_left;
+        self.work_left = spent.work_left;
         self.value_bytes_left = spent.value_bytes_left;
     }
 
@@ -100,7 +100,7 @@ impl Budget {
     pub(crate) fn used_of(&self, full: &Budget) -> Used {
         let bytes = full.bytes_left().unwrap_or(0).saturating_sub(self.bytes_left().unwrap_or(0));
         let bytes = bytes + full.value_bytes_left.saturating_sub(self.value_bytes_left);
-        Used { looks: full.looks_left.saturating_sub(self.looks_left), bytes, has_reached_bytes_max: self.shared.full }
+        Used { work: full.work_left.saturating_sub(self.work_left), bytes, has_reached_bytes_max: self.shared.full }
     }
 
     /// The bytes that a command or a whole batch can still return; `None`: no limit.
@@ -124,10 +124,10 @@ impl Budget {
         }
     }
 
-    /// Counts a look and returns true, unless the limit is reached.
-    pub(crate) fn look(&mut self) -> bool {
-        match self.looks_left.checked_sub(1) {
-            Some(left) => self.looks_left = left,
+    /// Counts one examined object and returns true, unless the limit is reached.
+    pub(crate) fn examine(&mut self) -> bool {
+        match self.work_left.checked_sub(1) {
+            Some(left) => self.work_left = left,
             None => self.is_cut = true,
         }
         !self.is_cut
@@ -139,7 +139,7 @@ impl Budget {
             return false;
         }
         self.is_cut |= !self.own.has_room(bytes) || !self.shared.has_room(bytes);
-        if self.is_cut || !self.look() {
+        if self.is_cut || !self.examine() {
             return false;
         }
         self.entries_left = self.entries_left.map(|left| left - 1);
@@ -148,8 +148,8 @@ impl Budget {
         true
     }
 
-    /// Counts the bytes of a row with this name and returns true, unless the limit is reached. Looks are counted
-    /// separately: see [`Budget::look`].
+    /// Counts the bytes of a row with this name and returns true, unless the limit is reached. Work is counted
+    /// separately: see [`Budget::examine`].
     pub(crate) fn admit_row(&mut self, name: &str) -> bool {
         let bytes = ROW_BYTES + name.len() as u64;
         self.is_cut |= !self.own.has_room(bytes) || !self.shared.has_room(bytes);
@@ -162,32 +162,32 @@ impl Budget {
 
     /// Whether nothing more can be returned, whatever its size.
     pub(crate) fn is_spent(&self) -> bool {
-        self.looks_left == 0 || self.shared.full || self.own.full || self.entries_left == Some(0)
+        self.work_left == 0 || self.shared.full || self.own.full || self.entries_left == Some(0)
     }
 
-    /// Whether the limit in bytes or looks was reached. The maximum number of entries does not count.
+    /// Whether the limit in bytes or work was reached. The maximum number of entries does not count.
     pub(crate) fn is_cut(&self) -> bool {
         self.is_cut
     }
 
-    /// Whether the bytes or the looks that a whole batch shares are used up.
+    /// Whether the bytes or the work units that a whole batch shares are used up.
     pub(crate) fn is_exhausted(&self) -> bool {
-        self.shared.full || self.looks_left == 0
+        self.shared.full || self.work_left == 0
     }
 
-    /// Allows one more look, so that a batch which needs exactly [`LOOKS_MAX`] does not exhaust the budget.
-    pub(crate) fn add_spare_look(&mut self) {
-        self.looks_left = self.looks_left.saturating_add(1);
+    /// Allows one more work unit, so that a batch which needs exactly [`WORK_MAX`] does not exhaust the budget.
+    pub(crate) fn add_spare_work(&mut self) {
+        self.work_left = self.work_left.saturating_add(1);
     }
 
-    /// The available looks, at most `max`. Report those that were used with [`Budget::looked`].
-    pub(crate) fn looks(&self, max: u64) -> u64 {
-        self.looks_left.min(max)
+    /// The available work units, at most `max`. Report those that were used with [`Budget::spend_work`].
+    pub(crate) fn available_work(&self, max: u64) -> u64 {
+        self.work_left.min(max)
     }
 
-    /// Counts looks that were taken from [`Budget::looks`].
-    pub(crate) fn looked(&mut self, looks: u64) {
-        self.looks_left = self.looks_left.saturating_sub(looks);
+    /// Counts work units that were taken from [`Budget::available_work`].
+    pub(crate) fn spend_work(&mut self, work: u64) {
+        self.work_left = self.work_left.saturating_sub(work);
     }
 }
 
@@ -221,14 +221,14 @@ mod tests {
     }
 
     #[test]
-    fn entries_and_looks_are_counted() {
+    fn entries_and_work_are_counted() {
         let mut batch = Budget::shared(0);
         let mut budget = batch.narrowed(0, 2);
         assert!(budget.admit(1) && budget.admit(1) && !budget.admit(0) && !budget.is_cut());
         batch.settle(&budget);
-        assert_eq!(batch.looks(u64::MAX), LOOKS_MAX - 2);
-        batch.looked(LOOKS_MAX - 3);
+        assert_eq!(batch.available_work(u64::MAX), WORK_MAX - 2);
+        batch.spend_work(WORK_MAX - 3);
         let mut budget = batch.narrowed(0, 0);
-        assert!(budget.look() && !budget.look() && !budget.admit(1) && budget.is_cut());
+        assert!(budget.examine() && !budget.examine() && !budget.admit(1) && budget.is_cut());
     }
 }

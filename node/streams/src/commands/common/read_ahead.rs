@@ -6,7 +6,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::commands::{AutoClaim, Claim, Command, GroupReadFrom, ReadGroup};
 use crate::encoding::block::{BlockError, BlockKey, Blocks};
-use crate::limits::{AUTOCLAIM_SCAN_FACTOR, LOOKS_MAX};
+use crate::limits::{AUTOCLAIM_SCAN_FACTOR, WORK_MAX};
 use crate::queries::ReadQuery;
 use crate::state::State;
 use crate::stream::Stream;
@@ -41,18 +41,18 @@ impl ReadAhead {
         }
     }
 
-    /// Adds the blocks of single entries, and subtracts their number from `looks_left`.
-    fn add_ids(&mut self, stream: &Stream, ids: impl Iterator<Item = EntryId>, looks_left: &mut usize) {
-        let ids = ids.take(*looks_left).inspect(|_| *looks_left -= 1);
+    /// Adds the blocks of single entries, and subtracts their number from `work_left`.
+    fn add_ids(&mut self, stream: &Stream, ids: impl Iterator<Item = EntryId>, work_left: &mut usize) {
+        let ids = ids.take(*work_left).inspect(|_| *work_left -= 1);
         self.add(ids.filter_map(|id| stream.entries.plan(id, id, false).next()?.stored));
     }
 }
 
 impl State {
     /// Plans the blocks for commands that are going to be applied one after the other, at `now_ms`. Examines at most
-    /// [`LOOKS_MAX`] pending entries.
+    /// [`WORK_MAX`] pending entries.
     pub fn read_ahead<'a>(&self, commands: impl Iterator<Item = &'a Command>, now_ms: u64) -> ReadAhead {
-        let (mut ahead, mut looks_left) = (ReadAhead::default(), LOOKS_MAX as usize);
+        let (mut ahead, mut work_left) = (ReadAhead::default(), WORK_MAX as usize);
         // Each read of new entries continues where the one before it has ended.
         let mut new: BTreeMap<(&StreamName, &GroupName), u32> = BTreeMap::new();
         for operation in commands.flat_map(Command::operations) {
@@ -62,16 +62,16 @@ impl State {
                         let count = new.entry((&of_new.stream, &read.group)).or_default();
                         *count = count.saturating_add(read.count);
                     }
-                    self.add_pending(&mut ahead, read, now_ms, &mut looks_left);
+                    self.add_pending(&mut ahead, read, now_ms, &mut work_left);
                 }
                 Command::Claim(Claim { stream, ids, .. }) => {
                     let Some(stream) = self.keyspace.stream(stream) else { continue };
-                    ahead.add_ids(stream, ids.iter().copied(), &mut looks_left);
+                    ahead.add_ids(stream, ids.iter().copied(), &mut work_left);
                 }
                 Command::AutoClaim(AutoClaim { stream, group, start, count, .. }) => {
                     let Ok((stream, group)) = self.keyspace.find_group(stream, group) else { continue };
                     let examined = group.pending().iter_from(*start).take(*count as usize * AUTOCLAIM_SCAN_FACTOR);
-                    ahead.add_ids(stream, examined.map(|pending| pending.id), &mut looks_left);
+                    ahead.add_ids(stream, examined.map(|pending| pending.id), &mut work_left);
                 }
                 _ => {}
             }
@@ -79,7 +79,7 @@ impl State {
         for ((stream, group), count) in new {
             let Ok((found, group)) = self.keyspace.find_group(stream, group) else { continue };
             let ready = group.queue().into_iter().flat_map(|queue| queue.index.ready.iter().copied());
-            ahead.add_ids(found, ready.take(count as usize), &mut looks_left);
+            ahead.add_ids(found, ready.take(count as usize), &mut work_left);
             let plan = self.read(&ReadQuery { stream: stream.clone(), after: group.last_id(), count });
             ahead.add(plan.parts.iter().filter_map(|part| part.stored));
         }
@@ -87,7 +87,7 @@ impl State {
     }
 
     /// Adds the pending entries that a group read repeats or claims.
-    fn add_pending(&self, ahead: &mut ReadAhead, read: &ReadGroup, now_ms: u64, looks_left: &mut usize) {
+    fn add_pending(&self, ahead: &mut ReadAhead, read: &ReadGroup, now_ms: u64, work_left: &mut usize) {
         let count = read.count as usize;
         for of_stream in &read.streams {
             let Ok((stream, group)) = self.keyspace.find_group(&of_stream.stream, &read.group) else { continue };
@@ -95,11 +95,11 @@ impl State {
                 (GroupReadFrom::PendingAfter(after), _) => {
                     let Some(owner) = group.number(&read.consumer).and_then(|it| group.consumer(it)) else { continue };
                     let own = owner.pending().range((Excluded(after), Unbounded));
-                    ahead.add_ids(stream, own.take(count).copied(), looks_left);
+                    ahead.add_ids(stream, own.take(count).copied(), work_left);
                 }
                 (GroupReadFrom::New, Some(min_idle_ms)) => {
                     let idle = group.pending().in_order().take_while(|it| it.is_claimable(min_idle_ms, now_ms));
-                    ahead.add_ids(stream, idle.take(count).map(|pending| pending.id), looks_left);
+                    ahead.add_ids(stream, idle.take(count).map(|pending| pending.id), work_left);
                 }
                 (GroupReadFrom::New, None) => {}
             }

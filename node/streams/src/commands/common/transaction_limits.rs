@@ -27,7 +27,7 @@ impl Refusal {
 
 impl Command {
     /// Returns the limit that this operation of a transaction has reached, if it has. `is_cut`: it has used up the bytes or the
-    /// looks of its budget. `wants_more`: its client has asked for more than [`COUNT_MAX`] entries or rows.
+    /// work of its budget. `wants_more`: its client has asked for more than [`COUNT_MAX`] entries or rows.
     pub fn reached_limit(&self, outcome: &Outcome, is_cut: bool, wants_more: bool) -> Option<Refusal> {
         match outcome {
             Err(Refusal::Value(ValueError::StringTooLong)) if self.exceeds_string_limit_of_redis() => None,

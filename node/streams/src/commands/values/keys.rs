@@ -5,7 +5,7 @@ use minicbor::{Decode, Encode};
 use super::access::{Checked, Expiry, Found, Reader, Scan, Writer};
 use super::copy_stream::StreamCopy;
 use crate::commands::common::apply::Stop;
-use crate::limits::{INTEGER_SET_MEMBERS_MAX, LOOKS_MAX};
+use crate::limits::{INTEGER_SET_MEMBERS_MAX, WORK_MAX};
 use crate::state::State;
 use crate::types::change::Change;
 use crate::types::datum::Datum;
@@ -217,7 +217,7 @@ impl KeyRead {
             KeyRead::Random(db) => {
                 let keys =
                     state.keys_from(db, state.random_cursor(db, reader.random.next())).chain(state.keys_from(db, 0));
-                let mut keys = keys.take(LOOKS_MAX as usize).filter_map(|(_, key)| key);
+                let mut keys = keys.take(WORK_MAX as usize).filter_map(|(_, key)| key);
                 Datum::optional(keys.find(|(_, found)| !found.has_expired(state.clock_ms())).map(|(name, _)| name))
             }
             KeyRead::Scan { db, ref scan, ref kinds } => {

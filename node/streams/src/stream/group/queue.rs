@@ -18,7 +18,7 @@ use crate::types::entry_id::EntryId;
 use crate::types::names::ConsumerName;
 
 /// Limits the search for the entry that a held one waits for.
-const REDRIVEN_LOOKS_MAX: usize = 1_000;
+const REDRIVEN_SCAN_MAX: usize = 1_000;
 /// The approximate size of a stored note besides its texts and fields.
 const NOTE_BYTES: u64 = 24;
 
@@ -212,7 +212,7 @@ impl Queue {
     /// The pending entry with this ordering key that is not held. Only redriven entries can have smaller ids.
     pub(crate) fn in_progress_with_key(&self, key: u64) -> Option<EntryId> {
         let ids = self.index.by_key.range((key, EntryId::MIN)..=(key, EntryId::MAX)).map(|(_, id)| *id);
-        ids.take(REDRIVEN_LOOKS_MAX).find(|id| self.note(*id).is_some_and(|note| note.stage != Stage::Held))
+        ids.take(REDRIVEN_SCAN_MAX).find(|id| self.note(*id).is_some_and(|note| note.stage != Stage::Held))
     }
 
     /// Sets or removes the note of an entry, and returns the previous one. A note without information is not kept.

@@ -7,7 +7,7 @@ use super::queue::{Failure, Note, NoteKey, PolicyKey, PolicyRow, Queue, Stage};
 use crate::encoding::block::BlockError;
 use crate::encoding::codec::DecodeError;
 use crate::encoding::row::RowKind;
-use crate::limits::{HELD_ENTRIES_MAX, LOOKS_MAX};
+use crate::limits::{HELD_ENTRIES_MAX, WORK_MAX};
 use crate::stream::entries::{Cursor, Entries};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
@@ -67,7 +67,7 @@ impl Group {
             return Err(Refusal::invalid("policy.ordering_key", "can only be changed while no entries are pending"));
         }
         let is_first = self.policy().is_none();
-        Refusal::check_limit("released entries", if is_first { self.pending.released() } else { 0 }, LOOKS_MAX)?;
+        Refusal::check_limit("released entries", if is_first { self.pending.released() } else { 0 }, WORK_MAX)?;
         let queue = self.queue.get_or_insert_with(|| {
             let mut queue = Box::<Queue>::default();
             self.journal.iter().for_each(|_| queue.begin());
