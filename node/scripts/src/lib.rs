@@ -28,7 +28,7 @@ mod shebang;
 mod store;
 
 use bytes::Bytes;
-use millstream_streams::redis::{Resp, Version};
+use millstream_streams::redis::Resp;
 
 use cache::Cache;
 use failure::Failure;
@@ -51,7 +51,7 @@ impl Interpreter {
     /// The reply can be encoded in either version of the protocol.
     ///
     /// After `Err`, the host must discard all effects of the request. After `Ok(Resp::Error)` they stay, as in Redis.
-    pub fn execute(&mut self, request: &[Bytes], _version: Version, host: &mut dyn Host) -> Result<Resp, Abort> {
+    pub fn execute(&mut self, request: &[Bytes], host: &mut dyn Host) -> Result<Resp, Abort> {
         match commands::execute(&mut self.cache, request, host) {
             Ok(reply) => Ok(reply),
             Err(Failure::Reply(text)) => Ok(Resp::Error(text)),

@@ -352,7 +352,7 @@ impl Peers {
     }
 
     fn lock(&self) -> parking_lot::MutexGuard<'_, BTreeMap<(NodeId, Lane), Arc<Link>>> {
-        // A std mutex: it guards a few map operations and is never held across an await.
+        // Held for a few map operations, never across an await.
         self.links.lock()
     }
 }

@@ -29,7 +29,7 @@ pub(crate) struct Shared {
     pub(crate) data_dir: DataDir,
     pub(crate) log: LogStore,
     pub(crate) state_dir: Arc<StateDir>,
-    /// A std lock: held for short, plain work only, never across an await.
+    /// Never held across an await.
     machine: RwLock<Machine>,
     pub(crate) blocks: Arc<StoredBlocks>,
     /// Coverage of the newest synced checkpoint.

@@ -42,8 +42,9 @@ impl<R> Scripts<R> {
         Self { queue, interpreter: Mutex::new(Interpreter::new(MEMORY_BYTES_MAX)) }
     }
 
-    /// Returns false, and ends the service of the queue, if no caller waits.
-    pub(super) fn has_waiting(&self) -> bool {
+    /// Drops the requests of cancelled callers, and returns true if the task that runs rounds must continue. After
+    /// false that task must stop, because the next request starts a new one.
+    pub(super) fn continue_or_stop(&self) -> bool {
         let mut queue = self.queue.lock();
         queue.waiting.retain(|waiting| !waiting.result.is_closed());
         queue.is_served = !queue.waiting.is_empty();

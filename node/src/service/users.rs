@@ -72,8 +72,8 @@ impl Service {
         }
     }
 
-    /// Changes the users by a command that `change` makes from the current ones. It is called again if somebody else has changed
-    /// them meanwhile.
+    /// Changes the users by a command that `change` makes from the current ones. It is called again if another
+    /// command has changed them meanwhile.
     pub(crate) async fn change_users<E: From<Error>>(
         &self,
         caller: &Caller,

@@ -87,7 +87,7 @@ pub struct DataDir {
     world: World,
     path: PathBuf,
     is_new: bool,
-    /// A std lock: held to copy the value, and while the identity file is replaced, which happens twice in a
+    /// The lock is held to copy the value, and while the identity file is replaced, which happens twice in a
     /// directory's life.
     identity: Mutex<Identity>,
     _lock: Box<dyn Send + Sync>,

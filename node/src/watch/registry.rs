@@ -16,7 +16,7 @@ use super::queues::Queues;
 #[derive(Debug)]
 pub struct Watch {
     permits: Arc<Permits>,
-    // A std mutex: it is held for map operations only, never across an await.
+    // Held for map operations only, never across an await.
     waiting: Mutex<Waiting>,
     channels: Arc<Channels>,
 }

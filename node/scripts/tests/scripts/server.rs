@@ -20,7 +20,7 @@ impl Server {
 
     pub(crate) fn execute(&mut self, request: &[impl AsRef<[u8]>]) -> Result<Resp, Abort> {
         let request: Vec<_> = request.iter().map(|argument| Bytes::copy_from_slice(argument.as_ref())).collect();
-        self.interpreter.execute(&request, Version::Three, &mut self.host)
+        self.interpreter.execute(&request, &mut self.host)
     }
 
     /// Returns the reply in RESP3 with spaces for line ends, or `aborted: ` and the text of the abort.

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use crate::replica::write::admission::{CLASSES, class_of};
 
-/// One part in this many of the limit is reserved for small commands.
+/// 1/8 of the limit is reserved for small commands.
 const RESERVED_SHARE: u64 = 8;
 /// At half of the limit, the admitted rate would fill the headroom in this time. The rate falls with the square of the headroom.
 const FILL_TIME: Duration = Duration::from_millis(250);

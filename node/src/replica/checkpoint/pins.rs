@@ -1,4 +1,4 @@
-//! Coordinates those who read the state store as a whole with those who write it.
+//! Coordinates the tasks that read the whole state store with those that write to it.
 //!
 //! A snapshot is copied from the newest checkpoint, so the next checkpoint waits until that is done. Readers do not
 //! wait for one another, and wait for a writer only while it writes.

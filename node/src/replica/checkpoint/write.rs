@@ -43,7 +43,7 @@ const UNPACKED_SLED_LIMITS: (u64, usize) = (24 << 20, 250);
 /// Free disk space that a step of a migration may need: its packs, and two segments of sled.
 const MIGRATION_BYTES: u64 = 32 << 20;
 
-/// Writes checkpoints, and coordinates all who write to the state store.
+/// Writes checkpoints, and coordinates the tasks that write to the state store.
 pub(crate) struct Checkpoints {
     pub(super) shared: Arc<Shared>,
     free_space: Arc<FreeSpace>,

@@ -68,7 +68,7 @@ pub(crate) struct FreeSpace {
     short_of_disk: AtomicBool,
     /// The last attempt to write a checkpoint found too little free space.
     store_waits: AtomicBool,
-    /// Other nodes without free space, by their last message. A std lock, held for moments.
+    /// Other nodes without free space, by their last message. Never held across an await.
     without: Mutex<BTreeSet<NodeId>>,
     /// The leader's commit index when this node last rejected entries, and the first time at which it did so at that index.
     rejected_at: Mutex<Option<(u64, Instant)>>,

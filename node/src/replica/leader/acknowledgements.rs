@@ -20,7 +20,7 @@ use crate::types::{LeaderId, NodeId};
 pub(crate) struct Acknowledgements {
     /// Increases with each read. Unlike the clock, it also orders events that happen at the same instant.
     round: AtomicU64,
-    /// A std lock, held for moments.
+    /// Never held across an await.
     latest: Mutex<BTreeMap<NodeId, Stamp>>,
     changed: Notify,
 }

@@ -29,7 +29,7 @@ pub(crate) struct Contact {
     /// The term in which this node has asked another to take over; 0 if it has not. openraft accepts no proposals from
     /// then on.
     handed_over: AtomicU64,
-    /// A std lock, held for moments.
+    /// Never held across an await.
     heard: Mutex<Heard>,
 }
 

@@ -41,7 +41,7 @@ pub(crate) struct Incoming {
     current: Slot,
 }
 
-/// A std lock, held for moments. Taken before that of a [`Partial`], never after.
+/// Never held across an await. Taken before the lock of a [`Partial`], never after.
 type Slot = Arc<Mutex<Option<Current>>>;
 
 fn lock(slot: &Slot) -> parking_lot::MutexGuard<'_, Option<Current>> {
@@ -113,7 +113,7 @@ pub(super) struct Partial {
     spool: Spool,
     file: Arc<dyn File>,
     length: u64,
-    /// A std lock, held while a chunk is written, so that two attempts do not mix.
+    /// Held while a chunk is written, so that two attempts do not mix.
     state: Mutex<PartialState>,
 }
 

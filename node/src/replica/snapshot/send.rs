@@ -89,7 +89,7 @@ pub(crate) struct CheckpointCopy {
     file: Arc<dyn File>,
     len: u64,
     senders: AtomicUsize,
-    /// When the last sender ended. A std lock, held for moments.
+    /// When the last sender ended. Never held across an await.
     used: Mutex<Instant>,
 }
 
@@ -139,7 +139,7 @@ pub(crate) struct Outgoing {
     progress: Arc<AtomicU64>,
     /// Held by the current backup: one at a time.
     backup: Arc<tokio::sync::Mutex<()>>,
-    /// A std lock, held for moments.
+    /// Never held across an await.
     state: Mutex<State>,
 }
 

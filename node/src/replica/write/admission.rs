@@ -41,7 +41,7 @@ const LATENCY_FACTOR: u32 = 2;
 pub(crate) struct Admission {
     calls_max: usize,
     bytes_max: usize,
-    /// A std lock: held for short, plain work only.
+    /// Never held across an await.
     queue: Mutex<Queue>,
 }
 
@@ -160,13 +160,13 @@ impl Admission {
         queue.calls += 1;
         queue.bytes += bytes;
         let place = Place { admission: self, number, units, bytes };
-        let nobody_waits = queue.classes.iter().all(|class| class.waiting.is_empty());
+        let is_queue_empty = queue.classes.iter().all(|class| class.waiting.is_empty());
         let at = class(units);
         let class = &mut queue.classes[at];
         if class.waiting.is_empty() {
             class.served = class.served.max(served);
         }
-        if nobody_waits && queue.in_progress < queue.window.units {
+        if is_queue_empty && queue.in_progress < queue.window.units {
             queue.serve(at, units);
             return Ok((place, Entered::Admitted(Instant::now())));
         }

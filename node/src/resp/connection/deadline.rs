@@ -30,7 +30,7 @@ impl Deadline {
         self.passed.clone().map_or(Ok(()), Err)
     }
 
-    /// Notes the result of a wait that `began` then and could last `wait`.
+    /// Records the result of a request that began to wait at `began`, and was allowed to wait for `wait`.
     pub(super) fn note<T>(&mut self, result: &service::Result<T>, began: Instant, wait: Duration) {
         // An overloaded node gives up after half of the time. Earlier errors have not used up the deadline.
         if let Err(Error::Unavailable(unavailable)) = result
@@ -38,7 +38,7 @@ impl Deadline {
         {
             self.passed = Some(match unavailable {
                 Unavailable::Overloaded { .. } | Unavailable::NotReady => unavailable.clone(),
-                // Not the same error: the outcome of a request that is refused is known.
+                // Later requests are never sent, so they get NoLeader and not an unknown outcome.
                 _ => Unavailable::NoLeader,
             });
         }

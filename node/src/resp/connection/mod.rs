@@ -207,7 +207,7 @@ impl Connection {
     async fn run(&mut self) -> io::Result<()> {
         loop {
             // Boxed, as the future of an idle connection would otherwise be as large as that of the largest command.
-            Box::pin(self.all_that_arrived()).await?;
+            Box::pin(self.execute_buffered()).await?;
             if self.deadline.has_passed() && !self.closing {
                 // The rest of a long pipeline may still be in the socket. This looks before the errors are sent, because a
                 // request that answers them has a new deadline.

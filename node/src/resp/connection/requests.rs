@@ -28,7 +28,7 @@ enum Next {
 
 impl Connection {
     /// Executes all complete requests in the input, and adds their replies to the output.
-    pub(super) async fn all_that_arrived(&mut self) -> io::Result<()> {
+    pub(super) async fn execute_buffered(&mut self) -> io::Result<()> {
         let mut pipeline = Pipeline::default();
         let mut again = None;
         while !self.closing {
@@ -58,7 +58,7 @@ impl Connection {
                 Err(ProtocolError::TooLarge { name }) => {
                     self.server.count(&self.server.statistics.requests);
                     let text = self.too_large(&name);
-                    let text = self.not_a_request(&[name], text);
+                    let text = self.reject_request(&[name], text);
                     self.submit_reply(&mut pipeline, Resp::Error(text)).await?;
                 }
                 Err(error @ ProtocolError::Http) => {
@@ -147,7 +147,7 @@ impl Connection {
     /// Refuses a request before its execution. `found` is `None` for an unknown command.
     fn reject(&mut self, found: Option<&CommandSpec>, request: &[Bytes], error: String) -> Next {
         found.into_iter().for_each(|found| self.server.statistics.count_rejection(found));
-        Next::Reply(Resp::Error(self.not_a_request(request, error)))
+        Next::Reply(Resp::Error(self.reject_request(request, error)))
     }
 
     /// Parses a request with keys in the database `db`, and adds to its commands what they need of this node and this connection.

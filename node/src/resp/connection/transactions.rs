@@ -139,9 +139,9 @@ impl Connection {
         Resp::Simple("QUEUED")
     }
 
-    /// The error for an unknown command or a wrong number of arguments. Within MULTI, EXEC will then refuse the transaction; an
-    /// invalid EXEC discards it at once.
-    pub(crate) fn not_a_request(&mut self, request: &[Bytes], error: String) -> String {
+    /// Rejects an unknown command or a wrong number of arguments, and returns the error. Within MULTI, this makes EXEC
+    /// refuse the transaction. An invalid EXEC discards it at once.
+    pub(crate) fn reject_request(&mut self, request: &[Bytes], error: String) -> String {
         if request.first().is_some_and(|name| is_word(name, "EXEC")) {
             self.multi = None;
             self.unwatch();

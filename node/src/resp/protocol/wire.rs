@@ -27,7 +27,7 @@ const READ_MIN: usize = 4 << 10;
 const READ_STACK: usize = 16 << 10;
 /// The same while a large request arrives.
 const READ_MAX: usize = 64 << 10;
-/// Replies are sent once they have so many bytes, or when there is no other request.
+/// Replies are sent when they reach this number of bytes, or when there is no other request.
 const WRITE: usize = 64 << 10;
 /// Bytes of input that are read while a request is executed. A blocked connection reads more, to notice the end of the
 /// connection.

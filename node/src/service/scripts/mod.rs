@@ -46,7 +46,7 @@ impl Service {
     }
 
     async fn run_rounds(self) {
-        while self.scripts.has_waiting() {
+        while self.scripts.continue_or_stop() {
             let turn = self.replica.stop_proposals().await;
             let mut waiting = std::mem::take(&mut self.scripts.queue.lock().waiting);
             let requests = waiting.iter().map(|waiting| waiting.request.clone()).collect();

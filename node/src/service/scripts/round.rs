@@ -214,7 +214,7 @@ impl<'a, 's> Round<'a, 's> {
         let executed = match self.users.get(&run.user) {
             Some(account) if self.limits.allows_scripts => {
                 let mut host = ScriptHost::new(self.sandbox, account, self.access, self.limits, run.db, start);
-                let executed = self.interpreter.execute(&request, version, &mut host);
+                let executed = self.interpreter.execute(&request, &mut host);
                 host.finish()?;
                 executed
             }

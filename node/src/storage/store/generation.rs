@@ -46,7 +46,7 @@ pub struct StateDir {
     world: World,
     path: PathBuf,
     engine: Engine,
-    /// A std lock. It is also held while the pointer is replaced, which happens only when a snapshot is installed.
+    /// The lock is also held while the pointer is replaced, which happens only when a snapshot is installed.
     state: Mutex<State>,
 }
 

@@ -129,7 +129,7 @@ impl State {
 
 /// The queue of the flusher, shared by all Raft groups.
 pub(super) struct Queue {
-    /// A std lock: held while frames are encoded, never during IO or across an await.
+    /// Held while frames are encoded, never during IO or across an await.
     state: Mutex<State>,
     /// Wakes a flusher that runs in a thread.
     arrived: Condvar,

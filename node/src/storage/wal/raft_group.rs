@@ -20,8 +20,8 @@ const ENTRY_OVERHEAD: usize = 96;
 pub(super) struct RaftGroup {
     pub(super) id: u32,
     pub(super) tail_bytes_max: usize,
-    /// A std lock: held for work in memory only. It is taken before that of the queue, so that the frames of a Raft group
-    /// are queued in the order of its changes.
+    /// Never held during IO. It is taken before the lock of the queue, so that the frames of a Raft group are
+    /// queued in the order of its changes.
     log: Mutex<Log>,
 }
 

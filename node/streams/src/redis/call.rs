@@ -89,7 +89,7 @@ pub enum Wait {
 pub struct Operation {
     pub commands: Vec<Command>,
     encode: Encode,
-    /// The commands are parts of one that names more ids than an log entry may.
+    /// The request had too many ids for one log entry, and was split into these commands.
     is_split: bool,
 }
 

@@ -62,8 +62,9 @@ impl Database {
         Database { number, ..Database::default() }
     }
 
-    /// Must be called before a key changes. Returns true for its first change since the last freeze.
-    pub(super) fn open(&mut self, name: &Name, taken: &mut Vec<Changed>) -> bool {
+    /// Marks a key for the next checkpoint, and must be called before the key changes. If the current freeze still needs
+    /// the key, its record is added to `taken`. Returns true for the first change since the last freeze.
+    pub(super) fn mark_dirty(&mut self, name: &Name, taken: &mut Vec<Changed>) -> bool {
         if let Some((name, dirty)) = self.awaiting.remove_entry(name) {
             taken.push(self.changed(name, dirty));
         }
@@ -76,7 +77,7 @@ impl Database {
         true
     }
 
-    /// Undoes the first [`Database::open`] of a key that has its record of the last freeze again.
+    /// Undoes the first [`Database::mark_dirty`] of a key that has its record of the last freeze again.
     pub(super) fn mark_unchanged(&mut self, name: &Name) {
         let Some(dirty) = self.dirty.remove(name) else { return };
         self.dirty_bytes -= dirty.bytes;

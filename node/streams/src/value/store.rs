@@ -114,7 +114,7 @@ impl Values {
     /// Sets or removes a record, and returns the previous one.
     pub(crate) fn set(&mut self, key: &Key, record: Option<Record>) -> Option<Record> {
         let name = Name::new(key.as_bytes());
-        self.open(key.db(), &name);
+        self.mark_dirty(key.db(), &name);
         self.replace(key.db(), &name, record)
     }
 
@@ -122,7 +122,7 @@ impl Values {
     pub(crate) fn set_expiry(&mut self, key: &Key, at_ms: Option<u64>, index: u64) {
         let Some(value) = self.get(key).map(|record| record.value.clone()) else { return };
         let (name, expires_at_ms) = (Name::new(key.as_bytes()), at_ms.and_then(NonZeroU64::new));
-        self.open(key.db(), &name);
+        self.mark_dirty(key.db(), &name);
         self.replace(key.db(), &name, Some(Record { value, expires_at_ms, last_change_index: index }));
     }
 
@@ -136,7 +136,7 @@ impl Values {
         edit: impl FnOnce(&mut Collection) -> R,
     ) -> R {
         let (db, name) = (key.db(), Name::new(key.as_bytes()));
-        self.open(db, &name);
+        self.mark_dirty(db, &name);
         let (old, expires_at_ms, last_change_index) = match self.database_mut(db).take_value(&name) {
             Some(Record { value, expires_at_ms, last_change_index }) => (Some(value), expires_at_ms, last_change_index),
             None => (None, None, index),
@@ -155,11 +155,11 @@ impl Values {
         result
     }
 
-    /// Must be called before a key changes.
-    fn open(&mut self, db: u8, name: &Name) {
+    /// Marks a key for the next checkpoint, and saves its record for a rollback. Must be called before the key changes.
+    fn mark_dirty(&mut self, db: u8, name: &Name) {
         self.database_mut(db);
         let database = &mut self.databases[usize::from(db)];
-        let is_first = database.open(name, &mut self.taken);
+        let is_first = database.mark_dirty(name, &mut self.taken);
         if let Some(journal) = &mut self.journal
             && journal.saved.insert((db, name.clone()))
         {
@@ -209,7 +209,7 @@ impl Values {
             while expired < limit
                 && let Some((_, name)) = self.database_mut(db).expiries.first().filter(|it| it.0 <= now_ms).cloned()
             {
-                self.open(db, &name);
+                self.mark_dirty(db, &name);
                 self.replace(db, &name, None);
                 expired += 1;
             }

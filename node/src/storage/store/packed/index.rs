@@ -8,7 +8,7 @@ use super::pack::PackRef;
 
 /// A partition with more runs than this merges the newest of them. A read looks into each run.
 const RUNS_MAX: usize = 8;
-/// A partition is merged completely if that frees at least one byte for this many bytes of work.
+/// A partition is merged completely if the merge reads at most this number of bytes for each byte that it frees.
 const WORK_PER_FREED_BYTE: u64 = 4;
 
 /// The sizes of packs, partitions and steps. They are not part of the format.

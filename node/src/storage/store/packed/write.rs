@@ -14,10 +14,10 @@ use super::keys;
 use super::pack::{PackBuilder, PackRef};
 use super::read::{MergedRows, Packs, Value};
 
-/// A value gets a pack of its own if it has at least one part in this many of a full pack.
-const SINGLE_SHARE: usize = 4;
-/// A merge keeps a pack that needs no change if it has at least one part in this many of a full pack. It joins smaller ones.
-const KEPT_PACK_SHARE: usize = 16;
+/// A value of at least 1/4 of a full pack, by default 4 KiB, gets its own pack.
+const SINGLE_DIVISOR: usize = 4;
+/// A merge keeps an unchanged pack of at least 1/16 of the full size, by default 1 KiB. It joins smaller packs.
+const KEPT_PACK_DIVISOR: usize = 16;
 
 /// The result of a [`Writer`].
 pub(super) struct Written {
@@ -143,7 +143,7 @@ impl<'s> Writer<'s> {
 
     fn merge_rows(&mut self, runs: &[Arc<Run>], keeps_tombstones: bool) -> Result<Vec<PackRef>, StoreError> {
         self.obsolete.extend(runs.iter().flat_map(|run| &run.packs).map(|pack| pack.number));
-        let bytes_min = self.sizes.pack_bytes / KEPT_PACK_SHARE;
+        let bytes_min = self.sizes.pack_bytes / KEPT_PACK_DIVISOR;
         let can_stay = |pack: &&PackRef| bytes_min <= pack.bytes as usize && (keeps_tombstones || !pack.has_tombstones);
         let mut merged = MergedRows::new(self.packs, runs, &[])?;
         while merged.key().is_some() {
@@ -166,7 +166,7 @@ impl<'s> Writer<'s> {
     /// Adds a row to the run that is being written.
     fn push(&mut self, key: &[u8], value: Value<'_>) -> Result<(), StoreError> {
         match value {
-            Value::Single(value) if self.sizes.pack_bytes / SINGLE_SHARE <= value.len() => {
+            Value::Single(value) if self.sizes.pack_bytes / SINGLE_DIVISOR <= value.len() => {
                 self.finish_pack()?;
                 return self.add_pack(PackRef::single(self.next_number, key, value.len() as u32), value);
             }
