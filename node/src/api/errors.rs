@@ -332,7 +332,9 @@ impl From<ApiError> for Status {
         let retry = retry_delay.map(|delay| tonic_types::pb::RetryInfo { retry_delay: Some(delay) });
 
         let mut details = vec![any("google.rpc.ErrorInfo", &info)];
-        details.extend(retry.map(|retry| any("google.rpc.RetryInfo", &retry)));
+        if let Some(retry) = retry {
+            details.push(any("google.rpc.RetryInfo", &retry));
+        }
         let encoded = tonic_types::pb::Status { code, message: message.clone(), details }.encode_to_vec();
         Status::with_details(Code::from(code), message, encoded.into())
     }

@@ -150,7 +150,9 @@ where
         if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
             self.peers.context.acknowledged(self.target.id, stamp);
         }
-        waker.into_iter().for_each(Waker::wake);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
         Ok(Some(result))
     }
 

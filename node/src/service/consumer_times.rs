@@ -58,7 +58,9 @@ impl Service {
             (Command::Batch(Batch { operations: commands, .. }), Reply::Batched(Batched { results }))
             | (Command::Pipeline(Pipeline { requests: commands }), Reply::Pipelined(Pipelined { results })) => {
                 for (command, result) in commands.iter().zip(results) {
-                    result.iter_mut().for_each(|reply| self.update_reply(command, reply));
+                    if let Ok(reply) = result {
+                        self.update_reply(command, reply);
+                    }
                 }
             }
             (Command::Query(query @ (Query::Consumers { .. } | Query::Details { .. })), Reply::Answer(answer)) => {

@@ -12,7 +12,6 @@ use super::read_group::recorded;
 use super::{Result, Service};
 use crate::network::Committed;
 use crate::replica::Freshness;
-use crate::watch::{Attempt, GroupWaiter};
 
 impl Service {
     /// Executes a pop when one of `keys` has a value of the type `kind`, and waits for that until `deadline`; calls `on_blocked`
@@ -53,10 +52,14 @@ impl Service {
                 let mut proposing = std::pin::pin!(self.propose(identity, command, users_at, None));
                 // The first poll makes the proposal. The next call in the queue may propose its pop after that.
                 let made = futures::poll!(proposing.as_mut());
-                waiter.iter().for_each(GroupWaiter::passed);
+                if let Some(waiter) = &waiter {
+                    waiter.passed();
+                }
                 let done = if let Poll::Ready(done) = made { done } else { proposing.await }?;
                 if !command.found_nothing(&done.outcome) {
-                    attempt.iter().for_each(Attempt::record);
+                    if let Some(attempt) = &attempt {
+                        attempt.record();
+                    }
                     // Dropping the waiter wakes the next one of each key. This call may have been woken for another key.
                     return Ok(Some(done));
                 }

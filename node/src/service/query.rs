@@ -114,6 +114,8 @@ fn run_stored(replica: &Replica, blocks: &dyn Blocks, query: &Query, bytes_max: 
             answered => return answered,
         }
     }
-    missing.into_iter().for_each(|key| replica.lost_block(key));
+    if let Some(key) = missing {
+        replica.lost_block(key);
+    }
     Err(Error::Internal("the state names a block that the store does not have"))
 }

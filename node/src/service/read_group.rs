@@ -114,7 +114,9 @@ impl Service {
                 let mut proposing = std::pin::pin!(self.propose(identity, &command, users_at, None));
                 // The first poll makes the proposal. The next call in the queue may propose its read after that.
                 let made = futures::poll!(proposing.as_mut());
-                waiter.iter().for_each(GroupWaiter::passed);
+                if let Some(waiter) = &waiter {
+                    waiter.passed();
+                }
                 let done = match made {
                     Poll::Ready(done) => done?,
                     Poll::Pending => proposing.await?,
@@ -129,7 +131,9 @@ impl Service {
                     Err(_) => false,
                 };
                 if !is_empty || !may_wait {
-                    attempt.iter().for_each(Attempt::record);
+                    if let Some(attempt) = &attempt {
+                        attempt.record();
+                    }
                     end_check(&mut waiter);
                     return Ok(Some(done));
                 }
@@ -231,7 +235,9 @@ fn check(
     for GroupRead { stream, from } in &call.streams {
         let availability = state.availability(stream, &call.group, &call.consumer)?;
         found.has_policy |= availability == Availability::Entries { has_policy: true };
-        found.only_for_others.extend((availability == Availability::OnlyForOthers).then(|| stream.clone()));
+        if availability == Availability::OnlyForOthers {
+            found.only_for_others.push(stream.clone());
+        }
         found.always |= matches!(availability, Availability::Entries { .. })
             || *from != GroupReadFrom::New
             || !state.consumer_exists(stream, &call.group, &call.consumer)?;

@@ -105,7 +105,9 @@ impl GroupWaiter {
     pub fn wake_next(&self, stream: &StreamName) {
         let queues = &mut self.watch.waiting().queues;
         let next = queues.queue(stream, &self.group).and_then(|it| it.asleep.range(self.ticket + 1..).next().copied());
-        next.into_iter().for_each(|ticket| queues.wake(ticket));
+        if let Some(ticket) = next {
+            queues.wake(ticket);
+        }
     }
 
     /// The number of claiming waiters before this one, in that of its queues where it is greatest. Only the first
@@ -137,7 +139,9 @@ impl Drop for GroupWaiter {
         }
         for stream in &*self.streams {
             let next = queues.queue(stream, &self.group).and_then(|queue| queue.asleep.first().copied());
-            next.into_iter().for_each(|ticket| queues.wake(ticket));
+            if let Some(ticket) = next {
+                queues.wake(ticket);
+            }
             // The wake may have been for released entries, which only a claiming waiter can take.
             if self.claims {
                 queues.released(stream, &self.group, 1);

@@ -83,7 +83,9 @@ impl Timers {
         if let Some(deadline_ms) = std::mem::replace(current, new) {
             self.0.remove(&(deadline_ms, timer()));
         }
-        self.0.extend(new.map(|deadline_ms| (deadline_ms, timer())));
+        if let Some(deadline_ms) = new {
+            self.0.insert((deadline_ms, timer()));
+        }
     }
 
     /// Removes the timers of all streams.

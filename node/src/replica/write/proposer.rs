@@ -122,7 +122,12 @@ impl Proposals {
 
     /// Waits until there is a proposal; false: there will be none.
     async fn begin(&mut self, queue: &mut Queue) -> bool {
-        !self.proposals.is_empty() || queue.recv().await.map(|queued| self.push(queued)).is_some()
+        if self.proposals.is_empty()
+            && let Some(queued) = queue.recv().await
+        {
+            self.push(queued);
+        }
+        !self.proposals.is_empty()
     }
 
     /// Adds the proposals that have arrived; false: there were none.

@@ -64,7 +64,9 @@ impl Locked<'_> {
 
 impl Drop for Locked<'_> {
     fn drop(&mut self) {
-        self.trial.take().into_iter().for_each(|trial| self.machine.state.end_trial(trial));
+        if let Some(trial) = self.trial.take() {
+            self.machine.state.end_trial(trial);
+        }
     }
 }
 

@@ -45,7 +45,9 @@ impl Connection {
             Work::Transaction(transaction) => Some(Box::pin(self.execute_transaction(transaction)).await),
         };
         let time = began.map(|began| began.elapsed());
-        time.filter(|_| may_be_logged).into_iter().for_each(|time| self.note_if_slow(&arguments, time));
+        if may_be_logged && let Some(time) = time {
+            self.note_if_slow(&arguments, time);
+        }
         let reply = match self.still_permits(found, &arguments) {
             Ok(()) => reply,
             Err(why) => reply.map(|_| Resp::Error(self.refuse(&why, found, None))),

@@ -208,8 +208,10 @@ impl Connection {
                     if self.server.options.reply_bytes_max <= bytes {
                         // The other entries are not claimed.
                         left.clear();
-                    } else if let (Command::Claim(claim), Ok(Reply::Claimed(claimed))) = (&command, &outcome) {
-                        rest_of_claim(claim, claimed).into_iter().for_each(|rest| left.push_front(rest.into()));
+                    } else if let (Command::Claim(claim), Ok(Reply::Claimed(claimed))) = (&command, &outcome)
+                        && let Some(rest) = rest_of_claim(claim, claimed)
+                    {
+                        left.push_front(rest.into());
                     }
                     results.push((outcome, entries));
                     commands.push(command);
@@ -236,8 +238,8 @@ pub(super) fn failed_group_read(read: &ReadGroup, error: &Error) -> Resp {
 /// The rest of a claim whose answer was full.
 fn rest_of_claim(claim: &Claim, claimed: &Claimed) -> Option<Claim> {
     let last = claimed.ids.last().filter(|_| claimed.more)?;
-    let looked_at = claim.ids.iter().rposition(|id| id == last)?;
-    let ids = claim.ids.get(looked_at + 1..).filter(|ids| !ids.is_empty())?.to_vec();
+    let position = claim.ids.iter().rposition(|id| id == last)?;
+    let ids = claim.ids.get(position + 1..).filter(|ids| !ids.is_empty())?.to_vec();
     Some(Claim { ids, ..claim.clone() })
 }
 

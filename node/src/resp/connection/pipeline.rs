@@ -194,7 +194,9 @@ impl Connection {
         let (count, began) = (commands.len(), Instant::now());
         let results = self.write_pipeline(commands).await;
         let time = began.elapsed();
-        pipeline.requests().take(1).for_each(|first| self.note_if_slow(&first.arguments, time));
+        if let Some(first) = pipeline.requests().next() {
+            self.note_if_slow(&first.arguments, time);
+        }
         let share = time / u32::try_from(count.max(1)).unwrap_or(u32::MAX);
         match results {
             Ok(applied) => {

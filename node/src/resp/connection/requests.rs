@@ -146,7 +146,9 @@ impl Connection {
 
     /// Refuses a request before its execution. `found` is `None` for an unknown command.
     fn reject(&mut self, found: Option<&CommandSpec>, request: &[Bytes], error: String) -> Next {
-        found.into_iter().for_each(|found| self.server.statistics.count_rejection(found));
+        if let Some(found) = found {
+            self.server.statistics.count_rejection(found);
+        }
         Next::Reply(Resp::Error(self.reject_request(request, error)))
     }
 

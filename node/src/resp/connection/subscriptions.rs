@@ -62,7 +62,9 @@ impl Connection {
         let word = ByKind(["subscribe", "psubscribe", "ssubscribe"])[kind];
         let mut confirmations = BytesMut::new();
         for name in &names {
-            self.subscriptions.iter_mut().for_each(|it| _ = it.unconfirmed[kind].remove(name));
+            if let Some(subscriptions) = &mut self.subscriptions {
+                subscriptions.unconfirmed[kind].remove(name);
+            }
             self.confirmation(word, kind, Some(name)).encode(self.version, &mut confirmations);
         }
         Ok(self.send_confirmations(confirmations, is_in_multi))

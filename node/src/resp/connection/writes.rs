@@ -49,7 +49,9 @@ impl Connection {
         let result = Box::pin(self.server.service.execute_pipeline(caller, commands)).await;
         self.deadline.note(&result, began, self.server.options.wait);
         let applied = result?;
-        applied.iter().take(1).for_each(|first| self.end_write(arrivals, first.log_index));
+        if let Some(first) = applied.first() {
+            self.end_write(arrivals, first.log_index);
+        }
         Ok(applied)
     }
 

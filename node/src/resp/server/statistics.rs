@@ -80,7 +80,9 @@ impl Statistics {
 
     /// Counts a request that was refused before its execution.
     pub(crate) fn count_rejection(&self, command: &CommandSpec) {
-        self.commands.get(command.index).into_iter().for_each(|counts| _ = counts.rejected.fetch_add(1, Relaxed));
+        if let Some(counts) = self.commands.get(command.index) {
+            counts.rejected.fetch_add(1, Relaxed);
+        }
     }
 
     /// Counts an error reply by its first word.

@@ -23,7 +23,9 @@ impl StreamSettings {
         match command {
             Command::Append(append) => {
                 append.defaults = defaults;
-                append.trim.iter_mut().for_each(|policy| self.copy_into_policy(policy));
+                if let Some(policy) = &mut append.trim {
+                    self.copy_into_policy(policy);
+                }
             }
             Command::CreateGroup(create) => create.defaults = defaults,
             Command::Trim(trim) => self.copy_into_policy(&mut trim.policy),

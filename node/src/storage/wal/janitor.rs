@@ -173,7 +173,9 @@ impl Housekeeping {
             }
             (Ok(()), _) => {
                 state.retired.pop_front();
-                state.spares.extend(spare);
+                if let Some(spare) = spare {
+                    state.spares.push(spare);
+                }
             }
             (Err(error), _) => {
                 tracing::warn!(path = %path.display(), %error, "an old log file could not be removed");

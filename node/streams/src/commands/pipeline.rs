@@ -81,7 +81,9 @@ impl Apply for Pipeline {
             let used = context.budget.used_of(&full_budget);
             let is_large = used.has_reached_bytes_max || PIPELINE_LARGE_WORK <= used.work;
             if is_large && matches!(request, Command::Query(_)) && !results.is_empty() {
-                context.payloads.iter_mut().for_each(|collected| collected.truncate(payloads));
+                if let Some(collected) = &mut context.payloads {
+                    collected.truncate(payloads);
+                }
                 break;
             }
             results.push(outcome);

@@ -415,7 +415,9 @@ impl Reader<'_> {
                     group.enqueue(id, key, None);
                 }
             } else if budget.admit(entry.packed_len() as u64) {
-                key.into_iter().for_each(|key| group.take_key(id, key));
+                if let Some(key) = key {
+                    group.take_key(id, key);
+                }
                 ids.push(id);
             } else {
                 return false;

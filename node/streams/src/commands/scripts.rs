@@ -260,7 +260,9 @@ impl State {
         blocks: &dyn Blocks,
     ) -> Result<Vec<Option<Entry>>, BlockError> {
         let mut entries = Vec::new();
-        outcome.iter().try_for_each(|reply| command.collect_payloads(reply, self, blocks, &mut entries))?;
+        if let Ok(reply) = outcome {
+            command.collect_payloads(reply, self, blocks, &mut entries)?;
+        }
         Ok(entries)
     }
 }

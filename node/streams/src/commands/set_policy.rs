@@ -97,7 +97,9 @@ impl Apply for PauseGroup {
         if changed {
             group.set_paused(self.paused);
             stream.touch(context.index);
-            context.changes.extend((!self.paused).then(|| wake_all(&self.stream, &self.group)));
+            if !self.paused {
+                context.changes.push(wake_all(&self.stream, &self.group));
+            }
         }
         context.state.require_level(levels::WITH_POLICIES);
         Ok(GroupPaused { changed })

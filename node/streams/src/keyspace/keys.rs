@@ -46,7 +46,9 @@ impl Keyspace {
         let values: usize = databases.map(|db| self.values.flush(db)).sum();
         let Some(db) = db.filter(|db| self.stream_count(*db) < self.objects.len()) else {
             let streams = self.delete_all_streams();
-            changes.extend((0 < streams).then_some(Change::AllDeleted));
+            if 0 < streams {
+                changes.push(Change::AllDeleted);
+            }
             return streams + values as u64;
         };
         let streams: Vec<_> = self.names.keys().filter(|key| key.db() == db).cloned().collect();

@@ -57,9 +57,9 @@ impl Stream {
             Timer::Schedule(_) => Some(&mut own.schedule_ms),
             Timer::Key(_) | Timer::Sessions | Timer::Values | Timer::Retries { .. } => None,
         };
-        current
-            .into_iter()
-            .for_each(|current| timers.set(|| timer.clone(), current, Some(now_ms.saturating_add(APPEND_RETRY_MS))));
+        if let Some(current) = current {
+            timers.set(|| timer.clone(), current, Some(now_ms.saturating_add(APPEND_RETRY_MS)));
+        }
     }
 
     /// Makes the next update set the timers of all groups.

@@ -177,7 +177,9 @@ impl Stream {
     pub(crate) fn schedule_mut(&mut self) -> &mut Schedule {
         self.schedule.get_or_insert_with(|| {
             let mut schedule = Box::<Schedule>::default();
-            self.journal.iter().for_each(|_| schedule.begin());
+            if self.journal.is_some() {
+                schedule.begin();
+            }
             schedule
         })
     }
@@ -200,7 +202,9 @@ impl Stream {
         if let Some(journal) = &mut self.journal {
             journal.undo.push(Undo::Deleted);
         }
-        self.timers.iter_mut().for_each(|timers| timers.note_change(name));
+        if let Some(timers) = &mut self.timers {
+            timers.note_change(name);
+        }
         self.gone_groups.push((name.clone(), *group));
         true
     }
@@ -222,7 +226,9 @@ impl Stream {
         self.journal = Some(Box::new(Journal { config: self.config, undo: Vec::new() }));
         self.entries.begin();
         self.producers.begin();
-        self.schedule.iter_mut().for_each(|schedule| schedule.begin());
+        if let Some(schedule) = &mut self.schedule {
+            schedule.begin();
+        }
         true
     }
 
@@ -231,7 +237,9 @@ impl Stream {
         let Some(journal) = self.journal.take() else { return };
         self.entries.commit();
         self.producers.commit();
-        self.schedule.iter_mut().for_each(|schedule| schedule.commit());
+        if let Some(schedule) = &mut self.schedule {
+            schedule.commit();
+        }
         for undo in journal.undo {
             if let Undo::Opened(name) = undo
                 && let Some(group) = self.groups.get_mut(&name)
@@ -246,7 +254,9 @@ impl Stream {
         let Some(journal) = self.journal.take() else { return };
         self.entries.rollback();
         self.producers.rollback();
-        self.schedule.iter_mut().for_each(|schedule| schedule.rollback());
+        if let Some(schedule) = &mut self.schedule {
+            schedule.rollback();
+        }
         self.config = journal.config;
         for undo in journal.undo.into_iter().rev() {
             match undo {

@@ -103,7 +103,9 @@ impl Stream {
         }
         self.entries.freeze(frozen);
         self.producers.freeze(info.incarnation, frozen);
-        self.schedule.iter_mut().for_each(|schedule| schedule.freeze(info.incarnation, frozen));
+        if let Some(schedule) = &mut self.schedule {
+            schedule.freeze(info.incarnation, frozen);
+        }
         for name in std::mem::take(&mut self.dirty_groups) {
             if let Some(group) = self.groups.get_mut(&name) {
                 group.freeze(info.incarnation, &name, frozen);
@@ -115,7 +117,9 @@ impl Stream {
         self.put_head(info, frozen);
         self.entries.all_rows(blocks, frozen)?;
         self.producers.all_rows(info.incarnation, frozen);
-        self.schedule.iter().for_each(|schedule| schedule.all_rows(info.incarnation, frozen));
+        if let Some(schedule) = &self.schedule {
+            schedule.all_rows(info.incarnation, frozen);
+        }
         self.groups.iter().for_each(|(name, group)| group.all_rows(info.incarnation, name, frozen));
         Ok(())
     }

@@ -113,8 +113,10 @@ impl Database {
                 debug_assert!(was_listed, "a key is missing in the index of expiries");
                 self.expiry_sum_ms -= u128::from(at_ms.get());
             }
-            self.expiry_sum_ms += new_expiry.map_or(0, |at_ms| u128::from(at_ms.get()));
-            self.expiries.extend(new_expiry.map(|at_ms| (at_ms.get(), name.clone())));
+            if let Some(at_ms) = new_expiry {
+                self.expiries.insert((at_ms.get(), name.clone()));
+                self.expiry_sum_ms += u128::from(at_ms.get());
+            }
         }
         debug_assert!(self.expiries.len() <= self.records.len(), "more keys expire than exist");
         debug_assert_eq!(self.memory_bytes == 0, self.records.is_empty(), "the memory of a database is wrong");

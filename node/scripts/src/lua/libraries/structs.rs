@@ -119,7 +119,9 @@ fn pack(call: &Call) -> Result<MultiValue> {
                 let string = call.string(position)?;
                 let part = string.get(..if size == 0 { string.len() } else { size });
                 out.extend_from_slice(part.ok_or_else(|| call.bad_argument(position + 1, "string too short"))?);
-                out.extend((kind == Kind::Terminated).then_some(0));
+                if kind == Kind::Terminated {
+                    out.push(0);
+                }
             }
         }
     }

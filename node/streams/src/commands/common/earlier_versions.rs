@@ -111,7 +111,9 @@ impl Command {
         match &mut self {
             Command::Append(append) => {
                 append.defaults = None;
-                append.trim.iter_mut().for_each(|policy| policy.node_size = None);
+                if let Some(policy) = &mut append.trim {
+                    policy.node_size = None;
+                }
             }
             Command::CreateGroup(create) => create.defaults = None,
             Command::Trim(trim) => trim.policy.node_size = None,

@@ -106,11 +106,18 @@ impl KeyWrite {
                 let fails = if old.is_some() { has_none } else { has_one };
                 let applies = exists(key) && !(fails || is_later && at_ms <= old_ms || is_earlier && old_ms <= at_ms);
                 let at_ms = old.filter(|_| crate::mutant!(NewExpiryIgnored)).unwrap_or(at_ms);
-                applies.then(|| writer.set_expiry(key, Some(at_ms))).is_some()
+                if applies {
+                    writer.set_expiry(key, Some(at_ms));
+                }
+                applies
             }
             KeyWrite::Persist => {
                 let key = writer.key(0)?;
-                writer.expiry(key).map(|_| writer.set_expiry(key, None)).is_some()
+                let has_expiry = writer.expiry(key).is_some();
+                if has_expiry {
+                    writer.set_expiry(key, None);
+                }
+                has_expiry
             }
             KeyWrite::Rename { .. } if !exists(writer.key(0)?) => {
                 return Err(Stop::Refused(ValueError::NoSuchKey.into()));

@@ -83,8 +83,12 @@ fn hrandfield(request: &mut Request<'_>) -> Parsed<HashRead> {
 fn hscan(request: &mut Request<'_>) -> Parsed<HashRead> {
     let mut with_values = true;
     let check: KeyCheck = || (HashRead::Length.into(), empty_scan());
-    let scan = request
-        .key()?
-        .scan(Some(check), |request| Ok(request.take_word("NOVALUES").then(|| with_values = false).is_some()))?;
+    let scan = request.key()?.scan(Some(check), |request| {
+        let is_taken = request.take_word("NOVALUES");
+        if is_taken {
+            with_values = false;
+        }
+        Ok(is_taken)
+    })?;
     Ok(HashRead::Scan { scan, with_values })
 }

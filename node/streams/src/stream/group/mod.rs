@@ -121,7 +121,9 @@ impl Group {
         let mut copy = Group::new(incarnation, self.last_id(), self.entries_read()).with_tokens_from(first_token);
         for consumer in self.consumers.values() {
             let (number, _) = copy.create_consumer(consumer.name(), consumer.seen_ms());
-            consumer.active_ms().into_iter().for_each(|active_ms| copy.active(number, active_ms));
+            if let Some(active_ms) = consumer.active_ms() {
+                copy.active(number, active_ms);
+            }
         }
         for pending in self.pending.in_order() {
             match self.owner_name(pending).and_then(|name| copy.number(name)) {
@@ -331,7 +333,9 @@ impl Group {
         }
         self.journal = Some(Box::new(Journal { head: self.head, consumers: BTreeMap::new() }));
         self.pending.begin();
-        self.queue.iter_mut().for_each(|queue| queue.begin());
+        if let Some(queue) = &mut self.queue {
+            queue.begin();
+        }
         true
     }
 
@@ -339,7 +343,9 @@ impl Group {
     pub(crate) fn commit(&mut self) {
         self.journal = None;
         self.pending.commit();
-        self.queue.iter_mut().for_each(|queue| queue.commit());
+        if let Some(queue) = &mut self.queue {
+            queue.commit();
+        }
     }
 
     /// Undoes the changes since [`Group::begin`]. Dirty marks are kept.
@@ -347,7 +353,9 @@ impl Group {
         let Some(journal) = self.journal.take() else { return };
         let Journal { head, consumers } = *journal;
         self.head = head;
-        self.queue.iter_mut().for_each(|queue| queue.rollback());
+        if let Some(queue) = &mut self.queue {
+            queue.rollback();
+        }
         let (gone, back) = self.pending.rollback();
         for pending in &gone {
             self.disown(pending);
@@ -390,7 +398,9 @@ impl Group {
             frozen.set(ConsumerKey { group, consumer: number }, row);
         }
         self.pending.freeze(group, frozen);
-        self.queue.iter_mut().for_each(|queue| queue.freeze(group, frozen));
+        if let Some(queue) = &mut self.queue {
+            queue.freeze(group, frozen);
+        }
     }
 
     pub(crate) fn all_rows(&self, stream: u64, name: &GroupName, frozen: &mut Piece) {
@@ -400,7 +410,9 @@ impl Group {
             frozen.put(ConsumerKey { group, consumer }, row.clone());
         }
         self.pending.all_rows(group, frozen);
-        self.queue.iter().for_each(|queue| queue.all_rows(group, frozen));
+        if let Some(queue) = &self.queue {
+            queue.all_rows(group, frozen);
+        }
     }
 
     /// Deletes the head of a deleted group, and marks its other rows as garbage.

@@ -136,7 +136,9 @@ impl Index {
             Stage::Held => add(&mut self.held, 1),
             Stage::Dead => update(&mut self.dead, id, is_added),
         }
-        note.key.into_iter().for_each(|key| update(&mut self.by_key, (key, id), is_added));
+        if let Some(key) = note.key {
+            update(&mut self.by_key, (key, id), is_added);
+        }
         add(&mut self.dependent, note.needs_policy().into());
         add(&mut self.copied_bytes, note.copied_bytes());
     }
@@ -219,7 +221,9 @@ impl Queue {
     pub(super) fn set_note(&mut self, id: EntryId, note: Option<Note>) -> Option<Note> {
         let note = note.filter(|note| note.needs_policy() || note.failure.is_some());
         let old = self.notes.set(id, note);
-        old.iter().for_each(|old| self.index.update(id, old, false));
+        if let Some(old) = &old {
+            self.index.update(id, old, false);
+        }
         if let Some(note) = self.notes.items().get(&id) {
             self.index.update(id, note, true);
         }
@@ -270,7 +274,9 @@ impl Queue {
     }
 
     pub(super) fn all_rows(&self, group: u64, frozen: &mut Piece) {
-        self.row.iter().for_each(|row| frozen.put(PolicyKey { group }, row.clone()));
+        if let Some(row) = &self.row {
+            frozen.put(PolicyKey { group }, row.clone());
+        }
         self.notes().for_each(|(&id, note)| frozen.put(NoteKey { group, id }, note.clone()));
     }
 

@@ -70,7 +70,9 @@ impl Group {
         Refusal::check_limit("released entries", if is_first { self.pending.released() } else { 0 }, WORK_MAX)?;
         let queue = self.queue.get_or_insert_with(|| {
             let mut queue = Box::<Queue>::default();
-            self.journal.iter().for_each(|_| queue.begin());
+            if self.journal.is_some() {
+                queue.begin();
+            }
             queue
         });
         let counters = queue.row().map(|row| row.counters).unwrap_or_default();
@@ -254,13 +256,17 @@ impl Group {
     /// Returns a dead letter to the group.
     pub(crate) fn redrive(&mut self, id: EntryId, fields: Fields) {
         self.enqueue(id, self.policy().and_then(|policy| policy.key_of(fields.packed())), Some(fields));
-        self.queue_mut().into_iter().for_each(|queue| queue.count(|counters| &mut counters.redriven));
+        if let Some(queue) = self.queue_mut() {
+            queue.count(|counters| &mut counters.redriven);
+        }
     }
 
     /// Acknowledges an entry that was appended to the dead-letter stream.
     pub(crate) fn acknowledge_dead_letter(&mut self, id: EntryId) {
         self.remove_pending(id);
-        self.queue_mut().into_iter().for_each(|queue| queue.count(|counters| &mut counters.dead_lettered));
+        if let Some(queue) = self.queue_mut() {
+            queue.count(|counters| &mut counters.dead_lettered);
+        }
     }
 
     /// The delivery whose lease ends first, and that time.
@@ -297,7 +303,9 @@ impl Group {
             && let Some((_, pending)) = self.first_lease().filter(|(end_ms, _)| *end_ms <= now_ms)
         {
             self.fail(pending.id, pending.delivery_count, LEASE_EXPIRED, Retry::AfterBackoff(now_ms));
-            self.queue_mut().into_iter().for_each(|queue| queue.count(|counters| &mut counters.leases_expired));
+            if let Some(queue) = self.queue_mut() {
+                queue.count(|counters| &mut counters.leases_expired);
+            }
             leases += 1;
         }
         (backoffs, leases)
