@@ -88,7 +88,8 @@ impl<T> Entries<T> {
     }
 
     fn insert(&mut self, sha: &Sha, value: T, bytes: usize) -> Arc<T> {
-        let (value, weight) = (Arc::new(value), bytes + ENTRY_BYTES);
+        let value = Arc::new(value);
+        let weight = bytes + ENTRY_BYTES;
         self.bytes += weight;
         while self.bytes > BYTES_MAX
             && let Some((_, (_, removed))) = self.entries.pop_lru()

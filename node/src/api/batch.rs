@@ -89,7 +89,8 @@ pub(super) fn batch(request: pb::BatchRequest, limits: &Limits) -> Result<(Batch
     };
     let guards = guards.iter().enumerate().map(guard).collect::<Result<_>>()?;
 
-    let (mut commands, mut names) = (Vec::with_capacity(operations.len()), Vec::with_capacity(operations.len()));
+    let mut commands = Vec::with_capacity(operations.len());
+    let mut names = Vec::with_capacity(operations.len());
     for (n, operation) in operations.into_iter().enumerate() {
         let Some(operation) = operation.operation else { return Err(unset(format!("operations[{n}].operation"))) };
         let Converted { name, command, respond } = convert(operation, limits);

@@ -86,7 +86,8 @@ macro_rules! write_call {
             header: millstream_proto::v1::ResponseHeader,
             receipt: Option<millstream_proto::v1::Receipt>,
         ) {
-            (response.header, response.receipt) = (Some(header), receipt);
+response.header = Some(header);
+response.receipt = receipt;
         }
     };
 }
@@ -147,7 +148,8 @@ impl Api {
     ) -> BoxFuture<'a, RpcResult<Encoded>> {
         Box::pin(async move {
             let (Envelope { request: identity, options, .. }, command) = request?;
-            let (identity, freshness) = (parse::request_id(identity)?, parse::freshness(options)?);
+            let identity = parse::request_id(identity)?;
+            let freshness = parse::freshness(options)?;
             let command = command?;
             if let Command::Query(query) = &command {
                 // Boxed, because the future of a command would otherwise be as large.
@@ -158,7 +160,8 @@ impl Api {
             self.permit_session(caller, identity.map(|identity| identity.session)).await?;
             let committed = self.service.execute(identity, caller, &command).await.map_err(ApiError::from)?;
             let receipt = Some(response::receipt(&committed));
-            let (reply, payloads) = (committed.outcome.map_err(ApiError::from)?, Payloads::new(committed.entries));
+            let reply = committed.outcome.map_err(ApiError::from)?;
+            let payloads = Payloads::new(committed.entries);
             self.executed(receipt, |header| respond(&command, reply, payloads, header, receipt))
         })
     }
@@ -234,7 +237,8 @@ impl Api {
         if let Some(leader) = &leader {
             // The leader has applied the command; how much more, this node does not know.
             let log_index = receipt.as_ref().map_or(0, |receipt| receipt.log_index);
-            (header.node_id, header.applied_index) = (leader.node_id, header.applied_index.max(log_index));
+            header.node_id = leader.node_id;
+            header.applied_index = header.applied_index.max(log_index);
         }
         let mut response = Response::new(encode(header)?);
         let address = leader.map(|leader| leader.client_address).filter(|address| !address.is_empty());

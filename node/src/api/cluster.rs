@@ -151,7 +151,9 @@ async fn send_backup(
             () = tokio::time::sleep(BACKUP_NOTICE) => if !send(Part::Preparing(true)).await { return Ok(()) },
         }
     };
-    let (cluster_id, log_index, length) = (backup.cluster_id.to_string(), backup.log_index, backup.length());
+    let cluster_id = backup.cluster_id.to_string();
+    let log_index = backup.log_index;
+    let length = backup.length();
     if !send(Part::Header(pb::BackupHeader { cluster_id, log_index, length })).await {
         return Ok(());
     }
@@ -159,7 +161,8 @@ async fn send_backup(
     while offset < length {
         let data = backup.read(offset, BACKUP_CHUNK_BYTES.min(length - offset) as usize).await;
         let data = data.map_err(replica::BackupError::Io)?;
-        let (crc32c, next) = (crc32c::crc32c(&data), offset + data.len() as u64);
+        let crc32c = crc32c::crc32c(&data);
+        let next = offset + data.len() as u64;
         if !send(Part::Chunk(pb::BackupChunk { offset, data, crc32c })).await {
             return Ok(());
         }

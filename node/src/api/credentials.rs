@@ -39,7 +39,8 @@ pub(super) fn check_again<B>(
     request: &Request<B>,
     connection: &Connection,
 ) -> impl Future<Output = Result<Caller, Denied>> + Send + use<B> {
-    let (header, path) = (request.headers().get(AUTHORIZATION).cloned(), request.uri().path().to_owned());
+    let header = request.headers().get(AUTHORIZATION).cloned();
+    let path = request.uri().path().to_owned();
     let address = connection.peer.map(|peer| peer.ip());
     async move {
         let caller = match header {

@@ -120,7 +120,9 @@ impl Call for pb::SettleRequest {
     write_call!("settle", pb::SettleResponse);
 
     fn command(self, _: &Limits) -> Result<Command> {
-        let (stream, group, consumer) = (stream(&self.stream)?, group(&self.group)?, consumer(&self.consumer)?);
+        let stream = stream(&self.stream)?;
+        let group = group(&self.group)?;
+        let consumer = consumer(&self.consumer)?;
         Ok(Settle { stream, group, consumer, settlements: settlements(self.settlements)? }.into())
     }
 
@@ -136,7 +138,8 @@ impl Call for pb::SettleRequest {
                 SettleAction::Fail(_) => pb::SettleAction::Fail,
                 SettleAction::Reject(_) => pb::SettleAction::Reject,
             };
-            let (id, token) = (Some(response::id(settlement.id)), public_token(settlement.token));
+            let id = Some(response::id(settlement.id));
+            let token = public_token(settlement.token);
             pb::SettlementResult { id, token, action: action.into(), accepted }
         };
         let results = settle.settlements.iter().zip(settled.accepted).map(result).collect();
@@ -210,7 +213,8 @@ impl Call for pb::ScheduleRequest {
             Some(pb::schedule_request::Due::UnixMs(ms)) => Due::AtMs(ms),
             None => return Err(unset("due")),
         };
-        let (stream, fields) = (stream(&self.stream)?, fields(&self.fields, limits.entry_bytes_max)?);
+        let stream = stream(&self.stream)?;
+        let fields = fields(&self.fields, limits.entry_bytes_max)?;
         Ok(ScheduleEntry { stream, due, fields }.into())
     }
 
@@ -224,7 +228,8 @@ impl Call for pb::ListScheduledRequest {
     query_call!("list_scheduled", pb::ListScheduledResponse);
 
     fn command(self, _: &Limits) -> Result<Command> {
-        let (start, count) = (range_start(self.start)?, count("count", self.count, PAGE_DEFAULT)?);
+        let start = range_start(self.start)?;
+        let count = count("count", self.count, PAGE_DEFAULT)?;
         Ok(Query::Scheduled { stream: stream(&self.stream)?, start, count }.into())
     }
 
@@ -234,7 +239,8 @@ impl Call for pb::ListScheduledRequest {
             ticket: Some(response::id(*ticket)),
             fields: response::fields(fields),
         };
-        let (entries, next_start) = (page.entries.iter().map(entry).collect(), page.next.map(response::id));
+        let entries = page.entries.iter().map(entry).collect();
+        let next_start = page.next.map(response::id);
         Ok(pb::ListScheduledResponse { header: None, entries, next_start, total: page.total })
     }
 }

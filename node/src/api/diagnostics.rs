@@ -27,7 +27,8 @@ pub(super) const RPCS: Rpcs = &[
 impl Api {
     async fn explain(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let pb::ExplainRequest { stream, group, id, options } = decode(request)?;
-        let (stream, group) = (parse::stream(&stream)?, parse::group(&group)?);
+        let stream = parse::stream(&stream)?;
+        let group = parse::group(&group)?;
         let caller = self.after_barrier(caller, parse::freshness(options)?).await?;
         let check = |caller: &Caller| caller.check(const { table::named("xpending") }, [stream.as_bytes()].into_iter());
         let caller = match check(&caller) {
@@ -75,7 +76,8 @@ impl Api {
         } else {
             let report = self.service.report(&caller, prefix.as_ref(), count).await.map_err(ApiError::from)?;
             response.groups = self.fitting(&report.groups).iter().map(group).collect();
-            (response.totals, response.time_ms) = (Some(report.totals), report.time_ms);
+            response.totals = Some(report.totals);
+            response.time_ms = report.time_ms;
         }
         response.header = Some(self.header());
         Ok(Response::new(response.encode_to_vec()))

@@ -49,7 +49,8 @@ impl ApiError {
 
     /// A field of the request is malformed.
     pub(crate) fn invalid(field: impl Into<String>, problem: impl Into<String>) -> Self {
-        let (field, problem) = (field.into(), problem.into());
+        let field = field.into();
+        let problem = problem.into();
         let message = format!("{field}: {problem}");
         Self::new(ErrorReason::InvalidArgument, message).with("field", field).with("problem", shortened(&problem))
     }

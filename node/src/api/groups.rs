@@ -99,7 +99,8 @@ impl Call for pb::CreateConsumerRequest {
     write_call!("create_consumer", pb::CreateConsumerResponse);
 
     fn command(self, _: &Limits) -> Result<Command> {
-        let (stream, group) = (stream(&self.stream)?, group(&self.group)?);
+        let stream = stream(&self.stream)?;
+        let group = group(&self.group)?;
         Ok(CreateConsumer { stream, group, consumer: consumer(&self.consumer)? }.into())
     }
 
@@ -113,7 +114,8 @@ impl Call for pb::DeleteConsumerRequest {
     write_call!("delete_consumer", pb::DeleteConsumerResponse);
 
     fn command(self, _: &Limits) -> Result<Command> {
-        let (stream, group) = (stream(&self.stream)?, group(&self.group)?);
+        let stream = stream(&self.stream)?;
+        let group = group(&self.group)?;
         Ok(DeleteConsumer { stream, group, consumer: consumer(&self.consumer)? }.into())
     }
 
@@ -363,7 +365,8 @@ impl Call for pb::ListPendingRequest {
             idle_ms: row.idle_ms,
             delivery_count: row.delivery_count,
         };
-        let (entries, next): (Vec<_>, _) = (page.entries.iter().map(show).collect(), page.next);
+        let entries: Vec<_> = page.entries.iter().map(show).collect();
+        let next = page.next;
         // A full page may be the last one. Then the next is empty.
         let more = query.count as usize <= entries.len() || next.is_some();
         Ok(pb::ListPendingResponse { more, next_start: next.map(response::id), entries, ..Default::default() })
@@ -395,7 +398,8 @@ impl Call for pb::ListGroupsRequest {
             lag: info.lag,
             released: info.released,
         });
-        let (groups, next_page_token) = (groups.collect(), next_page_token.unwrap_or_default());
+        let groups = groups.collect();
+        let next_page_token = next_page_token.unwrap_or_default();
         Ok(pb::ListGroupsResponse { groups, next_page_token, ..Default::default() })
     }
 }
@@ -425,7 +429,8 @@ impl Call for pb::ListConsumersRequest {
             idle_ms: info.idle_ms,
             inactive_ms: info.inactive_ms,
         });
-        let (consumers, next_page_token) = (consumers.collect(), next_page_token.unwrap_or_default());
+        let consumers = consumers.collect();
+        let next_page_token = next_page_token.unwrap_or_default();
         Ok(pb::ListConsumersResponse { consumers, next_page_token, ..Default::default() })
     }
 }
@@ -433,7 +438,8 @@ impl Call for pb::ListConsumersRequest {
 impl Api {
     /// ReadGroup, which may wait for the first entry. The response has a receipt only if entries were delivered.
     async fn deliver(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
-        let (arrived, mut request) = (Instant::now(), decode::<pb::ReadGroupRequest>(request)?);
+        let arrived = Instant::now();
+        let mut request = decode::<pb::ReadGroupRequest>(request)?;
         let Envelope { request: identity, wait, .. } = request.take_envelope();
         let deadline = arrived + parse::wait(wait)?;
         let identity = parse::request_id(identity)?;
@@ -454,7 +460,8 @@ impl Api {
         let receipt = Some(response::receipt(&committed));
         let reply = committed.outcome.map_err(ApiError::from)?;
         let is_empty = matches!(&reply, Reply::Delivered(delivered) if delivered.is_empty());
-        let (receipt, payloads) = (receipt.filter(|_| !is_empty), Payloads::new(committed.entries));
+        let receipt = receipt.filter(|_| !is_empty);
+        let payloads = Payloads::new(committed.entries);
         self.executed(receipt, |header| respond::<pb::ReadGroupRequest>(&command, reply, payloads, header, receipt))
     }
 }

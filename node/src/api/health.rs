@@ -51,7 +51,8 @@ pub(super) fn follow(replica: Replica, reporter: HealthReporter) {
             // Subscribed before the check, so that a later change is not missed.
             let changed = replica.leadership_changed();
             let health = replica.health();
-            let (serves, runs) = (health.is_ok(), health != Err(Unhealthy::Stopping));
+            let serves = health.is_ok();
+            let runs = health != Err(Unhealthy::Stopping);
             // Each report is sent to the clients that watch.
             if reported.replace((serves, runs)) != Some((serves, runs)) {
                 for name in LED {

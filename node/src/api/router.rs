@@ -111,7 +111,8 @@ impl Router {
             }
             Route::Rpcs(rpcs) => {
                 let (_, rpc) = rpcs.iter().find(|(name, _)| *name == method).ok_or_else(unknown)?;
-                let (api, bytes_max) = (self.api.clone(), self.request_bytes_max);
+                let api = self.api.clone();
+                let bytes_max = self.request_bytes_max;
                 self.admit(request, connection, move |caller, request, _| {
                     Self::unary(api, *rpc, bytes_max, caller, request)
                 })?

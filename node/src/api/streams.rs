@@ -256,7 +256,8 @@ impl Call for pb::InspectStreamRequest {
             return Err(ApiError::mismatched());
         };
         let groups = details.groups.iter().map(group_details).collect();
-        let (stream, entries) = (Some(described(stream, &details.info)), payloads.entries(&ids)?);
+        let stream = Some(described(stream, &details.info));
+        let entries = payloads.entries(&ids)?;
         Ok(pb::InspectStreamResponse { stream, entries, groups, truncated: details.truncated })
     }
 }
@@ -387,9 +388,11 @@ impl Call for pb::DeleteAllRequest {
 impl Api {
     /// Read, which may wait for the first entry.
     async fn read_streams(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
-        let (arrived, mut request) = (Instant::now(), decode::<pb::ReadRequest>(request)?);
+        let arrived = Instant::now();
+        let mut request = decode::<pb::ReadRequest>(request)?;
         let Envelope { options, wait, .. } = request.take_envelope();
-        let (wait, freshness) = (parse::wait(wait)?, parse::freshness(options)?);
+        let wait = parse::wait(wait)?;
+        let freshness = parse::freshness(options)?;
         let limits = &self.service.limits;
         let command = request.command(limits)?;
         let caller = &*self.permit(caller, &command).await?;
@@ -441,7 +444,8 @@ impl Api {
             last_id: Some(response::id(summary.last_id)),
             groups: summary.groups,
         });
-        let (header, streams) = (Some(self.header()), streams.collect());
+        let header = Some(self.header());
+        let streams = streams.collect();
         Ok(Response::new(pb::ListStreamsResponse { header, streams, next_page_token }.encode_to_vec()))
     }
 }

@@ -215,7 +215,8 @@ impl Peers {
         on_blocked: &(dyn Fn() + Sync),
     ) -> Result<Executed, PeerError> {
         let target = Target { id: to, address: address.to_owned() };
-        let (lane, link) = (Lane::Commands, self.link(&target, Lane::Commands)?);
+        let lane = Lane::Commands;
+        let link = self.link(&target, Lane::Commands)?;
         let request = pb::ExecuteWaitingRequest {
             envelope: Some(self.context.envelope(to)),
             proposal: call.proposal(),
@@ -225,7 +226,8 @@ impl Peers {
             match self.world.rpc.request(RpcKind::Execute, to) {
                 OnRequest::Pass => {}
                 OnRequest::Duplicate(delay) => {
-                    let (mut client, request) = (link.client(), request);
+                    let mut client = link.client();
+                    let request = request;
                     drop(later(delay, async move {
                         // The call is dropped as soon as the leader has accepted it.
                         client.execute_waiting(request).await?.into_inner().message().await

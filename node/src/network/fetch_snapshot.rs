@@ -34,7 +34,8 @@ pub(super) async fn serve(
 ) {
     let idle_timeout = options.snapshot_idle_timeout;
     let send = async |part| matches!(tokio::time::timeout(idle_timeout, parts.send(part)).await, Ok(Ok(())));
-    let (source, wanted) = (calls.clone(), request.snapshot_id);
+    let source = calls.clone();
+    let wanted = request.snapshot_id;
     let mut making = spawn(async move { source.newest_snapshot(wanted).await });
     let made = loop {
         tokio::select! {
@@ -114,7 +115,8 @@ impl Peers {
         };
 
         let stall_timeout = self.options.snapshot_stall_timeout;
-        let (mut copied, mut since) = (None, Instant::now());
+        let mut copied = None;
+        let mut since = Instant::now();
         let header = loop {
             match next().await? {
                 Part::Preparing(now) if copied != Some(now) => (copied, since) = (Some(now), Instant::now()),

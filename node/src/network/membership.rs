@@ -124,7 +124,8 @@ pub(super) fn change_from_pb(change: Change) -> MemberChange {
         }
         Change::ChangeVoters(admin::ChangeVotersRequest { add_node_ids, remove_node_ids, wait }) => {
             let wait = wait.and_then(|wait| Duration::try_from(wait).ok()).unwrap_or_default().min(VOTERS_WAIT_MAX);
-            let (add, remove) = (add_node_ids.into_iter().collect(), remove_node_ids.into_iter().collect());
+            let add = add_node_ids.into_iter().collect();
+            let remove = remove_node_ids.into_iter().collect();
             MemberChange::ChangeVoters { add, remove, wait }
         }
         Change::TransferLeader(admin::TransferLeaderRequest { node_id }) => MemberChange::TransferLeader { node_id },

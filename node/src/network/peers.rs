@@ -63,7 +63,9 @@ impl Peers {
     pub fn new(world: World, context: Arc<dyn PeerContext>, options: NetworkOptions) -> Arc<Self> {
         let warnings = Throttle::new(options.warning_interval);
         let outages = Outages::new(options.outage_interval);
-        let (links, addresses, transfers) = (Mutex::default(), Mutex::default(), watch::Sender::default());
+        let links = Mutex::default();
+        let addresses = Mutex::default();
+        let transfers = watch::Sender::default();
         Arc::new(Self { world, context, options, links, addresses, warnings, outages, transfers })
     }
 
@@ -123,7 +125,8 @@ impl Peers {
     /// Asks a node whether it belongs to a cluster, for a caller that belongs to none. This uses a pre-vote, which changes
     /// nothing and which all versions answer.
     pub async fn has_cluster(&self, to: NodeId, address: &str) -> Result<bool, PeerError> {
-        let (target, envelope) = (Target { id: to, address: address.to_owned() }, self.context.envelope(to));
+        let target = Target { id: to, address: address.to_owned() };
+        let envelope = self.context.envelope(to);
         let arguments = Some(vote_request_to_pb(&VoteRequest::new(Vote::new(1, envelope.from), None)));
         let request = pb::PreVoteRequest { envelope: Some(envelope), arguments };
         let answer = self

@@ -80,7 +80,8 @@ impl Receiver {
     ) -> Result<Box<dyn SnapshotSink>, Status> {
         let mut received = sink.received();
         send(answers, Progress::Received(received)).await?;
-        let (mut reported, mut reported_at) = (received, Instant::now());
+        let mut reported = received;
+        let mut reported_at = Instant::now();
         loop {
             match self.part().await? {
                 Part::Header(_) => return Err(Status::invalid_argument("a snapshot must have one header")),
@@ -88,7 +89,8 @@ impl Receiver {
                     sink = take(world, sink, chunk, &mut received, length).await?;
                     if PROGRESS_BYTES <= received - reported || self.idle_timeout / 4 <= reported_at.elapsed() {
                         send(answers, Progress::Received(received)).await?;
-                        (reported, reported_at) = (received, Instant::now());
+                        reported = received;
+                        reported_at = Instant::now();
                     }
                 }
                 Part::End(end) => return check_end(&end, received, length).map(|()| sink),

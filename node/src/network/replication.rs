@@ -271,7 +271,9 @@ struct Guard<S>(Arc<Mutex<Shared<S>>>);
 impl<S> Guard<S> {
     fn new(first: Append, input: S) -> Self {
         let outstanding = VecDeque::new();
-        let (first, input, commits) = (Some(first), Some(input), Commits::default());
+        let first = Some(first);
+        let input = Some(input);
+        let commits = Commits::default();
         let progress = Instant::now();
         let shared = Shared {
             first,

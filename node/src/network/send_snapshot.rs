@@ -188,10 +188,14 @@ pub(super) fn chunks(
     from: u64,
     options: &NetworkOptions,
 ) -> impl Stream<Item = io::Result<pb::SnapshotChunk>> + Send + use<> {
-    let (world, bytes, end) = (world.clone(), bytes.clone(), bytes.len());
+    let world = world.clone();
+    let bytes = bytes.clone();
+    let end = bytes.len();
     let chunk_bytes = options.snapshot_chunk_bytes.clamp(1, CHUNK_BYTES_MAX) as u64;
     futures::stream::unfold(from, move |offset| {
-        let (world, bytes, length) = (world.clone(), bytes.clone(), chunk_bytes.min(end.saturating_sub(offset)));
+        let world = world.clone();
+        let bytes = bytes.clone();
+        let length = chunk_bytes.min(end.saturating_sub(offset));
         async move {
             if length == 0 {
                 return None;

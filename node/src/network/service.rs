@@ -152,7 +152,8 @@ impl RaftService for RaftApi {
 
         // Set if the requests ended with an error. The requests before it are still answered.
         let broken: Arc<Mutex<Option<Status>>> = Arc::default();
-        let (reader, result) = (api.clone(), broken.clone());
+        let reader = api.clone();
+        let result = broken.clone();
         let rest = futures::stream::unfold((incoming, reader, result), move |(mut incoming, api, broken)| async move {
             let append = match incoming.message().await {
                 Ok(Some(message)) => api.admit_append(message, Some(from)),
@@ -354,8 +355,10 @@ impl RaftService for RaftApi {
     ) -> Result<Response<Self::ExecuteWaitingStream>, Status> {
         let request = request.into_inner();
         let from = self.0.admit(request.envelope.as_ref(), None)?;
-        let (proposal, wait_ms) = (decode_proposal(&request.proposal)?, request.wait_ms);
-        let (api, signer) = (self.0.clone(), self.0.clone());
+        let proposal = decode_proposal(&request.proposal)?;
+        let wait_ms = request.wait_ms;
+        let api = self.0.clone();
+        let signer = self.0.clone();
         let (waiting, waits) = mpsc::channel(1);
         // If the caller disconnects, this is dropped, and with it the place in the queue.
         let executing = async move {
@@ -389,7 +392,8 @@ impl RaftService for RaftApi {
             Some(stored) => (true, stored),
             None => (false, Default::default()),
         };
-        let (here, elsewhere) = (stored.here, stored.elsewhere);
+        let here = stored.here;
+        let elsewhere = stored.elsewhere;
         Ok(Response::new(pb::StoredResponse { envelope: self.0.sign(from), leads, here, elsewhere }))
     }
 

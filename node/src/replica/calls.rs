@@ -91,7 +91,8 @@ impl RaftCalls for Calls {
             shared.world.probe.mark("entries_refused_full");
             return Err(FULL.to_owned());
         }
-        let (vote, needs_no_sync) = (request.vote, needs_no_sync(shared, &request));
+        let vote = request.vote;
+        let needs_no_sync = needs_no_sync(shared, &request);
         // The second call is queued behind the first, so it sees the vote after openraft has handled the request.
         tokio::select! {
             biased;
@@ -107,7 +108,8 @@ impl RaftCalls for Calls {
         requests: BoxStream<'static, AppendEntriesRequest<TypeConfig>>,
     ) -> BoxStream<'static, Result<StreamAppendResult<TypeConfig>, String>> {
         // Entries are rejected before anything is written. The leader sends them again after a while.
-        let (shared, refused) = (self.0.inner.shared.clone(), Arc::new(AtomicBool::new(false)));
+        let shared = self.0.inner.shared.clone();
+        let refused = Arc::new(AtomicBool::new(false));
         let refusing = refused.clone();
         let taken = requests.take_while(move |request| {
             hear(&shared, request);

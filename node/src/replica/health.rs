@@ -42,7 +42,8 @@ impl Replica {
         if !foreign.is_empty() {
             return Err(Unhealthy::OtherClusters(foreign.into_iter().collect()));
         }
-        let (applied, lag_max) = (*shared.applied.borrow(), BEHIND_AFTER_LEASES * shared.config.raft.lease());
+        let applied = *shared.applied.borrow();
+        let lag_max = BEHIND_AFTER_LEASES * shared.config.raft.lease();
         match self.leadership() {
             leadership if !leadership.takes_calls() => Err(Unhealthy::NoLeader),
             Leadership::Follower { .. } if !shared.contact.is_current(applied, lag_max) => Err(Unhealthy::Behind),

@@ -48,7 +48,8 @@ impl StateMachine {
         decoded: Option<Result<Decoded, ApplyError>>,
         serve: bool,
     ) -> Result<Option<Applied>, ApplyError> {
-        let (index, term) = (entry.log_id.index, entry.log_id.leader_id.term);
+        let index = entry.log_id.index;
+        let term = entry.log_id.leader_id.term;
         debug_assert!(
             machine.last_applied.is_none_or(|last| last.index + 1 == index),
             "entry {index} is applied after entry {}",

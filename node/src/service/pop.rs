@@ -31,7 +31,8 @@ impl Service {
         let is_recorded = |state: &State| identity.is_some_and(|identity| state.request_recorded(&identity));
         // Registered before each check, so that the outcome of another call for the same request is not missed.
         let mut attempt = identity.as_ref().map(|identity| self.replica.watch().attempt(identity));
-        let (mut is_fresh, mut has_waited) = (false, false);
+        let mut is_fresh = false;
+        let mut has_waited = false;
         loop {
             let leadership_changed = self.replica.leadership_changed();
             self.require_leader()?;

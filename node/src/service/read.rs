@@ -47,7 +47,8 @@ impl Service {
                 read.from = ReadFrom::After(state.last_id(&read.stream));
             }
         });
-        let (watch, streams) = (self.replica.watch(), read.streams.iter().map(|read| &read.stream));
+        let watch = self.replica.watch();
+        let streams = read.streams.iter().map(|read| &read.stream);
         // Registered before the first read, so that no entry is missed in between.
         let reader =
             deadline.map(|_| watch.permits().acquire(streams.clone()).map(|permit| (permit, watch.reader(streams))));

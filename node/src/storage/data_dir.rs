@@ -215,7 +215,8 @@ impl DataDir {
             parse(&content).map_err(|reason| DataDirError::Damaged { path: identity_path, reason })?
         };
         check_owner(&identity, path, node_id)?;
-        let (world, path) = (world.clone(), path.to_owned());
+        let world = world.clone();
+        let path = path.to_owned();
         Ok(Self { world, path, is_new, identity: Mutex::new(identity), _lock: lock })
     }
 

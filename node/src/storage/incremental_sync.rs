@@ -40,12 +40,14 @@ impl File for IncrementalSync {
 
     fn sync(&self) -> io::Result<()> {
         let regions = std::mem::take(&mut *self.written());
-        let (mut start, mut bytes) = (0, 0);
+        let mut start = 0;
+        let mut bytes = 0;
         for (end, written) in regions {
             bytes += written;
             if STEP_BYTES <= bytes {
                 self.file.flush_range(start..end)?;
-                (start, bytes) = (end, 0);
+                start = end;
+                bytes = 0;
             }
         }
         self.file.sync()

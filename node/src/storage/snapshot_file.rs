@@ -47,7 +47,9 @@ impl SnapshotWriter {
         }
         let file = IncrementalSync::new(world.fs.open(path, OpenMode::CreateNew)?);
         file.write_all_at(MAGIC, 0)?;
-        let (world, path, offset) = (world.clone(), path.to_owned(), MAGIC.len() as u64);
+        let world = world.clone();
+        let path = path.to_owned();
+        let offset = MAGIC.len() as u64;
         Ok(Self { world, path, file, block: vec![0; BLOCK_HEADER], offset, crc: 0, rows: 0 })
     }
 
@@ -115,7 +117,8 @@ impl SnapshotFile {
     /// The content is verified while it is read, not here.
     pub fn open(world: &World, path: &Path) -> io::Result<Self> {
         let file = world.fs.open(path, OpenMode::Read)?;
-        let (len, offset) = (file.len()?, MAGIC.len() as u64);
+        let len = file.len()?;
+        let offset = MAGIC.len() as u64;
         let path = path.to_owned();
         let snapshot = Self { path, file, len, offset, crc: 0, rows: 0, block: Bytes::new(), ended: false };
         if len < offset + TRAILER_BYTES {
@@ -144,7 +147,8 @@ impl SnapshotFile {
         if self.block.len() < 8 {
             return Err(self.damaged("a row is truncated"));
         }
-        let (key, value) = (self.block.get_u32_le() as usize, self.block.get_u32_le() as usize);
+        let key = self.block.get_u32_le() as usize;
+        let value = self.block.get_u32_le() as usize;
         if self.block.len() < key.saturating_add(value) {
             return Err(self.damaged("a row is truncated"));
         }
@@ -162,7 +166,8 @@ impl SnapshotFile {
         let mut header = [0; BLOCK_HEADER];
         self.file.read_exact_at(&mut header, self.offset)?;
         let mut header = &header[..];
-        let (length, crc) = (header.get_u32_le(), header.get_u32_le());
+        let length = header.get_u32_le();
+        let crc = header.get_u32_le();
         let is_trailer = length == TRAILER;
         let length = if is_trailer { TRAILER_BYTES as u32 - BLOCK_HEADER as u32 } else { length };
         if BLOCK_BYTES_MAX < length || left < BLOCK_HEADER as u64 + u64::from(length) {

@@ -41,7 +41,8 @@ impl Watch {
         claims: bool,
     ) -> GroupWaiter {
         let streams: Arc<BTreeSet<StreamName>> = Arc::new(streams.into_iter().cloned().collect());
-        let (notify, turn) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+        let notify = Arc::new(Notify::new());
+        let turn = Arc::new(Notify::new());
         let mut waiting = self.waiting();
         let ticket = waiting.places.take(streams.len());
         let waiter = QueuedWaiter {

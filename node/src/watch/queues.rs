@@ -169,9 +169,11 @@ impl Queues {
 
     pub(super) fn wake(&mut self, ticket: u64) {
         let Some(waiter) = self.waiter(ticket) else { return };
-        (waiter.woken, waiter.undecided) = (true, true);
+        waiter.woken = true;
+        waiter.undecided = true;
         waiter.notify.notify_one();
-        let (group, streams) = (waiter.group.clone(), waiter.streams.clone());
+        let group = waiter.group.clone();
+        let streams = waiter.streams.clone();
         for stream in &*streams {
             let Some(queue) = self.queue(stream, &group) else { continue };
             queue.asleep.remove(&ticket);
@@ -190,7 +192,9 @@ impl Queues {
     pub(super) fn begin_check(&mut self, ticket: u64) -> bool {
         let Some(waiter) = self.waiter(ticket).filter(|waiter| waiter.woken) else { return false };
         waiter.woken = false;
-        let (group, streams, claims) = (waiter.group.clone(), waiter.streams.clone(), waiter.claims);
+        let group = waiter.group.clone();
+        let streams = waiter.streams.clone();
+        let claims = waiter.claims;
         for stream in &*streams {
             let Some(queue) = self.queue(stream, &group) else { continue };
             queue.set_asleep(ticket, claims);
@@ -202,7 +206,8 @@ impl Queues {
     pub(super) fn decided(&mut self, ticket: u64) {
         let Some(waiter) = self.waiter(ticket).filter(|waiter| waiter.undecided) else { return };
         waiter.undecided = false;
-        let (group, streams) = (waiter.group.clone(), waiter.streams.clone());
+        let group = waiter.group.clone();
+        let streams = waiter.streams.clone();
         for stream in &*streams {
             let free = self.queue(stream, &group).map(|queue| queue.decided(ticket)).unwrap_or_default();
             for ticket in free {

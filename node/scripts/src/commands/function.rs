@@ -108,7 +108,9 @@ fn add(cache: &mut Cache, codes: &[Bytes], policy: Policy, host: &mut dyn Host) 
     if host.is_out_of_memory() {
         return Err(Failure::out_of_memory());
     }
-    let (mut libraries, mut names, mut function_names) = (Vec::new(), HashSet::new(), HashSet::new());
+    let mut libraries = Vec::new();
+    let mut names = HashSet::new();
+    let mut function_names = HashSet::new();
     for code in codes {
         let sha = sha1(code, || host.poll())?;
         let library = cache.library(&sha, code, host)?;
@@ -141,7 +143,9 @@ fn add(cache: &mut Cache, codes: &[Bytes], policy: Policy, host: &mut dyn Host) 
 }
 
 fn list(cache: &mut Cache, arguments: &[Bytes], host: &mut dyn Host) -> Outcome<Resp> {
-    let (mut with_code, mut pattern, mut arguments) = (false, None, arguments.iter());
+    let mut with_code = false;
+    let mut pattern = None;
+    let mut arguments = arguments.iter();
     while let Some(argument) = arguments.next() {
         if !with_code && argument.eq_ignore_ascii_case(b"withcode") {
             with_code = true;

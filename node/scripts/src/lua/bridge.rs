@@ -69,7 +69,8 @@ impl Bridge<'_> {
         if values.is_empty() {
             return Ok(Err("ERR Please specify at least one argument for this redis lib call".into()));
         }
-        let (mut request, mut size) = (Vec::with_capacity(values.len()), 0);
+        let mut request = Vec::with_capacity(values.len());
+        let mut size = 0;
         for value in values {
             let argument = match (bytes(value), number(value)) {
                 (Some(bytes), _) => Bytes::copy_from_slice(&bytes),

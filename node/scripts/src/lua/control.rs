@@ -74,7 +74,8 @@ impl Control {
         if run.steps < POLL_STEPS && now.duration_since(run.polled_at) < POLL_INTERVAL {
             return Ok(());
         }
-        (run.steps, run.polled_at) = (0, now);
+        run.steps = 0;
+        run.polled_at = now;
         let poll = run.poll.clone();
         drop(run);
         poll.map_or(Ok(()), |poll| poll.call(())).map_err(|error| self.abort(self.abort_for(&error)))

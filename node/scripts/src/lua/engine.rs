@@ -152,7 +152,8 @@ impl Engine {
         host: &mut dyn Host,
         arguments: impl FnOnce() -> mlua::Result<A>,
     ) -> Result<Ending, Abort> {
-        let (lua, control) = (&self.lua, &self.context.control);
+        let lua = &self.lua;
+        let control = &self.context.control;
         let bridge = RefCell::new(Bridge { host, control, flags, version: Version::Two });
         let borrow_bridge = || bridge.try_borrow_mut().map_err(|_| Error::RecursiveMutCallback);
         self.context.reset();

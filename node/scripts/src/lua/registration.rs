@@ -24,7 +24,9 @@ impl Registration {
 
 /// Reads a sequence of tables with the fields `function_name`, `description` and `flags`.
 pub(super) fn read(tables: &Table) -> Result<Vec<Registration>> {
-    let (mut functions, mut names, mut size) = (Vec::new(), HashSet::new(), 0);
+    let mut functions = Vec::new();
+    let mut names = HashSet::new();
+    let mut size = 0;
     for table in tables.sequence_values::<Table>() {
         let table = table?;
         let name = bytes(&table.raw_get("function_name")?).and_then(|name| valid_name(&name));

@@ -25,7 +25,8 @@ impl<'a> ToLua<'a> {
         if self.values.is_multiple_of(POLL_VALUES) {
             (self.poll)()?;
         }
-        let (lua, three) = (self.lua, self.version == Version::Three);
+        let lua = self.lua;
+        let three = self.version == Version::Three;
         match reply {
             Resp::Bulk(bytes) => lua.create_string(bytes).map(Value::String),
             Resp::Integer(integer) => Ok(Value::Number(*integer as f64)),

@@ -58,7 +58,8 @@ type Responses = mpsc::Sender<std::result::Result<Encoded, Status>>;
 pub(super) fn handler(service: &Service, request_bytes_max: usize, stopping: watch::Receiver<bool>) -> Handler {
     let api = Arc::new(Api { service: service.clone().for_streaming_calls() });
     Arc::new(move |request, _| {
-        let (api, stopping) = (api.clone(), stopping.clone());
+        let api = api.clone();
+        let stopping = stopping.clone();
         let consume = tower::service_fn(move |request: Request<Streaming<Bytes>>| {
             ready(credentials::of(&request).map(|caller| {
                 let (responses, sent) = mpsc::channel(RESPONSES_MAX);
@@ -246,7 +247,8 @@ impl<'a> Consumer<'a> {
             let read = self.read(count, bytes_max);
             let caller = self.permit(&read.clone().into()).await?;
             let lease_ms = self.lease_ms()?;
-            let (deadline, cancel) = (Instant::now() + READ_WAIT, self.left(Phase::Delivering));
+            let deadline = Instant::now() + READ_WAIT;
+            let cancel = self.left(Phase::Delivering);
             if let Some(committed) = self.api.service.read_group(None, &caller, read, deadline, cancel, &|| {}).await? {
                 // The policy may have changed during the wait.
                 self.pass_on(committed, self.lease_ms().unwrap_or(lease_ms)).await?;
@@ -279,7 +281,8 @@ impl<'a> Consumer<'a> {
         let token = |i: usize| read.first_token.map(|first| first + i as u64);
         let mut entries = Vec::with_capacity(read.ids.len());
         {
-            let (mut window, now) = (self.window.lock(), Instant::now());
+            let mut window = self.window.lock();
+            let now = Instant::now();
             for (i, entry) in committed.entries.iter().enumerate() {
                 // Only a repeated read can return an entry that was deleted. The end of its lease disposes of it.
                 let Some(entry) = entry else { continue };
@@ -332,7 +335,8 @@ impl<'a> Consumer<'a> {
 
     /// Frees the window before the settlements are committed, so that the next read shares their commit.
     fn note_in_window(&self, settlements: &[Settlement]) {
-        let (mut window, now) = (self.window.lock(), Instant::now());
+        let mut window = self.window.lock();
+        let now = Instant::now();
         for Settlement { token, action, .. } in settlements {
             match action {
                 SettleAction::Extend => window.extend_lease(delivery::public_token(*token), now),
@@ -343,7 +347,9 @@ impl<'a> Consumer<'a> {
     }
 
     async fn settle(&self, settlements: Vec<Settlement>) -> Result<Vec<pb::SettlementResult>> {
-        let (stream, group, consumer) = (self.stream.clone(), self.group.clone(), self.name.clone());
+        let stream = self.stream.clone();
+        let group = self.group.clone();
+        let consumer = self.name.clone();
         let command = Settle { stream, group, consumer, settlements }.into();
         let caller = self.permit(&command).await?;
         let reply = self.api.service.execute(None, &caller, &command).await?.outcome?;

@@ -143,7 +143,8 @@ impl Backpressure {
 
     /// Bytes per second that are admitted in a class. `None`: there is no limit.
     fn rate(&self, class: usize) -> Option<f64> {
-        let (bytes_max, unstored) = (self.bytes_max(), self.unstored_bytes());
+        let bytes_max = self.bytes_max();
+        let unstored = self.unstored_bytes();
         if unstored <= bytes_max / 2 || self.is_off() {
             return None;
         }

@@ -37,7 +37,8 @@ const SHORT_SHARE: u64 = 16;
 
 /// Writes checkpoints and purges the log behind them while the replica runs.
 pub(crate) fn schedule_checkpoints(replica: &Replica) {
-    let (shared, raft) = (replica.inner.shared.clone(), replica.inner.raft.clone());
+    let shared = replica.inner.shared.clone();
+    let raft = replica.inner.raft.clone();
     let mut ready = replica.inner.ready.subscribe();
     spawn(async move {
         let mut followers = Followers::default();
@@ -122,7 +123,8 @@ fn is_due(shared: &Subsystems, is_urgent: bool) -> bool {
 fn purgeable(shared: &Subsystems, floor: Option<u64>) -> Option<u64> {
     let options = &shared.config.log;
     let covered = shared.checkpoint()?.last_log_id?.index;
-    let (first, last) = (shared.log.first_index(), shared.log.last_index());
+    let first = shared.log.first_index();
+    let last = shared.log.last_index();
     let kept = |bytes: u64| first_kept(first, last, |index| shared.log.bytes_from(index) <= bytes);
     let by_entries = (last + 1).saturating_sub(options.entries_kept);
     // The bytes that the log may take if this much disk space is to stay free. Purging its newest segment would free
@@ -152,7 +154,8 @@ fn next_kept(wanted: u64, needed: u64, at_most: u64) -> u64 {
 
 /// The smallest index for which the entries from there to `last` are few enough; `last + 1` if there is none.
 fn first_kept(first: u64, last: u64, few_enough: impl Fn(u64) -> bool) -> u64 {
-    let (mut low, mut high) = (first, last + 1);
+    let mut low = first;
+    let mut high = last + 1;
     while low < high {
         let middle = low + (high - low) / 2;
         if few_enough(middle) {

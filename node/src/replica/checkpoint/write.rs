@@ -67,8 +67,11 @@ impl Checkpoints {
             bytes_max = bytes_max.min(UNPACKED_SLED_LIMITS.0);
             deletions_max = deletions_max.min(UNPACKED_SLED_LIMITS.1);
         }
-        let (backpressure, deletions_max) = (Backpressure::new(bytes_max), AtomicUsize::new(deletions_max));
-        let (due, pins, writer) = (Notify::new(), Arc::default(), Arc::default());
+        let backpressure = Backpressure::new(bytes_max);
+        let deletions_max = AtomicUsize::new(deletions_max);
+        let due = Notify::new();
+        let pins = Arc::default();
+        let writer = Arc::default();
         let unwritten = parking_lot::Mutex::default();
         Arc::new(Self { shared, free_space, backpressure, due, deletions_max, pins, writer, unwritten })
     }
@@ -272,7 +275,8 @@ impl Checkpoints {
         }
         {
             let _turn = self.pins.write().await;
-            let (store, held) = (shared.blocks.store(), self.pins.bodies_held());
+            let store = shared.blocks.store();
+            let held = self.pins.bodies_held();
             if held {
                 shared.world.probe.mark("bodies_held");
             }
@@ -282,7 +286,8 @@ impl Checkpoints {
         }
 
         shared.set_checkpoint(meta.clone());
-        let (blocks, kept) = (shared.blocks.clone(), bodies.clone());
+        let blocks = shared.blocks.clone();
+        let kept = bodies.clone();
         shared
             .world
             .blocking(move || {

@@ -35,7 +35,8 @@ const END: &[u8] = &[0xff];
 pub(crate) fn compact_when_short(shared: &Arc<Subsystems>, mut ready: watch::Receiver<bool>) {
     let shared = shared.clone();
     spawn(async move {
-        let (mut pause, mut compacted_bytes) = (INTERVAL, 0);
+        let mut pause = INTERVAL;
+        let mut compacted_bytes = 0;
         loop {
             tokio::select! {
                 biased;
@@ -81,7 +82,8 @@ fn store_bytes(shared: &Shared) -> u64 {
 /// node.
 async fn compact(shared: &Subsystems) -> Result<Compacted, StoreError> {
     let free = || shared.world.fs.free_bytes(&shared.data_dir.state_path()).unwrap_or(0);
-    let (used, held) = (space::live_bytes(shared), store_bytes(shared));
+    let used = space::live_bytes(shared);
+    let held = store_bytes(shared);
     let least = shared.config.log.reserve_bytes / GAIN_SHARE;
     if shared.config.engine == Engine::Memory || held / 2 < used || held < used + least || free() / 2 < used {
         return Ok(Compacted::Nothing);
@@ -98,7 +100,8 @@ async fn compact(shared: &Subsystems) -> Result<Compacted, StoreError> {
         return Ok(Compacted::Nothing);
     }
     let started = tokio::time::Instant::now();
-    let (job, bytes_max) = (shared.data.clone(), free() / 2);
+    let job = shared.data.clone();
+    let bytes_max = free() / 2;
     let copied = shared.world.blocking(move || Ok(copy(&job, bytes_max))).await?;
     let next = match copied {
         Ok(Some(next)) => next,
@@ -117,7 +120,8 @@ async fn compact(shared: &Subsystems) -> Result<Compacted, StoreError> {
     let replaced = shared.blocks.replace(store);
     // The last reader of the old files removes them.
     shared.world.spawn.blocking(Box::new(move || drop(replaced))).await;
-    let (bytes, took_ms) = (store_bytes(shared), started.elapsed().as_millis());
+    let bytes = store_bytes(shared);
+    let took_ms = started.elapsed().as_millis();
     tracing::info!(bytes_before = held, bytes, took_ms, "compacted the state store, as the disk is nearly full");
     Ok(Compacted::Done)
 }
@@ -137,7 +141,9 @@ fn copy(shared: &Shared, bytes_max: u64) -> Result<Option<NextGeneration>, Store
 }
 
 fn copy_rows(from: &dyn StateStore, to: &dyn StateStore, bytes_max: u64) -> Result<(), StoreError> {
-    let (mut batch, mut batch_bytes, mut bytes) = (Batch::new(), 0, 0);
+    let mut batch = Batch::new();
+    let mut batch_bytes = 0;
+    let mut bytes = 0;
     for row in from.scan(&[], END) {
         let (key, value) = row?;
         batch_bytes += key.len() + value.len();

@@ -92,7 +92,8 @@ pub(crate) fn reserve<'a>(
 
 /// Checks the disks while the replica runs, and hands over leadership while this node is full.
 pub(crate) fn watch_space(shared: &Arc<Subsystems>, raft: &Raft, mut ready: watch::Receiver<bool>) {
-    let (shared, raft) = (shared.clone(), raft.clone());
+    let shared = shared.clone();
+    let raft = raft.clone();
     spawn(async move {
         let mut last_hand_over = Instant::now();
         loop {

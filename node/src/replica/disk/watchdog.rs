@@ -22,7 +22,8 @@ pub(crate) fn watch_disk(replica: &Replica) {
     let replica = replica.clone();
     let mut ready = replica.inner.ready.subscribe();
     spawn(async move {
-        let (mut durable, mut stalled) = (0, Duration::ZERO);
+        let mut durable = 0;
+        let mut stalled = Duration::ZERO;
         loop {
             tokio::select! {
                 biased;

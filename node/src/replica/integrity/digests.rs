@@ -46,7 +46,9 @@ impl Digests {
     pub(crate) fn record_state(self: &Arc<Self>, shared: &Arc<Shared>, machine: &Machine) {
         let index = machine.applied_index();
         self.record(index, machine.state.digest());
-        let (plan, shared, digests) = (machine.state.sample(index), shared.clone(), self.clone());
+        let plan = machine.state.sample(index);
+        let shared = shared.clone();
+        let digests = self.clone();
         spawn(async move {
             let blocks = shared.blocks.clone();
             let hash = shared.world.blocking(move || plan.finish(&*blocks).map_err(std::io::Error::other)).await;

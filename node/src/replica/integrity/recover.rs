@@ -140,7 +140,8 @@ async fn rebuild(
     if covered < Some(least_index) {
         let problem = format!("the state that was fetched has applied {} entries", entries(covered));
         let reason = state_dir.must_rebuild().map(|rebuild| rebuild.reason).unwrap_or_default();
-        let (first_index, path) = (log.first_index(), data_dir.state_path());
+        let first_index = log.first_index();
+        let path = data_dir.state_path();
         return Err(StartError::Rebuild { reason, first_index, problem, path });
     }
     state_dir.rebuilt(covered.unwrap_or(0))?;

@@ -64,7 +64,8 @@ pub(crate) fn start_scrub(shared: &Arc<Shared>, progress: &Arc<Scrub>, mut ready
     if rate == 0 {
         return;
     }
-    let (shared, progress) = (shared.clone(), progress.clone());
+    let shared = shared.clone();
+    let progress = progress.clone();
     spawn(async move {
         let stopping = async { drop(ready.wait_for(|ready| !ready).await) };
         let rounds = async {
@@ -177,7 +178,8 @@ fn named_body(key: &[u8], value: &Bytes) -> Result<Option<(BlockKey, u32)>, Stor
 /// faster than the query reads. But if the store's own index names a body that is not there, the store is corrupt and
 /// the node stops.
 pub(crate) fn check_body(shared: &Shared, body: BlockKey) {
-    let (store, key) = (shared.blocks.store(), rows::index_key(&body));
+    let store = shared.blocks.store();
+    let key = rows::index_key(&body);
     let found = store.get(&key).and_then(|value| match value {
         Some(value) if named_body(&key, &value)?.is_some_and(|(named, _)| named == body) => {
             read_body(&*store, &key, &value).map(drop)

@@ -123,7 +123,8 @@ impl Removal {
 impl Contact {
     /// Notes a message of a leader and the commit that it announces. `applied` is the index that this node has applied.
     pub(crate) fn hear(&self, commit: Option<LogId>, applied: u64) {
-        let (mut heard, now) = (self.heard(), Instant::now());
+        let mut heard = self.heard();
+        let now = Instant::now();
         heard.leader = Some(now);
         if let Some(commit) = commit
             && heard.commit.is_none_or(|(index, _)| index <= applied)

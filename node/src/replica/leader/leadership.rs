@@ -30,7 +30,8 @@ pub(crate) struct View {
 pub(crate) fn leadership_of(shared: &Subsystems, raft: &Raft) -> Leadership {
     let receiver = raft.metrics();
     let metrics = receiver.borrow_watched();
-    let (contact, lease) = (&shared.contact, shared.config.raft.lease());
+    let contact = &shared.contact;
+    let lease = shared.config.raft.lease();
     match metrics.current_leader {
         _ if metrics.state == ServerState::Leader => match contact.leads(&metrics, lease) {
             true => Leadership::Leader { term: metrics.current_term },
@@ -49,11 +50,14 @@ pub(crate) fn watch_leadership(
     raft: &Raft,
     mut ready: watch::Receiver<bool>,
 ) -> watch::Receiver<View> {
-    let (shared, raft) = (Arc::downgrade(shared), raft.clone());
+    let shared = Arc::downgrade(shared);
+    let raft = raft.clone();
     let (sender, view) = watch::channel(View { leadership: Leadership::NoLeader, since: Duration::ZERO, ready: true });
     spawn(async move {
-        let (mut metrics, mut server) = (raft.metrics(), raft.server_metrics());
-        let (mut led, mut has_changed) = (false, false);
+        let mut metrics = raft.metrics();
+        let mut server = raft.server_metrics();
+        let mut led = false;
+        let mut has_changed = false;
         loop {
             let Some(strong) = shared.upgrade() else { return };
             let leads = {
@@ -65,7 +69,8 @@ pub(crate) fn watch_leadership(
                 strong.world.probe.mark("leader_stepped_down");
             }
             led = leads;
-            let (leadership, since) = (leadership_of(&strong, &raft), strong.world.clock.monotonic());
+            let leadership = leadership_of(&strong, &raft);
+            let since = strong.world.clock.monotonic();
             // All metrics change with each log entry. That matters only while this node has no contact, and after a change of
             // the server's metrics, which are sent before the others. That contact is lost by the passing of time is
             // noticed with the next heartbeat.

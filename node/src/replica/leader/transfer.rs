@@ -75,7 +75,8 @@ async fn failure(
 
 /// Ends this node's leadership, and starts an election.
 async fn step_down(replica: &Replica, transfer: &Transfer, problem: &str) {
-    let (shared, raft) = (&replica.inner.shared, &replica.inner.raft);
+    let shared = &replica.inner.shared;
+    let raft = &replica.inner.raft;
     let Transfer { to, term, last_log_id, failure: _ } = transfer;
     tracing::warn!(to, problem, "the transfer of leadership failed: this node starts an election");
     // openraft steps down only for a later vote. This one is for the node that was asked to take over, as if that had
@@ -109,7 +110,8 @@ pub(crate) async fn hand_over(replica: &Replica) {
         if !voters.contains(&me) {
             return;
         }
-        let (contact, lease) = (&replica.inner.shared.contact, replica.inner.shared.config.raft.lease());
+        let contact = &replica.inner.shared.contact;
+        let lease = replica.inner.shared.config.raft.lease();
         let can_lead = |id: u64| id != me && voters.contains(&id) && contact.answers(&metrics, id, lease) == Some(true);
         let followers = metrics.replication.iter().flatten().filter(|(id, _)| can_lead(**id));
         followers.max_by_key(|(_, matched)| matched.as_ref().map_or(0, |id| id.index)).map(|(id, _)| *id)

@@ -25,11 +25,13 @@ const READDRESS_PAUSE: u32 = 4;
 /// Aborts the node when openraft's core has ended unexpectedly: the node would continue to answer from a state that no
 /// longer changes.
 pub(crate) fn abort_with_raft(replica: &Replica) {
-    let (abort, ready) = (replica.inner.shared.world.abort.clone(), replica.inner.ready.subscribe());
+    let abort = replica.inner.shared.world.abort.clone();
+    let ready = replica.inner.ready.subscribe();
     let failure = replica.inner.shared.failure.reason();
     let raft = &replica.inner.raft;
-    // These change rarely, unlike the other metrics, and their channel is closed when the core ends.
-    let (mut server, metrics) = (raft.server_metrics(), raft.metrics());
+    // The server metrics change rarely, unlike the others, and their channel is closed when the core ends.
+    let mut server = raft.server_metrics();
+    let metrics = raft.metrics();
     spawn(async move {
         while server.changed().await.is_ok() {}
         // If there is a reason to stop, the node stops cleanly and reports it.
@@ -116,7 +118,8 @@ async fn register_with(replica: &Replica, node_id: u64) {
         peer_address(&replica.inner.raft, node_id).or_else(|| shared.config.initial_members.get(&node_id).cloned());
     let Some(address) = address else { return };
     let config = &shared.config;
-    let (peer_address, client_address) = (config.peer_advertise.clone(), config.advertise.clone());
+    let peer_address = config.peer_advertise.clone();
+    let client_address = config.advertise.clone();
     match replica.inner.peers.register(node_id, &address, peer_address, client_address).await {
         Ok(_) | Err(PeerError::Unreachable(_) | PeerError::NotSent(_)) => {}
         Err(PeerError::Identity(message)) => shared.failure.stop_node(message),
@@ -184,7 +187,8 @@ pub(crate) fn maintain_membership(replica: &Replica) {
 /// Takes no more calls once this node must stop, even if it then takes long until the process ends.
 pub(crate) fn stop_serving_on_failure(replica: &Replica) {
     let replica = replica.clone();
-    let (mut failure, mut ready) = (replica.inner.shared.failure.reason(), replica.inner.ready.subscribe());
+    let mut failure = replica.inner.shared.failure.reason();
+    let mut ready = replica.inner.ready.subscribe();
     spawn(async move {
         tokio::select! {
             failed = failure.wait_for(Option::is_some) => drop(failed),

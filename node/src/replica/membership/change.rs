@@ -356,7 +356,8 @@ impl Replica {
         // An incarnation that no node has. If the node registers at the same time, this command is refused, and the id
         // is known as well.
         let incarnation = self.inner.shared.world.random.next_u64();
-        let (peer_address, client_address) = (String::new(), String::new());
+        let peer_address = String::new();
+        let client_address = String::new();
         let command = RegisterNode { node_id, incarnation, peer_address, client_address };
         self.propose(None, Command::RegisterNode(command)).await?;
         Ok(())

@@ -61,7 +61,8 @@ async fn initialize(replica: &Replica, members: BTreeMap<NodeId, PeerNode>) -> R
 
 /// Asks the other initial members until it is decided whether this node forms a cluster.
 async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bool {
-    let (raft, peers) = (&replica.inner.raft, &replica.inner.peers);
+    let raft = &replica.inner.raft;
+    let peers = &replica.inner.peers;
     let others: Vec<_> = members.iter().filter(|(id, _)| **id != replica.inner.shared.node_id()).collect();
     tracing::info!("asking the other initial members whether they belong to a cluster");
     let mut majority_since = None;

@@ -77,7 +77,8 @@ impl PeerContext for Identity {
             )));
         }
         let identities = self.0.identities();
-        let (ours, theirs) = (&*identities.cluster_id, envelope.cluster_id.as_str());
+        let ours = &*identities.cluster_id;
+        let theirs = envelope.cluster_id.as_str();
         // A new node does not know its cluster's id until it gets that from the log.
         if !ours.is_empty() && !theirs.is_empty() && ours != theirs {
             self.0.other_clusters.suspect();

@@ -109,11 +109,13 @@ fn ask_members(replica: Replica) {
     spawn(async move {
         let shared = &replica.inner.shared;
         let config = &shared.config;
-        let (node_id, incarnation) = (shared.node_id(), shared.data_dir.identity().incarnation);
+        let node_id = shared.node_id();
+        let incarnation = shared.data_dir.identity().incarnation;
         let peer_address = config.peer_advertise.clone();
         let request = JoinRequest { node_id, incarnation, peer_address, only_ask: false };
         let mut addresses = config.initial_members.values().cloned().cycle();
-        let (mut next, mut last_problem) = (None, String::new());
+        let mut next = None;
+        let mut last_problem = String::new();
         while replica.is_ready() && !replica.is_voter() && !shared.removal.is_known() {
             let Some(address) = next.take().or_else(|| addresses.next()) else { return };
             let problem = match ask_to_join(&shared.world, &address, request.clone(), JOIN_TIMEOUT).await {
@@ -144,7 +146,8 @@ impl Replica {
         let JoinRequest { node_id, incarnation, peer_address: address, only_ask } = request;
         let is_used =
             self.with_state(|state| state.node(node_id).is_some_and(|known| known.incarnation != incarnation));
-        let (me, is_member) = (self.inner.shared.node_id(), self.is_member(node_id));
+        let me = self.inner.shared.node_id();
+        let is_member = self.is_member(node_id);
         // A node that has just joined does not know the members yet.
         let cluster_id = match self.voters().is_empty() {
             true => String::new(),

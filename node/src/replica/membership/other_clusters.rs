@@ -41,7 +41,8 @@ pub(crate) fn detect_other_clusters(replica: &Replica) {
 /// Returns the members of other clusters. A `known` one that does not answer stays among them.
 async fn ask_members(replica: &Replica, known: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     let shared = &replica.inner.shared;
-    let (node_id, ours) = (shared.node_id(), shared.identities().cluster_id.clone());
+    let node_id = shared.node_id();
+    let ours = shared.identities().cluster_id.clone();
     if ours.is_empty() {
         return BTreeSet::new();
     }

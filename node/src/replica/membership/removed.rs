@@ -58,7 +58,8 @@ pub(crate) fn detect_removal(replica: &Replica) {
 /// Asks the next of the other members, and the leader that it names, whether this node was removed.
 async fn ask(replica: &Replica, asked: &mut usize) -> bool {
     let Replica { inner } = replica;
-    let (shared, raft) = (&inner.shared, &inner.raft);
+    let shared = &inner.shared;
+    let raft = &inner.raft;
     let me = shared.node_id();
     if !shared.identities().nodes.contains_key(&me) {
         // This node is not registered yet, so it cannot have been removed.
@@ -73,7 +74,8 @@ async fn ask(replica: &Replica, asked: &mut usize) -> bool {
     for _ in 0..2 {
         let initial = || shared.config.initial_members.get(&next).cloned();
         let Some(address) = peer_address(raft, next).or_else(initial) else { return false };
-        let (mine, clients) = (shared.config.peer_advertise.clone(), shared.config.advertise.clone());
+        let mine = shared.config.peer_advertise.clone();
+        let clients = shared.config.advertise.clone();
         match inner.peers.register(next, &address, mine, clients).await {
             Ok(outcome) if outcome.removed => return true,
             Ok(outcome) if outcome.leader_id != 0 && outcome.leader_id != next => next = outcome.leader_id,

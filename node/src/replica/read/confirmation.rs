@@ -29,7 +29,8 @@ pub(crate) async fn read_index(
     // Only the index is taken from openraft. The read does not rely on the lease.
     let (read, _applied) = raft.get_read_log_id(ReadPolicy::LeaseRead).await.ok()?;
     // The index is at least that of the leader's first entry, so it names the term that must be confirmed.
-    let (index, leader) = (*read.log_id(), read.log_id().leader_id);
+    let index = *read.log_id();
+    let leader = read.log_id().leader_id;
     if millstream_streams::mutant!(LeaseReads) {
         return Some(index);
     }

@@ -50,7 +50,8 @@ impl Replica {
         &self,
         read: impl FnOnce(&Replica, &dyn Blocks) -> R + Send + 'static,
     ) -> io::Result<R> {
-        let (replica, permit) = (self.clone(), self.inner.disk_reads.clone().acquire_owned().await);
+        let replica = self.clone();
+        let permit = self.inner.disk_reads.clone().acquire_owned().await;
         let job = move || {
             let _permit = permit;
             Ok(read(&replica, &*replica.inner.shared.blocks))
@@ -63,7 +64,8 @@ impl Replica {
         &self,
         work: impl FnOnce(Sandbox<'_>, &Users) -> R + Send + 'static,
     ) -> io::Result<R> {
-        let (shared, now_ms) = (self.inner.shared.data.clone(), self.stamp_ms());
+        let shared = self.inner.shared.data.clone();
+        let now_ms = self.stamp_ms();
         self.inner.shared.world.blocking(move || Ok(work(Sandbox::new(&shared, now_ms), &shared.users()))).await
     }
 

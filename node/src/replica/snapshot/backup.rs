@@ -77,7 +77,8 @@ impl Replica {
         let shared = &self.inner.shared;
         let copy = shared.outgoing.copy_applied(shared).await.map_err(BackupError::Io)?;
         let cluster_id = shared.identities().cluster_id.clone();
-        let (log_index, bytes) = (copy.index(), Arc::from(copy.bytes()));
+        let log_index = copy.index();
+        let bytes = Arc::from(copy.bytes());
         Ok(Backup { cluster_id, log_index, world: shared.world.clone(), bytes, _alone: alone })
     }
 }
@@ -238,7 +239,9 @@ fn seed_state(
     // This node is the only member of a new cluster. An empty store needs one step.
     state_dir.allow_packs()?;
     store.migrate()?;
-    let (mut batch, mut bytes, mut rows) = (Batch::new(), 0, 0);
+    let mut batch = Batch::new();
+    let mut bytes = 0;
+    let mut rows = 0;
     for row in SnapshotFile::open(world, &restore.file).map_err(backup)? {
         let (key, value) = row.map_err(backup)?;
         if key == rows::COVERAGE {

@@ -101,7 +101,8 @@ pub(crate) async fn fetch(
 
 /// The id of the node at an address: it may have replaced the initial member.
 async fn id_at(world: &World, identity: &Identity, config: &Config, address: &str) -> Option<NodeId> {
-    let (node_id, incarnation) = (config.node_id, identity.incarnation);
+    let node_id = config.node_id;
+    let incarnation = identity.incarnation;
     let request = JoinRequest { node_id, incarnation, peer_address: config.peer_advertise.clone(), only_ask: true };
     let answer = ask_to_join(world, address, request, ID_TIMEOUT).await.ok()?;
     Some(answer.node_id).filter(|id| *id != 0)
@@ -122,7 +123,8 @@ async fn build(
     let sink = sink.into_any().downcast::<Sink>();
     let sink = sink.map_err(|_| io::Error::other("not a snapshot that was received here"))?;
     let next = state_dir.create_next().map_err(io::Error::other)?;
-    let (job, store) = (world.clone(), next.store.clone());
+    let job = world.clone();
+    let store = next.store.clone();
     world.blocking(move || fill(&job, &*store, &meta, &sink.path())).await?;
     state_dir.switch_to(next).map_err(io::Error::other)
 }

@@ -94,7 +94,8 @@ async fn build_and_install(
 ) -> Result<Vote, String> {
     let SnapshotOffer { meta, vote, .. } = offer;
     let started = tokio::time::Instant::now();
-    let (job, expected) = (shared.clone(), meta.clone());
+    let job = shared.clone();
+    let expected = meta.clone();
     let built = shared.world.blocking(move || build_generation(&job, &expected, &sink.path())).await;
     let (next, state) = built.map_err(|error| error.to_string())?;
     tracing::info!(

@@ -130,7 +130,8 @@ pub(crate) fn build_generation(
 
 /// Writes a snapshot's rows to an empty store, and checks that the snapshot is complete and has the announced coverage.
 pub(crate) fn fill(world: &World, store: &dyn StateStore, meta: &SnapshotMeta, path: &Path) -> io::Result<()> {
-    let (mut batch, mut bytes) = (Batch::new(), 0);
+    let mut batch = Batch::new();
+    let mut bytes = 0;
     let mut coverage = None;
     for row in SnapshotFile::open(world, path)? {
         let (key, value) = row?;

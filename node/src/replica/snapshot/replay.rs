@@ -66,7 +66,8 @@ pub(crate) async fn replay_to_file(
     }
     // As at a start: a log that contradicts an installed snapshot was never committed.
     let end = if covered.last_log_id.is_some_and(|id| log.contradicts(&id)) { next } else { u64::MAX };
-    let (blocks, committed) = (StoredBlocks::new(store.clone()), log.committed());
+    let blocks = StoredBlocks::new(store.clone());
+    let committed = log.committed();
     let mut unconfirmed = 0;
     let mut entries = pin!(log.entries_stream(next..end).await);
     while let Some(entry) = entries.next().await {
@@ -92,7 +93,9 @@ pub(crate) async fn replay_to_file(
     // Not the cluster's id: a new leader may accept writes before it has created one.
     let Some(last) = covered.last_log_id.filter(|_| 0 < state.applied_index()) else { return Ok(None) };
     checkpoint(&mut state, &*store, &covered)?;
-    let (log_index, term, length) = (last.index, last.leader_id.term, send::copy_all(world, &*store, engine, path)?);
+    let log_index = last.index;
+    let term = last.leader_id.term;
+    let length = send::copy_all(world, &*store, engine, path)?;
     Ok(Some(Replayed { log_index, term, unconfirmed, clock_ms: state.time_offset().to_unix(state.clock_ms()), length }))
 }
 

@@ -163,7 +163,8 @@ impl Drop for Copying<'_> {
 
 impl Outgoing {
     pub(crate) fn new(checkpoints: Arc<Checkpoints>) -> Self {
-        let (copying, backup) = (tokio::sync::Mutex::default(), Arc::default());
+        let copying = tokio::sync::Mutex::default();
+        let backup = Arc::default();
         Self { checkpoints, copying, progress: Arc::default(), backup, state: Mutex::default() }
     }
 
@@ -231,16 +232,19 @@ impl Outgoing {
         let _one_at_a_time = self.copying.lock().await;
         check_sound(shared)?;
         let pin = self.checkpoints.pins.pin().await;
-        // Read from the store itself: `Shared::checkpoint` is set only after a checkpoint was written.
-        let (world, store) = (shared.world.clone(), shared.blocks.store());
+        let world = shared.world.clone();
+        let store = shared.blocks.store();
         let source = store.clone();
+        // Read from the store itself: `Shared::checkpoint` is set only after a checkpoint was written.
         let meta = world.blocking(move || coverage(&*source)).await?;
         if let Some(copy) = self.state().newest.clone()
             && copy.meta == meta
         {
             return Ok(copy);
         }
-        let (disk, source, place) = (world.clone(), store.clone(), shared.data_dir.spool_path());
+        let disk = world.clone();
+        let source = store.clone();
+        let place = shared.data_dir.spool_path();
         let reserve_bytes = shared.config.log.reserve_bytes;
         let check = move || {
             let bytes = source.disk_bytes().map_err(io::Error::other)?;
@@ -253,14 +257,18 @@ impl Outgoing {
         let spool = Spool::new(&world, &shared.data_dir, "outgoing");
         let started = Instant::now();
 
-        let (index, path, source, copied) = (world.clone(), spool.path.clone(), store.clone(), self.progress.clone());
+        let index = world.clone();
+        let path = spool.path.clone();
+        let source = store.clone();
+        let copied = self.progress.clone();
         let engine = shared.config.engine;
         let job = move || Ok(copy_index(&index, &*source, engine, &path, &copied));
         let (writer, bodies) = world.blocking(job).await?.map_err(|error| not_copied(shared, error))?;
         let pinned = started.elapsed();
         drop(pin);
 
-        let (source, copied) = (store.clone(), self.progress.clone());
+        let source = store.clone();
+        let copied = self.progress.clone();
         let job = move || Ok(copy_bodies(writer, &*source, bodies, &copied));
         let len = world.blocking(job).await?.map_err(|error| not_copied(shared, error))?;
         drop(held);
@@ -275,7 +283,9 @@ impl Outgoing {
         // Copying may have found damage.
         check_sound(shared)?;
         let file = world.fs.open(&spool.path, OpenMode::Read)?;
-        let (id, senders, used) = (world.random.next_u64(), AtomicUsize::new(0), Mutex::new(Instant::now()));
+        let id = world.random.next_u64();
+        let senders = AtomicUsize::new(0);
+        let used = Mutex::new(Instant::now());
         let copy = Arc::new(CheckpointCopy { meta, id, _spool: spool, file, len, senders, used });
         let mut state = self.state();
         let before = state.newest.replace(copy.clone());
@@ -307,7 +317,8 @@ fn announce(
     meta: SnapshotMeta,
     copy: Option<Arc<CheckpointCopy>>,
 ) -> CheckpointSnapshot {
-    let (shared, outgoing) = (shared.clone(), outgoing.clone());
+    let shared = shared.clone();
+    let outgoing = outgoing.clone();
     let snapshot: SnapshotData = Box::new(Announced { shared, outgoing, meta: meta.clone(), copy });
     Snapshot { meta, snapshot }
 }

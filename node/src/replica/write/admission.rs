@@ -155,7 +155,8 @@ impl Admission {
             return Err(Unavailable::Overloaded { limit: self.bytes_max as u64 });
         }
         let units = units(bytes);
-        let (number, served) = (queue.number, queue.served);
+        let number = queue.number;
+        let served = queue.served;
         queue.number += 1;
         queue.calls += 1;
         queue.bytes += bytes;
@@ -255,7 +256,8 @@ impl Window {
             self.units += self.units / 4;
         }
         self.units = self.units.max(WINDOW_MIN).min(self.units_max);
-        (self.round_began, self.was_full) = (now, false);
+        self.round_began = now;
+        self.was_full = false;
     }
 }
 

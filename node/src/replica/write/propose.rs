@@ -79,7 +79,8 @@ impl Replica {
         }
         let arrived = inner.shared.config.traces.as_ref().map(|_| inner.shared.world.clock.monotonic());
         let probe = &*inner.shared.world.probe;
-        let (growth, refused) = (command.growth(), |_: &Unavailable| probe.mark("disk_full_refused"));
+        let growth = command.growth();
+        let refused = |_: &Unavailable| probe.mark("disk_full_refused");
         pressure::check_growth(&inner.shared, &inner.raft, growth).inspect_err(refused)?;
         if !matches!(command, Command::SetTimeOffset(_)) {
             self.synchronize_time().await?;
@@ -123,7 +124,8 @@ impl Replica {
             }
         };
         admitted.committed();
-        let (index, term) = (response.log_id.index, response.log_id.committed_leader_id().term);
+        let index = response.log_id.index;
+        let term = response.log_id.committed_leader_id().term;
         if let Some(arrived) = arrived {
             probe.answered(index, command.name(), arrived);
         }

@@ -74,7 +74,8 @@ impl<'a> Sandbox<'a> {
     /// Starts at the current state. `now_ms` is the time of the commands, unless the state's clock is ahead.
     pub(in crate::replica) fn new(shared: &'a Shared, now_ms: u64) -> Self {
         let state = &shared.machine().state;
-        let (after, now_ms) = (state.applied_index(), now_ms.max(state.clock_ms()));
+        let after = state.applied_index();
+        let now_ms = now_ms.max(state.clock_ms());
         let bytes_max = shared.config.limits.response_bytes_max as u64;
         let commit = CommitScripts { after, now_ms, bytes_max, effects: Vec::new(), outcomes: Vec::new() };
         Self {
@@ -123,11 +124,13 @@ impl<'a> Sandbox<'a> {
         if let Some(locked) = self.locked.take() {
             return Ok(self.locked.insert(locked));
         }
-        let (mut machine, clock) = (self.shared.machine_mut(), &self.shared.world.clock);
+        let mut machine = self.shared.machine_mut();
+        let clock = &self.shared.world.clock;
         if machine.state.applied_index() != self.commit.after {
             return Err(Interrupted::Outdated);
         }
-        let (began, trial) = (clock.monotonic(), machine.state.begin_trial(self.commit.now_ms, self.commit.bytes_max));
+        let began = clock.monotonic();
+        let trial = machine.state.begin_trial(self.commit.now_ms, self.commit.bytes_max);
         let mut locked = Locked { machine, trial: Some(trial), release_at: began };
         let (earlier, own) = self.commit.effects.split_at(self.earlier_effects.min(self.commit.effects.len()));
         earlier.iter().try_for_each(|effect| locked.try_operation(effect, self.shared).map(drop))?;
@@ -148,7 +151,8 @@ impl<'a> Sandbox<'a> {
 
     /// Applies an operation, and keeps it as an effect if it is a write that was not refused.
     pub(crate) fn execute(&mut self, operation: &Command) -> Result<Tried, Interrupted> {
-        let (shared, expired) = (self.shared, self.expired_keys(operation)?);
+        let shared = self.shared;
+        let expired = self.expired_keys(operation)?;
         let tried = self.lock()?.try_operation(operation, shared)?;
         if tried.outcome.is_ok() && !matches!(operation, Command::Query(_)) {
             self.keep(operation.clone());
@@ -161,7 +165,8 @@ impl<'a> Sandbox<'a> {
 
     /// The keys of an operation that have expired, but are still in the state.
     fn expired_keys(&mut self, operation: &Command) -> Result<Vec<Key>, Interrupted> {
-        let (now_ms, state) = (self.now_ms(), self.state()?);
+        let now_ms = self.now_ms();
+        let state = self.state()?;
         let keys = if state.may_have_expired(now_ms) { operation.keys() } else { Vec::new() };
         Ok(keys.into_iter().filter(|key| state.has_expired(key, now_ms)).cloned().collect())
     }

@@ -27,7 +27,8 @@ impl Connection {
             // The replies to earlier requests must not wait for it.
             self.wire.send_some().await?;
         }
-        let (began, may_be_logged) = ((!may_block).then(Instant::now), !may_have_password(found, &work));
+        let began = (!may_block).then(Instant::now);
+        let may_be_logged = !may_have_password(found, &work);
         let reply = match work {
             Work::Call(Call::Reply(reply)) => Some(reply),
             Work::Call(Call::Execute(operation)) if operation.is_read_only() => Some(self.query(operation).await),

@@ -14,7 +14,8 @@ use crate::watch::{Closed, Delivery, Mailbox, UNREAD_BYTES_MAX};
 
 fn to_push(Delivery { message, pattern }: &Delivery) -> Resp {
     let bulk = |bytes: &Blob| Resp::Bulk(bytes.into());
-    let (channel, payload) = (bulk(&message.channel), bulk(&message.payload));
+    let channel = bulk(&message.channel);
+    let payload = bulk(&message.payload);
     Resp::Push(match pattern {
         Some(pattern) => vec![encode::text("pmessage"), bulk(pattern), channel, payload],
         None => vec![encode::text(if message.is_sharded { "smessage" } else { "message" }), channel, payload],
@@ -65,7 +66,8 @@ impl Connection {
         };
         // Checked after the messages are taken, so that the users are at least as new as they are.
         if !self.permits_subscriptions() {
-            (self.subscriptions, self.closing) = (None, true);
+            self.subscriptions = None;
+            self.closing = true;
             return;
         }
         for delivery in deliveries {
@@ -121,6 +123,7 @@ impl Connection {
                 tracing::info!(client, "a subscriber is disconnected, as it may have missed messages")
             }
         }
-        (self.subscriptions, self.closing) = (None, true);
+        self.subscriptions = None;
+        self.closing = true;
     }
 }

@@ -188,8 +188,8 @@ fn bounds(options: &RespOptions, may_do_something: bool) -> Bounds {
     match may_do_something {
         true => Bounds { arguments_max, argument_bytes_max, request_bytes_max: argument_bytes_max },
         false => {
-            let (arguments_max, bytes_max) =
-                (UNAUTHENTICATED_ARGUMENTS_MAX.min(arguments_max), UNAUTHENTICATED_BYTES_MAX);
+            let arguments_max = UNAUTHENTICATED_ARGUMENTS_MAX.min(arguments_max);
+            let bytes_max = UNAUTHENTICATED_BYTES_MAX;
             Bounds { arguments_max, argument_bytes_max: bytes_max, request_bytes_max: bytes_max }
         }
     }

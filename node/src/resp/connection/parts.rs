@@ -40,10 +40,13 @@ impl Budget {
     fn admit(&mut self, entry: &Entry) -> bool {
         let bytes = entry.fields.packed_len() as u64;
         if self.entries == 0 || (self.started && self.bytes < bytes) {
-            (self.entries, self.started) = (0, true);
+            self.entries = 0;
+            self.started = true;
             return false;
         }
-        (self.entries, self.bytes, self.started) = (self.entries - 1, self.bytes.saturating_sub(bytes), true);
+        self.entries -= 1;
+        self.bytes = self.bytes.saturating_sub(bytes);
+        self.started = true;
         true
     }
 }
@@ -97,9 +100,13 @@ impl Connection {
         let no_limit = |max: u64| if max == 0 { u64::MAX } else { max };
         let mut budget =
             Budget { entries: no_limit(read.total_max.into()), bytes: no_limit(read.bytes_max), started: false };
-        let (server, client, held) = (self.server.clone(), self.client.clone(), self.held());
+        let server = self.server.clone();
+        let client = self.client.clone();
+        let held = self.held();
         let reply_bytes_max = server.options.reply_bytes_max;
-        let (mut streams, mut held_before, mut len_before) = (Vec::new(), 0, 0);
+        let mut streams = Vec::new();
+        let mut held_before = 0;
+        let mut len_before = 0;
         for (StreamRead { stream, .. }, Found { ids, next_after, more }) in read.streams.iter().zip(pages) {
             let entries: Vec<_> = entries.by_ref().take(ids.len()).collect();
             let mut written = Written::default();
@@ -124,7 +131,8 @@ impl Connection {
                 }
             }
             if !written.is_empty() {
-                (held_before, len_before) = (held_before + written.held(), len_before + written.len());
+                held_before += written.held();
+                len_before += written.len();
                 streams.push((encode::bulk(stream.as_bytes()), Resp::Written(written)));
             }
         }
@@ -176,7 +184,8 @@ impl Connection {
                 if found.add(1, Some(committed)).is_err() {
                     return;
                 }
-                (more, gathered.bytes) = (found.more, gathered.bytes + found.bytes);
+                more = found.more;
+                gathered.bytes += found.bytes;
                 let (Some((new, entries)), Some((old, all))) = (found.streams.pop(), gathered.streams.get_mut(n))
                 else {
                     return;
@@ -195,7 +204,8 @@ impl Connection {
     /// returns. `first` is the outcome of its first command, if that was applied in a shared entry.
     pub(super) async fn write_parts(&mut self, mut operation: Operation, mut first: Option<Executed>) -> Resp {
         let mut left = VecDeque::from(std::mem::take(&mut operation.commands));
-        let (mut commands, mut results) = (Vec::new(), Vec::new());
+        let mut commands = Vec::new();
+        let mut results = Vec::new();
         let mut bytes = 0;
         while let Some(command) = left.pop_front() {
             let executed = match first.take() {
@@ -288,7 +298,8 @@ pub(crate) async fn read_group(
     // they have delivered meanwhile.
     let (over, is_over) = watch::channel(false);
     let waiting = parts.iter().map(|part| {
-        let (over, mut is_over) = (&over, is_over.clone());
+        let over = &over;
+        let mut is_over = is_over.clone();
         let cancel = async move {
             // The sender lives longer than this future.
             let _ = is_over.wait_for(|over| *over).await;
@@ -308,7 +319,8 @@ pub(crate) async fn read_group(
             waiting.await
         }
     };
-    let (mut gathered, mut failure) = (Gathered::default(), None);
+    let mut gathered = Gathered::default();
+    let mut failure = None;
     for (part, done) in parts.iter().zip(all) {
         let done = done.unwrap_or_else(|error| {
             failure.get_or_insert(error);

@@ -124,7 +124,9 @@ impl Pipeline {
 impl Connection {
     /// Executes a request after the earlier ones, or adds it to the queue.
     pub(super) async fn submit(&mut self, pipeline: &mut Pipeline, request: Request) -> io::Result<()> {
-        let (access, operations, bytes) = (request.access(), request.operations(), request.bytes());
+        let access = request.access();
+        let operations = request.operations();
+        let bytes = request.bytes();
         if !pipeline.is_empty() && (access == Access::Exclusive || !pipeline.has_room(operations, bytes)) {
             self.finish(pipeline).await?;
         }
@@ -141,7 +143,8 @@ impl Connection {
         {
             queued = Queued::Reply(self.range(query.clone(), *count).await);
         }
-        (pipeline.operations, pipeline.bytes) = (pipeline.operations + operations, pipeline.bytes + bytes);
+        pipeline.operations += operations;
+        pipeline.bytes += bytes;
         // Most queues have one request.
         if pipeline.queue.capacity() == 0 {
             pipeline.queue.reserve_exact(1);
@@ -184,14 +187,17 @@ impl Connection {
                 None => break,
             }
         }
-        (pipeline.operations, pipeline.bytes, self.current_bytes) = (0, 0, 0);
+        pipeline.operations = 0;
+        pipeline.bytes = 0;
+        self.current_bytes = 0;
         Ok(())
     }
 
     /// Executes the commands of the first requests as one entry, and replies to those that are complete. Returns how many
     /// commands the next entry may have.
     async fn execute_shared(&mut self, pipeline: &mut Pipeline, commands: Vec<Command>) -> io::Result<usize> {
-        let (count, began) = (commands.len(), Instant::now());
+        let count = commands.len();
+        let began = Instant::now();
         let results = self.write_pipeline(commands).await;
         let time = began.elapsed();
         if let Some(first) = pipeline.requests().next() {

@@ -93,8 +93,10 @@ impl Connection {
         if let Err(error) = self.barrier().await {
             return errors::failed(&error);
         }
-        let (bytes_max, mut bytes) = (self.server.options.reply_bytes_max, 0);
-        let (mut names, mut cursor) = (Vec::new(), 0);
+        let bytes_max = self.server.options.reply_bytes_max;
+        let mut bytes = 0;
+        let mut names = Vec::new();
+        let mut cursor = 0;
         loop {
             let step =
                 match self.server.service.answer(&call::keys_step(db, pattern.clone(), cursor, KEYS_STEP), 0).await {
@@ -179,7 +181,8 @@ impl Connection {
         let mut result = self.page(&pages::first(query.clone())).await.map_err(|error| errors::failed(&error))?;
         let bytes_max = self.server.options.reply_bytes_max;
         let Ok(Reply::Answer(all)) = &mut result.0 else { return Ok(result) };
-        let (mut left, mut bytes) = (pages::rest(query, all), 0);
+        let mut left = pages::rest(query, all);
+        let mut bytes = 0;
         while let Some(query) = left {
             // A long list must not keep other tasks of this thread waiting.
             tokio::task::yield_now().await;
@@ -201,7 +204,9 @@ impl Connection {
 
     async fn scan_range(&mut self, query: RangeQuery, count: Option<u64>) -> Resp {
         let bytes_max = self.server.options.reply_bytes_max;
-        let (server, client, held) = (&self.server, &self.client, self.held());
+        let server = &self.server;
+        let client = &self.client;
+        let held = self.held();
         let mut written = Written::default();
         let take = |entries: &[Entry]| {
             written.reserve(entries.iter().map(|entry| ENTRY_BYTES + entry.fields.packed_len()).sum());

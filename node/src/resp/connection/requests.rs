@@ -102,7 +102,8 @@ impl Connection {
             Ok(found) => found,
             Err(ErrorReply(text)) => return self.reject(dispatch::lookup(&arguments).ok(), &arguments, text),
         };
-        let (names, began) = ((found.command, found.subcommand), Instant::now());
+        let names = (found.command, found.subcommand);
+        let began = Instant::now();
         self.client.with_info(|info| (info.command, info.last_used) = (names, Some(began)));
         if pipeline.is_empty() {
             // Requests that share a log entry also share a permission as of one change of the users.
@@ -154,7 +155,8 @@ impl Connection {
 
     /// Parses a request with keys in the database `db`, and adds to its commands what they need of this node and this connection.
     pub(super) fn parse(&self, found: &'static CommandSpec, request: &[Bytes], db: u8) -> Result<Call, ErrorReply> {
-        let (mut call, limits) = (dispatch::parse(found, request, db)?, &self.server.service.limits);
+        let mut call = dispatch::parse(found, request, db)?;
+        let limits = &self.server.service.limits;
         call.check_entry_size(limits.entry_bytes_max)?;
         self.count_own_subscribers(&mut call);
         let Call::Execute(operation) = &mut call else { return Ok(call) };

@@ -97,12 +97,15 @@ impl Connection {
     /// Notes the new subscriptions in `added`, even if it fails.
     async fn add_subscriptions(&mut self, kind: SubscriptionKind, names: &[Blob], added: &mut Vec<Blob>) -> Parsed<()> {
         let began = self.begin_wait().await.map_err(|error| self.subscription_failed(error))?;
-        let (replica, users_at) = (&self.server.service.replica, self.users_at);
+        let replica = &self.server.service.replica;
+        let users_at = self.users_at;
         let subscriptions = self.subscriptions.get_or_insert_with(|| {
-            let (subscriber, unconfirmed) = (replica.watch().channels().subscriber(self.client.id), ByKind::default());
+            let subscriber = replica.watch().channels().subscriber(self.client.id);
+            let unconfirmed = ByKind::default();
             Box::new(Subscriptions { subscriber, unconfirmed, held_from: None, delivered_to: 0, users_at })
         });
-        (subscriptions.held_from, subscriptions.users_at) = (Some(0), subscriptions.users_at.min(users_at));
+        subscriptions.held_from = Some(0);
+        subscriptions.users_at = subscriptions.users_at.min(users_at);
         let after = replica.with_state(State::applied_index);
         for name in names {
             let is_new = subscriptions.subscriber.add(kind, name, after);
@@ -139,7 +142,8 @@ impl Connection {
             _ => names.iter().map(Blob::from).collect(),
         };
         let word = ByKind(["unsubscribe", "punsubscribe", "sunsubscribe"])[kind];
-        let (mut confirmations, mut has_changed) = (BytesMut::new(), false);
+        let mut confirmations = BytesMut::new();
+        let mut has_changed = false;
         if names.is_empty() {
             self.confirmation(word, kind, None).encode(self.version, &mut confirmations);
         }

@@ -128,7 +128,8 @@ impl Connection {
             multi.is_broken = true;
             return Resp::Error(format!("ERR a transaction may have {QUEUED_BYTES_MAX} bytes at most"));
         }
-        (multi.bytes, multi.operations) = (multi.bytes + bytes, operations);
+        multi.bytes += bytes;
+        multi.operations = operations;
         let own = |argument: Bytes| match argument.len() {
             ..SHARED_BYTES_MIN => Bytes::copy_from_slice(&argument),
             _ => argument,
@@ -179,7 +180,8 @@ impl Connection {
         if let Err(error) = self.barrier_with_expiry(names.clone()).await {
             return errors::failed(&error);
         }
-        let (watched, replica) = (&mut self.watched, &self.server.service.replica);
+        let watched = &mut self.watched;
+        let replica = &self.server.service.replica;
         let local_ms = millstream_streams::mutant!(WatchExpiresLocally).then(|| self.server.world.clock.wall_ms());
         replica.with_state(|state| {
             let now_ms = local_ms.unwrap_or(state.clock_ms());
@@ -222,7 +224,8 @@ impl Connection {
         if multi.is_broken {
             return Err(Resp::Error("EXECABORT Transaction discarded because of previous errors.".into()));
         }
-        let (mut db, specs) = (self.db, multi.queued.iter().map(|(found, _)| *found).collect());
+        let mut db = self.db;
+        let specs = multi.queued.iter().map(|(found, _)| *found).collect();
         let slots = multi.queued.into_iter().map(|(found, request)| self.slot(found, request, &mut db));
         let slots = slots.collect::<Parsed<_>>().map_err(|ErrorReply(limit)| Resp::Error(discarded(&limit)))?;
         Ok(Transaction { slots, specs, guards, bytes: multi.bytes })
@@ -350,7 +353,8 @@ impl Connection {
     /// be ahead, so it only decides whether the leader is asked.
     async fn barrier_with_expiry(&mut self, mut keys: Vec<Key>) -> service::Result<()> {
         self.barrier().await?;
-        let (replica, now_ms) = (&self.server.service.replica, self.server.service.replica.now_ms());
+        let replica = &self.server.service.replica;
+        let now_ms = self.server.service.replica.now_ms();
         replica.with_state(|state| keys.retain(|key| state.has_expired(key, now_ms)));
         if keys.is_empty() {
             return Ok(());
@@ -363,7 +367,9 @@ impl Connection {
     /// Updates what CLIENT LIST shows of this connection.
     pub(crate) fn publish_info(&self) {
         let queued = self.multi.as_ref().map(|multi| multi.queued.len());
-        let (watching, version, db) = (self.watched.len(), self.version, self.db);
+        let watching = self.watched.len();
+        let version = self.version;
+        let db = self.db;
         self.client
             .with_info(|info| (info.queued, info.watching, info.version, info.db) = (queued, watching, version, db));
     }

@@ -94,7 +94,8 @@ impl Connection {
             Ok(began) => began,
             Err(error) => return Some(errors::failed(&error)),
         };
-        let (server, client) = (self.server.clone(), self.client.clone());
+        let server = self.server.clone();
+        let client = self.client.clone();
         let blocked: OnceLock<Blocked<'_>> = OnceLock::new();
         let on_blocked = || {
             blocked.get_or_init(|| Blocked::new(&server.clients, &client));
@@ -133,7 +134,9 @@ impl Connection {
             (Err(error), _) => return Some(errors::failed(&error)),
             (_, Err(why)) => return Some(errors::failed(&Error::Denied(why.clone()))),
         };
-        let (server, client, command) = (self.server.clone(), self.client.clone(), write.into());
+        let server = self.server.clone();
+        let client = self.client.clone();
+        let command = write.into();
         let blocked: OnceLock<Blocked<'_>> = OnceLock::new();
         let on_blocked = || {
             blocked.get_or_init(|| Blocked::new(&server.clients, &client));

@@ -28,7 +28,8 @@ impl Connection {
 
     /// Executes a command. A refusal is an outcome.
     pub(crate) async fn write(&mut self, command: &Command) -> service::Result<Executed> {
-        let (began, arrivals) = (self.begin_write().await?, self.wire.arrivals());
+        let began = self.begin_write().await?;
+        let arrivals = self.wire.arrivals();
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
         let result = self.server.service.execute_coalesced(caller, command).await;
         self.deadline.note(&result, began, self.server.options.wait);
@@ -44,7 +45,8 @@ impl Connection {
 
     /// Executes the commands of several requests. See [`Service::execute_pipeline`](service::Service::execute_pipeline).
     pub(super) async fn write_pipeline(&mut self, commands: Vec<Command>) -> service::Result<Vec<Committed>> {
-        let (began, arrivals) = (self.begin_write().await?, self.wire.arrivals());
+        let began = self.begin_write().await?;
+        let arrivals = self.wire.arrivals();
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
         let result = Box::pin(self.server.service.execute_pipeline(caller, commands)).await;
         self.deadline.note(&result, began, self.server.options.wait);

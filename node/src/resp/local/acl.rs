@@ -30,7 +30,8 @@ impl Connection {
             return;
         }
         let users = service.replica.users();
-        (self.users_at, self.caller) = (users.changed_at, self.caller_among(&users));
+        self.caller = self.caller_among(&users);
+        self.users_at = users.changed_at;
         self.publish_user();
     }
 
@@ -114,7 +115,8 @@ impl Connection {
         let address = self.client.peer_ip();
         match self.server.service.log_in(address, &user, password).await {
             Ok(caller) => {
-                (self.users_at, self.caller) = (caller.users_at, Ok(caller));
+                self.users_at = caller.users_at;
+                self.caller = Ok(caller);
                 self.publish_user();
                 Ok(Resp::OK)
             }

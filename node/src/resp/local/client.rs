@@ -76,7 +76,8 @@ impl Connection {
     }
 
     fn set_info(&self, left: &mut Arguments<'_>) -> Parsed<Resp> {
-        let (attribute, value) = (left.next()?, left.next()?);
+        let attribute = left.next()?;
+        let value = left.next()?;
         let shown = String::from_utf8_lossy(attribute).into_owned();
         let value = client_name(value)
             .map_err(|_| ErrorReply::err(format!("{shown} cannot contain spaces, newlines or special characters.")))?;

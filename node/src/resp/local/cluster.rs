@@ -63,7 +63,9 @@ fn line(shard: &Shard, node: &Node) -> String {
         false => ("slave", &*shard.primary.id, String::new()),
     };
     let (failure, link) = if node.is_connected { ("", "connected") } else { (",fail", "disconnected") };
-    let (host, port, epoch) = (&address.host, address.port, shard.epoch);
+    let host = &address.host;
+    let port = address.port;
+    let epoch = shard.epoch;
     format!("{id} {host}:{port}@0 {myself}{role}{failure} {primary} 0 0 {epoch} {link}{slots}")
 }
 
@@ -86,7 +88,8 @@ fn first_and_last_slot(shard: &Shard) -> Vec<Resp> {
 /// An element of CLUSTER SLOTS. As in Redis, it omits the replicas that have failed.
 fn slots(shard: &Shard) -> Resp {
     let node = |Node { id, address, .. }: &Node| {
-        let (host, port) = (Resp::text(&*address.host), Resp::Integer(address.port.into()));
+        let host = Resp::text(&*address.host);
+        let port = Resp::Integer(address.port.into());
         Resp::Array(vec![host, port, Resp::text(&**id), Resp::Map(Vec::new())])
     };
     let mut items = first_and_last_slot(shard);

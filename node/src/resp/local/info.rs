@@ -39,7 +39,8 @@ const SECTIONS: [Section; 11] = [
 /// The requested sections.
 pub(crate) fn info(server: &Server, asked: &[Bytes]) -> String {
     let wants = |word: &str| asked.iter().any(|name| is_word(name, word));
-    let (wants_all, wants_default) = (wants("ALL") || wants("EVERYTHING"), asked.is_empty() || wants("DEFAULT"));
+    let wants_all = wants("ALL") || wants("EVERYTHING");
+    let wants_default = asked.is_empty() || wants("DEFAULT");
     let mut text = String::new();
     for (name, section) in SECTIONS {
         if wants_all || wants(name) || wants_default && name != COMMAND_STATISTICS {
@@ -115,7 +116,8 @@ fn persistence(server: &Server) -> String {
 }
 
 fn stats(server: &Server) -> String {
-    let (channels, statistics) = (server.service.replica.watch().channels(), &server.statistics);
+    let channels = server.service.replica.watch().channels();
+    let statistics = &server.statistics;
     let [requests_per_second, received_per_second, sent_per_second] = statistics.rates();
     lines(&[
         ("total_connections_received", server.connections_received().to_string()),
@@ -181,7 +183,8 @@ fn keyspace(server: &Server) -> String {
     let now_ms = server.service.replica.now_ms();
     server.service.replica.with_state(|state| {
         let line = |(db, (expires, mean_expiry_ms)): (u8, (usize, u64))| {
-            let (keys, ttl_ms) = (state.key_count(db), mean_expiry_ms.saturating_sub(now_ms));
+            let keys = state.key_count(db);
+            let ttl_ms = mean_expiry_ms.saturating_sub(now_ms);
             (0 < keys).then(|| format!("db{db}:keys={keys},expires={expires},avg_ttl={ttl_ms}\r\n"))
         };
         (0..=u8::MAX).zip(state.expiries()).filter_map(line).collect()

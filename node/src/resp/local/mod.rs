@@ -165,13 +165,17 @@ impl Connection {
 
     /// Resets the connection to its initial state.
     fn reset(&mut self) -> Resp {
-        (self.multi, self.version, self.replies, self.db) = (None, Version::Two, Replies::On, DEFAULT_DB);
+        self.multi = None;
+        self.version = Version::Two;
+        self.replies = Replies::On;
+        self.db = DEFAULT_DB;
         self.watched.clear();
         self.caller = self.server.service.anonymous();
         self.publish_user();
         self.client.with_info(|info| {
             info.name.clear();
-            (info.no_evict, info.no_touch) = (false, false);
+            info.no_evict = false;
+            info.no_touch = false;
         });
         self.publish_info();
         Resp::Simple("RESET")
@@ -202,7 +206,9 @@ impl Connection {
     }
 
     async fn stored(&mut self, here: i64, elsewhere: i64, timeout: Option<Duration>) -> (i64, i64) {
-        let (server, client, last_write) = (self.server.clone(), self.client.clone(), self.last_write);
+        let server = self.server.clone();
+        let client = self.client.clone();
+        let last_write = self.last_write;
         let end = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let blocked: OnceLock<Blocked<'_>> = OnceLock::new();
         let mut found = (0, 0);

@@ -126,7 +126,8 @@ impl Parser {
                 if self.bounds.arguments_max < count {
                     return Err(ProtocolError::Count);
                 }
-                (self.missing, self.bytes) = (count, 0);
+                self.missing = count;
+                self.bytes = 0;
                 // Not by the announced length: the client has not sent the arguments yet.
                 self.arguments = Vec::with_capacity(count.min(64));
             }

@@ -250,7 +250,8 @@ impl Client {
         let info = self.with_info(|info| info.clone());
         let idle = info.last_used.map_or(0, |at| at.elapsed().as_secs());
         let age = self.since.elapsed().as_secs();
-        let (address, local_address) = (self.address(), self.local_address());
+        let address = self.address();
+        let local_address = self.local_address();
         let flags = [
             ('P', info.is_subscriber()),
             ('b', info.blocked),

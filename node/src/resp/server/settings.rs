@@ -162,7 +162,8 @@ impl Settings {
     /// Sets all parameters, or none and returns why.
     pub(crate) fn set(&self, pairs: &[(&[u8], &[u8])]) -> Result<(), String> {
         let mut settings = self.settings();
-        let (mut changes, mut filter) = (Vec::new(), None);
+        let mut changes = Vec::new();
+        let mut filter = None;
         let mut ignored = BTreeMap::new();
         for (name, value) in pairs {
             let name = String::from_utf8_lossy(name).to_lowercase();

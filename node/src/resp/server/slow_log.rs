@@ -43,7 +43,8 @@ struct Entries {
 impl SlowLog {
     /// Adds a command that took `time` and ended at `at`, a Unix time in seconds. The log keeps `entries_max` entries.
     pub(crate) fn add(&self, request: &[Bytes], time: Duration, at: u64, client: &Client, entries_max: usize) {
-        let (request, address) = (shortened(request), client.address());
+        let request = shortened(request);
+        let address = client.address();
         let name = client.with_info(|info| info.name.clone());
         let mut log = self.entries();
         let number = log.next_number;

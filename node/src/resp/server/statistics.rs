@@ -117,7 +117,8 @@ impl Statistics {
     /// timer for them.
     pub(crate) fn rates(&self) -> [f64; 3] {
         let totals = [&self.requests, &self.traffic.received, &self.traffic.sent].map(|total| total.load(Relaxed));
-        let (mut samples, now) = (self.samples.lock(), Instant::now());
+        let mut samples = self.samples.lock();
+        let now = Instant::now();
         if RATE_TIME_MIN <= now - samples[1].0 {
             *samples = [samples[1], (now, totals)];
         }
@@ -135,7 +136,8 @@ impl Statistics {
         let line = |(command, counts): (&CommandSpec, &CommandCounts)| {
             let [micros, rejected, failed] =
                 [&counts.micros, &counts.rejected, &counts.failed].map(|it| it.load(Relaxed));
-            let (name, calls) = (command.name, counts.calls());
+            let name = command.name;
+            let calls = counts.calls();
             let mean = micros as f64 / calls.max(1) as f64;
             (0 < calls + rejected).then(|| {
                 format!(
@@ -158,7 +160,8 @@ impl Statistics {
             names.is_empty() || names.iter().any(|name| is_word(name, command.name) || is_word(name, command.command))
         };
         let histogram = |(command, counts): (&CommandSpec, &CommandCounts)| {
-            let (mut calls, mut buckets) = (0, Vec::new());
+            let mut calls = 0;
+            let mut buckets = Vec::new();
             for (n, count) in counts.calls.iter().map(|count| count.load(Relaxed)).enumerate().filter(|it| 0 < it.1) {
                 calls += count;
                 buckets.push((Resp::Integer(1 << n), encode::integer(calls)));

@@ -113,14 +113,17 @@ impl SubscriberReports {
             progress.applied = progress.applied.filter(|_| !is_renewal_due);
             return Ok(false);
         }
-        let (node_id, mut left) = (self.service.replica.config().node_id, &counts[..]);
+        let node_id = self.service.replica.config().node_id;
+        let mut left = &counts[..];
         loop {
             let (next, later) = left.split_at(left.len().min(SUBSCRIBER_COUNTS_MAX));
             progress.sent += 1;
-            let (version, base) = (progress.sent, progress.applied);
+            let version = progress.sent;
+            let base = progress.applied;
             let report = ReportSubscribers { node_id, version, base, counts: next.to_vec() }.into();
             self.service.execute_for_node(&report).await.inspect_err(|_| self.channels.mark_changed(left))?;
-            (progress.applied, left) = (Some(version), later);
+            progress.applied = Some(version);
+            left = later;
             if left.is_empty() {
                 return Ok(true);
             }

@@ -164,10 +164,13 @@ impl Discovery {
 
     /// Publishes the events of Sentinel to the subscribers of this node. It never returns.
     pub(crate) async fn announce_changes(&self, master_name: &str) {
-        let (replica, mut known_id, mut is_down) = (&self.service.replica, None, false);
+        let replica = &self.service.replica;
+        let mut known_id = None;
+        let mut is_down = false;
         let master = |Address { host, port }: &Address| format!("{master_name} {host} {port}");
         loop {
-            let (changed, status) = (replica.leadership_changed(), replica.status());
+            let changed = replica.leadership_changed();
+            let status = replica.status();
             // The address is looked up now, because the first leader registers it after its election.
             let known = known_id.map(|id| self.address_of(id));
             match (Topology::new(&status, &self.own_address).own_shard(), known) {
@@ -190,7 +193,8 @@ impl Discovery {
                 }
                 _ => {}
             }
-            (known_id, is_down) = (status.leader_id.or(known_id), is_down && status.leader_id.is_none());
+            known_id = status.leader_id.or(known_id);
+            is_down = is_down && status.leader_id.is_none();
             changed.await;
         }
     }
@@ -204,7 +208,8 @@ impl Discovery {
     fn publish(&self, channel: &str, payload: String) {
         // Later than every subscription so far.
         let index = self.service.replica.with_state(State::applied_index) + 1;
-        let (channel, payload) = (channel.into(), payload.as_str().into());
+        let channel = channel.into();
+        let payload = payload.as_str().into();
         self.service.replica.watch().channels().announce(Message { index, channel, is_sharded: false, payload });
     }
 }

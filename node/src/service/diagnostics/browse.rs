@@ -53,8 +53,11 @@ impl Service {
         matches: impl Fn(&Entry) -> bool,
     ) -> Result<Searched> {
         caller.check(const { table::named("xrange") }, [query.stream.as_bytes()].into_iter())?;
-        let (count, end) = (query.count as usize, Instant::now() + SEARCH_TIME_MAX);
-        let (mut searched, mut bytes, mut found_bytes) = (Searched::default(), 0, 0);
+        let count = query.count as usize;
+        let end = Instant::now() + SEARCH_TIME_MAX;
+        let mut searched = Searched::default();
+        let mut bytes = 0;
+        let mut found_bytes = 0;
         let mut take = |page: &[Entry]| {
             let is_late = 0 < searched.examined && end < Instant::now();
             for entry in page {
@@ -72,11 +75,13 @@ impl Service {
             ControlFlow::Continue(())
         };
         // Most searches match all entries, so the first read takes only what they need.
-        let (first, mut last) = (u64::from(query.count) + 1, None);
+        let first = u64::from(query.count) + 1;
+        let mut last = None;
         let mut read = 0;
         let mut flow = self
             .scan(query.clone(), Some(first), |page| {
-                (read, last) = (read + page.len() as u64, page.last().map(|entry| entry.id).or(last));
+                read += page.len() as u64;
+                last = page.last().map(|entry| entry.id).or(last);
                 take(page)
             })
             .await?;
@@ -99,7 +104,8 @@ impl Service {
         count: usize,
     ) -> Result<Vec<(StreamName, StreamInfo)>> {
         caller.check(const { table::named("scan") }, [].into_iter())?;
-        let (mut found, mut step) = (Vec::new(), count);
+        let mut found = Vec::new();
+        let mut step = count;
         loop {
             after = self.replica.with_state(|state| {
                 let listed = state.list_streams(prefix, after.as_ref(), step);

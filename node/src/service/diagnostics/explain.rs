@@ -77,12 +77,16 @@ impl Service {
         let Some(letters) = letters.filter(|_| 0 < facts.info.counters.dead_lettered) else {
             return Ok(Letter::Absent);
         };
-        let (stream, group, wanted) = (&facts.report.stream, &facts.report.group, id.to_string());
+        let stream = &facts.report.stream;
+        let group = &facts.report.group;
+        let wanted = id.to_string();
         let matches = |entry: &Entry| {
             entry.fields.iter().any(|(_, value)| value == wanted.as_bytes())
                 && DeadLetter::parse(entry.fields.iter(), stream, group).is_some_and(|letter| letter.id == id)
         };
-        let (middle, mut examined, mut is_complete) = (EntryId::new(id.ms, 0), 0, true);
+        let middle = EntryId::new(id.ms, 0);
+        let mut examined = 0;
+        let mut is_complete = true;
         for (start, end, reverse) in [(middle, EntryId::MAX, false), (EntryId::MIN, middle, true)] {
             let query = RangeQuery { stream: letters.clone(), start, end, reverse, count: 1 };
             let searched = match self.search(caller, query, matches).await {

@@ -125,7 +125,8 @@ fn with_lag(facts: &GroupFacts) -> Explanation {
             )
         }
         (Some(trend), obstacle) => {
-            let (read, appended) = (rate(trend.read, trend), rate(trend.appended, trend));
+            let read = rate(trend.read, trend);
+            let appended = rate(trend.appended, trend);
             let rates =
                 format!("In the last {} it read {read} entries a second, and {appended} arrived.", trend_time(trend));
             // A busy group always has some lag.

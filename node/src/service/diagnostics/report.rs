@@ -66,11 +66,13 @@ impl Service {
         count: usize,
     ) -> Result<(Vec<GroupReport>, Option<ReportCursor>)> {
         caller.check(const { table::named("xinfo|groups") }, [].into_iter())?;
-        let (mut groups, mut work) = (Vec::new(), 0);
+        let mut groups = Vec::new();
+        let mut work = 0;
         loop {
             let page = self.report_step(caller, prefix, after.as_ref(), count - groups.len());
             groups.extend(page.groups);
-            (work, after) = (work + page.work, page.next);
+            work += page.work;
+            after = page.next;
             // A cursor must not reveal the name of a stream that the user may not read.
             let may_end = |(stream, _): &ReportCursor| PAGE_WORK <= work && caller.may_read(stream.as_bytes());
             if count <= groups.len() || after.as_ref().is_none_or(may_end) {
@@ -88,8 +90,8 @@ impl Service {
         groups_max: usize,
     ) -> ReportPage {
         let is_wanted = &|stream: &StreamName| caller.may_read(stream.as_bytes());
-        let (query, now_ms) =
-            (ReportQuery { prefix, is_wanted, after, groups_max, work_max: STEP_WORK }, self.now_ms());
+        let query = ReportQuery { prefix, is_wanted, after, groups_max, work_max: STEP_WORK };
+        let now_ms = self.now_ms();
         self.replica.with_state(|state| state.report(query, now_ms))
     }
 }

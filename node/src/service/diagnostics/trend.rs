@@ -43,7 +43,8 @@ impl Trends {
 
     /// Adds a sample. Returns `None` if there is no earlier one to compare it with.
     pub(super) fn sample(&self, report: &GroupReport) -> Option<Trend> {
-        let (now, &GroupReport { entries_added, lag, .. }) = (Instant::now(), report);
+        let now = Instant::now();
+        let &GroupReport { entries_added, lag, .. } = report;
         let mut groups = self.0.lock();
         let samples = groups.get_or_insert_mut((report.stream.clone(), report.group.clone()), VecDeque::new);
         // The counter falls if the stream was deleted and created again.

@@ -61,7 +61,8 @@ impl Service {
                 Err(failed) => failed,
             };
             if was_accepted.load(Ordering::Relaxed) {
-                (idle_since, pause) = (Instant::now(), PAUSE_MIN);
+                idle_since = Instant::now();
+                pause = PAUSE_MIN;
             }
             let error = match failed {
                 Failed::Final(error) => return Err(routed.final_error(error)),

@@ -70,7 +70,9 @@ impl Service {
         if let Err(unavailable) = self.replica.synchronize_time().await {
             return vec![Err(unavailable.into()); count];
         }
-        let (scripts, access, limits) = (self.scripts.clone(), self.access.clone(), self.limits.clone());
+        let scripts = self.scripts.clone();
+        let access = self.access.clone();
+        let limits = self.limits.clone();
         let ran = self.replica.in_sandbox(move |mut sandbox, users| {
             let interpreter = &mut *scripts.interpreter.lock();
             let results = Round::new(&mut sandbox, interpreter, users, &access, &limits).run(&requests)?;

@@ -104,7 +104,8 @@ impl<'a, 's> Round<'a, 's> {
 
     /// See [`Pipeline`](millstream_streams::Pipeline).
     fn pipeline(&mut self, requests: &[Command]) -> Done {
-        let (mut results, mut entries) = (Vec::new(), Vec::new());
+        let mut results = Vec::new();
+        let mut entries = Vec::new();
         for request in requests {
             let tried = self.command(request)?;
             // A round allows smaller results than the state machine, so the caller must execute such a request by itself.
@@ -163,7 +164,8 @@ impl<'a, 's> Round<'a, 's> {
             return Ok(without_entries(Err(Refusal::OutOfMemory)));
         }
         let wants_more = if let BatchMode::Transaction { wants_more } = mode { &wants_more[..] } else { &[] };
-        let (mut results, mut entries) = (Vec::new(), Vec::new());
+        let mut results = Vec::new();
+        let mut entries = Vec::new();
         for (operation, index) in operations.iter().zip(0..) {
             let tried = self.operation(operation, start)?;
             let limit = match (operation, &tried.outcome) {

@@ -345,7 +345,8 @@ impl Generation {
                 directory.display()
             )));
         }
-        let (world, obsolete) = (world.clone(), AtomicBool::new(false));
+        let world = world.clone();
+        let obsolete = AtomicBool::new(false);
         Ok(Self { store: Some(store), commits: Mutex::new(()), world, directory, number, obsolete })
     }
 

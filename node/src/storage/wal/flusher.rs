@@ -226,7 +226,8 @@ impl Files {
             }
             Change::Purge { group, epoch, log_id, next } => {
                 let durable = self.groups.entry(group.id).or_default();
-                (durable.purged, durable.next) = (Some(log_id), next);
+                durable.purged = Some(log_id);
+                durable.next = next;
                 group.purged(epoch, log_id.index, next);
             }
             Change::Vote { group, vote } => self.groups.entry(group).or_default().vote = Some(vote),

@@ -54,7 +54,8 @@ pub struct GroupSummary {
 pub fn verify(world: &World, path: &Path, progress: &mut dyn FnMut(Progress)) -> Result<Verified, WalError> {
     let mut walk = Walk::open(world, path, OpenMode::Read)?;
     let mut replay = Replay::new(0);
-    let (mut batches, mut bytes) = (0, 0);
+    let mut batches = 0;
+    let mut bytes = 0;
     while let Some(batch) = walk.next()? {
         replay.batch(&batch)?;
         frames_of(&batch)?;
@@ -66,7 +67,9 @@ pub fn verify(world: &World, path: &Path, progress: &mut dyn FnMut(Progress)) ->
     replay.check_beginning(walked.parts.first())?;
     let groups = replay.groups.iter().map(|(id, group)| {
         let log = group.lock();
-        let (vote, purged, committed) = (log.vote, log.purged, log.committed);
+        let vote = log.vote;
+        let purged = log.purged;
+        let committed = log.committed;
         (*id, GroupSummary { vote, purged, last: log.last_log_id(), first: log.first, committed })
     });
     Ok(Verified {

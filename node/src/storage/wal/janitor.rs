@@ -128,7 +128,9 @@ impl Housekeeping {
 
     /// Prepares a purged segment for [`Housekeeping::retire`]. Its file is reusable if nothing else holds the segment.
     pub(super) fn retired(&self, segment: Arc<Segment>) -> Retired {
-        let (path, sequence, size) = (segment.path.clone(), segment.sequence, segment.size);
+        let path = segment.path.clone();
+        let sequence = segment.sequence;
+        let size = segment.size;
         let reusable = Arc::into_inner(segment).is_some() && size == self.segment_bytes;
         Retired { path, sequence, reusable }
     }

@@ -148,7 +148,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let (start, end) = limits(&range);
         // The range is resolved now: the log may change while it is read.
         let bounds = self.log.bounds();
-        let (start, end) = (start.max(bounds.first), end.min(bounds.next));
+        let start = start.max(bounds.first);
+        let end = end.min(bounds.next);
         let portions = Portions { log: self.log.clone(), next: start, end, read: Vec::new().into_iter() };
         futures::stream::unfold(portions, |mut portions| async move {
             let entry = portions.next().await?;

@@ -30,7 +30,8 @@ impl Wal {
         let io = |source| WalError::Io { path: path.to_owned(), source };
         let queue = Arc::new(Queue::new(options.flush_bytes_max, options.unsynced_bytes_max));
         let (stopped, is_stopped) = watch::channel(false);
-        let (counters, registry) = (Arc::clone(&files.counters), Arc::clone(&files.registry));
+        let counters = Arc::clone(&files.counters);
+        let registry = Arc::clone(&files.registry);
         let housekeeping = Arc::clone(&files.housekeeping);
         housekeeping.prepare(files.active.segment.sequence + 1, Fill::Write);
         Janitor::start(&housekeeping).map_err(io)?;

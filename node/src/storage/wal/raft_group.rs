@@ -235,7 +235,8 @@ impl Log {
             self.tail_bytes = 0;
             self.leaders.clear();
             self.sizes = Sizes::default();
-            (self.first, self.next) = (first, first);
+            self.first = first;
+            self.next = first;
             self.check_invariants();
             return;
         }
@@ -327,7 +328,8 @@ impl Log {
     /// After recovery has read all files: where the newest entries are that are to be kept in memory.
     pub(super) fn missing_tail(&self, tail_bytes_max: usize) -> Option<(u64, Vec<Span>)> {
         let cost = |start: u64| self.sizes.bytes(start, self.next) + (self.next - start) * ENTRY_OVERHEAD as u64;
-        let (mut start, mut end) = (self.first, self.next - self.tail.len() as u64);
+        let mut start = self.first;
+        let mut end = self.next - self.tail.len() as u64;
         if start == end || tail_bytes_max == 0 {
             return None;
         }

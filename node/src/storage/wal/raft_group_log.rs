@@ -171,7 +171,8 @@ impl RaftGroupLog {
             self.cursor = None;
             return Ok(plan.tail);
         }
-        let (group, cursor) = (self.group.id, self.cursor.take());
+        let group = self.group.id;
+        let cursor = self.cursor.take();
         let (answer, read) = oneshot::channel();
         let job = move || {
             // The caller may have been dropped.

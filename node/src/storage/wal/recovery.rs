@@ -166,7 +166,8 @@ impl Replay {
     }
 
     pub(super) fn batch(&mut self, batch: &Batch) -> Result<(), WalError> {
-        let (path, offset) = (|| batch.segment.path.clone(), batch.offset);
+        let path = || batch.segment.path.clone();
+        let offset = batch.offset;
         let undecodable = |source| WalError::Undecodable { path: path(), offset, source };
         let inconsistent = |error: io::Error| WalError::Inconsistent { path: path(), offset, what: error.to_string() };
         let frames = &batch.frames;

@@ -48,7 +48,8 @@ impl Window {
         if at < self.at || self.at + (self.bytes.len() as u64) < end {
             let mut bytes = vec![0; length.max(self.step.min(self.end - at)) as usize];
             self.segment.file.read_exact_at(&mut bytes, at)?;
-            (self.bytes, self.at) = (bytes.into(), at);
+            self.bytes = bytes.into();
+            self.at = at;
         }
         let from = (at - self.at) as usize;
         Ok(Some(self.bytes.slice(from..from + length as usize)))
@@ -69,7 +70,8 @@ impl Window {
 
     /// Whether there is a valid batch header at `at`. The frames are not verified.
     pub(super) fn begins_batch(&mut self, at: u64) -> io::Result<bool> {
-        let (sequence, seed) = (self.segment.sequence, self.segment.seed);
+        let sequence = self.segment.sequence;
+        let seed = self.segment.seed;
         if self.end < at + BATCH_HEADER as u64 {
             return Ok(false);
         }

@@ -110,7 +110,8 @@ impl RaftGroup {
         }
         let chunk = push.chunk();
         frame::put_log_id(&mut chunk.bytes, self.id, Kind::Truncate, last.as_ref());
-        let (epoch, next) = (log.epoch(), log.next);
+        let epoch = log.epoch();
+        let next = log.next;
         chunk.changes.push(Change::Truncate { group: Arc::clone(self), epoch, from, next });
         push.end_lazily();
         Ok(())
@@ -126,7 +127,8 @@ impl RaftGroup {
         log.purge(log_id);
         let chunk = push.chunk();
         frame::put_log_id(&mut chunk.bytes, self.id, Kind::Purge, Some(&log_id));
-        let (epoch, next) = (log.epoch(), log.next);
+        let epoch = log.epoch();
+        let next = log.next;
         chunk.changes.push(Change::Purge { group: Arc::clone(self), epoch, log_id, next });
         push.end();
         Ok(())

@@ -269,8 +269,14 @@ impl Session {
     }
 
     fn new(head: SessionHead) -> Self {
-        let (replies, dirty_pages) = Default::default();
-        Self { noted_ms: head.active_ms, head, replies, queued: false, dirty_pages, last_dirty: None }
+        Self {
+            noted_ms: head.active_ms,
+            head,
+            replies: VecDeque::new(),
+            queued: false,
+            dirty_pages: BTreeSet::new(),
+            last_dirty: None,
+        }
     }
 
     /// The position of a sequence in the records, or where it would be.
@@ -359,7 +365,8 @@ impl Sessions {
                 frozen.set(SessionKey { session: id }, None);
                 continue;
             };
-            (session.queued, session.last_dirty) = (false, None);
+            session.queued = false;
+            session.last_dirty = None;
             session.replies.shrink_to_fit();
             frozen.put(SessionKey { session: id }, session.head.clone());
             for page in std::mem::take(&mut session.dirty_pages) {

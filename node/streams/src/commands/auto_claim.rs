@@ -78,7 +78,9 @@ impl Apply for AutoClaim {
         let count = self.count as usize;
         let mut cursor = entries.cursor(context.blocks);
         let mut budget = context.budget.narrowed(0, 0);
-        let (mut next, mut claimed, mut deleted) = (EntryId::MIN, Vec::new(), Vec::new());
+        let mut next = EntryId::MIN;
+        let mut claimed = Vec::new();
+        let mut deleted = Vec::new();
         for (looked_at, pending) in group.pending().iter_from(self.start).enumerate() {
             let is_enough = looked_at == count * AUTOCLAIM_SCAN_FACTOR || claimed.len() + deleted.len() == count;
             if is_enough || !budget.examine() {

@@ -57,7 +57,8 @@ impl Apply for ChangeUsers {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<UsersChanged, Stop> {
-        let (users, index) = (&mut context.state.users, context.index);
+        let users = &mut context.state.users;
+        let index = context.index;
         let deleted = self.delete.iter().filter(|name| users.contains(name)).count();
         let created = self.set.iter().filter(|user| !users.contains(&user.name)).count();
         Refusal::check_limit("users", (users.len() + created - deleted) as u64, USERS_MAX as u64)?;

@@ -35,7 +35,8 @@ impl Apply for DeleteGroup {
         let existed = stream.delete_group(&self.group);
         if existed {
             stream.touch(context.index);
-            let (stream, group) = (self.stream.clone(), self.group.clone());
+            let stream = self.stream.clone();
+            let group = self.group.clone();
             context.changes.push(Change::GroupDeleted { stream, group });
         }
         Ok(GroupDeleted { existed })

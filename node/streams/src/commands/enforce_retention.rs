@@ -80,7 +80,9 @@ pub(super) fn enforce(
         let mut passes = given;
         let (trimmed, expired) = stream.enforce_retention(unix_ms, limit, &mut passes, blocks)?;
         context.budget.spend_work(given - passes);
-        (total.trimmed, total.expired, removed) = (total.trimmed + trimmed, total.expired + expired, trimmed + expired);
+        total.trimmed += trimmed;
+        total.expired += expired;
+        removed = trimmed + expired;
         if removed > 0 {
             stream.touch(index);
         }

@@ -107,7 +107,8 @@ impl Apply for Nack {
         }
         if released > 0 {
             context.state.keyspace.touch(&self.stream, context.index);
-            let (stream, group) = (self.stream.clone(), self.group.clone());
+            let stream = self.stream.clone();
+            let group = self.group.clone();
             context.changes.push(Change::Released { stream, group, entries: released });
         }
         Ok(Nacked { released })

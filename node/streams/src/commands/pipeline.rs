@@ -71,8 +71,10 @@ impl Apply for Pipeline {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Pipelined, Stop> {
-        let (full_budget, uncounted_before) = (context.budget, context.state.uncounted_bytes);
-        let (mut work, mut bytes) = (0, 0);
+        let full_budget = context.budget;
+        let uncounted_before = context.state.uncounted_bytes;
+        let mut work = 0;
+        let mut bytes = 0;
         let mut results = Vec::with_capacity(self.requests.len());
         for request in &self.requests {
             let payloads = context.payloads.as_ref().map_or(0, |payloads| payloads.len());
@@ -87,7 +89,8 @@ impl Apply for Pipeline {
                 break;
             }
             results.push(outcome);
-            (work, bytes) = (work + used.work, bytes + used.bytes);
+            work += used.work;
+            bytes += used.bytes;
             if is_large || WORK_MAX <= work || full_budget.bytes_left().is_some_and(|bytes_max| bytes_max <= bytes) {
                 break;
             }

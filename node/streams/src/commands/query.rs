@@ -382,7 +382,8 @@ impl State {
 
     fn plan_query_within(&self, query: &Query, now_ms: u64, budget: &mut Budget) -> Result<QueryPlan, Refusal> {
         let all = |stream: &StreamName, reverse: bool, count: u32| {
-            let (start, end) = (EntryId::MIN, EntryId::MAX);
+            let start = EntryId::MIN;
+            let end = EntryId::MAX;
             self.range(&RangeQuery { stream: stream.clone(), start, end, reverse, count })
         };
         let ids = Vec::new();

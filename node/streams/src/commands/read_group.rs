@@ -224,7 +224,8 @@ impl Reader<'_> {
             }
             found.push(*pending);
         }
-        let (mut ids, mut claimed) = (Vec::with_capacity(found.len()), Vec::with_capacity(found.len()));
+        let mut ids = Vec::with_capacity(found.len());
+        let mut claimed = Vec::with_capacity(found.len());
         for pending in found {
             ids.push(pending.id);
             let delivery_count = pending.delivery_count;
@@ -271,7 +272,8 @@ impl Reader<'_> {
         let Reader { entries, group, consumer, now_ms, blocks } = self;
         let Some(owner) = group.consumer(consumer) else { return Ok(Vec::new()) };
         let mut cursor = entries.cursor(blocks);
-        let (mut ids, mut live) = (Vec::new(), Vec::new());
+        let mut ids = Vec::new();
+        let mut live = Vec::new();
         let mut exhausted = Vec::new();
         for &id in owner.pending().range((Excluded(after), Unbounded)) {
             if ids.len() == count {
@@ -341,7 +343,8 @@ impl Reader<'_> {
 
     /// Selects at most `count` ready entries, the smallest ids first.
     fn take_ready(&mut self, count: usize, budget: &mut Budget) -> Result<Vec<Pending>, BlockError> {
-        let (mut taken, mut from) = (Vec::new(), Unbounded);
+        let mut taken = Vec::new();
+        let mut from = Unbounded;
         let mut cursor = self.entries.cursor(self.blocks);
         while taken.len() < count
             && let Some(&id) = self.group.queue().and_then(|queue| queue.index.ready.range((from, Unbounded)).next())
@@ -357,7 +360,8 @@ impl Reader<'_> {
         let idle =
             self.group.pending().in_order_from(Some(0)).take_while(|it| it.is_claimable(min_idle_ms, self.now_ms));
         let ids: Vec<_> = idle.take(count).map(|pending| pending.id).collect();
-        let (mut taken, mut cursor) = (Vec::new(), self.entries.cursor(self.blocks));
+        let mut taken = Vec::new();
+        let mut cursor = self.entries.cursor(self.blocks);
         for id in ids {
             if !self.take_again(id, &mut cursor, budget, &mut taken)? {
                 break;

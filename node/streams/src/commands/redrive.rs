@@ -113,9 +113,12 @@ impl Redrive {
             .queue()
             .ok_or_else(|| Refusal::invalid("group", "has no policy, so it would not deliver the entries"))?;
         let free_bytes = REDRIVEN_BYTES_MAX.saturating_sub(queue.index.copied_bytes);
-        let (mut letters, mut reply) = (Vec::new(), Redriven { redriven: 0, skipped: 0, next: None });
+        let mut letters = Vec::new();
+        let mut reply = Redriven { redriven: 0, skipped: 0, next: None };
         let Some(source) = context.state.keyspace.stream(&self.dead_letter_stream) else { return Ok((letters, reply)) };
-        let (mut read_bytes, mut kept_bytes, mut is_full) = (0, 0, false);
+        let mut read_bytes = 0;
+        let mut kept_bytes = 0;
+        let mut is_full = false;
         let mut cursor = stream.entries.cursor(context.blocks);
         let mut failure: Option<BlockError> = None;
         source.entries.scan(self.start.prev().unwrap_or(EntryId::MIN), context.blocks, |letter| {

@@ -135,7 +135,9 @@ impl Apply for CommitScripts {
         state.meta.clock_ms = state.meta.clock_ms.max(self.now_ms);
         let mut summary = Summary::new();
         for effect in &self.effects {
-            let (index, now_ms, budget) = (*index, self.now_ms, Budget::shared(self.bytes_max));
+            let index = *index;
+            let now_ms = self.now_ms;
+            let budget = Budget::shared(self.bytes_max);
             let context = &mut Context {
                 state,
                 index,
@@ -201,7 +203,8 @@ impl State {
     /// Starts a trial at the time `now_ms`, which must not be before the state's clock. `bytes_max` limits the entries of each
     /// command.
     pub fn begin_trial(&mut self, now_ms: u64, bytes_max: u64) -> Trial {
-        let (command_bytes, uncounted_bytes) = (self.command_bytes, self.uncounted_bytes);
+        let command_bytes = self.command_bytes;
+        let uncounted_bytes = self.uncounted_bytes;
         let trial = Trial { meta: self.meta.clone(), command_bytes, uncounted_bytes, bytes_max };
         self.meta.clock_ms = now_ms;
         self.keyspace.begin();
@@ -215,8 +218,11 @@ impl State {
         operation: &Command,
         blocks: &dyn Blocks,
     ) -> Result<Tried, BlockError> {
-        let (mut entries, budget) = (Vec::new(), Budget::shared(trial.bytes_max));
-        let (index, now_ms, payloads) = (self.meta.applied + 1, self.meta.clock_ms, Some(&mut entries));
+        let mut entries = Vec::new();
+        let budget = Budget::shared(trial.bytes_max);
+        let index = self.meta.applied + 1;
+        let now_ms = self.meta.clock_ms;
+        let payloads = Some(&mut entries);
         let changes = &mut Vec::new();
         let mut context =
             Context { state: self, index, now_ms, blocks, changes, budget, payloads, ignores_memory_limit: true };
@@ -235,8 +241,9 @@ impl State {
             self.keyspace.values.commit();
         }
         self.keyspace.rollback();
-        (self.meta, self.command_bytes, self.uncounted_bytes) =
-            (trial.meta, trial.command_bytes, trial.uncounted_bytes);
+        self.meta = trial.meta;
+        self.command_bytes = trial.command_bytes;
+        self.uncounted_bytes = trial.uncounted_bytes;
     }
 
     /// The outcome that a request gets without being executed: the recorded one, or the refusal of its session. `None`: the

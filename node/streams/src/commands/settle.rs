@@ -103,7 +103,8 @@ impl Apply for Settle {
     fn apply(&self, context: &mut Context<'_>) -> Result<Settled, Stop> {
         let now_ms = context.now_ms;
         let (_, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
-        let (consumer, mut released) = (group.number(&self.consumer), 0);
+        let consumer = group.number(&self.consumer);
+        let mut released = 0;
         let settle = |Settlement { id, token, action }: &Settlement| {
             let Some(&pending) = group.pending().get(*id) else { return false };
             if consumer.is_none()
@@ -131,7 +132,8 @@ impl Apply for Settle {
             context.state.keyspace.touch(&self.stream, context.index);
         }
         if 0 < released {
-            let (stream, group) = (self.stream.clone(), self.group.clone());
+            let stream = self.stream.clone();
+            let group = self.group.clone();
             context.changes.push(Change::Released { stream, group, entries: released });
         }
         Ok(Settled { accepted })

@@ -90,7 +90,8 @@ impl Apply for ReportSubscribers {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<SubscribersReported, Stop> {
         let Context { index, now_ms, .. } = *context;
-        let (values, version_key) = (&mut context.state.keyspace.values, self.key(VERSION)?);
+        let values = &mut context.state.keyspace.values;
+        let version_key = self.key(VERSION)?;
         let stored = values.get(&version_key).and_then(|record| version_in(record, now_ms));
         if self.base.is_some_and(|base| stored.is_none_or(|stored| !(base..self.version).contains(&stored))) {
             return Err(Refusal::Outdated.into());
@@ -113,8 +114,8 @@ impl Apply for ReportSubscribers {
             }
             values.set_expiry(&key, Some(expires_at_ms), index);
         }
-        let (value, expires_at_ms) =
-            (Value::String(self.version.to_be_bytes()[..].into()), NonZeroU64::new(expires_at_ms));
+        let value = Value::String(self.version.to_be_bytes()[..].into());
+        let expires_at_ms = NonZeroU64::new(expires_at_ms);
         values.set(&version_key, Some(Record { value, expires_at_ms, last_change_index: index }));
         context.state.require_level(levels::WITH_VALUES);
         Ok(SubscribersReported {})

@@ -138,7 +138,8 @@ impl FrozenBody {
 impl Frozen {
     /// Encodes everything that was frozen and frees the memory of deleted streams. It takes long, so do not hold a lock.
     pub fn into_rows(self) -> FrozenRows {
-        let (mut lists, mut bodies) = (Vec::new(), Vec::new());
+        let mut lists = Vec::new();
+        let mut bodies = Vec::new();
         for piece in self.pieces {
             lists.extend(piece.lists.into_iter().map(|(_, list)| list));
             bodies.extend(piece.bodies);

@@ -59,7 +59,8 @@ impl Changes {
         self.take(object);
         let incarnation = object.info.incarnation;
         if self.journal.is_some() && object.stream.begin() {
-            let (last_change_index, expires_at_ms) = (object.info.last_change_index, object.info.expires_at_ms);
+            let last_change_index = object.info.last_change_index;
+            let expires_at_ms = object.info.expires_at_ms;
             self.record(Undo::Opened { incarnation, last_change_index, expires_at_ms });
         }
         if object.dirty_for.is_none() {

@@ -35,7 +35,8 @@ impl Keyspace {
         self.changes.awaiting = std::mem::take(&mut self.changes.dirty);
         // Objects are taken from the end, so the rows come in the order of their keys, and the objects in their order in memory.
         self.changes.awaiting.sort_unstable_by(|a, b| b.cmp(a));
-        (self.changes.dirty_bytes, self.changes.deleted_bytes) = (0, 0);
+        self.changes.dirty_bytes = 0;
+        self.changes.deleted_bytes = 0;
     }
 
     /// See [`crate::State::continue_freeze`].

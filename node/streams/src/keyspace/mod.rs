@@ -117,7 +117,8 @@ impl Keyspace {
     fn delete_all_streams(&mut self) -> u64 {
         let all = std::mem::take(&mut self.objects);
         let count = all.len() as u64;
-        (self.names, self.counts) = Default::default();
+        self.names.clear();
+        self.counts = Default::default();
         if count > 0 {
             self.keep_deleted(all);
         }
@@ -181,7 +182,8 @@ impl Keyspace {
                 Undo::Renamed { incarnation, from } => self.move_stream(incarnation, &from),
                 Undo::Opened { incarnation, last_change_index, expires_at_ms } => {
                     if let Some(object) = self.objects.get_mut(&incarnation) {
-                        (object.info.last_change_index, object.info.expires_at_ms) = (last_change_index, expires_at_ms);
+                        object.info.last_change_index = last_change_index;
+                        object.info.expires_at_ms = expires_at_ms;
                         object.stream.rollback();
                         self.changes.count(object);
                     }

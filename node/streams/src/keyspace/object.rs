@@ -66,7 +66,8 @@ impl Object {
 
     /// Takes the changes since the last freeze.
     pub(super) fn freeze(&mut self, frozen: &mut Piece) {
-        (self.dirty_for, self.counted_bytes) = (None, 0);
+        self.dirty_for = None;
+        self.counted_bytes = 0;
         if let Some(name) = self.renamed.as_mut().and_then(|earlier| earlier.in_rows.take()) {
             frozen.delete(StreamKey { name });
         }

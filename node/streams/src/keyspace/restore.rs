@@ -44,7 +44,8 @@ impl KeyspaceBuilder {
 
     pub(crate) fn add_stream(&mut self, key: StreamKey, row: &[u8]) -> Result<(), RowError> {
         let (info, stream) = Stream::restore(key, StreamKey::decode_value(row)?);
-        let (keyspace, incarnation) = (&mut self.keyspace, info.incarnation);
+        let keyspace = &mut self.keyspace;
+        let incarnation = info.incarnation;
         keyspace.streams_may_expire |= info.expires_at_ms.is_some();
         let is_new = incarnation <= keyspace.incarnations
             && keyspace.link(&info.key, incarnation)

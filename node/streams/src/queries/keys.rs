@@ -42,7 +42,8 @@ impl State {
         let mut sums: Vec<_> = (0..DATABASES).map(|db| self.keyspace.values.expiries(db)).collect();
         for (db, at_ms) in self.keyspace.stream_expiries() {
             if let Some((count, sum_ms)) = sums.get_mut(usize::from(db)) {
-                (*count, *sum_ms) = (*count + 1, *sum_ms + u128::from(at_ms));
+                *count += 1;
+                *sum_ms += u128::from(at_ms);
             }
         }
         sums.into_iter().map(|(count, sum_ms)| (count, (sum_ms / count.max(1) as u128) as u64)).collect()

@@ -157,7 +157,8 @@ impl State {
     ) -> GroupReport {
         *work += 1;
         let clock_ms = self.time_offset().to_clock(now_ms);
-        let (counters, pending) = (stream.entries.counters(), group.pending());
+        let counters = stream.entries.counters();
+        let pending = group.pending();
         let lag = counters.lag(group.entries_read(), group.last_id()).unwrap_or_else(|| {
             let lag = estimate_count(stream, group, EntryId::MAX);
             *work += lag / BLOCK_ENTRIES as u64;

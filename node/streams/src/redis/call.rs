@@ -367,7 +367,8 @@ pub fn first_page(command: &Command) -> Command {
 
 /// The requests between MULTI and EXEC as one command.
 pub fn transaction<'a>(requests: impl Iterator<Item = &'a Operation>, guards: Vec<Guard>) -> Command {
-    let (mut operations, mut wants_more) = (Vec::new(), Vec::new());
+    let mut operations = Vec::new();
+    let mut wants_more = Vec::new();
     for request in requests {
         if request.wants_more() {
             wants_more.push(u32::try_from(operations.len()).unwrap_or(u32::MAX));

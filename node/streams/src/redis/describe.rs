@@ -205,7 +205,8 @@ pub fn keys_of<'r>(spec: &CommandSpec, request: &'r [Bytes]) -> Parsed<Vec<&'r B
         }
         KeyPositions::Range { first, last } => {
             let last = if last < 0 { request.len() as i64 + last } else { last };
-            let (first, last) = (usize::try_from(first).unwrap_or(0), usize::try_from(last).unwrap_or(0));
+            let first = usize::try_from(first).unwrap_or(0);
+            let last = usize::try_from(last).unwrap_or(0);
             (first..=last).filter_map(|at| request.get(at)).collect()
         }
     })

@@ -26,7 +26,8 @@ pub fn lookup(request: &[Bytes]) -> Parsed<&'static CommandSpec> {
     if let Some(subcommand) = request.get(1).filter(|_| spec.has_subcommands()) {
         let found = table::find(name, Some(subcommand)).filter(|row| !matches!(row.execution, Execution::GrpcOnly));
         spec = found.ok_or_else(|| {
-            let (subcommand, container) = (shortened(subcommand, SHOWN_BYTES), spec.name.to_uppercase());
+            let subcommand = shortened(subcommand, SHOWN_BYTES);
+            let container = spec.name.to_uppercase();
             ErrorReply::err(format!("unknown subcommand '{subcommand}'. Try {container} HELP."))
         })?;
     }

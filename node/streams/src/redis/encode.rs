@@ -84,7 +84,8 @@ pub fn map(fields: Vec<(&'static str, Resp)>) -> Resp {
 }
 
 pub fn id(id: EntryId) -> Resp {
-    let (mut ms, mut seq) = (itoa::Buffer::new(), itoa::Buffer::new());
+    let mut ms = itoa::Buffer::new();
+    let mut seq = itoa::Buffer::new();
     Resp::text([ms.format(id.ms), "-", seq.format(id.seq)].concat())
 }
 
@@ -139,12 +140,14 @@ pub fn refused(refusal: &Refusal) -> Resp {
 
 /// The stream does not exist, or has no such group.
 pub fn no_group(stream: &StreamName, group: &GroupName) -> Resp {
-    let (stream, group) = (lossy(stream.as_bytes()), lossy(group.as_bytes()));
+    let stream = lossy(stream.as_bytes());
+    let group = lossy(group.as_bytes());
     Resp::Error(format!("NOGROUP No such key '{stream}' or consumer group '{group}'"))
 }
 
 /// The stream exists, and has no such group.
 pub fn no_group_for_key(stream: &StreamName, group: &GroupName) -> Resp {
-    let (stream, group) = (lossy(stream.as_bytes()), lossy(group.as_bytes()));
+    let stream = lossy(stream.as_bytes());
+    let group = lossy(group.as_bytes());
     Resp::Error(format!("NOGROUP No such consumer group '{group}' for key name '{stream}'"))
 }

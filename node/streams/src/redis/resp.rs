@@ -66,8 +66,11 @@ pub struct Written {
 impl Written {
     /// Adds a stream entry: the two parts of its id, and `count` pairs of a name and a value.
     pub fn push_entry<'a>(&mut self, id: (u64, u64), count: usize, fields: impl Iterator<Item = (&'a [u8], &'a [u8])>) {
-        let (out, mut ms, mut seq) = (&mut self.bytes, itoa::Buffer::new(), itoa::Buffer::new());
-        let (ms, seq) = (ms.format(id.0).as_bytes(), seq.format(id.1).as_bytes());
+        let out = &mut self.bytes;
+        let mut ms = itoa::Buffer::new();
+        let mut seq = itoa::Buffer::new();
+        let ms = ms.format(id.0).as_bytes();
+        let seq = seq.format(id.1).as_bytes();
         out.extend_from_slice(b"*2\r\n");
         put_number(out, b'$', (ms.len() + 1 + seq.len()) as i64);
         out.extend_from_slice(ms);

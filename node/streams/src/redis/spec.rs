@@ -179,7 +179,8 @@ pub(super) const READ_WRITE: KeyAccess = KeyAccess::READ_WRITE;
 /// imply the categories read, write, admin, pubsub, fast, slow and blocking.
 pub(super) const fn spec(name: &'static str, arity: i64, mut words: &str, execution: Execution) -> CommandSpec {
     let (command, subcommand) = split_once(name, b'|');
-    let (mut flags, mut categories) = (0, 0);
+    let mut flags = 0;
+    let mut categories = 0;
     while !words.is_empty() {
         let (word, rest) = split_once(words, b' ');
         match split_once(word, b'@') {

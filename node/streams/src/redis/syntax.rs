@@ -56,7 +56,8 @@ impl Scanner {
 
     /// The arguments up to the end of the group or line, and whether they are alternatives.
     fn arguments(&mut self) -> (Vec<Argument>, bool) {
-        let (mut found, mut are_alternatives) = (Vec::new(), false);
+        let mut found = Vec::new();
+        let mut are_alternatives = false;
         while !self.0.trim_start().is_empty() && !self.0.trim_start().starts_with([')', ']']) {
             are_alternatives |= self.take("|");
             found.push(self.argument());
@@ -67,7 +68,9 @@ impl Scanner {
     fn argument(&mut self) -> Argument {
         let is_optional = self.take("[");
         let token = if self.is_value_next() { None } else { Some(self.word()) };
-        let (mut name, mut kind, mut parts) = (token.unwrap_or_default(), TOKEN, Vec::new());
+        let mut name = token.unwrap_or_default();
+        let mut kind = TOKEN;
+        let mut parts = Vec::new();
         if self.is_value_next() {
             let word = self.word();
             (name, kind) = word.split_once(':').unwrap_or((word, if word == "key" { "key" } else { "string" }));

@@ -64,7 +64,8 @@ const fn row(mut index: usize) -> Option<&'static CommandSpec> {
         if index < part.len() {
             return Some(&part[index]);
         }
-        (index, parts) = (index - part.len(), others);
+        index -= part.len();
+        parts = others;
     }
     None
 }
@@ -119,7 +120,8 @@ const fn bytes_of(text: Option<&str>) -> Option<&[u8]> {
 const fn hash(command: &[u8], subcommand: Option<&[u8]>) -> usize {
     const fn add(mut hash: u32, mut bytes: &[u8]) -> u32 {
         while let [byte, rest @ ..] = bytes {
-            (hash, bytes) = ((hash ^ (*byte | 0x20) as u32).wrapping_mul(0x0100_0193), rest);
+            hash = (hash ^ (*byte | 0x20) as u32).wrapping_mul(0x0100_0193);
+            bytes = rest;
         }
         hash
     }

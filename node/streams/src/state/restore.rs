@@ -35,7 +35,8 @@ impl State {
     /// omitted. Without any rows, this is the state before the first command.
     pub fn restore<E>(rows: impl IntoIterator<Item = Result<(RowKey, Bytes), E>>) -> Result<State, RestoreError<E>> {
         // The builder exists from the meta row on, and until rows contradict each other.
-        let (mut builder, mut inconsistency) = (None, None);
+        let mut builder = None;
+        let mut inconsistency = None;
         for row in rows {
             let (key, value) = row.map_err(RestoreError::Source)?;
             let undecodable = |error| RestoreError::Row { key: format!("{key:?}"), error };

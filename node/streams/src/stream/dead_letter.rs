@@ -23,7 +23,8 @@ pub(crate) fn encode(
     failure: Option<&Failure>,
 ) -> Option<Fields> {
     let consumer = failure.and_then(|failure| failure.consumer.as_ref()).map_or("", |name| name.as_str());
-    let (id, deliveries) = (id.to_string(), failure.map_or(0, |failure| failure.deliveries).to_string());
+    let id = id.to_string();
+    let deliveries = failure.map_or(0, |failure| failure.deliveries).to_string();
     let values = [stream.as_str(), &id, group.as_str(), consumer, &deliveries, failure.map_or("", |it| &it.reason)];
     let origin = DEAD_LETTER_FIELDS.map(str::as_bytes).into_iter().zip(values.map(str::as_bytes));
     let all: Vec<_> = fields.iter().flat_map(|fields| fields.iter()).chain(origin.clone()).collect();

@@ -103,20 +103,25 @@ impl IdempotencyKey {
     /// key:             low: 8, little-endian | high: 8, little-endian
     /// ```
     fn of_fields(fields: &Fields) -> IdempotencyKey {
-        let (mut sum_low, mut sum_high, mut xor_low, mut xor_high) = (0u64, 0u64, 0u64, 0u64);
+        let mut sum_low = 0u64;
+        let mut sum_high = 0u64;
+        let mut xor_low = 0u64;
+        let mut xor_high = 0u64;
         for (name, value) in fields.iter() {
             let mut hasher = Xxh3Default::new();
             hasher.update(name);
             hasher.update(&(name.len() as u64).to_le_bytes());
             hasher.update(value);
             let hash = hasher.digest128();
-            let (low, high) = (hash as u64, (hash >> 64) as u64);
+            let low = hash as u64;
+            let high = (hash >> 64) as u64;
             sum_low = sum_low.wrapping_add(low);
             sum_high = sum_high.wrapping_add(high);
             xor_low ^= low;
             xor_high ^= high;
         }
-        let (low, high) = (sum_low ^ xor_high.rotate_left(1), sum_high ^ xor_low.rotate_left(1));
+        let low = sum_low ^ xor_high.rotate_left(1);
+        let high = sum_high ^ xor_low.rotate_left(1);
         IdempotencyKey(Bytes::copy_from_slice(&[low.to_le_bytes(), high.to_le_bytes()].concat()))
     }
 }

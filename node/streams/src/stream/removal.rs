@@ -41,7 +41,8 @@ impl Stream {
         passes: &mut u64,
         blocks: &dyn Blocks,
     ) -> Result<u64, BlockError> {
-        let (bound, limit) = (policy.threshold.into(), policy.limit());
+        let bound = policy.threshold.into();
+        let limit = policy.limit();
         if let Some(size) = policy.node_size.filter(|_| policy.approximate) {
             let limit = self.limit_in_nodes(policy, size, blocks)?;
             return self.trim_to(bound, Some(limit), policy.references, passes, blocks);

@@ -93,7 +93,8 @@ impl Stream {
     /// Takes the changes since the last freeze.
     pub(crate) fn freeze(&mut self, info: &KeyInfo, frozen: &mut Piece) {
         self.stored = true;
-        (self.group_bytes, self.open_group) = (0, None);
+        self.group_bytes = 0;
+        self.open_group = None;
         if !self.gone_groups.is_empty() {
             frozen.delete(GoneGroups(info.incarnation, std::mem::take(&mut self.gone_groups)));
         }

@@ -51,7 +51,9 @@ impl Fields {
         pairs: impl IntoIterator<Item = (N, V), IntoIter: Clone>,
     ) -> Result<Fields, FieldsError> {
         let pairs = pairs.into_iter();
-        let (mut count, mut bytes, mut length_bytes) = (0, 0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
+        let mut length_bytes = 0;
         for (name, value) in pairs.clone() {
             count += 1;
             for part in [name.as_ref(), value.as_ref()] {

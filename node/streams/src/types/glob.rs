@@ -5,7 +5,8 @@ pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     // If the text after the last star does not match, the star takes one byte more. Going back to the last star is enough: an
     // earlier one could match nothing that the last one cannot.
     let mut star: Option<(&[u8], &[u8])> = None;
-    let (mut pattern, mut text) = (pattern, text);
+    let mut pattern = pattern;
+    let mut text = text;
     loop {
         match pattern {
             [b'*'] => return true,

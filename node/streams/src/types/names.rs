@@ -132,7 +132,8 @@ impl Name {
 
     #[cold]
     fn decode_parts(d: &mut Decoder<'_>, is_key: bool) -> Result<Name, decode::Error> {
-        let (length, db) = (d.array()?, d.u8()?);
+        let length = d.array()?;
+        let db = d.u8()?;
         if length != Some(2) || ALL_DATABASES <= db.into() || !is_key && db != DEFAULT_DB {
             return Err(decode::Error::message("not a name"));
         }

@@ -113,7 +113,8 @@ pub fn format_float(number: f64) -> String {
 pub(crate) fn add_floats(a: &[u8], b: &[u8]) -> Option<String> {
     let text = match decimal(a).zip(decimal(b)).and_then(|(a, b)| a.checked_add(b)) {
         Some(sum) => {
-            let (unit, sign) = (10u128.pow(DECIMALS), if sum < 0 { "-" } else { "" });
+            let unit = 10u128.pow(DECIMALS);
+            let sign = if sum < 0 { "-" } else { "" };
             format!("{sign}{}.{:017}", sum.unsigned_abs() / unit, sum.unsigned_abs() % unit)
         }
         None => format!("{:.17}", Some(parse_float(a)? + parse_float(b)?).filter(|sum| sum.is_finite())?),

@@ -61,7 +61,8 @@ impl Collection {
 
     /// A set of distinct members.
     pub(crate) fn from_members(members: &[&[u8]]) -> Collection {
-        let (items, is_hashed) = (members.iter().map(|member| (*member, &[][..])), LINEAR_ITEMS_MAX < members.len());
+        let items = members.iter().map(|member| (*member, &[][..]));
+        let is_hashed = LINEAR_ITEMS_MAX < members.len();
         let items = if is_hashed { hashed(items) } else { Pages::from_items(items) };
         Collection { items, is_hashed, ..Collection::new(ValueType::Set) }
     }
@@ -99,7 +100,8 @@ impl Collection {
             self.items.replace(at, (name, value));
         }
         if !self.is_hashed && LINEAR_ITEMS_MAX < self.len() {
-            (self.items, self.is_hashed) = (hashed(self.items.iter()), true);
+            self.items = hashed(self.items.iter());
+            self.is_hashed = true;
         }
         is_new
     }
@@ -118,7 +120,8 @@ impl Collection {
             return (self.items.iter().collect(), 0);
         }
         let pages = self.by_name();
-        let (mut found, mut last) = (Vec::new(), None);
+        let mut found = Vec::new();
+        let mut last = None;
         for item in pages.iter_from(pages.partition_point(|(name, _)| cursor_of(name) < cursor)) {
             let next = cursor_of(item.0);
             // A cursor cannot point between two names with the same hash.

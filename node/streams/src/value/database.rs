@@ -90,7 +90,8 @@ impl Database {
     pub(super) fn replace(&mut self, name: &Name, record: Option<Record>) -> Option<Record> {
         let expiry = |record: &Option<Record>| record.as_ref()?.expires_at_ms;
         let size = |record: &Option<Record>| record.as_ref().map_or(0, |record| record.memory_bytes(&name.bytes));
-        let (new_expiry, new_size) = (expiry(&record), size(&record));
+        let new_expiry = expiry(&record);
+        let new_size = size(&record);
         let deleted =
             |record: &Option<Record>| record.as_ref().map_or(0, |it| deletion_bytes(&name.bytes, it.value.paged()));
         let new_deletion_bytes = deleted(&record);

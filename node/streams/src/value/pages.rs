@@ -78,7 +78,8 @@ fn skip(mut rest: &[u8], count: usize) -> &[u8] {
 impl Page {
     /// Returns `None` unless the bytes are one or more items.
     pub(super) fn decode(number: u64, bytes: &[u8]) -> Option<Page> {
-        let (mut rest, mut len) = (bytes, 0);
+        let mut rest = bytes;
+        let mut len = 0;
         while !rest.is_empty() || len == 0 {
             take_item(&mut rest)?;
             len += 1;
@@ -94,13 +95,16 @@ impl Page {
 
 impl Pages {
     pub(super) fn from_pages(pages: Vec<Page>, next_number: u64) -> Pages {
-        let (len, bytes) = (pages.iter().map(|it| it.len).sum(), pages.iter().map(|it| it.bytes.len() as u64).sum());
+        let len = pages.iter().map(|it| it.len).sum();
+        let bytes = pages.iter().map(|it| it.bytes.len() as u64).sum();
         Pages { pages, len, bytes, next_number, dirty: None }
     }
 
     /// Packs items in their order.
     pub(crate) fn from_items<'a>(items: impl IntoIterator<Item = Item<'a>>) -> Pages {
-        let (mut pages, mut bytes, mut len) = (Vec::new(), Vec::new(), 0);
+        let mut pages = Vec::new();
+        let mut bytes = Vec::new();
+        let mut len = 0;
         let mut items = items.into_iter().peekable();
         while let Some(item) = items.next() {
             put_item(&mut bytes, item);
@@ -153,7 +157,8 @@ impl Pages {
                 }
             }
         }
-        let (mut first, rank) = (self.len, rank.min(self.len));
+        let mut first = self.len;
+        let rank = rank.min(self.len);
         for (page, found) in self.pages.iter().enumerate().rev() {
             first -= found.len;
             if first <= rank {
@@ -270,7 +275,8 @@ impl Pages {
         if ranks.end.min(self.len) <= ranks.start {
             return;
         }
-        let (first, end) = (self.position(ranks.start), self.position(ranks.end));
+        let first = self.position(ranks.start);
+        let end = self.position(ranks.end);
         if first.page == end.page {
             self.splice(first, end.index - first.index, None);
         } else {
@@ -346,7 +352,8 @@ impl Pages {
         let dirty = self.dirty.get_or_insert_default();
         *dirty = *dirty + DirtyPages { count: pages.len() as i64, bytes: added_bytes as i64 };
         for old in self.pages.splice(range, pages) {
-            (self.len, self.bytes) = (self.len - old.len, self.bytes - old.bytes.len() as u64);
+            self.len -= old.len;
+            self.bytes -= old.bytes.len() as u64;
             // A page that no other version shares was written since the last checkpoint, and has been counted.
             if Arc::strong_count(&old.bytes) == 1 {
                 *dirty = *dirty + DirtyPages { count: -1, bytes: -(old.bytes.len() as i64) };

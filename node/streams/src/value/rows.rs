@@ -100,7 +100,8 @@ impl Deferred for Changed {
                 (Blob::from(""), Some(Layout { is_hashed: it.is_hashed, pages: [&it.items, &it.index].map(numbers) }))
             }
         };
-        let (kind, expires_at_ms) = (value.kind(), expires_at_ms.map(u64::from));
+        let kind = value.kind();
+        let expires_at_ms = expires_at_ms.map(u64::from);
         let head = Some(Head { kind, last_change_index: *last_change_index, expires_at_ms, layout });
         rows.put(&key(HEAD), &ValueRow { bytes, head });
     }

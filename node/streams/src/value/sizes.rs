@@ -30,7 +30,8 @@ pub(crate) fn written_bytes(name: &[u8], stored: Option<&Arc<Collection>>, value
         Value::Small { page, .. } => return deletion_bytes(name, stored) + HEAD_BYTES + page.len() as u64,
         Value::Large(collection) => collection,
     };
-    let (pages, bytes) = (collection.page_count(), collection.items.bytes() + collection.index.bytes());
+    let pages = collection.page_count();
+    let bytes = collection.items.bytes() + collection.index.bytes();
     let stored_pages = stored.map_or(0, |it| it.page_count());
     let (changed_pages, changed_bytes) = match (stored, &collection.edits) {
         (Some(stored), _) if Arc::ptr_eq(stored, collection) => (0, 0),

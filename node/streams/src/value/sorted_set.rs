@@ -49,7 +49,8 @@ impl Collection {
                 self.index.insert(at, (member, &value))
             }
         } else if LINEAR_ITEMS_MAX < self.len() {
-            (self.index, self.is_hashed) = (hashed(self.items.iter()), true);
+            self.index = hashed(self.items.iter());
+            self.is_hashed = true;
         }
     }
 

@@ -121,7 +121,8 @@ impl Values {
     /// Sets or removes the expiry of an existing key, in milliseconds of the state's clock.
     pub(crate) fn set_expiry(&mut self, key: &Key, at_ms: Option<u64>, index: u64) {
         let Some(value) = self.get(key).map(|record| record.value.clone()) else { return };
-        let (name, expires_at_ms) = (Name::new(key.as_bytes()), at_ms.and_then(NonZeroU64::new));
+        let name = Name::new(key.as_bytes());
+        let expires_at_ms = at_ms.and_then(NonZeroU64::new);
         self.mark_dirty(key.db(), &name);
         self.replace(key.db(), &name, Some(Record { value, expires_at_ms, last_change_index: index }));
     }
@@ -135,7 +136,8 @@ impl Values {
         index: u64,
         edit: impl FnOnce(&mut Collection) -> R,
     ) -> R {
-        let (db, name) = (key.db(), Name::new(key.as_bytes()));
+        let db = key.db();
+        let name = Name::new(key.as_bytes());
         self.mark_dirty(db, &name);
         let (old, expires_at_ms, last_change_index) = match self.database_mut(db).take_value(&name) {
             Some(Record { value, expires_at_ms, last_change_index }) => (Some(value), expires_at_ms, last_change_index),
@@ -278,7 +280,8 @@ impl Values {
     /// See [`crate::State::begin_freeze`]. The previous freeze must be complete.
     pub(crate) fn begin_freeze(&mut self, frozen: &mut Piece) {
         self.freezes += 1;
-        (self.flush_bytes, self.flushed_memory_bytes) = (0, 0);
+        self.flush_bytes = 0;
+        self.flushed_memory_bytes = 0;
         self.flushed.drain(..).for_each(|database| frozen.delete(database));
         self.databases.iter_mut().for_each(Database::begin_freeze);
     }

@@ -44,7 +44,9 @@ fn compile(call: &Call) -> Result<MultiValue> {
 
 /// `string.find` for plain text, in linear time.
 fn find(call: &Call) -> Result<MultiValue> {
-    let (text, needle, start) = (call.string(1)?, call.string(2)?, call.integer_or(3, 1)?);
+    let text = call.string(1)?;
+    let needle = call.string(2)?;
+    let start = call.integer_or(3, 1)?;
     let skipped = if start < 0 { start + text.len() as i64 } else { start - 1 }.max(0) as usize;
     match text.get(skipped..).and_then(|rest| memchr::memmem::find(rest, &needle)) {
         Some(offset) => call.returns((skipped + offset + 1, skipped + offset + needle.len())),

@@ -39,7 +39,8 @@ fn shift(call: &Call, operation: fn(i32, u32) -> i32) -> Result<MultiValue> {
 
 /// A negative number of digits selects capitals.
 fn tohex(call: &Call) -> Result<MultiValue> {
-    let (value, count) = (bits(call, 1)?, if call.arguments.len() < 2 { 8 } else { bits(call, 2)? });
+    let value = bits(call, 1)?;
+    let count = if call.arguments.len() < 2 { 8 } else { bits(call, 2)? };
     let mut digits = if count < 0 { format!("{value:08X}") } else { format!("{value:08x}") };
     call.returns(digits.split_off(8 - count.unsigned_abs().min(8) as usize))
 }

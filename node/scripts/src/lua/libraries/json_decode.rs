@@ -173,7 +173,8 @@ impl<'a> Decoder<'a> {
     }
 
     fn take_while(&mut self, accepts: impl Fn(u8) -> bool) -> Result<&'a [u8]> {
-        let (rest, mut length) = (self.rest(), 0);
+        let rest = self.rest();
+        let mut length = 0;
         while rest.get(length).is_some_and(|byte| accepts(*byte)) {
             length += 1;
             if length % 4096 == 0 {

@@ -49,11 +49,13 @@ impl Encoder<'_> {
         {
             return Ok(Some(table.raw_len()));
         }
-        let (mut largest, mut count) = (0, 0usize);
+        let mut largest = 0;
+        let mut count = 0usize;
         for pair in table.pairs::<Value, Value>() {
             self.call.step(0)?;
             let Some(key) = number(&pair?.0).filter(|key| *key >= 1.0 && key.fract() == 0.0) else { return Ok(None) };
-            (largest, count) = (largest.max(key as usize), count + 1);
+            largest = largest.max(key as usize);
+            count += 1;
         }
         let JsonSettings { sparse_convert, sparse_ratio, sparse_safe, .. } = self.settings;
         let is_sparse = sparse_ratio > 0 && largest > count.saturating_mul(sparse_ratio) && largest > sparse_safe;

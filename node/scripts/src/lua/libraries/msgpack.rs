@@ -55,11 +55,13 @@ fn put_number(number: f64, out: &mut Vec<u8>) -> std::result::Result<(), encode:
 
 /// A table is an array if its keys are the integers from 1 to their count.
 fn put_table(call: &Call, table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
-    let (mut count, mut largest) = (0, 0.0);
+    let mut count = 0;
+    let mut largest = 0.0;
     for pair in table.pairs::<Value, Value>() {
         call.step(0)?;
         let index = number(&pair?.0).filter(|key| *key >= 1.0 && key.fract() == 0.0);
-        (count, largest) = (count + 1, index.unwrap_or(f64::INFINITY).max(largest));
+        count += 1;
+        largest = index.unwrap_or(f64::INFINITY).max(largest);
     }
     if largest == f64::from(count) {
         encode::write_array_len(out, count).map_err(Error::runtime)?;
@@ -83,7 +85,8 @@ fn unpack(call: &Call, limit: i64, offset: i64) -> Result<MultiValue> {
     }
     let beyond = || Error::runtime(format!("Start offset {offset} greater than input length {}.", input.len()));
     let mut decoder = Decoder { call, rest: input.get(offset as usize..).ok_or_else(beyond)? };
-    let (mut values, is_all) = (MultiValue::new(), limit == 0 && offset == 0);
+    let mut values = MultiValue::new();
+    let is_all = limit == 0 && offset == 0;
     while !decoder.rest.is_empty() && (is_all || (values.len() as i64) < limit) {
         call.step(values.len() * size_of::<Value>())?;
         values.push_back(decoder.value(0)?);

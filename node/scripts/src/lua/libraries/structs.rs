@@ -98,7 +98,9 @@ impl<'a> Format<'a> {
 
 fn pack(call: &Call) -> Result<MultiValue> {
     let text = call.string(1)?;
-    let (mut format, mut out, mut position) = (Format::new(call, &text), Vec::new(), 1);
+    let mut format = Format::new(call, &text);
+    let mut out = Vec::new();
+    let mut position = 1;
     while let Some(Field { kind, size, offset }) = format.next(out.len())? {
         call.step(offset)?;
         out.resize(offset, 0);
@@ -129,10 +131,12 @@ fn pack(call: &Call) -> Result<MultiValue> {
 }
 
 fn unpack(call: &Call) -> Result<MultiValue> {
-    let (text, data) = (call.string(1)?, call.string(2)?);
+    let text = call.string(1)?;
+    let data = call.string(2)?;
     let start = usize::try_from(call.integer_or(3, 1)?).ok().and_then(|start| start.checked_sub(1));
     let mut end = start.ok_or_else(|| call.bad_argument(3, "offset must be 1 or greater"))?;
-    let (mut format, mut values) = (Format::new(call, &text), MultiValue::new());
+    let mut format = Format::new(call, &text);
+    let mut values = MultiValue::new();
     while let Some(Field { kind, mut size, offset }) = format.next(end)? {
         call.step(values.len() * size_of::<Value>())?;
         let too_short = || call.bad_argument(2, "data string too short");
@@ -170,7 +174,8 @@ fn read_number(kind: Kind, little_endian: &[u8]) -> f64 {
 
 fn size(call: &Call) -> Result<MultiValue> {
     let text = call.string(1)?;
-    let (mut format, mut end) = (Format::new(call, &text), 0);
+    let mut format = Format::new(call, &text);
+    let mut end = 0;
     while let Some(Field { kind, size, offset }) = format.next(end)? {
         if size == 0 {
             let option = if kind == Kind::Terminated { "s" } else { "c0" };

@@ -226,12 +226,14 @@ impl StateStore for PackedStore {
     }
 
     fn scan(&self, start: &[u8], end: &[u8]) -> Rows<'_> {
-        let (mut start, end) = (start.to_vec(), end.min(keys::END).to_vec());
+        let mut start = start.to_vec();
+        let end = end.min(keys::END).to_vec();
         // The steps grow, because many callers need only the first rows.
         let mut bytes_max = self.sizes.pack_bytes;
         let steps = std::iter::from_fn(move || {
             let Step { rows, error, next, .. } = (start < end).then(|| self.step(&start, &end, bytes_max))?;
-            (start, bytes_max) = (next, self.sizes.scan_bytes.min(2 * bytes_max));
+            start = next;
+            bytes_max = self.sizes.scan_bytes.min(2 * bytes_max);
             Some(rows.into_iter().map(Ok).chain(error.map(Err)))
         });
         Box::new(steps.flatten())
@@ -265,12 +267,15 @@ impl StateStore for PackedStore {
             return Ok(Migration::Complete);
         }
         self.exclusively(|old, commits| {
-            let (mut rows, mut bytes, mut end) = (Batch::new(), 0, old.manifest.packed_end.clone());
+            let mut rows = Batch::new();
+            let mut bytes = 0;
+            let mut end = old.manifest.packed_end.clone();
             while *end < *keys::END && bytes < self.sizes.write_bytes && rows.len() < self.sizes.step_rows {
                 let step = self.step(&end, keys::END, self.sizes.scan_bytes);
                 step.error.map_or(Ok(()), Err)?;
                 rows.extend(step.rows.into_iter().map(|(key, value)| (key, Some(value))));
-                (bytes, end) = (bytes + step.bytes, step.next);
+                bytes += step.bytes;
+                end = step.next;
             }
             let migration = if end == keys::END { Migration::Complete } else { Migration::Incomplete };
             // The commits before the first step have not removed the packs of an earlier attempt.

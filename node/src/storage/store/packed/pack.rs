@@ -87,7 +87,8 @@ impl Slot {
 impl Pack {
     /// Decodes a pack that is not [single](PackRef::is_single). `None`: it is malformed, or differs from its description.
     pub(super) fn decode(described: &PackRef, encoded: Bytes) -> Option<Self> {
-        let (mut slots, mut at) = (Vec::with_capacity(described.rows.into()), 0);
+        let mut slots = Vec::with_capacity(described.rows.into());
+        let mut at = 0;
         while at < encoded.len() {
             let [a, b, c, d] = *encoded[at..].first_chunk::<ROW_HEADER_BYTES>()?;
             let key_start = u32::try_from(at + ROW_HEADER_BYTES).ok()?;
@@ -133,7 +134,8 @@ impl PackBuilder {
         );
         debug_assert!(key.len() <= usize::from(u16::MAX), "a key is too long for a pack");
         debug_assert!(value.is_none_or(|value| value.len() < usize::from(TOMBSTONE)), "a value is too long for a pack");
-        let (key_len, value_len) = (key.len() as u16, value.map_or(TOMBSTONE, |value| value.len() as u16));
+        let key_len = key.len() as u16;
+        let value_len = value.map_or(TOMBSTONE, |value| value.len() as u16);
         self.encoded.extend_from_slice(&key_len.to_le_bytes());
         self.encoded.extend_from_slice(&value_len.to_le_bytes());
         self.slots.push(Slot { key_start: self.encoded.len() as u32, key_len, value_len });
@@ -148,7 +150,8 @@ impl PackBuilder {
 
     /// Returns the pack with this number, and starts the next one. `None`: there are no rows.
     pub(super) fn finish(&mut self, number: u64) -> Option<(PackRef, Bytes)> {
-        let (first, last) = (*self.slots.first()?, *self.slots.last()?);
+        let first = *self.slots.first()?;
+        let last = *self.slots.last()?;
         let first_key = &self.encoded[first.key()];
         let (described, stored) = match (&self.slots[..], first.value()) {
             ([_], Some(value)) => (PackRef::single(number, first_key, value.len() as u32), &self.encoded[value]),

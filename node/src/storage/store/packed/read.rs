@@ -170,7 +170,8 @@ impl<'r> MergedRows<'r> {
     /// Reads the current row.
     pub(super) fn row(&mut self) -> Result<(&[u8], Value<'_>), Unreadable> {
         let cursor = &mut self.cursors[self.current];
-        let (pack, position) = (&cursor.packs[0], cursor.position);
+        let pack = &cursor.packs[0];
+        let position = cursor.position;
         if pack.is_single() {
             return Ok((&pack.first, Value::Single(self.source.read(pack)?)));
         }

@@ -112,7 +112,8 @@ impl State {
             Some(request) => self.sessions.admit(request, fingerprint, self.meta.clock_ms),
             None => Admission::New,
         };
-        let (mut changes, mut entries) = (Vec::new(), Vec::new());
+        let mut changes = Vec::new();
+        let mut entries = Vec::new();
         let (outcome, repeated) = match admission {
             // Not recorded: the request is repeated after another check.
             Admission::New if command.needs_permission() && users_at != self.users.changed_at() => {
@@ -120,7 +121,8 @@ impl State {
             }
             Admission::New => {
                 let payloads = serve.then_some(&mut entries);
-                let (now_ms, budget) = (self.meta.clock_ms, Budget::shared(bytes_max));
+                let now_ms = self.meta.clock_ms;
+                let budget = Budget::shared(bytes_max);
                 let changes = &mut changes;
                 let mut context = Context {
                     state: self,

@@ -52,7 +52,8 @@ impl State {
     /// Plans the blocks for commands that are going to be applied one after the other, at `now_ms`. Examines at most
     /// [`WORK_MAX`] pending entries.
     pub fn read_ahead<'a>(&self, commands: impl Iterator<Item = &'a Command>, now_ms: u64) -> ReadAhead {
-        let (mut ahead, mut work_left) = (ReadAhead::default(), WORK_MAX as usize);
+        let mut ahead = ReadAhead::default();
+        let mut work_left = WORK_MAX as usize;
         // Each read of new entries continues where the one before it has ended.
         let mut new: BTreeMap<(&StreamName, &GroupName), u32> = BTreeMap::new();
         for operation in commands.flat_map(Command::operations) {

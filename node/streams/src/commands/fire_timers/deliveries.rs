@@ -51,7 +51,8 @@ impl Firing {
     pub(super) fn retry(&mut self, stream: &StreamName, group: &GroupName, context: &mut Context<'_>) {
         let Ok((_, found)) = context.state.keyspace.find_group_mut(stream, group) else { return };
         let (backoffs, leases) = found.fire_retries(context.now_ms, self.entries_left());
-        (self.fired.backoffs, self.fired.leases) = (self.fired.backoffs + backoffs, self.fired.leases + leases);
+        self.fired.backoffs += backoffs;
+        self.fired.leases += leases;
         if 0 < backoffs + leases {
             context.state.keyspace.touch(stream, context.index);
         }

@@ -174,7 +174,8 @@ impl Random {
         from: &'a Collection,
         count: i64,
     ) -> Box<dyn Iterator<Item = Item<'a>> + 'a> {
-        let (len, wanted) = (from.len(), count.unsigned_abs() as usize);
+        let len = from.len();
+        let wanted = count.unsigned_abs() as usize;
         if count < 0 && SINGLE_CHOICES_MAX < wanted {
             let items: Vec<_> = from.items.iter().collect();
             return Box::new((0..wanted).map_while(move |_| items.get(self.below(len)).copied()));
@@ -280,7 +281,8 @@ impl<'a, 'c> Writer<'a, 'c> {
     ) -> Checked<R> {
         let before = self.len(key, kind)?;
         debug_assert!(self.context.state.keyspace.get(key).is_none(), "{key:?} would be both a stream and a value");
-        let (values, limit) = (&mut self.context.state.keyspace.values, &mut self.limit);
+        let values = &mut self.context.state.keyspace.values;
+        let limit = &mut self.limit;
         let (result, after) = values.edit(key, kind, self.context.index, |it| (edit(it, limit), it.len()));
         self.note_added(key, kind, after.saturating_sub(before));
         result
@@ -295,7 +297,9 @@ impl<'a, 'c> Writer<'a, 'c> {
             keyspace.delete(key, self.context.changes);
         }
         let Some(value) = value else { return };
-        let (kind, len, expires_at_ms) = (value.kind(), value.len(), expires_at_ms.and_then(NonZeroU64::new));
+        let kind = value.kind();
+        let len = value.len();
+        let expires_at_ms = expires_at_ms.and_then(NonZeroU64::new);
         debug_assert!(keyspace.get(key).is_none(), "{key:?} would be both a stream and a value");
         keyspace.values.set(key, Some(Record { value, expires_at_ms, last_change_index: index }));
         self.note_added(key, kind, len);

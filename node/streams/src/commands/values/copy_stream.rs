@@ -28,7 +28,8 @@ impl StreamCopy {
         let first_token = context.state.counters_start();
         let keyspace = &mut context.state.keyspace;
         let stream = keyspace.find_stream(name)?;
-        let (counters, config) = (*stream.entries.counters(), *stream.config());
+        let counters = *stream.entries.counters();
+        let config = *stream.config();
         let in_groups: u64 =
             stream.groups.values().map(|it| 1 + it.pending().len() + it.consumers().len() as u64).sum();
         Refusal::check_limit("copied entries", counters.length + in_groups, COPIED_ENTRIES_MAX)?;

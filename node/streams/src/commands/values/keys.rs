@@ -100,7 +100,8 @@ impl KeyWrite {
                 return Ok(Datum::Ok);
             }
             KeyWrite::Expire(expiry, ExpireIf { has_none, has_one, is_later, is_earlier }) => {
-                let (key, at_ms) = (writer.key(0)?, expiry.resolve(writer.context)?);
+                let key = writer.key(0)?;
+                let at_ms = expiry.resolve(writer.context)?;
                 let old = writer.expiry(key);
                 let old_ms = old.unwrap_or(u64::MAX);
                 let fails = if old.is_some() { has_none } else { has_one };
@@ -123,7 +124,8 @@ impl KeyWrite {
                 return Err(Stop::Refused(ValueError::NoSuchKey.into()));
             }
             KeyWrite::Rename { replace } | KeyWrite::Copy { replace } => {
-                let (from, to) = (writer.key(0)?, writer.key(1)?);
+                let from = writer.key(0)?;
+                let to = writer.key(1)?;
                 let applies = exists(from) && (replace || !exists(to));
                 if applies && from != to {
                     transfer(from, to, matches!(self, KeyWrite::Copy { .. }), writer)?;
@@ -228,7 +230,9 @@ impl KeyRead {
                 Datum::optional(keys.find(|(_, found)| !found.has_expired(state.clock_ms())).map(|(name, _)| name))
             }
             KeyRead::Scan { db, ref scan, ref kinds } => {
-                let (mut names, mut last, mut next) = (Vec::new(), None, 0);
+                let mut names = Vec::new();
+                let mut last = None;
+                let mut next = 0;
                 for (examined, (cursor, key)) in state.keys_from(db, scan.cursor).enumerate() {
                     // A cursor cannot point between two names with the same hash.
                     if scan.count as usize <= examined && last != Some(cursor) {

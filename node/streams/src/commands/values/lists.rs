@@ -225,7 +225,9 @@ impl ListWrite {
 impl ListRead {
     pub(super) fn answer(&self, reader: &mut Reader<'_>) -> Checked<Datum> {
         let list = reader.first().collection(&[List])?;
-        let (list, len, limit) = (&list.items, list.len(), &mut reader.limit);
+        let len = list.len();
+        let list = &list.items;
+        let limit = &mut reader.limit;
         match self {
             ListRead::Length => Ok(Datum::count(len)),
             ListRead::Range(start, stop) => limit.array(list.range(ranks(*start, *stop, len), false).map(|it| it.0)),

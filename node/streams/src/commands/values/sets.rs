@@ -150,7 +150,8 @@ impl SetRead {
     pub(super) fn answer(&self, reader: &mut Reader<'_>) -> Checked<Datum> {
         let sets = collections(reader.found, &[Set])?;
         let Some(set) = sets.first() else { return Ok(Datum::Null) };
-        let (Reader { limit, random, .. }, contains) = (reader, |member: &Blob| Datum::flag(set.get(member).is_some()));
+        let Reader { limit, random, .. } = reader;
+        let contains = |member: &Blob| Datum::flag(set.get(member).is_some());
         match self {
             SetRead::Length => Ok(Datum::count(set.len())),
             SetRead::Contains(member) => Ok(contains(member)),

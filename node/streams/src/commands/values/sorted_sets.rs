@@ -232,7 +232,8 @@ impl Combination {
 
 impl AddMembers {
     fn apply(&self, set: &mut Collection) -> Checked<Datum> {
-        let (mut count, mut last) = (0, None);
+        let mut count = 0;
+        let mut last = None;
         for (given, member) in &self.members {
             let old = set.score(member);
             if self.condition.is_some_and(|condition| old.is_some() != (condition == SetIf::Present)) {

@@ -145,7 +145,8 @@ impl StringWrite {
             StringWrite::Set { .. } | StringWrite::SetMany { .. } => return Ok(Datum::Null),
             StringWrite::GetAndExpire(_) | StringWrite::GetAndDelete if old.is_none() => return Ok(Datum::Null),
             StringWrite::GetAndExpire(expiry) => {
-                let (result, at_ms) = (writer.limit.string(old)?, expiry.resolve(writer, key)?);
+                let result = writer.limit.string(old)?;
+                let at_ms = expiry.resolve(writer, key)?;
                 if at_ms != writer.expiry(key) {
                     writer.set_expiry(key, at_ms);
                 }
@@ -170,7 +171,8 @@ impl StringWrite {
             StringWrite::SetRange { bytes: part, .. } if part.is_empty() => return Ok(Datum::count(bytes.len())),
             StringWrite::SetRange { offset, bytes: part } => {
                 check_length(offset.saturating_add(part.len() as u64))?;
-                let (range, mut new) = (*offset as usize..*offset as usize + part.len(), bytes.to_vec());
+                let range = *offset as usize..*offset as usize + part.len();
+                let mut new = bytes.to_vec();
                 new.resize(new.len().max(range.end), 0);
                 new[range].copy_from_slice(part);
                 (Blob::from(&new[..]), Datum::count(new.len()))

@@ -95,7 +95,8 @@ pub(super) fn references(arguments: &mut Arguments<'_>) -> Option<References> {
 
 pub(crate) fn xadd(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let name = arguments.next()?;
-    let (mut trimming, mut no_create) = (Trimming::default(), false);
+    let mut trimming = Trimming::default();
+    let mut no_create = false;
     let mut idempotency: Option<Idempotency> = None;
     let id = loop {
         if trimming.take(arguments)? || trimming.take_references(arguments) {
@@ -192,7 +193,8 @@ pub(crate) fn xtrim(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Ca
 pub(crate) fn xsetid(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let name = arguments.next()?;
     let last_id = arguments.strict_id()?;
-    let (mut entries_added, mut max_deleted_id) = (None, None);
+    let mut entries_added = None;
+    let mut max_deleted_id = None;
     while !arguments.is_empty() {
         if arguments.take_option("ENTRIESADDED", 1) {
             let count = arguments.integer()?;
@@ -218,7 +220,8 @@ pub(crate) fn xcfgset(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<
     let stream = arguments.key_named(name)?;
     match settings(arguments) {
         Ok((idempotency_duration_s, idempotency_keys_max)) => {
-            let (create_stream, retention) = (false, None);
+            let create_stream = false;
+            let retention = None;
             let command =
                 ConfigureStream { stream, create_stream, idempotency_duration_s, idempotency_keys_max, retention };
             Ok(Call::command(command, encode))
@@ -231,7 +234,8 @@ pub(crate) fn xcfgset(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<
 }
 
 fn settings(arguments: &mut Arguments<'_>) -> Parsed<(Option<u32>, Option<u32>)> {
-    let (mut duration_s, mut keys_max) = (None, None);
+    let mut duration_s = None;
+    let mut keys_max = None;
     while !arguments.is_empty() {
         if arguments.take_option("IDMP-DURATION", 1) {
             set(&mut duration_s, arguments, "IDMP-DURATION", (1, 86_400), "seconds")?;
@@ -264,7 +268,9 @@ fn set(
 }
 
 pub(crate) fn xidmprecord(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let (name, producer, key) = (arguments.next()?, arguments.next()?, arguments.next()?);
+    let name = arguments.next()?;
+    let producer = arguments.next()?;
+    let key = arguments.next()?;
     let id = arguments.strict_id()?;
     if producer.is_empty() {
         return Err(ErrorReply::err("producer ID must be non-empty"));

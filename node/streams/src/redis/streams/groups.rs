@@ -13,8 +13,11 @@ use crate::types::refusal::Refusal;
 pub(crate) fn create(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     // Redis finds out that an option is repeated only after it has looked up the key.
     let repeats_options = 6 < arguments.len();
-    let (stream, group, position) = (arguments.stream()?, arguments.group()?, arguments.next()?);
-    let (mut create_stream, mut entries_read) = (false, None);
+    let stream = arguments.stream()?;
+    let group = arguments.group()?;
+    let position = arguments.next()?;
+    let mut create_stream = false;
+    let mut entries_read = None;
     while !arguments.is_empty() {
         if arguments.take_word("MKSTREAM") {
             create_stream = true;
@@ -43,7 +46,9 @@ pub(crate) fn create(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
 /// SETID.
 pub(crate) fn set_id(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let repeats_options = 5 < arguments.len();
-    let (stream, group, position) = (arguments.stream()?, arguments.group()?, arguments.next()?);
+    let stream = arguments.stream()?;
+    let group = arguments.group()?;
+    let position = arguments.next()?;
     let mut entries_read = None;
     while !arguments.is_empty() {
         if !arguments.take_option("ENTRIESREAD", 1) {
@@ -75,12 +80,14 @@ pub(crate) fn destroy(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<
 }
 
 pub(crate) fn create_consumer(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let (stream, group) = (arguments.stream()?, arguments.group()?);
+    let stream = arguments.stream()?;
+    let group = arguments.group()?;
     Ok(Call::command(CreateConsumer { stream, group, consumer: arguments.consumer()? }, encode))
 }
 
 pub(crate) fn delete_consumer(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let (stream, group) = (arguments.stream()?, arguments.group()?);
+    let stream = arguments.stream()?;
+    let group = arguments.group()?;
     Ok(Call::command(DeleteConsumer { stream, group, consumer: arguments.consumer()? }, encode))
 }
 

@@ -92,7 +92,8 @@ pub(crate) fn stream_reply(_: &Command, outcome: &Outcome, payloads: &mut Payloa
 /// The common part of XINFO STREAM and its FULL form. Millstream has no radix trees; clients look for Redis's names, so these
 /// stand for as many nodes as Redis would have after the same appends and trims.
 fn head(info: &StreamInfo) -> Vec<(&'static str, Resp)> {
-    let (size, removed) = (BLOCK_ENTRIES as u64, info.entries_added.saturating_sub(info.length));
+    let size = BLOCK_ENTRIES as u64;
+    let removed = info.entries_added.saturating_sub(info.length);
     let nodes = if info.length == 0 { 0 } else { (removed + info.length).div_ceil(size) - removed / size };
     vec![
         ("length", integer(info.length)),
@@ -171,7 +172,8 @@ pub(crate) fn groups_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> 
 }
 
 pub(crate) fn consumers(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let (stream, group) = (arguments.stream()?, arguments.group()?);
+    let stream = arguments.stream()?;
+    let group = arguments.group()?;
     Ok(Call::command(Query::Consumers { stream, group, after: None, count: u32::MAX }, encode))
 }
 

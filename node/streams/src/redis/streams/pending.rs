@@ -15,7 +15,8 @@ use crate::types::refusal::Refusal;
 const AUTO_CLAIM_COUNT: u32 = 100;
 
 pub(crate) fn xpending(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let (name, group_name) = (arguments.next()?, arguments.next()?);
+    let name = arguments.next()?;
+    let group_name = arguments.next()?;
     if arguments.is_empty() {
         let (stream, group) = named(arguments, name, group_name)?;
         return Ok(Call::command(Query::PendingSummary { stream, group }, encode));
@@ -30,9 +31,11 @@ pub(crate) fn xpending(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed
             return Err(ErrorReply::syntax());
         }
     }
-    let (start, end) = (arguments.next()?, arguments.next()?);
+    let start = arguments.next()?;
+    let end = arguments.next()?;
     let count = arguments.integer()?;
-    let (start, end) = (interval_start(start)?, interval_end(end)?);
+    let start = interval_start(start)?;
+    let end = interval_end(end)?;
     let consumer = if !arguments.is_empty() { Some(arguments.consumer()?) } else { None };
     let (stream, group) = named(arguments, name, group_name)?;
     if count <= 0 {
@@ -74,7 +77,8 @@ pub(crate) fn xpending_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -
 }
 
 pub(crate) fn xclaim(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let (name, group_name) = (arguments.next()?, arguments.next()?);
+    let name = arguments.next()?;
+    let group_name = arguments.next()?;
     let (stream, group) = named(arguments, name, group_name)?;
     Ok(match claim(arguments, &stream, &group) {
         Ok(claim) => Call::command(claim, encode),
@@ -145,11 +149,13 @@ fn claim(arguments: &mut Arguments<'_>, stream: &StreamName, group: &GroupName) 
 }
 
 pub(crate) fn xautoclaim(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let (name, group_name) = (arguments.next()?, arguments.next()?);
+    let name = arguments.next()?;
+    let group_name = arguments.next()?;
     let consumer = arguments.consumer()?;
     let min_idle = arguments.integer_or("Invalid min-idle-time argument for XAUTOCLAIM")?;
     let start = interval_start(arguments.next()?)?;
-    let (mut count, mut ids_only) = (AUTO_CLAIM_COUNT, false);
+    let mut count = AUTO_CLAIM_COUNT;
+    let mut ids_only = false;
     while !arguments.is_empty() {
         if arguments.take_option("COUNT", 1) {
             const POSITIVE: &str = "COUNT must be > 0";
@@ -184,7 +190,8 @@ pub(crate) fn xautoclaim_reply(command: &Command, outcome: &Outcome, payloads: &
 }
 
 pub(crate) fn xnack(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let (name, group_name) = (arguments.next()?, arguments.next()?);
+    let name = arguments.next()?;
+    let group_name = arguments.next()?;
     let (stream, group) = named(arguments, name, group_name)?;
     Ok(match nack(arguments, &stream, &group) {
         Ok(nack) => Call::command(nack, encode),
@@ -206,7 +213,9 @@ fn nack(arguments: &mut Arguments<'_>, stream: &StreamName, group: &GroupName) -
     let modes = [("SILENT", NackMode::Silent), ("FAIL", NackMode::Fail), ("FATAL", NackMode::Fatal)];
     let mode = modes.into_iter().find(|(word, _)| arguments.take_word(word)).map(|(_, mode)| mode);
     let mode = mode.ok_or_else(|| ErrorReply::err("mode must be SILENT, FAIL, or FATAL"))?;
-    let (mut ids, mut delivery_count, mut force) = (None, None, false);
+    let mut ids = None;
+    let mut delivery_count = None;
+    let mut force = false;
     while let Some(word) = arguments.peek() {
         if arguments.take_option("IDS", 1) {
             const POSITIVE: &str = "numids must be a positive integer";

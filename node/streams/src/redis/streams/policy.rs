@@ -15,7 +15,8 @@ use crate::types::refusal::Refusal;
 
 /// XGROUP POLICY. The options replace the whole policy.
 pub(crate) fn set_policy(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let (stream, group) = (arguments.stream()?, arguments.group()?);
+    let stream = arguments.stream()?;
+    let group = arguments.group()?;
     if arguments.len() == 1 && arguments.take_word("NONE") {
         return Ok(Call::command(SetPolicy { stream, group, policy: None }, encode));
     }
@@ -24,7 +25,8 @@ pub(crate) fn set_policy(arguments: &mut Arguments<'_>, encode: Encoder) -> Pars
         let is_repeated = if arguments.take_option("LEASE", 1) {
             policy.lease_ms.replace(positive(arguments, "LEASE")?).is_some()
         } else if arguments.take_option("BACKOFF", 2) {
-            let (min_ms, max_ms) = (positive(arguments, "BACKOFF")?, positive(arguments, "BACKOFF")?);
+            let min_ms = positive(arguments, "BACKOFF")?;
+            let max_ms = positive(arguments, "BACKOFF")?;
             policy.backoff.replace(Backoff { min_ms, max_ms }).is_some()
         } else if arguments.take_option("MAXDELIVERIES", 1) {
             policy.max_deliveries.replace(positive(arguments, "MAXDELIVERIES")?).is_some()
@@ -138,8 +140,12 @@ pub(crate) fn settled_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) ->
 }
 
 pub(crate) fn xredrive(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let (dead_letter_stream, stream, group) = (arguments.stream()?, arguments.stream()?, arguments.group()?);
-    let (mut start, mut end, mut count) = (EntryId::MIN, EntryId::MAX, COUNT_MAX);
+    let dead_letter_stream = arguments.stream()?;
+    let stream = arguments.stream()?;
+    let group = arguments.group()?;
+    let mut start = EntryId::MIN;
+    let mut end = EntryId::MAX;
+    let mut count = COUNT_MAX;
     while !arguments.is_empty() {
         if arguments.take_option("START", 1) {
             start = interval_start(arguments.next()?)?;

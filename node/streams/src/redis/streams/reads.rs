@@ -28,9 +28,11 @@ pub(crate) fn xrevrange(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Cal
 
 fn range(arguments: &mut Arguments<'_>, reverse: bool) -> Parsed<Call> {
     let name = arguments.next()?;
-    let (first, second) = (arguments.next()?, arguments.next()?);
+    let first = arguments.next()?;
+    let second = arguments.next()?;
     let (start, end) = if reverse { (second, first) } else { (first, second) };
-    let (start, end) = (interval_start(start)?, interval_end(end)?);
+    let start = interval_start(start)?;
+    let end = interval_end(end)?;
     let mut count = None;
     while !arguments.is_empty() {
         if !arguments.take_option("COUNT", 1) {
@@ -41,7 +43,8 @@ fn range(arguments: &mut Arguments<'_>, reverse: bool) -> Parsed<Call> {
     let stream = arguments.key_named(name)?;
     if count.is_some_and(|count| count <= 0) {
         // As in Redis: an empty array for a missing stream, and null for no entries of an existing one.
-        let (missing, present) = (Resp::Array(Vec::new()), Resp::NullArray);
+        let missing = Resp::Array(Vec::new());
+        let present = Resp::NullArray;
         return Ok(Call::presence(stream, None, missing, present));
     }
     let count = count.and_then(|count| u64::try_from(count).ok());
@@ -172,7 +175,8 @@ pub fn deliveries(read: &ReadGroup, delivered: &Delivered, payloads: &mut Payloa
 }
 
 pub fn no_group(stream: &StreamName, group: &GroupName) -> Resp {
-    let (stream, group) = (lossy(stream.as_bytes()), lossy(group.as_bytes()));
+    let stream = lossy(stream.as_bytes());
+    let group = lossy(group.as_bytes());
     Resp::Error(format!("NOGROUP No such key '{stream}' or consumer group '{group}' in XREADGROUP with GROUP option"))
 }
 

@@ -22,7 +22,8 @@ pub(crate) fn xdel(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
 }
 
 pub(crate) fn xack(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let (stream, group) = (arguments.stream()?, arguments.group()?);
+    let stream = arguments.stream()?;
+    let group = arguments.group()?;
     Ok(match arguments.strict_ids() {
         Ok(ids) => Call::command(Ack { stream, group, ids }, encode),
         Err(error) => if_exists(stream, Some(group), Resp::Integer(0), error),
@@ -39,7 +40,8 @@ pub(crate) fn xdelex(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
 }
 
 pub(crate) fn xackdel(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let (stream, group) = (arguments.stream()?, arguments.group()?);
+    let stream = arguments.stream()?;
+    let group = arguments.group()?;
     let (references, ids) = block(arguments)?;
     Ok(match parse(ids) {
         Ok(ids) => Call::command(AckAndDelete { stream, group, ids, references }, encode),
@@ -49,7 +51,8 @@ pub(crate) fn xackdel(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<
 
 /// `[KEEPREF | DELREF | ACKED] IDS numids id ...`, in either order.
 fn block<'r>(arguments: &mut Arguments<'r>) -> Parsed<(References, &'r [Bytes])> {
-    let (mut kept, mut ids) = (None, None);
+    let mut kept = None;
+    let mut ids = None;
     while !arguments.is_empty() {
         if kept.is_none()
             && let Some(references) = references(arguments)

@@ -41,7 +41,9 @@ pub(crate) fn cancel(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
 }
 
 pub(crate) fn list(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let (stream, mut start, mut count) = (arguments.stream()?, EntryId::MIN, LIST_COUNT);
+    let stream = arguments.stream()?;
+    let mut start = EntryId::MIN;
+    let mut count = LIST_COUNT;
     while !arguments.is_empty() {
         if arguments.take_option("START", 1) {
             start = interval_start(arguments.next()?)?;

@@ -69,7 +69,8 @@ fn hset(request: &mut Request<'_>) -> Parsed<HashWrite> {
 }
 
 fn hincrbyfloat(request: &mut Request<'_>) -> Parsed<HashWrite> {
-    let (field, increment) = (request.key()?.blob()?, request.peek());
+    let field = request.key()?.blob()?;
+    let increment = request.peek();
     if !request.score()?.0.is_finite() {
         return Err(ErrorReply::err("value is NaN or Infinity"));
     }

@@ -143,7 +143,9 @@ fn add_target(request: &mut Request<'_>, db: u8, name: &[u8]) -> Parsed<()> {
 }
 
 fn copy(request: &mut Request<'_>) -> Parsed<KeyWrite> {
-    let (target, mut db, mut replace) = (request.key()?.next()?, request.db(), false);
+    let target = request.key()?.next()?;
+    let mut db = request.db();
+    let mut replace = false;
     while !request.is_empty() {
         match () {
             () if request.take_word("REPLACE") => replace = true,

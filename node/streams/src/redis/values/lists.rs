@@ -125,7 +125,10 @@ fn linsert(request: &mut Request<'_>) -> Parsed<ListWrite> {
 }
 
 fn lpos(request: &mut Request<'_>) -> Parsed<ListRead> {
-    let (element, mut rank, mut count, mut max_len) = (request.key()?.blob()?, 1, None, 0);
+    let element = request.key()?.blob()?;
+    let mut rank = 1;
+    let mut count = None;
+    let mut max_len = 0;
     loop {
         if request.take_option("RANK", 1) {
             rank = Some(request.signed()?).filter(|rank| *rank != 0).ok_or_else(|| {

@@ -116,7 +116,8 @@ impl<'r> Request<'r> {
     }
 
     fn into_write(self, operation: ValueWrite, encode: Encoder) -> Call {
-        let (name, may_grow) = (self.name().into(), self.may_grow());
+        let name = self.name().into();
+        let may_grow = self.may_grow();
         let write = WriteValues { name, keys: self.keys, operation, may_grow, waits: self.wait.is_some() };
         match self.wait {
             Some(wait) => Call::Pop { write, wait },
@@ -130,7 +131,8 @@ impl<'r> Request<'r> {
 
     fn into_error(self, error: ErrorReply) -> Parsed<Call> {
         let Some(check) = self.key_check else { return Err(error) };
-        let ((operation, missing), error) = (check(), Resp::Error(error.0));
+        let (operation, missing) = check();
+        let error = Resp::Error(error.0);
         Ok(Call::key_checked(self.into_read(operation), missing.unwrap_or_else(|| error.clone()), error))
     }
 

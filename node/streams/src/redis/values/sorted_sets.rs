@@ -193,9 +193,11 @@ fn interval(request: &mut Request<'_>, by: By) -> Parsed<Interval> {
 /// Takes the arguments of ZRANGE after its key, and returns WITHSCORES too. `fixed`: what an older command implies instead of
 /// BYSCORE or BYLEX, and REV.
 fn selection(request: &mut Request<'_>, fixed: Option<(By, bool)>, may_have_scores: bool) -> Parsed<(Selection, bool)> {
-    let (first, second) = (request.next()?, request.next()?);
+    let first = request.next()?;
+    let second = request.next()?;
     let (mut by, mut reverse) = fixed.unzip();
-    let (mut limit, mut with_scores) = (None, false);
+    let mut limit = None;
+    let mut with_scores = false;
     while !request.is_empty() {
         if may_have_scores && request.take_word("WITHSCORES") {
             with_scores = true;
@@ -211,7 +213,8 @@ fn selection(request: &mut Request<'_>, fixed: Option<(By, bool)>, may_have_scor
             return Err(ErrorReply::syntax());
         }
     }
-    let (by, reverse) = (by.unwrap_or(By::Rank), reverse.unwrap_or(false));
+    let by = by.unwrap_or(By::Rank);
+    let reverse = reverse.unwrap_or(false);
     if by == By::Rank && limit.take().is_some_and(|(_, count)| count != -1) {
         return Err(ErrorReply::err(
             "syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
@@ -285,7 +288,9 @@ fn combination(
     may_have_scores: bool,
 ) -> Parsed<(Combination, bool)> {
     let count = inputs(request)?;
-    let (mut weights, mut aggregate, mut with_scores) = (Vec::new(), Aggregate::Sum, false);
+    let mut weights = Vec::new();
+    let mut aggregate = Aggregate::Sum;
+    let mut with_scores = false;
     loop {
         if operation != Difference && request.take_option("WEIGHTS", count) {
             weights = (0..count).map(|_| request.score_or("weight value is not a float")).collect::<Parsed<_>>()?;

@@ -101,7 +101,8 @@ fn options(
     (word, of_word): (&str, NewExpiry),
     mut take_other: impl FnMut(&mut Request<'_>) -> bool,
 ) -> Parsed<Option<NewExpiry>> {
-    let (mut time, mut has_word) = (None, false);
+    let mut time = None;
+    let mut has_word = false;
     while !request.is_empty() {
         let is_allowed =
             |option: &TimeOption| !has_word && time.is_none_or(|(before, _): (TimeOption, _)| before.0 == option.0);
@@ -124,7 +125,9 @@ fn options(
 }
 
 fn set(request: &mut Request<'_>) -> Parsed<StringWrite> {
-    let (value, mut condition, mut get) = (request.key()?.blob()?, None, false);
+    let value = request.key()?.blob()?;
+    let mut condition = None;
+    let mut get = false;
     let expiry = options(request, ("KEEPTTL", NewExpiry::Keep), |request| {
         if condition != Some(SetIf::Present) && request.take_word("NX") {
             condition = Some(SetIf::Absent);

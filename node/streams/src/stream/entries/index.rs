@@ -207,7 +207,8 @@ impl BlockMeta {
 
     /// For a body without deleted entries; `None` if it is empty.
     fn of(block: &Block, version: u64) -> Option<BlockMeta> {
-        let (first, last) = (block.first_id()?, block.last_id()?);
+        let first = block.first_id()?;
+        let last = block.last_id()?;
         let bytes: u64 = block.iter().map(|entry| size(entry.packed_len())).sum();
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         Some(BlockMeta {

@@ -262,7 +262,8 @@ impl Entries {
                 break;
             }
             let body = self.view(first, block, blocks)?;
-            let (mut marks, mut stopped) = (0u128, false);
+            let mut marks = 0u128;
+            let mut stopped = false;
             for (position, entry) in body.live(block.meta.dead) {
                 stopped = is_done(length, bytes, entry.id(), removed);
                 if stopped {
@@ -566,7 +567,8 @@ impl Entries {
     pub(crate) fn rollback(&mut self) {
         let Some(journal) = self.journal.take() else { return };
         let Journal { counters, open, gone, gone_rows, copied_bytes, blocks } = *journal;
-        (self.gone_rows, self.copied_bytes) = (gone_rows, copied_bytes);
+        self.gone_rows = gone_rows;
+        self.copied_bytes = copied_bytes;
         self.counters = counters;
         self.open = open;
         self.gone.truncate(gone);

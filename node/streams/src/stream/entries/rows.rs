@@ -30,7 +30,8 @@ impl Entries {
     /// Takes the changes since the last freeze.
     pub(crate) fn freeze(&mut self, frozen: &mut Piece) {
         debug_assert!(self.journal.is_none(), "a checkpoint takes entries that are not committed");
-        (self.gone_rows, self.copied_bytes) = (0, 0);
+        self.gone_rows = 0;
+        self.copied_bytes = 0;
         if !self.gone.is_empty() {
             frozen.delete(GoneBlocks(self.stream, std::mem::take(&mut self.gone)));
         }
@@ -41,7 +42,8 @@ impl Entries {
                 && u32::from(block.written) < block.meta.entries
             {
                 let key = BlockKey { stream: self.stream, first, version: block.meta.version };
-                let (written_from, held_from) = (block.written.into(), block.held_from.into());
+                let written_from = block.written.into();
+                let held_from = block.held_from.into();
                 frozen.bodies.push(FrozenBody { key, written_from, held_from, entries: held.clone() });
                 block.parts |= 1u128 << block.written;
                 block.written = block.meta.entries as u8;
@@ -76,7 +78,8 @@ impl Entries {
             let row = IndexRow { meta: block.meta, body: None, open, parts: None };
             frozen.put(BlockIndexKey { stream: self.stream, first }, row);
             let body = Block::from_entries(self.view(first, block, blocks)?.iter().map(|(_, entry)| entry));
-            let (key, entries) = (self.key(first, block), Arc::new(body));
+            let key = self.key(first, block);
+            let entries = Arc::new(body);
             frozen.bodies.push(FrozenBody { key, written_from: 0, held_from: 0, entries });
         }
         Ok(())
@@ -89,7 +92,8 @@ impl Entries {
 
     /// Adds the next block from its index row.
     pub(crate) fn restore_block(&mut self, first: EntryId, row: IndexRow) -> Result<(), DecodeError> {
-        let (meta, Counters { bodies, last_id, .. }) = (row.meta, self.counters);
+        let meta = row.meta;
+        let Counters { bodies, last_id, .. } = self.counters;
         let in_mask = meta.entries as usize <= BLOCK_ENTRIES && meta.dead.checked_shr(meta.entries).unwrap_or(0) == 0;
         let in_order = first <= meta.first_live
             && meta.first_live <= meta.last_live

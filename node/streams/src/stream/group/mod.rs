@@ -385,7 +385,8 @@ impl Group {
         debug_assert!(self.journal.is_none(), "a checkpoint takes a group that is not committed");
         let group = self.head.incarnation;
         self.stored = true;
-        (self.dirty_name_bytes, self.counted_bytes) = (0, 0);
+        self.dirty_name_bytes = 0;
+        self.counted_bytes = 0;
         if std::mem::take(&mut self.dirty_head) {
             let mut head = self.head;
             if crate::mutant!(GroupPositionNotStored) {

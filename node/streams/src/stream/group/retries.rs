@@ -291,7 +291,8 @@ impl Group {
 
     /// Ends at most `limit` backoffs and leases that are over at `now_ms`. Returns the numbers of both.
     pub(crate) fn fire_retries(&mut self, now_ms: u64, limit: u64) -> (u64, u64) {
-        let (mut backoffs, mut leases) = (0, 0);
+        let mut backoffs = 0;
+        let mut leases = 0;
         while backoffs < limit
             && let Some(queue) = self.queue_mut()
             && let Some(&(_, id)) = queue.index.backoff.first().filter(|(until_ms, _)| *until_ms <= now_ms)

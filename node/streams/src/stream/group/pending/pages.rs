@@ -151,7 +151,8 @@ impl Pages {
 
     /// Restores the recorded pages. Returns their entries before and after the rollback.
     pub(super) fn rollback(&mut self) -> (Vec<Pending>, Vec<Pending>) {
-        let (mut gone, mut back) = (Vec::new(), Vec::new());
+        let mut gone = Vec::new();
+        let mut back = Vec::new();
         for (key, before) in self.marks.saved.take().unwrap_or_default() {
             gone.extend(self.pages.remove(&key).iter().flat_map(|page| page.iter()));
             if let Some(page) = before {
