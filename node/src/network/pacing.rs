@@ -99,7 +99,9 @@ impl Commits {
 
     /// Ready with the request that was held back when it has waited long enough.
     pub(super) fn poll_due(&mut self, cx: &mut Context<'_>) -> Poll<Append> {
-        if let (Some(due), true) = (&mut self.due, self.held.is_some()) {
+        if self.held.is_some()
+            && let Some(due) = &mut self.due
+        {
             ready!(due.as_mut().poll(cx));
         }
         self.held.take().map_or(Poll::Pending, Poll::Ready)

@@ -37,7 +37,7 @@ impl Service {
     }
 
     async fn execute_queued(self) {
-        // The connections that have a request run first.
+        // Lets the other connections add their commands to the queue first.
         tokio::task::yield_now().await;
         join_all(self.coalesce_queue.take().into_iter().map(|entry| self.execute_entry(entry).boxed())).await;
     }

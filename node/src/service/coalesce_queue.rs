@@ -14,7 +14,7 @@ const SEARCHED_ENTRIES_MAX: usize = 16;
 
 /// `R` is the result of a command.
 pub(super) struct CoalesceQueue<R> {
-    /// Number of [`InProgress`].
+    /// The number of [`InProgress`] guards that exist.
     in_progress: AtomicUsize,
     queued: Mutex<Vec<Queued<R>>>,
 }
@@ -30,7 +30,7 @@ pub(super) struct Queued<R> {
 /// Counts a command that could share an entry, until it is dropped.
 pub(super) struct InProgress<'a> {
     count: &'a AtomicUsize,
-    /// There was no other one when it began.
+    /// True if no other command was in progress when this one began.
     pub(super) is_alone: bool,
 }
 

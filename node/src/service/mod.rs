@@ -8,7 +8,8 @@
 //!   nothing is not written to the log.
 //! - [`pop`] does the same for blocking pops, and [`scripts`] runs scripts on the leader.
 //! - [`presence`] checks that a follower still runs before one of its waiting clients is served.
-//! - [`pipeline`] executes independent commands as one log entry, and [`coalesce`] collects those of concurrent Redis clients.
+//! - [`pipeline`] executes independent commands as one log entry, and [`coalesce`] collects those of concurrent Redis
+//!   clients.
 //! - [`users`] authenticates callers and changes the users.
 //! - [`membership`] changes the members, on the leader or through it.
 //! - [`measure`] counts the calls.

@@ -100,7 +100,7 @@ pub const REASON_BYTES_MAX: usize = 1_024;
 pub const REDRIVEN_BYTES_MAX: u64 = 64 << 20;
 /// Bytes of the scheduled entries of one stream: 128 MiB. They stay in memory.
 pub const SCHEDULED_BYTES_MAX: u64 = 128 << 20;
-/// What a redriven or scheduled entry counts in those limits besides its fields.
+/// The bytes that each redriven or scheduled entry adds to those limits, in addition to its fields.
 pub const KEPT_ENTRY_BYTES: u64 = 128;
 /// How far in the future a scheduled entry can be due, in milliseconds: ten years.
 pub const SCHEDULE_MS_MAX: u64 = 3_650 * 86_400_000;

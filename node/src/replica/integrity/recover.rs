@@ -96,7 +96,8 @@ fn open(world: &World, path: &Path, config: &Config, log: &LogStore) -> Result<R
 /// last applied entry, it has lost that entry and perhaps later ones. Only a state that was installed or fetched may be
 /// ahead, until the log behind it is purged; such a state is never the first generation.
 fn check_log_end(world: &World, path: &Path, log: &LogStore, covered: Option<u64>) -> Result<(), StartError> {
-    let (Some(applied), last) = (covered, log.last_index()) else { return Ok(()) };
+    let Some(applied) = covered else { return Ok(()) };
+    let last = log.last_index();
     let is_first = matches!(StateDir::current(world, path)?, Some((1, _)));
     if last < applied && is_first { Err(StartError::LogEndsEarly { applied, last }) } else { Ok(()) }
 }

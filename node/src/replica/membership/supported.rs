@@ -32,8 +32,8 @@ impl Replica {
         if reported < FEATURE_LEVEL { reported.max(self.with_state(State::feature_level)) } else { reported }
     }
 
-    /// The highest feature level that the cluster is known to have reached. A leader determines it, and the others learn it from
-    /// its messages.
+    /// The highest feature level that the cluster is known to have reached. A leader determines it, and the others
+    /// learn it from its messages.
     pub(in crate::replica) fn update_cluster_level(&self) -> u32 {
         let levels = &self.inner.shared.feature_levels;
         if matches!(self.leadership(), Leadership::Leader { .. }) {

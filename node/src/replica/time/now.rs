@@ -5,8 +5,8 @@ use millstream_streams::State;
 use crate::replica::handle::Replica;
 
 impl Replica {
-    /// The state's clock, continued to the present, in milliseconds: for idle times in queries. It does not decide whether a
-    /// deadline has passed, because it differs between nodes.
+    /// The state's clock, continued to the present, in milliseconds: for idle times in queries. It does not decide
+    /// whether a deadline has passed, because it differs between nodes.
     pub fn now_ms(&self) -> u64 {
         self.with_state(|state| self.now_ms_of(state))
     }

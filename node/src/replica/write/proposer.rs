@@ -174,7 +174,8 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 
-    /// A round that has reached the log: the lengths of its proposals, and where the test sends their indexes to commit them.
+    /// A round that has reached the log: the lengths of its proposals, and where the test sends their indexes to commit
+    /// them.
     type Passed = (Vec<usize>, mpsc::UnboundedSender<u64>);
 
     fn start() -> (impl Fn(usize) -> oneshot::Receiver<Written>, mpsc::UnboundedReceiver<Passed>) {

@@ -20,11 +20,11 @@ impl Connection {
     /// Executes a request and replies to it. All earlier requests have their replies.
     pub(super) async fn execute_alone(&mut self, request: Request) -> io::Result<()> {
         let Request { found, arguments, work } = request;
-        // Reads that share a barrier wait for nothing, so other connections would not get their turn otherwise.
+        // Reads that share a barrier never wait, so this task must yield to the other connections.
         tokio::task::consume_budget().await;
         let may_block = may_block(found, &work);
         if may_block {
-            // The replies to earlier requests must not wait for it.
+            // The replies to earlier requests must not wait for this request.
             self.wire.send_some().await?;
         }
         let began = (!may_block).then(Instant::now);

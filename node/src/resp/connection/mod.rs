@@ -87,7 +87,7 @@ pub(crate) struct Multi {
 /// A read barrier that has succeeded, or a write that replaces one.
 #[derive(Debug, Clone, Copy)]
 struct Barrier {
-    /// How often input had arrived when it began.
+    /// The number of reads from the socket before the barrier began.
     arrivals: u64,
     /// The log index of the write, until this node is known to have applied it.
     unapplied: Option<u64>,
@@ -108,7 +108,7 @@ pub(crate) struct Connection {
     pub(crate) watched: Vec<Guard>,
     /// `None` without subscriptions.
     subscriptions: Option<Box<Subscriptions>>,
-    /// The user; or why there is none yet.
+    /// The authenticated user, or the reason why the connection has none.
     pub(crate) caller: Result<Caller, Denied>,
     /// The last change of the users that `caller` takes into account.
     pub(crate) users_at: u64,
@@ -164,7 +164,8 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
     let ended = {
         let mut running = pin!(connection.run());
         let run = |cx: &mut Context<'_>| match client.is_killed(cx) {
-            // At any time: a client that does not read its replies keeps them in memory.
+            // The connection can be closed at any point, because a client that does not read its replies keeps them in
+            // memory.
             true => Poll::Ready(None),
             false => running.as_mut().poll(cx).map(Some),
         };
@@ -209,8 +210,8 @@ impl Connection {
             // Boxed, as the future of an idle connection would otherwise be as large as that of the largest command.
             Box::pin(self.execute_buffered()).await?;
             if self.deadline.has_passed() && !self.closing {
-                // The rest of a long pipeline may still be in the socket. This looks before the errors are sent, because a
-                // request that answers them has a new deadline.
+                // The rest of a long pipeline may still be in the socket. It is read before the errors are sent,
+                // because requests that the client sends after the errors get a new deadline.
                 if self.wire.read_some().await? {
                     continue;
                 }

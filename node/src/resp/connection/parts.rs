@@ -92,8 +92,8 @@ impl Gathered {
 }
 
 impl Connection {
-    /// The reply to an XREAD, which reads on where a page had fewer entries than the client wants: `count` of each stream, or
-    /// all. What does not fit into the reply is left for the next call of the client.
+    /// The reply to an XREAD, which reads further pages until it has `count` entries of each stream, or all entries
+    /// without a count. What does not fit into the reply is left for the next call of the client.
     pub(crate) async fn rest_of_read(&mut self, read: &ReadStreams, count: Option<u64>, found: Answered) -> Resp {
         let Answer::Read(pages) = found.answer else { return encode::mismatched() };
         let mut entries = found.entries.into_iter();
@@ -245,7 +245,7 @@ pub(super) fn failed_group_read(read: &ReadGroup, error: &Error) -> Resp {
     }
 }
 
-/// The rest of a claim whose answer was full.
+/// Returns a claim of the remaining ids if the reply has reached its limit.
 fn rest_of_claim(claim: &Claim, claimed: &Claimed) -> Option<Claim> {
     let last = claimed.ids.last().filter(|_| claimed.more)?;
     let position = claim.ids.iter().rposition(|id| id == last)?;

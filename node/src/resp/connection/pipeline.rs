@@ -61,7 +61,7 @@ impl Request {
         }
     }
 
-    /// What stands for the request in a shared entry.
+    /// The command that represents the request in a shared entry.
     fn command(&self) -> Option<Command> {
         match &self.work {
             Work::Call(call) => call.to_command(),

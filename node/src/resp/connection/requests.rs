@@ -22,7 +22,7 @@ use crate::service::SCRIPTS_DISABLED;
 enum Next {
     Reply(Resp),
     Execute(Request),
-    /// The users that this node knows do not permit it, but they may be out of date.
+    /// This node denies the request, but its copy of the users may be outdated.
     CheckAgain(Vec<Bytes>),
 }
 

@@ -1,7 +1,8 @@
 //! MULTI, EXEC, DISCARD, WATCH, UNWATCH: the queued commands become one log entry, which is applied only if the watched
 //! keys have not changed.
 //!
-//! Commands that the node answers by itself, such as PING, are not part of the entry; their replies stand in order.
+//! Commands that the node answers by itself, such as PING, are not part of the entry; their replies keep their places
+//! among the others.
 //!
 //! An error that Redis has too is one of the replies within EXEC. A limit that Redis does not have refuses EXEC itself.
 
@@ -106,8 +107,8 @@ impl Connection {
     pub(crate) fn queue(&mut self, found: &'static CommandSpec, request: Vec<Bytes>) -> Resp {
         let Some(multi) = &mut self.multi else { return Resp::OK };
         if multi.is_broken {
-            // One error is enough, and EXEC will refuse the transaction. Clients need much longer for an error than for a
-            // reply.
+            // EXEC will refuse the transaction. Further commands get no error, because clients process errors much more
+            // slowly than other replies.
             return Resp::Simple("QUEUED");
         }
         let adds_values = found.has(Flag::DenyOom) && found.group != "stream";
@@ -201,7 +202,7 @@ impl Connection {
         Resp::OK
     }
 
-    /// EXEC, if the users must be updated first.
+    /// Handles EXEC when this node must update its copy of the users first.
     pub(crate) async fn exec(&mut self) -> Resp {
         self.update_caller().await;
         match self.end_multi() {
@@ -241,7 +242,7 @@ impl Connection {
                 request,
             ) = slot
                 && let Err(error) = self.begin_subscriptions(*kind, request.get(1..).unwrap_or_default()).await
-                // After other errors, the command tries again in its turn, and reports them.
+                // Other errors are reported later, when the command is executed.
                 && error.is_limit()
             {
                 return Resp::Error(discarded(&error.0));
@@ -302,7 +303,7 @@ impl Connection {
             });
         }
         for (found, reply) in specs.into_iter().zip(&replies) {
-            // EXEC has the time of the whole transaction.
+            // The statistics count the time of the whole transaction for EXEC.
             self.server.statistics.count_call(found, Duration::ZERO, reply.is_error());
             if reply.is_error() {
                 self.server.statistics.count_error(reply);

@@ -64,8 +64,8 @@ impl Connection {
         self.begin_wait().await
     }
 
-    /// Notes an entry that was proposed after `arrivals` reads of input. It follows every write that was acknowledged before
-    /// that input arrived, so it serves as a barrier.
+    /// Records a write as the read barrier for the input of the first `arrivals` reads from the socket. The write was
+    /// proposed after that input arrived, so it follows all writes that were acknowledged before.
     fn end_write(&mut self, arrivals: u64, log_index: u64) {
         self.last_write = self.last_write.max(log_index);
         self.hold_messages_from(log_index);

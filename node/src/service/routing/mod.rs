@@ -1,8 +1,8 @@
 //! Leader routing: sends each command to the leader, which executes it once.
 //!
-//! A command with a request id is sent again under the same id after a lost answer or a change of leaders, until its outcome is
-//! known. The outcome stays unknown only if no leader can be reached for longer than [`Timeouts::outcome`](super::Timeouts). A
-//! command without an id is not sent again once it may have been proposed.
+//! A command with a request id is sent again under the same id after a lost answer or a change of leaders, until its
+//! outcome is known. The outcome stays unknown only if no leader can be reached for longer than
+//! [`Timeouts::outcome`](super::Timeouts). A command without an id is not sent again once it may have been proposed.
 //!
 //! `route` chooses the request id, if necessary from a session that it [borrows](borrow). [`retries`] then sends the
 //! command under that id. Group reads and blocking pops pass through [`waiting`] between these two steps.
@@ -27,8 +27,8 @@ use waiting::Wait;
 const NO_OUTCOME: Error = Error::Internal("a command without an outcome");
 
 impl Service {
-    /// Executes a command on the leader, for a caller that may do this as far as this node knows. The outcome is a reply; a
-    /// refusal is an error.
+    /// Executes a command on the leader, for a caller that may do this as far as this node knows. The outcome is a
+    /// reply; a refusal is an error.
     pub(crate) async fn execute(
         &self,
         request: Option<RequestId>,
@@ -54,14 +54,15 @@ impl Service {
         self.route(request, caller, command, wait).await?.ok_or(NO_OUTCOME)
     }
 
-    /// Executes a command of this node that needs no permission. It has no request id, so its outcome may remain unknown.
+    /// Executes a command of this node that needs no permission. It has no request id, so its outcome may remain
+    /// unknown.
     pub(crate) async fn execute_for_node(&self, command: &Command) -> Result<Committed> {
         command.check()?;
         self.send_with_retries(&mut Routed::new(None, command, 0), Instant::now()).await?.ok_or(NO_OUTCOME)
     }
 
-    /// Gives a command a request id if it has none, and executes it. The command starts again, with a new id if it was given
-    /// one here, after an outcome that had no effect and that the client need not see. Only group reads and pops have a `wait`.
+    /// Gives a command a request id if it has none, and executes it. If the users have changed or a borrowed session
+    /// has ended, the command had no effect, and starts again. Only group reads and pops have a `wait`.
     async fn route(
         &self,
         request: Option<RequestId>,
@@ -74,7 +75,8 @@ impl Service {
         loop {
             let session = self.borrow_session(request).await?;
             let request = session.as_ref().map(|session| session.request).or(request);
-            // Here and below, rare branches are boxed. The future of every command would otherwise be as large as theirs.
+            // Here and below, rare branches are boxed. The future of every command would otherwise be as large as
+            // theirs.
             let result = match &mut wait {
                 None => self.send_with_retries(&mut Routed::new(request, command, users_at), Instant::now()).await,
                 Some(wait) => {

@@ -40,8 +40,8 @@ pub(super) struct Routed<'a> {
 }
 
 impl Service {
-    /// Sends a command to the leader until its outcome is known; a group read waits for entries until `until`. Gives up after
-    /// the service's timeouts.
+    /// Sends a command to the leader until its outcome is known; a group read waits for entries until `until`. Gives up
+    /// after the service's timeouts.
     pub(super) async fn send_with_retries(&self, routed: &mut Routed<'_>, until: Instant) -> Result<Option<Committed>> {
         let mut pause = PAUSE_MIN;
         // The timeouts count from the last time at which a leader had the command.
@@ -69,7 +69,7 @@ impl Service {
                 Failed::NotProposed(unavailable) => unavailable.into(),
                 Failed::OutcomeUnknown(problem) if !routed.may_repeat() => return Err(unknown(problem)),
                 Failed::OutcomeUnknown(problem) => {
-                    // A client that repeats calls itself limits the time for an answer, and only the rest is limited here.
+                    // A gRPC client has its own deadline for the answer, so the timeout for the outcome starts now.
                     if routed.outcome_unknown.is_none() && self.sessions.is_none() {
                         idle_since = Instant::now();
                     }
@@ -104,8 +104,8 @@ impl Service {
         }
     }
 
-    /// Makes one attempt. It ends at `answer_by`, or later if the command was proposed on this node and the node still commits
-    /// commands: then the outcome will be known.
+    /// Makes one attempt. It ends at `answer_by`, or later if the command was proposed on this node and the node still
+    /// commits commands: then the outcome will be known.
     async fn attempt(
         &self,
         routed: &mut Routed<'_>,
@@ -194,14 +194,14 @@ impl<'a> Routed<'a> {
         Self { execute: Execute::new(request, command, users_at), outcome_unknown: None, on_blocked: &|| {} }
     }
 
-    /// Whether the command takes effect only once although it is sent again. A session that is opened twice does no harm: the
-    /// other one expires.
+    /// Whether the command takes effect only once although it is sent again. A session that is opened twice does no
+    /// harm: the other one expires.
     fn may_repeat(&self) -> bool {
         self.execute.request.is_some() || matches!(self.execute.command, Command::OpenSession(_))
     }
 
-    /// Returns the error for the client after the last attempt has failed with `error`. An earlier attempt with an unknown
-    /// outcome takes precedence, unless `error` is a refusal that proves that the attempt had no effect.
+    /// Returns the error for the client after the last attempt has failed with `error`. An earlier attempt with an
+    /// unknown outcome takes precedence, unless `error` is a refusal that proves that the attempt had no effect.
     fn final_error(&mut self, error: Error) -> Error {
         match &error {
             Error::Refused(refusal) if !leaves_outcome_open(refusal, self.execute.command) => error,

@@ -32,8 +32,8 @@ impl<'a, C> Wait<'a, C> {
 }
 
 impl Service {
-    /// Delivers entries of a group, and waits for the first until `deadline` or until `cancel` resolves; calls `on_blocked`
-    /// when it begins to wait. `None`: there were none.
+    /// Delivers entries of a group, and waits for the first until `deadline` or until `cancel` resolves; calls
+    /// `on_blocked` when it begins to wait. `None`: there were none.
     pub(crate) async fn read_group(
         &self,
         request: Option<RequestId>,
@@ -46,8 +46,8 @@ impl Service {
         self.execute_waiting(request, caller, &read.into(), deadline, cancel, on_blocked).await
     }
 
-    /// Executes a group read or a blocking pop, as [`Service::read_group`] describes. If too many calls of this node wait, it is
-    /// executed without a wait, and refused if it finds nothing.
+    /// Executes a group read or a blocking pop, as [`Service::read_group`] describes. If too many calls of this node
+    /// wait, it is executed without a wait, and refused if it finds nothing.
     pub(crate) async fn execute_waiting(
         &self,
         request: Option<RequestId>,
@@ -76,7 +76,8 @@ impl Service {
         })
     }
 
-    /// Executes a part of a group read that has too many streams for one command. All parts share the permit of their client.
+    /// Executes a part of a group read that has too many streams for one command. All parts share the permit of their
+    /// client.
     pub(crate) async fn read_group_part(
         &self,
         _permit: &Permit,
@@ -97,8 +98,8 @@ impl Service {
         measured.end(result)
     }
 
-    /// Executes a group read under one request id. Returns `Continue` if the read found no entries and must continue its wait
-    /// under another id, because a borrowed session would expire before the deadline.
+    /// Executes a group read under one request id. Returns `Continue` if the read found no entries and must continue
+    /// its wait under another id, because a borrowed session would expire before the deadline.
     pub(super) async fn wait_for_entries(
         &self,
         mut read: Routed<'_>,
@@ -130,9 +131,9 @@ impl Service {
         }
     }
 
-    /// Sends a group read, and ensures that an empty result stays true. Sessions do not record a read that finds nothing, so
-    /// a lost attempt that arrives late could still deliver entries, which no client would receive. After a lost attempt,
-    /// another command therefore uses up the request id before the empty result is returned.
+    /// Sends a group read, and ensures that an empty result stays true. Sessions do not record a read that finds
+    /// nothing, so a lost attempt that arrives late could still deliver entries, which no client would receive. After a
+    /// lost attempt, another command therefore uses up the request id before the empty result is returned.
     async fn send_group_read(&self, routed: &mut Routed<'_>, until: Instant) -> Result<Option<Committed>> {
         let result = self.send_with_retries(routed, until).await;
         let command = replacement(routed.execute.command).filter(|_| routed.execute.request.is_some());
@@ -140,7 +141,8 @@ impl Service {
         let is_recorded = match &result {
             Ok(committed) => !delivers_nothing(committed),
             Err(Error::Refused(Refusal::SequenceReused { .. })) => {
-                // Either an earlier call for this request has used up the id, or the client has used it for another command.
+                // Either an earlier call for this request has used up the id, or the client has used it for another
+                // command.
                 return match Box::pin(self.send_with_retries(&mut routed.with(&command), Instant::now())).await {
                     Err(Error::Refused(Refusal::SequenceReused { .. })) => result,
                     Ok(_) | Err(Error::Refused(_)) => Ok(None),
@@ -177,8 +179,8 @@ fn delivers_nothing(committed: &Option<Committed>) -> bool {
     }
 }
 
-/// A command that uses up the request id of a group read or a pop, as its outcome is always recorded. A group read creates its
-/// consumer itself.
+/// A command that uses up the request id of a group read or a pop, as its outcome is always recorded. A group read
+/// creates its consumer itself.
 fn replacement(command: &Command) -> Option<Command> {
     if let Command::WriteValues(_) = command {
         return Some(WriteValues::internal(Vec::new(), KeyWrite::Nothing).into());

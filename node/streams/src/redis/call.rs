@@ -103,7 +103,7 @@ enum Encode {
     Presence { missing: Vec<Resp>, present: Resp },
     /// The query checks the type of a key. The reply is its refusal, `missing` if it finds nothing, or else `present`.
     KeyChecked { missing: Resp, present: Resp },
-    /// The reply is the refusal of the only command, or else this one.
+    /// The reply is fixed, unless the only command is refused.
     Fixed(Resp),
     /// The number of queries that name something that exists.
     Existing,
@@ -246,7 +246,7 @@ impl Operation {
         }
     }
 
-    /// The error for arguments that is the reply if the keys exist.
+    /// Returns the error of invalid arguments, which becomes the reply only if the keys exist.
     pub fn deferred_error(&self) -> Option<ErrorReply> {
         match &self.encode {
             Encode::Presence { present: Resp::Error(text), .. }
@@ -357,7 +357,7 @@ fn joined(before: Resp, next: Resp) -> Resp {
     }
 }
 
-/// The command within the limits of the state machine.
+/// Returns the command with its count reduced to the limit of the state machine.
 pub fn first_page(command: &Command) -> Command {
     match command {
         Command::Query(query) => pages::first(query.clone()).into(),

@@ -62,8 +62,8 @@ impl Database {
         Database { number, ..Database::default() }
     }
 
-    /// Marks a key for the next checkpoint, and must be called before the key changes. If the current freeze still needs
-    /// the key, its record is added to `taken`. Returns true for the first change since the last freeze.
+    /// Marks a key for the next checkpoint, and must be called before the key changes. If the current freeze still
+    /// needs the key, its record is added to `taken`. Returns true for the first change since the last freeze.
     pub(super) fn mark_dirty(&mut self, name: &Name, taken: &mut Vec<Changed>) -> bool {
         if let Some((name, dirty)) = self.awaiting.remove_entry(name) {
             taken.push(self.changed(name, dirty));
