@@ -32,6 +32,22 @@ const CORE_LAYERS: [&[&str]; 10] = [
     &["lib"],
 ];
 
+/// Modules of the simulation by layer, the lowest first.
+const SIMULATION_LAYERS: [&[&str]; 12] = [
+    &["entropy"],
+    &["trace"],
+    &["disk", "history", "net"],
+    &["checks", "rpc"],
+    &["invariants", "plan"],
+    &["clock", "generate", "marks"],
+    &["workload"],
+    &["witness"],
+    &["cluster"],
+    &["nemesis", "scenarios"],
+    &["run"],
+    &["mutants"],
+];
+
 /// The sources in which no two files import each other.
 const WITHOUT_CYCLES: [&str; 5] = ["src", "streams/src", "streams/model/src", "../sim-tests/src", "../client/src"];
 
@@ -180,8 +196,10 @@ fn expand(tokens: &[String], prefix: &[String], found: &mut Vec<(Vec<String>, St
 fn items(tokens: &[String]) -> BTreeMap<String, Vec<String>> {
     const KINDS: [&str; 8] = ["fn", "struct", "enum", "trait", "type", "const", "static", "union"];
     let is_kind = |token: &String| KINDS.contains(&token.as_str());
-    let (mut items, mut impls) = (BTreeMap::<_, Vec<String>>::new(), Vec::new());
-    let (mut start, mut depth) = (0, 0);
+    let mut items = BTreeMap::<_, Vec<String>>::new();
+    let mut impls = Vec::new();
+    let mut start = 0;
+    let mut depth = 0;
     for (at, token) in tokens.iter().enumerate() {
         match token.as_str() {
             "(" | "[" | "{" => depth += 1,
@@ -451,16 +469,26 @@ fn the_console_imports_only_from_the_service() {
     }
 }
 
-/// Unit tests are exempt, because they drive a part of the state through commands.
-#[test]
-fn the_state_machine_imports_only_from_lower_layers() {
-    let core = Crate::read("streams/src");
-    for (module, file) in core.0.iter().filter(|(module, _)| !module.is_empty()) {
-        for path in paths(file).filter_map(|path| core.absolute(module, path)).filter(|path| path[0] != "mutant") {
-            let allowed = path[0] == module[0] || layer(&CORE_LAYERS, &path[0]) < layer(&CORE_LAYERS, &module[0]);
+/// Checks the crate in `src`. Unit tests are exempt, because they drive one part through the layers above it.
+fn assert_imports_only_from_lower_layers(src: &str, layers: &[&[&str]]) {
+    let sources = Crate::read(src);
+    for (module, file) in sources.0.iter().filter(|(module, _)| !module.is_empty()) {
+        // The macro `mutant!` is exported at the root of its crate.
+        for path in paths(file).filter_map(|path| sources.absolute(module, path)).filter(|path| path[0] != "mutant") {
+            let allowed = path[0] == module[0] || layer(layers, &path[0]) < layer(layers, &module[0]);
             assert!(allowed, "{} imports from `{}`, which is not below `{}`", file.name(), path[0], module[0]);
         }
     }
+}
+
+#[test]
+fn the_state_machine_imports_only_from_lower_layers() {
+    assert_imports_only_from_lower_layers("streams/src", &CORE_LAYERS);
+}
+
+#[test]
+fn the_simulation_imports_only_from_lower_layers() {
+    assert_imports_only_from_lower_layers("../sim-tests/src", &SIMULATION_LAYERS);
 }
 
 #[test]
@@ -508,7 +536,7 @@ fn every_test_file_belongs_to_a_program() {
             let name = name.to_string_lossy();
             let is_run = modules.lines().any(|line| line == format!("mod {name};"))
                 || manifest.lines().any(|line| line == format!("name = \"{name}\""));
-            assert!(is_run, "{} is compiled by nobody: name it in tests/integration.rs", path.display());
+            assert!(is_run, "{} is not compiled: name it in tests/integration.rs", path.display());
         }
     }
 }
@@ -537,7 +565,8 @@ fn the_scanner_follows_reexports() {
         let file = |name, code| File::parse(Path::new(name), &tokens(code));
         Crate::new(files.iter().map(|(name, code)| (module(name), file(*name, code))).collect())
     };
-    let (root, parent) = (("", "mod a;"), ("a", "mod b; mod c; mod d; pub use b::B; pub use c::C;"));
+    let root = ("", "mod a;");
+    let parent = ("a", "mod b; mod c; mod d; pub use b::B; pub use c::C;");
     // Through the parent, which only re-exports.
     let cyclic =
         server(&[root, parent, ("a/b", "use super::C; struct B;"), ("a/c", "struct C(super::B);"), ("a/d", "")]);

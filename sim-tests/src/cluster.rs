@@ -28,11 +28,11 @@ use crate::history::{History, Tally};
 use crate::invariants::{Events, Invariants};
 use crate::marks::Marks;
 use crate::net::{Between, Faults, SimNet};
-use crate::plan::{Plan, SetupPlan};
+use crate::plan::{Load, Plan, SetupPlan};
 use crate::rpc::RpcFaults;
 use crate::trace::Trace;
 use crate::witness::Witness;
-use crate::workload::{Admin, Load, Observer, Order, OrderResult, Workload};
+use crate::workload::{Admin, Observer, Order, OrderResult, Workload};
 
 /// Time limit for the election of a leader.
 pub const ELECTION: Duration = Duration::from_secs(20);
@@ -209,8 +209,8 @@ impl Cluster {
         }
 
         let workload = {
-            let (history, marks) = (History::new(trace.clone()), marks.clone());
-            Workload::new(Arc::new(net.at(CLIENTS)), endpoints.clone(), load, seed, history, marks)
+            let history = History::new(trace.clone());
+            Workload::new(Arc::new(net.at(CLIENTS)), endpoints.clone(), load, seed, history, marks.clone())
         };
         let clients = workload.clone().run();
         let admin = Admin::new(Arc::new(net.at(CLIENTS)), endpoints.clone(), seed, workload.history().clone());
@@ -228,7 +228,6 @@ impl Cluster {
 
         let sim = ManuallyDrop::new(sim);
         let rng = Rng::stream(seed, "nemesis");
-        let (applied_links, stopped, faults_at) = Default::default();
         Ok(Self {
             sim,
             time,
@@ -238,14 +237,14 @@ impl Cluster {
             rpc,
             latency_max,
             nodes,
-            applied_links,
+            applied_links: Default::default(),
             workload,
             admin,
             observer,
             stops,
-            stopped,
+            stopped: Default::default(),
             witness,
-            faults_at,
+            faults_at: Default::default(),
             clock_skew_ms: Some(0),
             events,
             invariants: Invariants::new(),

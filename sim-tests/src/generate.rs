@@ -12,10 +12,9 @@ use millstream_node::world::RpcKind;
 use crate::disk::{Area, DiskFault};
 use crate::entropy::Rng;
 use crate::plan::{
-    Action, ClientSide, ClockFault, Direction, EnginePlan, Heal, Plan, SetupPlan, Step, Target, VERSION,
+    Action, ClientSide, ClockFault, Direction, EnginePlan, Heal, Load, Plan, SetupPlan, Step, Target, VERSION,
 };
 use crate::rpc::{RESP_KINDS, RpcFault};
-use crate::workload::Load;
 
 /// Duration of the phase with faults.
 const FAULTS_MS: u64 = 60_000;
@@ -150,7 +149,8 @@ fn add_resp_faults(steps: &mut Vec<Step>, rng: &mut Rng) {
         }
     }
     for _ in 0..rng.below(8) {
-        let (mut fault, for_ms) = (RpcFault::draw(rng), 500 + rng.below(7_500));
+        let mut fault = RpcFault::draw(rng);
+        let for_ms = 500 + rng.below(7_500);
         fault.kinds = vec![RpcKind::Execute, RpcKind::Stored];
         let at_ms = rng.below(FAULTS_MS - for_ms);
         let meets = |other: &&Step| other.at_ms < at_ms + for_ms && at_ms < other.at_ms + other.for_ms;
@@ -353,7 +353,8 @@ mod tests {
 
     #[test]
     fn resp_clients_change_nothing_else_of_a_plan() {
-        let (mut with, mut faults) = (0, 0);
+        let mut with = 0;
+        let mut faults = 0;
         for seed in 0..100 {
             let mut plan = plan(seed);
             let load = Load::draw(&mut Rng::stream(seed, "plan load"));

@@ -11,9 +11,22 @@
 //! processes. Each simulation needs its own process, since tokio numbers its tasks per process, and the order in which
 //! a crash drops them depends on these numbers.
 //!
-//! Layers, from the bottom: `entropy`, `trace`, `history` → `disk`, `net`, `rpc`, `checks` → `invariants`, `witness`,
-//! `workload` → `cluster` → `nemesis` → `scenarios`, `run` → the binary `sim`. Only the binary interposes the C
-//! library's clock and random source.
+//! A module imports only from lower layers, which `node/tests/floors.rs` checks. The layers are, from the bottom:
+//!
+//! 1. [`entropy`]
+//! 2. [`trace`]
+//! 3. [`disk`], [`history`], [`net`]
+//! 4. [`checks`], [`rpc`]
+//! 5. [`invariants`], [`plan`]
+//! 6. [`clock`], [`generate`], [`marks`]
+//! 7. [`workload`]
+//! 8. [`witness`]
+//! 9. [`cluster`]
+//! 10. [`nemesis`], [`scenarios`]
+//! 11. [`run`]
+//! 12. [`mutants`]
+//!
+//! The program `sim` uses this library. Only that program interposes the C library's clock and random source.
 //!
 //! The package in `process/` runs real processes, for what a simulation cannot show. It uses the clients, the checks
 //! and the random numbers of this crate.

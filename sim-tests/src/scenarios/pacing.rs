@@ -3,7 +3,7 @@
 use super::Scenario;
 use super::tools::*;
 use crate::cluster::{Cluster, Failure, Life, Setup};
-use crate::workload::Load;
+use crate::plan::Load;
 
 pub(super) const FAILURES_WHILE_A_FOLLOWER_LAGS: Scenario =
     Scenario { name: "failures_while_a_follower_lags", setup: busy_writers, run: failures_while_a_follower_lags };

@@ -6,9 +6,9 @@ use super::Scenario;
 use super::tools::*;
 use crate::cluster::{Cluster, Failure, Life, Setup};
 use crate::disk::{Area, DiskFault};
-use crate::plan::ClockFault;
+use crate::plan::{ClockFault, Load};
 use crate::rpc::{RpcEffect, RpcFault};
-use crate::workload::{Load, Order, OrderResult};
+use crate::workload::{Order, OrderResult};
 
 pub(super) const LEADERS_FAIL: Scenario =
     Scenario { name: "leaders_fail_under_values", setup: values, run: leaders_fail };

@@ -7,8 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use millstream_sim_tests::plan::{Heal, Plan, SetupPlan};
-use millstream_sim_tests::workload::Load;
+use millstream_sim_tests::plan::{Heal, Load, Plan, SetupPlan};
 
 use super::child::Task;
 use super::regressions;

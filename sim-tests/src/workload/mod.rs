@@ -12,7 +12,6 @@ mod guarded;
 mod impatient;
 mod jobs;
 mod keyed;
-mod load;
 mod observer;
 mod perform;
 mod pipeliners;
@@ -34,9 +33,9 @@ use parking_lot::Mutex;
 use crate::checks::{Ending, Evidence};
 use crate::history::{GroupName, History, JobReceipts};
 use crate::marks::Marks;
+use crate::plan::Load;
 
 pub use admin::{Admin, Order, OrderResult};
-pub use load::Load;
 pub use observer::Observer;
 
 /// The stream that gets most of the entries.

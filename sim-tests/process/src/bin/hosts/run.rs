@@ -11,8 +11,9 @@ use millstream_sim_tests::checks::{self, Violation};
 use millstream_sim_tests::entropy::Time;
 use millstream_sim_tests::history::{History, Tally};
 use millstream_sim_tests::marks::Marks;
+use millstream_sim_tests::plan::Load;
 use millstream_sim_tests::trace::Trace;
-use millstream_sim_tests::workload::{Load, Workload};
+use millstream_sim_tests::workload::Workload;
 use tokio::time::sleep;
 
 use crate::cluster::{Cluster, RECOVERY};

@@ -110,9 +110,15 @@ impl Load {
     /// Draws a load. It always has producers and consumers; other kinds of clients may be missing.
     pub fn draw(rng: &mut Rng) -> Self {
         let mut some = |most: u64| if rng.one_in(3) { 0 } else { 1 + rng.below(most) };
-        let [keyed, careless, guarded, claimers, readers, tailers] =
-            [some(3), some(2), some(2), some(3), some(3), some(3)];
-        let [trimmers, deleters, changers] = [some(2), some(2), some(2)];
+        let keyed = some(3);
+        let careless = some(2);
+        let guarded = some(2);
+        let claimers = some(3);
+        let readers = some(3);
+        let tailers = some(3);
+        let trimmers = some(2);
+        let deleters = some(2);
+        let changers = some(2);
         let producers = 1 + rng.below(5);
         let groups = 1 + rng.below(3);
         // Limits the total number of consumers.
@@ -165,7 +171,7 @@ impl Load {
         self.job_workers = if rng.one_in(2) { 0 } else { 2 + rng.below(2) };
     }
 
-    pub(super) fn pause_max(&self) -> Duration {
+    pub(crate) fn pause_max(&self) -> Duration {
         Duration::from_millis(self.pause_max_ms.max(1))
     }
 }
