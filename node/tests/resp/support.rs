@@ -110,7 +110,10 @@ pub(crate) fn request(words: &[impl AsRef<[u8]>]) -> Vec<u8> {
 }
 
 /// Removes the first reply and formats it: `OK`, `:1`, `-ERR ...`, `"bulk"`, `nil` and `nil[]`, `[a b]`, `{a: b}`, `~[a]`,
-/// `>[a]`.
+/// `>[a]`. Returns `None` if the reply is incomplete.
+///
+/// The tests compare what the crate `redis-protocol` discards: the kind of a null in RESP2, and the order and the
+/// duplicates in maps and sets.
 fn show(input: &mut &[u8]) -> Option<String> {
     let end = input.windows(2).position(|pair| pair == b"\r\n")?;
     let line = String::from_utf8_lossy(&input[1..end]).into_owned();
@@ -153,5 +156,5 @@ pub(crate) async fn blocked(client: &mut Redis, count: usize) {
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    panic!("there are never {count} who wait");
+    panic!("the number of blocked clients did not become {count}");
 }

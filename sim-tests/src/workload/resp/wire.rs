@@ -1,6 +1,10 @@
 //! The part of RESP2 that the client needs: requests are arrays of bulk strings, replies have five types.
 
-use std::str;
+use redis_protocol::resp2::decode::decode_range;
+use redis_protocol::resp2::types::RangeFrame;
+
+/// How many bytes of an invalid reply an error shows.
+const BYTES_SHOWN: usize = 200;
 
 /// The name of a command and its arguments.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -47,36 +51,30 @@ pub(in crate::workload) enum Reply {
 
 /// Decodes the first reply in `bytes` and returns it with its length; `None` if it is incomplete.
 pub(super) fn decode(bytes: &[u8]) -> Result<Option<(Reply, usize)>, String> {
-    let Some(end) = bytes.windows(2).position(|pair| pair == b"\r\n") else { return Ok(None) };
-    let (head, mut at) = (&bytes[..end], end + 2);
-    let line = |from: &[u8]| String::from_utf8_lossy(from).into_owned();
-    let number = |from: &[u8]| str::from_utf8(from).ok().and_then(|digits| digits.parse::<i64>().ok());
-    let invalid = || format!("no reply begins with {:?}", line(head));
-    let (kind, rest) = head.split_first().ok_or_else(invalid)?;
-    let reply = match kind {
-        b'+' => Reply::Simple(line(rest)),
-        b'-' => Reply::Error(line(rest)),
-        b':' => Reply::Integer(number(rest).ok_or_else(invalid)?),
-        b'$' | b'*' if rest == b"-1" => Reply::Nil,
-        b'$' => {
-            let length = number(rest).and_then(|length| usize::try_from(length).ok()).ok_or_else(invalid)?;
-            let Some(content) = bytes.get(at..at + length + 2) else { return Ok(None) };
-            let content = content.strip_suffix(b"\r\n").ok_or_else(invalid)?;
-            at += length + 2;
-            Reply::Bulk(content.to_vec())
+    match decode_range(bytes) {
+        Ok(Some((frame, length))) => Ok(Some((to_reply(frame, bytes)?, length))),
+        Ok(None) => Ok(None),
+        Err(error) => Err(format!("{error} in \"{}\"", bytes[..bytes.len().min(BYTES_SHOWN)].escape_ascii())),
+    }
+}
+
+/// Copies the parts of `bytes` to which the frame refers.
+fn to_reply(frame: RangeFrame, bytes: &[u8]) -> Result<Reply, String> {
+    let text = |(start, end): (usize, usize)| String::from_utf8_lossy(&bytes[start..end]).into_owned();
+    Ok(match frame {
+        RangeFrame::SimpleString(range) => Reply::Simple(text(range)),
+        RangeFrame::Error(range) => Reply::Error(text(range)),
+        RangeFrame::Integer(number) => Reply::Integer(number),
+        // The library skips the two bytes after a string without checking them.
+        RangeFrame::BulkString((_, end)) if !bytes[end..].starts_with(b"\r\n") => {
+            return Err("a string does not have its stated length".into());
         }
-        b'*' => {
-            let mut items = Vec::new();
-            for _ in 0..number(rest).ok_or_else(invalid)? {
-                let Some((item, length)) = decode(&bytes[at..])? else { return Ok(None) };
-                items.push(item);
-                at += length;
-            }
-            Reply::Array(items)
+        RangeFrame::BulkString((start, end)) => Reply::Bulk(bytes[start..end].to_vec()),
+        RangeFrame::Array(items) => {
+            Reply::Array(items.into_iter().map(|item| to_reply(item, bytes)).collect::<Result<_, _>>()?)
         }
-        _ => return Err(invalid()),
-    };
-    Ok(Some((reply, at)))
+        RangeFrame::Null => Reply::Nil,
+    })
 }
 
 #[cfg(test)]
