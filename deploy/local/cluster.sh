@@ -22,6 +22,7 @@ CLUSTER_NODES=(1 2 3)
 CLUSTER_PIDS=() # by node id; unset while a node is down
 CLUSTER_FIRST_REDIS_PORT=${CLUSTER_FIRST_REDIS_PORT:-}
 CLUSTER_CONSOLE=false
+CLUSTER_NODE_PROGRAM= # if the caller sets it, the nodes run this program instead of the release build
 CLUSTER_STATUS=() # one line of JSON for each member, and for each node that was removed
 
 # Passes $1 seconds. Not by sleep: if a node is killed while the shell waits for another process, the shell prints a
@@ -151,7 +152,7 @@ cluster_start_node() {
   fi
   rm -f "$CLUSTER_DIR/$node.start" "$CLUSTER_DIR/$node.kill"
   mkdir -p "$CLUSTER_DIR/$node"
-  "$(cluster_binary millstream-node)" --node-id "$node" --data-dir "$CLUSTER_DIR/$node" \
+  "${CLUSTER_NODE_PROGRAM:-$(cluster_binary millstream-node)}" --node-id "$node" --data-dir "$CLUSTER_DIR/$node" \
     --listen "$CLUSTER_HOST:$(cluster_client_port "$node")" \
     --peer-listen "$CLUSTER_HOST:$(cluster_peer_port "$node")" \
     --resp-listen "$CLUSTER_HOST:$(cluster_redis_port "$node")" \

@@ -7,8 +7,12 @@
 #
 # MILLSTREAM_NODE: a node binary; without it, one is built. SERVERS_REDIS: another redis-server.
 
-SERVERS_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../../.." && pwd)
-SERVERS_HOST=127.0.0.1
+# shellcheck source=SCRIPTDIR/../../../../deploy/local/cluster.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../../../../deploy/local/cluster.sh"
+
+# shellcheck disable=SC2034 # for the callers
+SERVERS_ROOT=$CLUSTER_ROOT
+SERVERS_HOST=$CLUSTER_HOST
 SERVERS_DIR=${SERVERS_DIR:-}
 SERVERS_PIDS=()
 SERVERS_NODE=${MILLSTREAM_NODE:-}
@@ -101,52 +105,38 @@ servers_start_redis() {
 # Sets SERVERS_NODE to a node binary.
 servers_build() {
   [[ -z $SERVERS_NODE ]] || return 0
-  # The same command as in deploy/local/cluster.sh, so that cargo uses the same features and rebuilds nothing.
-  if [[ ${MILLSTREAM_NO_BUILD:-} != 1 ]]; then
-    servers_say "building a node (release)"
-    (cd "$SERVERS_ROOT" &&
-      cargo build --release -p millstream-node -p millstream-cli -p millstream-client --bins </dev/null >&2)
-  fi
-  local target=${CARGO_TARGET_DIR:-target}
-  [[ $target == /* ]] || target=$SERVERS_ROOT/$target
-  SERVERS_NODE=$target/release/millstream-node
+  # shellcheck disable=SC2119 # nothing else to build
+  cluster_build </dev/null >&2
+  SERVERS_NODE=$(cluster_binary millstream-node)
 }
 
 # Starts a cluster named $1 of $2 nodes. Sets SERVERS_CLIENT_PORTS and SERVERS_RESP_PORTS to the ports of their gRPC and
 # RESP servers, and SERVERS_NODE_PIDS to their processes, in order. With SERVERS_CONSOLES=1 the nodes serve consoles, at
 # SERVERS_CONSOLE_PORTS.
 servers_start_nodes() {
-  local name=$1 count=$2 node members=() clients=() peers=() console=()
   servers_build
-  SERVERS_RESP_PORTS=()
-  SERVERS_NODE_PIDS=()
-  SERVERS_CONSOLE_PORTS=()
-  for ((node = 1; node <= count; node++)); do
-    servers_pick_port && clients[node]=$SERVERS_PORT
-    servers_pick_port && peers[node]=$SERVERS_PORT
-    servers_pick_port && SERVERS_RESP_PORTS+=("$SERVERS_PORT")
-    members+=("$node=$SERVERS_HOST:${peers[node]}")
-  done
+  # Local, so that several clusters can run at once.
+  local CLUSTER_DIR=$SERVERS_DIR/$1 CLUSTER_NODE_PROGRAM=$SERVERS_NODE CLUSTER_CONSOLE=false
+  local CLUSTER_BASE_PORT CLUSTER_NODES=() CLUSTER_PIDS=() node
+  for ((node = 1; node <= $2; node++)); do CLUSTER_NODES+=("$node"); done
+  cluster_pick_base_port "$SERVERS_NEXT"
+  if [[ ${SERVERS_CONSOLES:-} == 1 ]]; then
+    CLUSTER_CONSOLE=true
+    ! cluster_console_conflict "${CLUSTER_NODES[@]}" >/dev/null || servers_fail "a port of the consoles is taken" || return
+  fi
+  cluster_start
+  SERVERS_PIDS+=("${CLUSTER_PIDS[@]}")
   # shellcheck disable=SC2034 # for the callers
-  SERVERS_CLIENT_PORTS=("${clients[@]}")
-  for ((node = 1; node <= count; node++)); do
-    mkdir -p "$SERVERS_DIR/$name-$node"
-    if [[ ${SERVERS_CONSOLES:-} == 1 ]]; then
-      servers_pick_port && SERVERS_CONSOLE_PORTS+=("$SERVERS_PORT")
-      console=(--console-listen "$SERVERS_HOST:$SERVERS_PORT")
-    fi
-    "$SERVERS_NODE" --node-id "$node" --data-dir "$SERVERS_DIR/$name-$node" \
-      --listen "$SERVERS_HOST:${clients[node]}" --advertise "$SERVERS_HOST:${clients[node]}" \
-      --peer-listen "$SERVERS_HOST:${peers[node]}" --peer-advertise "$SERVERS_HOST:${peers[node]}" \
-      --resp-listen "$SERVERS_HOST:${SERVERS_RESP_PORTS[node - 1]}" \
-      --initial-members "$(IFS=, && printf '%s' "${members[*]}")" ${console[@]+"${console[@]}"} \
-      </dev/null >"$SERVERS_DIR/$name-$node.log" 2>&1 &
-    SERVERS_PIDS+=("$!")
-    SERVERS_NODE_PIDS+=("$!")
-  done
-  for ((node = 1; node <= count; node++)); do
-    servers_await "${SERVERS_RESP_PORTS[node - 1]}" "${SERVERS_NODE_PIDS[node - 1]}" "$SERVERS_DIR/$name-$node.log"
-    servers_await_writes "${SERVERS_RESP_PORTS[node - 1]}" "$SERVERS_DIR/$name-$node.log"
+  SERVERS_NODE_PIDS=("${CLUSTER_PIDS[@]}")
+  SERVERS_CLIENT_PORTS=()
+  SERVERS_RESP_PORTS=()
+  SERVERS_CONSOLE_PORTS=()
+  for node in "${CLUSTER_NODES[@]}"; do
+    SERVERS_CLIENT_PORTS+=("$(cluster_client_port "$node")")
+    SERVERS_RESP_PORTS+=("$(cluster_redis_port "$node")")
+    if $CLUSTER_CONSOLE; then SERVERS_CONSOLE_PORTS+=("$(cluster_console_port "$node")"); fi
+    servers_await "${SERVERS_RESP_PORTS[node - 1]}" "${CLUSTER_PIDS[node]}" "$CLUSTER_DIR/$node.log"
+    servers_await_writes "${SERVERS_RESP_PORTS[node - 1]}" "$CLUSTER_DIR/$node.log"
   done
 }
 
