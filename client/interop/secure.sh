@@ -2,9 +2,10 @@
 # Lets the nodes of deploy/local/cluster.sh, and all that connect to them, use TLS and a user, as docs/security.md
 # describes. Sourced by the scripts of the clients.
 
-# Creates certificates and a password in the folder $1. Nodes and clients find them by the variables.
+# Creates certificates and a password in the folder $1. Nodes and clients find them by the variables. Further arguments
+# are options of `millstream certs`.
 secure_begin() {
-  "$(cluster_binary millstream)" certs "$1" --hosts "$CLUSTER_HOST" >/dev/null
+  "$(cluster_binary millstream)" certs "$1" --hosts "$CLUSTER_HOST" "${@:2}" >/dev/null
   # As strict as the newest clients.
   openssl verify -x509_strict -purpose sslserver -CAfile "$1/ca.pem" "$1/$CLUSTER_HOST.pem" >/dev/null
   MILLSTREAM_PASSWORD=$(od -An -N 24 -tx1 /dev/urandom | tr -d ' \n')

@@ -6,11 +6,11 @@
 #
 #   MILLSTREAM_CHROMIUM=PROGRAM   the browser [default: chromium in the PATH]
 #   MILLSTREAM_SCREENSHOTS=DIR    keeps a screenshot of every page in both themes and at the width of a phone
+#   MILLSTREAM_NODE=PROGRAM       the program of the nodes [default: the release build]
+#   FIRST_PORT=PORT               the nodes listen from this port on [default: 27100]
 set -euo pipefail
 
 suite=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=SCRIPTDIR/../../../deploy/local/cluster.sh
-source "$suite/../../../deploy/local/cluster.sh"
 # find_node reads requirements-node.txt in this folder.
 here=$suite/../redis
 # shellcheck source=SCRIPTDIR/../redis/install.sh
@@ -29,8 +29,9 @@ fi
 if [[ -n ${MILLSTREAM_SCREENSHOTS:-} ]]; then MILLSTREAM_SCREENSHOTS=$(realpath -m "$MILLSTREAM_SCREENSHOTS"); fi
 find_node
 node_copy "$suite/browser" "$work/browser"
-servers_build
+# shellcheck disable=SC2119 # nothing else to build
+cluster_build
 
-export MILLSTREAM_CHROMIUM MILLSTREAM_NODE=$SERVERS_NODE
+export MILLSTREAM_CHROMIUM CONSOLE_NODES_SCRIPT=$suite/nodes.sh
 cd "$work/browser"
 node_modules/.bin/playwright test "$@"

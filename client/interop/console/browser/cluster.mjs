@@ -1,84 +1,58 @@
 // Three nodes on loopback with TLS, users and consoles, and the fixtures that the tests share.
 
-import { execFileSync, spawn } from "node:child_process";
-import { randomBytes } from "node:crypto";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { createServer } from "node:net";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
 
 import { test as base, expect } from "@playwright/test";
 import Redis from "ioredis";
 
 const HOST = "127.0.0.1";
 const IDS = [1, 2, 3];
-const PROGRAM = process.env.MILLSTREAM_NODE;
 
-/** Below the ports that the system gives to outgoing connections. */
-let nextPort = 27_100;
-
-async function freePort() {
-  for (;;) {
-    const server = createServer().listen(nextPort++, HOST);
-    const isFree = await once(server, "listening").then(() => true, () => false);
-    if (isFree) {
-      await once(server.close(), "close");
-      return nextPort - 1;
-    }
-  }
-}
-
+/** Controls the nodes that ../nodes.sh runs. */
 class Cluster {
   folder = mkdtempSync(join(tmpdir(), "console-"));
-  password = randomBytes(16).toString("hex");
-  nodes = new Map();
+  script = spawn(process.env.CONSOLE_NODES_SCRIPT, [this.folder], { stdio: ["pipe", "pipe", "inherit"] });
+  exited = once(this.script, "exit");
+  password;
+  nodes = {};
 
   async start() {
-    execFileSync(join(dirname(PROGRAM), "millstream"), ["certs", this.folder, "--hosts", HOST, "--days", "90"]);
-    writeFileSync(join(this.folder, "admin"), `admin:${this.password}\n`, { mode: 0o600 });
-    for (const id of IDS) {
-      this.nodes.set(id, { grpc: await freePort(), peer: await freePort(), resp: await freePort(), console: await freePort() });
-    }
-    for (const id of IDS) this.boot(id);
+    const line = await createInterface(this.script.stdout)[Symbol.asyncIterator]().next();
+    if (line.done) throw new Error("the nodes did not start");
+    const started = JSON.parse(line.value);
+    this.password = started.password;
+    this.nodes = started.nodes;
     await this.leader();
   }
 
   boot(id) {
-    const node = this.nodes.get(id);
-    const file = (name) => join(this.folder, name);
-    const flags = {
-      "node-id": id,
-      "data-dir": file(`node-${id}`),
-      listen: `${HOST}:${node.grpc}`,
-      "peer-listen": `${HOST}:${node.peer}`,
-      "resp-listen": `${HOST}:${node.resp}`,
-      "console-listen": `${HOST}:${node.console}`,
-      "initial-members": IDS.map((other) => `${other}=${HOST}:${this.nodes.get(other).peer}`).join(),
-      "admin-file": file("admin"),
-      "tls-ca": file("ca.pem"),
-      "tls-cert": file(`${HOST}.pem`),
-      "tls-key": file(`${HOST}-key.pem`),
-    };
-    const stdio = ["ignore", "ignore", openSync(file(`${id}.log`), "a")];
-    node.process = spawn(PROGRAM, Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`), { stdio });
+    writeFileSync(join(this.folder, `${id}.start`), "");
+    this.nodes[id].isDown = false;
   }
 
   async kill(id) {
-    const node = this.nodes.get(id);
+    const node = this.nodes[id];
     node.redis?.disconnect();
-    const { process } = node;
-    node.redis = node.process = undefined;
-    if (process?.kill("SIGKILL")) await once(process, "exit");
+    node.redis = undefined;
+    node.isDown = true;
+    writeFileSync(join(this.folder, `${id}.kill`), "");
+    await expect.poll(() => existsSync(join(this.folder, `${id}.pid`)), { intervals: [50] }).toBe(false);
   }
 
   async stop() {
-    await Promise.all([...this.nodes.keys()].map((id) => this.kill(id)));
+    for (const node of Object.values(this.nodes)) node.redis?.disconnect();
+    this.script.stdin.end();
+    await this.exited;
     rmSync(this.folder, { recursive: true });
   }
 
   running() {
-    return IDS.filter((id) => this.nodes.get(id).process);
+    return IDS.filter((id) => !this.nodes[id].isDown);
   }
 
   /** Executes a command as the administrator, at the first node that runs. */
@@ -87,7 +61,7 @@ class Cluster {
   }
 
   callAt(id, ...words) {
-    const node = this.nodes.get(id);
+    const node = this.nodes[id];
     const tls = { ca: readFileSync(join(this.folder, "ca.pem")) };
     const options = { host: HOST, port: node.resp, username: "admin", password: this.password, tls, protocol: 2 };
     // The client connects again by itself while the node starts.
@@ -108,7 +82,7 @@ class Cluster {
   }
 
   url(id, path = "/") {
-    return `https://${HOST}:${this.nodes.get(id).console}${path}`;
+    return `https://${HOST}:${this.nodes[id].console}${path}`;
   }
 
   /** Opens a page of a node's console, which first asks for a login. */
