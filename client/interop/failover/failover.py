@@ -7,8 +7,9 @@ from pathlib import Path
 
 from cases import Case, Client
 from haproxy import HAProxy
+from launcher import HOST
 from nodes import IDS, Nodes
-from support import HOST, check, wait_for
+from support import check, wait_for
 from workload import Workload
 
 # The permissions in docs/failover.md.

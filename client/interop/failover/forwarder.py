@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 
-from support import HOST, free_port
+from launcher import HOST, free_port
 
 
 class Forwarder:

@@ -6,8 +6,9 @@ import socket
 from contextlib import ExitStack
 from pathlib import Path
 
+from launcher import HOST, free_port, start
 from nodes import Nodes
-from support import HERE, HOST, check, free_port, start
+from support import HERE, check
 
 
 class HAProxy:

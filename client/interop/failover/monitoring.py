@@ -9,8 +9,9 @@ from pathlib import Path
 
 import redis
 from cases import Case
+from launcher import HOST, free_port, start
 from nodes import Nodes
-from support import HOST, check, free_port, start, wait_for
+from support import check, wait_for
 
 ENTRIES, ENTRY_BYTES, ERRORS = 20, 10_000, 3
 

@@ -12,9 +12,10 @@ from pathlib import Path
 import redis
 from cases import Case
 from forwarder import Forwarder
+from launcher import HOST, Cluster, free_port
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from support import HOST, free_port, start, wait_for
+from support import wait_for
 
 PROGRAM = Path(os.environ["MILLSTREAM_NODE"])
 IDS = (1, 2, 3)
@@ -37,18 +38,19 @@ class Nodes:
     """A cluster that runs until `stack` closes. The nodes reach each other through forwarders."""
 
     def __init__(self, stack: ExitStack, folder: Path, case: Case) -> None:
-        self._stack, self._folder = stack, folder
+        self._stack = stack
+        self._folder = folder
+        self._cluster = Cluster(stack, folder, len(IDS))
         self._cut_off: int | None = None
-        self.ports = {node: free_port() for node in IDS}
+        self.ports = self._cluster.resp_ports
         self.http_ports = {node: free_port() for node in IDS}
         self.nat = {node: self._forward(Forwarder(port)) for node, port in self.ports.items() if case.has_nat}
         self.advertised = {node: ("localhost", self.nat[node].port) if self.nat else (HOST, self.ports[node]) for node in IDS}
         self.ca = folder / "certs/ca.pem" if case.is_secure else None
 
-        peer_ports = {node: free_port() for node in IDS}
-        peers = {node: self._forward(Forwarder(port, partial(self._is_blocked, node))) for node, port in peer_ports.items()}
-        members = ",".join(f"{node}={HOST}:{peer.port}" for node, peer in peers.items())
-        shared = [f"--initial-members={members}", f"--resp-mode={case.mode}"]
+        for node, port in self._cluster.peer_ports.items():
+            self._cluster.advertised_peer_ports[node] = self._forward(Forwarder(port, partial(self._is_blocked, node))).port
+        shared = [f"--resp-mode={case.mode}"]
         login = {}
         if case.is_secure:
             login = {"username": "admin", "password": secrets.token_hex(16), "ssl": True, "ssl_ca_certs": str(self.ca)}
@@ -57,12 +59,6 @@ class Nodes:
             shared.append("--sentinel-without-auth")
         self._flags = {
             node: [
-                f"--node-id={node}",
-                f"--data-dir={folder}/node-{node}",
-                f"--listen={HOST}:{free_port()}",
-                f"--peer-listen={HOST}:{peer_ports[node]}",
-                f"--peer-advertise={HOST}:{peers[node].port}",
-                f"--resp-listen={HOST}:{self.ports[node]}",
                 f"--http-listen={HOST}:{self.http_ports[node]}",
                 *(["--resp-advertise={}:{}".format(*self.advertised[node])] if self.nat else []),
                 *shared,
@@ -117,7 +113,7 @@ class Nodes:
         return [f"--{flag}={certs / name}" for flag, name in files.items()]
 
     def _start(self, node: int) -> subprocess.Popen[bytes]:
-        return start(self._stack, [PROGRAM, *self._flags[node]], self._folder / f"node-{node}.log")
+        return self._cluster.start(node, *self._flags[node])
 
     def _agreed_leader(self) -> int | None:
         leaders = set()

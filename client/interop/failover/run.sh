@@ -4,8 +4,6 @@
 set -euo pipefail
 
 suite=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=SCRIPTDIR/../../../deploy/local/cluster.sh
-source "$suite/../../../deploy/local/cluster.sh"
 # find_node reads requirements-node.txt in this folder.
 here=$suite/../redis
 # shellcheck source=SCRIPTDIR/../redis/install.sh
@@ -48,7 +46,7 @@ find_debian_programs() {
   export LD_LIBRARY_PATH
 }
 
-export PYTHONDONTWRITEBYTECODE=1
+export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$suite/../common
 python_install "$suite/requirements.txt"
 python=$python_folder/bin/python
 # Wrong arguments and --help end the script before the build.

@@ -15,7 +15,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from cases import Client
-from support import HERE, check, start
+from launcher import ENVIRONMENT, start
+from support import HERE, check
 
 NODE_PROGRAMS = Path(os.environ["FAILOVER_WORK"]) / "node"
 COMMANDS: dict[str, list[str | Path]] = {
@@ -64,4 +65,5 @@ class Workload:
         return max(end - begin for times in series for begin, end in itertools.pairwise(times) if since < end)
 
     def _start(self) -> subprocess.Popen[bytes]:
-        return start(self._stack, COMMANDS[self.client.library], self._log, {"SETTINGS": json.dumps(self._settings)})
+        variables = ENVIRONMENT | {"SETTINGS": json.dumps(self._settings)}
+        return start(self._stack, COMMANDS[self.client.library], self._log, env=variables)

@@ -8,8 +8,9 @@ import time
 from pathlib import Path
 
 from data import Workload, append
+from launcher import ENVIRONMENT, HOST
 from program import Migration
-from servers import ENVIRONMENT, HOST, Servers, leader_first, url_of, wait_for
+from servers import Servers, leader_first, url_of, wait_for
 
 ENTRIES = int(os.environ.get("ENTRIES", "1000000"))
 PENDING = 10_000

@@ -7,7 +7,8 @@ import subprocess
 import threading
 from typing import Any
 
-from servers import ENVIRONMENT, Servers, wait_for
+from launcher import ENVIRONMENT
+from servers import Servers, wait_for
 
 Event = dict[str, Any]
 FOLLOW = ("--follow", "--interval", "50ms")

@@ -5,7 +5,7 @@ import socket
 import threading
 from contextlib import ExitStack, suppress
 
-from servers import HOST
+from launcher import HOST
 
 
 class RotatingProxy(ExitStack):

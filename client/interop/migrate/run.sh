@@ -18,7 +18,7 @@ interruptions, and while nodes fail. The tests read both sides themselves and co
   --measure  prints the rate of a migration beside that of `append --jsonl`, and the pause with a million entries
 
 Needs Python 3.11, openssl, cargo, and micromamba, which downloads the servers. MILLSTREAM_NO_BUILD=1: the release binaries are there
-already. MILLSTREAM_NODE and MILLSTREAM_CLI: other programs than those. FIRST_PORT: the servers listen above it.
+already. MILLSTREAM_NODE and MILLSTREAM_CLI: other programs than those. FIRST_PORT: the first port of the servers.
 TEXT
 }
 
@@ -62,7 +62,7 @@ fi
 [[ -n ${MILLSTREAM_NODE:-} && -n ${MILLSTREAM_CLI:-} ]] || cluster_build
 export MILLSTREAM_NODE=${MILLSTREAM_NODE:-$(cluster_binary millstream-node)}
 export MILLSTREAM_CLI=${MILLSTREAM_CLI:-$(cluster_binary millstream)}
-export PYTHONDONTWRITEBYTECODE=1
+export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/../common
 
 case $mode in
   measure) exec python3 -u "$here/measure.py" ;;

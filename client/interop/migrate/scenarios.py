@@ -13,9 +13,10 @@ import safeguards
 import sources
 import way_back
 from data import BINARY, Workload, append, assert_equal, fill, read_all
+from launcher import ENVIRONMENT, HOST, free_port
 from program import FOLLOW, Migration
 from proxy import DelayingProxy
-from servers import ENVIRONMENT, HOST, Client, ReplyError, Servers, Word, leader_first, url_of, wait_for
+from servers import Client, ReplyError, Servers, Word, leader_first, url_of, wait_for
 
 # The user of docs/moving-from-redis.md.
 READ_ONLY = ("~*", "+@read", "+@connection", "+info", "+time", "+function|list", "+cluster|slots", "+cluster|nodes")
@@ -343,7 +344,7 @@ def uses_tls_and_users(servers: Servers) -> None:
         client("AUTH", "admin", password)
         return client
 
-    port = servers.free_port()
+    port = free_port()
     source = servers.redis("--tls-port", port, "--tls-cert-file", certificate, "--tls-key-file", key, "--tls-ca-cert-file", ca)
     node = servers.nodes(1, "--tls-cert", certificate, "--tls-key", key, "--admin-file", folder / "admin", connect=connect)[0]
     fill(source.client())

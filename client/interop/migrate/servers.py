@@ -13,10 +13,9 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-HOST = "127.0.0.1"
+from launcher import HOST, Cluster, free_port, start
+
 Word = bytes | str | int | float
-# Settings of the caller must not reach the programs.
-ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("MILLSTREAM_")}
 
 
 class ReplyError(Exception):
@@ -45,7 +44,8 @@ class Client:
 
     def read(self) -> Any:
         line = self.file.readline()
-        kind, text = line[:1], line[1:-2]
+        kind = line[:1]
+        text = line[1:-2]
         if kind == b"+":
             return text
         if kind == b"-":
@@ -85,7 +85,9 @@ def wait_for(what: str, condition: Callable[[], object], seconds: float = 60) ->
 
 class Server:
     def __init__(self, process: subprocess.Popen[bytes], port: int, grpc_port: int = 0) -> None:
-        self.process, self.port, self.grpc_port = process, port, grpc_port
+        self.process = process
+        self.port = port
+        self.grpc_port = grpc_port
         self.url = f"redis://{HOST}:{port}"
 
     def client(self) -> Client:
@@ -103,35 +105,17 @@ def leader_first(nodes: Sequence[Server]) -> list[Server]:
 class Servers(ExitStack):
     """Kills the processes that it has started, and removes their files."""
 
-    # Below the range from which the system takes the ports of outgoing connections.
-    next_port = int(os.environ.get("FIRST_PORT", 21000 + os.getpid() % 40 * 100))
-
     def __init__(self) -> None:
         super().__init__()
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
 
-    def free_port(self) -> int:
-        while True:
-            Servers.next_port += 1
-            with socket.socket() as probe:
-                try:
-                    probe.bind((HOST, Servers.next_port))
-                except OSError:
-                    continue
-            return Servers.next_port
-
     def start(self, command: Sequence[object], **options: Any) -> subprocess.Popen[bytes]:
-        log = self.enter_context((self.folder / "log").open("ab"))
-        options = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log, "env": ENVIRONMENT} | options
-        process = subprocess.Popen([str(word) for word in command], **options)
-        self.callback(process.wait)
-        self.callback(process.kill)
-        return process
+        return start(self, command, self.folder / "log", **options)
 
     def redis(self, *options: object, program: str = "SERVERS_REDIS") -> Server:
         """`program` is the environment variable with its path."""
-        port = self.free_port()
+        port = free_port()
         (folder := self.folder / str(port)).mkdir()
         command = [os.environ[program], "--port", port, "--bind", HOST, "--save", "", "--dir", folder, *options]
         server = Server(self.start(command), port)
@@ -139,7 +123,7 @@ class Servers(ExitStack):
         return server
 
     def redis_cluster(self, *options: object, program: str = "SERVERS_REDIS") -> list[Server]:
-        bus_ports = [self.free_port() for _ in range(3)]
+        bus_ports = [free_port() for _ in range(3)]
         options = ("--cluster-enabled", "yes", *options)
         primaries = [self.redis("--cluster-port", port, *options, program=program) for port in bus_ports]
         for index, (first, last) in enumerate([(0, 5000), (5001, 11000), (11001, 16383)]):
@@ -152,13 +136,8 @@ class Servers(ExitStack):
         return primaries
 
     def nodes(self, count: int, *options: object, connect: Callable[[int], Client] = Client) -> list[Server]:
-        ports = [(self.free_port(), self.free_port(), self.free_port()) for _ in range(count)]
-        members = ",".join(f"{index + 1}={HOST}:{peer}" for index, (_, peer, _) in enumerate(ports))
-        nodes = []
-        for index, (grpc, peer, resp) in enumerate(ports):
-            command = [os.environ["MILLSTREAM_NODE"], "--node-id", index + 1, "--data-dir", self.folder / str(resp)]
-            command += ["--listen", f"{HOST}:{grpc}", "--peer-listen", f"{HOST}:{peer}", "--resp-listen", f"{HOST}:{resp}"]
-            nodes.append(Server(self.start([*command, "--initial-members", members, *options]), resp, grpc))
+        cluster = Cluster(self, Path(tempfile.mkdtemp(dir=self.folder)), count)
+        nodes = [Server(cluster.start(it, *options), cluster.resp_ports[it], cluster.grpc_ports[it]) for it in cluster.ids]
         # Values need a feature level that a new cluster reaches shortly after its first write.
         wait_for("the nodes start", lambda: all(connect(it.port)("SET", "absent", "", "XX") is None for it in nodes))
         return nodes

@@ -5,9 +5,10 @@ import subprocess
 import time
 
 from data import assert_equal
+from launcher import HOST, free_port
 from program import FOLLOW, Migration
 from proxy import RotatingProxy
-from servers import HOST, Client, Server, Servers, Word, wait_for
+from servers import Client, Server, Servers, Word, wait_for
 
 # One key for each primary of Servers.redis_cluster.
 CLUSTER_KEYS = ("b", "c", "a")
@@ -34,7 +35,7 @@ def reads_a_cluster_behind_one_address(servers: Servers) -> None:
 
 
 def reads_a_cluster_with_tls_that_announces_ip_addresses(servers: Servers) -> None:
-    node, port = servers.node(), servers.free_port()
+    node, port = servers.node(), free_port()
     # The certificate is its own CA. Those of `millstream certs` would also be valid for the IP address.
     ca, key = servers.folder / "certificate.pem", servers.folder / "key.pem"
     command = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
@@ -43,7 +44,7 @@ def reads_a_cluster_with_tls_that_announces_ip_addresses(servers: Servers) -> No
     subprocess.run([*command, "-config", os.devnull, "-out", str(ca), "-keyout", str(key)], check=True, capture_output=True)
     tls = ["--tls-port", port, "--tls-cluster", "yes", "--tls-auth-clients", "no"]
     tls += ["--tls-ca-cert-file", ca, "--tls-cert-file", ca, "--tls-key-file", key]
-    cluster = ["--cluster-enabled", "yes", "--cluster-port", servers.free_port(), "--cluster-announce-ip", HOST]
+    cluster = ["--cluster-enabled", "yes", "--cluster-port", free_port(), "--cluster-announce-ip", HOST]
     client = servers.redis(*tls, *cluster).client()
     client("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     wait_for("the cluster forms", lambda: client("SET", "k", 1))
@@ -78,7 +79,7 @@ def reads_a_replica_on_request(servers: Servers) -> None:
 
 def reads_a_cluster_from_its_replicas(servers: Servers) -> None:
     primaries, node = servers.redis_cluster("--repl-diskless-sync-delay", 0), servers.node()
-    clients, bus_port = [primary.client() for primary in primaries], servers.free_port()
+    clients, bus_port = [primary.client() for primary in primaries], free_port()
     replica = servers.redis("--cluster-enabled", "yes", "--cluster-port", bus_port)
     clients[0]("CLUSTER", "MEET", HOST, replica.port, bus_port)
     wait_for("the replica joins", lambda: replica.client()("CLUSTER", "REPLICATE", clients[0]("CLUSTER", "MYID")))

@@ -1,9 +1,10 @@
 """Tests of retries and scheduled entries on the way back. A worker here reads only new entries."""
 
 from data import append
+from launcher import HOST
 from program import FOLLOW, Migration
 from proxy import DelayingProxy
-from servers import HOST, Client, Servers
+from servers import Client, Servers
 
 HOUR_MS = 3_600_000
 POLICY = ("LEASE", HOUR_MS, "BACKOFF", HOUR_MS, HOUR_MS)
