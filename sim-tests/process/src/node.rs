@@ -202,7 +202,7 @@ impl NodeProcess {
         Ok(Duration::from_millis(10 * ticks))
     }
 
-    /// Latencies until the node answers a linearizable read. Returns the time since its start.
+    /// Waits until the node answers a linearizable read. Returns the time since its start.
     pub async fn ready(&mut self, timeout: Duration) -> Outcome<Duration> {
         let client = client(&[self.spec.endpoint()], Duration::from_secs(1))?;
         loop {
@@ -230,7 +230,7 @@ pub fn client(endpoints: &[String], deadline: Duration) -> Outcome<Client> {
     Ok(Client::connect(ClientOptions { deadline, ..ClientOptions::new(endpoints) })?)
 }
 
-/// Latencies for a leader. Returns its endpoint and status.
+/// Waits for a leader. Returns its endpoint and status.
 pub async fn leader(endpoints: &[String], timeout: Duration) -> Outcome<(String, NodeStatus)> {
     let client = client(endpoints, Duration::from_secs(1))?;
     wait_for("leader", timeout, async || {
@@ -246,7 +246,7 @@ pub async fn leader(endpoints: &[String], timeout: Duration) -> Outcome<(String,
     .await
 }
 
-/// Latencies until all these nodes have applied the same log, and returns its last index. Fails at once if their states
+/// Waits until all these nodes have applied the same log, and returns its last index. Fails at once if their states
 /// differ at the same index.
 pub async fn agreed(endpoints: &[String], timeout: Duration) -> Outcome<u64> {
     let client = client(endpoints, Duration::from_secs(1))?;
@@ -259,7 +259,9 @@ pub async fn agreed(endpoints: &[String], timeout: Duration) -> Outcome<u64> {
                 return Ok(None);
             }
             if status.state_digest != first.state_digest || status.state_digest.is_empty() {
-                let (index, ours, theirs) = (status.applied_index, &first.state_digest, &status.state_digest);
+                let index = status.applied_index;
+                let ours = &first.state_digest;
+                let theirs = &status.state_digest;
                 let nodes = (first.node_id, status.node_id);
                 return Err(
                     format!("at index {index} the nodes {nodes:?} have the digests {ours:?}, {theirs:?}").into()

@@ -50,7 +50,8 @@ pub(crate) async fn fill(client: &Client, filling: &Filling) -> Outcome<Filled> 
     let total = streams.iter().map(|(_, entries)| entries).sum::<u64>();
     let slow_total = slow_streams * slow_rounds;
     let mut left: Vec<u64> = streams.iter().map(|(_, entries)| *entries).collect();
-    let (mut sent, mut slow_sent) = (0, 0);
+    let mut sent = 0;
+    let mut slow_sent = 0;
     let mut filled = Filled::default();
     let start = Instant::now();
     let mut printed = start;
@@ -138,7 +139,10 @@ impl Probe {
         let failed = Arc::new(AtomicU64::new(0));
         let entry = Append::to(stream).field("payload", vec![b'p'; payload]);
         let run = |_| {
-            let (client, entry, stop, failed) = (client.clone(), entry.clone(), stop.clone(), failed.clone());
+            let client = client.clone();
+            let entry = entry.clone();
+            let stop = stop.clone();
+            let failed = failed.clone();
             tokio::spawn(async move {
                 let mut latencies = Vec::new();
                 while !stop.load(Ordering::Relaxed) {

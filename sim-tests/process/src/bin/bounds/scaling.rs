@@ -53,7 +53,7 @@ struct Size {
     trimmed: bool,
 }
 
-/// What there are few or many of.
+/// The quantity in which the small and the large node differ.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Dimension {
     Entries,
@@ -113,7 +113,8 @@ async fn measure_one(
 impl Dimension {
     /// Its name and the two sizes to compare. They differ in this dimension only.
     fn sizes(self, cli: &Cli) -> (&'static str, [Size; 2]) {
-        let (streams, pending) = (cli.slow_streams(), cli.pending());
+        let streams = cli.slow_streams();
+        let pending = cli.pending();
         let one = Size { entries: SMALL_ENTRIES, streams: 1, pending: SMALL_PENDING, trimmed: false };
         match self {
             Self::Entries => {
@@ -218,7 +219,8 @@ impl Node {
 
     /// Appends entries in batches.
     async fn fill(&mut self, entries: u64) -> Outcome<()> {
-        let (from, to) = (self.appended, self.appended + entries);
+        let from = self.appended;
+        let to = self.appended + entries;
         let batches = (from..to).step_by(BATCH as usize).map(|first| {
             let batch = (first..to.min(first + BATCH))
                 .fold(Batch::new(), |batch, entry| batch.add(self.entry(self.stream(entry))));
@@ -253,7 +255,7 @@ impl Node {
         let entries = self.appended..self.appended + TURN;
         match operation {
             Operation::Append => self.appended += TURN,
-            // What is read must exist. In batches an append costs a small part of a read.
+            // Appends the entries that will be read. In batches, an append costs much less than a read.
             Operation::ReadGroup => self.fill(TURN).await?,
         }
         let operations = stream::iter(entries).map(|entry| self.execute(operation, self.stream(entry)));

@@ -200,7 +200,8 @@ impl Cluster {
     pub(crate) fn join(&mut self, replaces: usize) -> Outcome<usize> {
         let spare = self.hosts.keys().copied().find(|host| !self.members.contains(host)).ok_or("no host is left")?;
         self.last_id += 1;
-        let (id, program) = (self.last_id, self.spec(replaces).program.clone());
+        let id = self.last_id;
+        let program = self.spec(replaces).program.clone();
         let host = self.host(spare)?;
         if host.spec.data_dir.exists() {
             std::fs::remove_dir_all(&host.spec.data_dir)?;

@@ -150,7 +150,8 @@ pub(crate) async fn lead(cluster: &Cluster, host: usize) -> Outcome<()> {
 async fn replace(cluster: &mut Cluster, old: usize, rng: &mut Rng) -> Outcome<usize> {
     let client = client(&cluster.member_endpoints(), Duration::from_secs(10))?;
     let new = cluster.join(old)?;
-    let (old_id, new_id) = (cluster.spec(old).id, cluster.spec(new).id);
+    let old_id = cluster.spec(old).id;
+    let new_id = cluster.spec(new).id;
     let address = cluster.spec(new).peer_address();
     retry_until_ok("new learner", async || client.add_learner(new_id, &address).await).await?;
     if rng.one_in(2) {

@@ -32,7 +32,8 @@ impl Network {
         ip(&["address", "add", &format!("{}/24", address(CLIENTS)), "dev", BRIDGE])?;
         ip(&["link", "set", BRIDGE, "up"])?;
         for host in 1..=hosts {
-            let (namespace, port) = (namespace(host), format!("port{host}"));
+            let namespace = namespace(host);
+            let port = format!("port{host}");
             ip(&["netns", "add", &namespace])?;
             ip(&["link", "add", &port, "type", "veth", "peer", "name", "eth0", "netns", &namespace])?;
             ip(&["link", "set", &port, "master", BRIDGE, "up"])?;

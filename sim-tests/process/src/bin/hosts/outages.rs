@@ -5,7 +5,7 @@ use std::fmt;
 
 use millstream_sim_tests::history::Call;
 
-/// What a node that had a fault was before.
+/// The role of a node before its fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Role {
     Leader,
@@ -29,7 +29,8 @@ impl Outages {
         for ((kind, role), gaps) in &self.0 {
             let mut gaps = gaps.clone();
             gaps.sort_unstable();
-            let (median, longest) = (gaps[(gaps.len() - 1) / 2].midpoint(gaps[gaps.len() / 2]), gaps[gaps.len() - 1]);
+            let median = gaps[(gaps.len() - 1) / 2].midpoint(gaps[gaps.len() / 2]);
+            let longest = gaps[gaps.len() - 1];
             table += &format!("| {kind} | {role} | {} | {median} | {longest} |\n", gaps.len());
         }
         table

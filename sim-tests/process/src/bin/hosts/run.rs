@@ -96,7 +96,8 @@ impl Run {
         self.cluster.all_serve().await?;
         self.serves_clients().await?;
         sleep(WARM_UP).await;
-        let (start, total) = (self.time.elapsed(), Duration::from_secs_f64(60.0 * cli.minutes));
+        let start = self.time.elapsed();
+        let total = Duration::from_secs_f64(60.0 * cli.minutes);
         if let Some(turn) = turn {
             self.upgrade(turn, new, start, total).await?;
         }
@@ -155,7 +156,8 @@ impl Run {
                 sleep(end.saturating_sub(self.time.elapsed())).await;
                 return Ok(());
             };
-            let (kind, pause) = (fault.kind, fault.rng.duration(PAUSE.0, PAUSE.1));
+            let kind = fault.kind;
+            let pause = fault.rng.duration(PAUSE.0, PAUSE.1);
             self.clock_jumped |= kind == Kind::Clock;
             self.fault(fault).await.map_err(|problem| format!("{}: {problem}", kind.name()))?;
             sleep(pause).await;
@@ -164,7 +166,8 @@ impl Run {
     }
 
     async fn fault(&mut self, fault: Fault) -> Outcome<()> {
-        let (kind, from) = (fault.kind, self.time.elapsed());
+        let kind = fault.kind;
+        let from = self.time.elapsed();
         let struck = strike(&mut self.cluster, fault).await?;
         self.recover(&kind.name(), struck, from).await
     }
@@ -180,7 +183,8 @@ impl Run {
         let now = self.time.elapsed();
         let ms = |time: Duration| time.as_millis() as u64;
         let gap = self.history.with_calls(|calls| longest_gap(calls, ms(from), ms(now)));
-        let (at, recovery) = (from.as_secs_f64(), (now - repaired).as_secs_f64());
+        let at = from.as_secs_f64();
+        let recovery = (now - repaired).as_secs_f64();
         println!("{at:>6.1} s  {kind}, {role}: {what}; no writes for {gap} ms, recovered in {recovery:.1} s");
         self.outages.add(kind, role, gap);
         Ok(())

@@ -198,7 +198,8 @@ impl Actor {
     }
 
     async fn perform(&self, op: &Op) -> Result<Response, Failed> {
-        let (client, stream) = (&self.client, self.stream.as_str());
+        let client = &self.client;
+        let stream = self.stream.as_str();
         let mut response = Response::default();
         match op {
             Op::Create => {

@@ -223,7 +223,8 @@ fn difference(wanted: Option<&Content>, found: Option<&Content>) -> Option<Strin
     }
     let lengths = (wanted.pending.len(), found.pending.len());
     first_difference(&mut wanted.pending.iter(), &mut found.pending.iter()).map(|at| {
-        let (wanted, found) = (wanted.pending.iter().nth(at), found.pending.iter().nth(at));
+        let wanted = wanted.pending.iter().nth(at);
+        let found = found.pending.iter().nth(at);
         format!("pending entry {at} (of {lengths:?}) is {found:?}, not {wanted:?}")
     })
 }
@@ -316,7 +317,8 @@ mod tests {
     fn a_command_with_unknown_outcome_is_applied_completely_or_not_at_all() {
         let length = Length { max: 3, exact: true };
         let doubt = Op::Append { sizes: vec![10; 2], trim: Some(length) };
-        let (mut without, mut with) = (three(), three());
+        let mut without = three();
+        let mut with = three();
         let found = without.content.clone();
         assert_eq!(without.settle(Some(&doubt), found.as_ref()), Ok(()));
         assert_eq!(without, three());
