@@ -17,9 +17,11 @@ STREAMS = 100_000
 ENTRIES = 10_000_000
 # That of the console's script.
 POLL_SECONDS = 2
-ROUNDS = 5
-ROUND_SECONDS = 12
+# A node keeps a large report for this time.
+REPORT_SECONDS = 10
 GROUP = "stream=large&group=billing"
+# The pages that have their own row in the table.
+OWN_ROWS = ["overview", "search of 100,000 entries", "search for a dead letter", "search of 100,000 keys"]
 # The pages that update themselves. Each of the ten consoles shows one.
 LIVE_PAGES = [
     "/",
@@ -67,14 +69,14 @@ def fill() -> dict[str, str]:
         "streams": "/streams?after=s5",
         "live tail": "/stream?stream=large",
         "jump to a time": f"/stream?stream=large&from={ids[150_000]}",
-        "search without a match": "/stream?stream=large&field=customer&value=nobody",
+        "search of 100,000 entries": "/stream?stream=large&field=customer&value=nobody",
         "scheduled entries": "/stream/scheduled?stream=large",
         "group": f"/group?{GROUP}",
         "dead letters": f"/group/dead-letters?{GROUP}",
         "explain the last entry": f"/stream/entry?{GROUP}&id={last}",
-        "explain an acknowledged entry": f"/stream/entry?{GROUP}&id={ids[0]}",
+        "search for a dead letter": f"/stream/entry?{GROUP}&id={ids[0]}",
         "keys": "/keys",
-        "keys without a match": "/keys?match=nothing",
+        "search of 100,000 keys": "/keys?match=nothing",
         "a hash": "/key?key=hash",
     }
 
@@ -94,15 +96,19 @@ def connect() -> http.client.HTTPConnection:
     return http.client.HTTPConnection(HOST, int(CONSOLE_PORT), timeout=30)
 
 
-def page_times(path: str) -> str:
-    """The median and the longest time of a page, as cells of a table."""
-    times = []
-    for n in range(10):
-        # A node keeps a large report for ten seconds. Two of these requests need a new one.
-        if path == "/" and n % 5 == 0:
-            time.sleep(11)
-        times.append(get(connect(), path)[0])
-    return f"{statistics.median(times):.0f} | {max(times):.0f}"
+def page_times(path: str) -> tuple[float, float]:
+    """The median and the longest time of a page."""
+    times = [get(connect(), path)[0] for _ in range(10)]
+    return statistics.median(times), max(times)
+
+
+def table_cells(pages: dict[str, str]) -> dict[str, str]:
+    """Measures all pages. Returns the cells of each row."""
+    times = {name: page_times(path) for name, path in pages.items()}
+    rows = {name: times.pop(name) for name in OWN_ROWS}
+    medians, longest_times = zip(*times.values(), strict=True)
+    rows[f"the slowest of {len(times)} other pages"] = (max(medians), max(longest_times))
+    return {name: f"{median:.0f} | {longest:.0f}" for name, (median, longest) in rows.items()}
 
 
 def committed_index() -> int:
@@ -154,11 +160,6 @@ def load() -> Iterator[None]:
             process.terminate()
 
 
-def appended() -> int:
-    lines = redis("XINFO", "STREAM", "load").splitlines()
-    return int(lines[lines.index("entries-added") + 1])
-
-
 def idle_round(seconds: int) -> float:
     """The percentage of a core that the leader uses."""
     before = cpu_seconds()
@@ -166,42 +167,32 @@ def idle_round(seconds: int) -> float:
     return (cpu_seconds() - before) / seconds * 100
 
 
-def busy_round() -> tuple[float, float]:
-    """The appends per second, and the leader's CPU time for each in microseconds."""
-    count, cpu, began = appended(), cpu_seconds(), time.perf_counter()
-    time.sleep(ROUND_SECONDS)
-    count = appended() - count
-    return count / (time.perf_counter() - began), (cpu_seconds() - cpu) / count * 1e6
+def await_checkpoints() -> None:
+    """Waits until the leader uses less than 5 % of a core."""
+    for _ in range(60):
+        if idle_round(1) < 5:
+            return
+    raise SystemExit("the leader is still busy a minute after the load")
 
 
 def main() -> None:
     pages = fill()
-    time.sleep(15)  # for checkpoints to finish
+    await_checkpoints()
+    idle = table_cells(pages)
     index = committed_index()
-    idle = {name: page_times(path) for name, path in pages.items()}
-    alone = idle_round(30)
     with consoles():
-        watched = idle_round(30)
+        watched = idle_round(2 * REPORT_SECONDS)
     written = committed_index() - index
-
-    rounds: dict[str, list[tuple[float, float]]] = {"none": [], "ten": []}
+    # The report expires in this time, so the next request for the overview needs a new one, as the first did.
+    alone = idle_round(REPORT_SECONDS)
     with load():
-        busy = {name: page_times(path) for name, path in pages.items()}
-        for _ in range(ROUNDS):
-            rounds["none"].append(busy_round())
-            with consoles():
-                rounds["ten"].append(busy_round())
+        busy = table_cells(pages)
 
     print("| page | idle: median ms | longest | busy: median ms | longest |\n|---|--:|--:|--:|--:|")
-    for name in pages:
-        print(f"| {name} | {idle[name]} | {busy[name]} |")
-    print("\n| consoles | idle leader, % of a core | appends/s (least to most) | leader's CPU per append, µs |")
-    print("|---|--:|--:|--:|")
-    for name, percent in (("none", alone), ("ten", watched)):
-        rates, costs = zip(*rounds[name], strict=True)
-        spread = f"{statistics.median(rates):,.0f} ({min(rates):,.0f} to {max(rates):,.0f})"
-        print(f"| {name} | {percent:.2f} | {spread} | {statistics.median(costs):.1f} |")
-    print(f"\nLog entries written while only the console was used: {written}")
+    for name, cells in idle.items():
+        print(f"| {name} | {cells} | {busy[name]} |")
+    print(f"\nTen open consoles raise the CPU time of an idle leader from {alone:.1f} to {watched:.1f} % of a core.")
+    print(f"Log entries written in that time: {written}")
 
 
 main()

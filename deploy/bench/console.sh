@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the pages of the console with 100,000 streams and 10 million entries, and what ten open consoles cost. Prints Markdown.
-# Takes about six minutes. Downloads Redis 8.8 with micromamba for its tools, and builds Millstream unless MILLSTREAM_NO_BUILD=1.
+# Takes about two minutes. Downloads Redis 8.8 with micromamba for its tools, and builds Millstream unless MILLSTREAM_NO_BUILD=1.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)

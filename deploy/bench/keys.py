@@ -17,8 +17,6 @@ from pathlib import Path
 
 PIPELINE = 1000
 DAY_MS = 86_400_000
-# A server completes work that a load has left behind, such as a checkpoint, within this number of seconds.
-SETTLE_SECONDS = 5
 # The unions come last, because later commands would wait for the checkpoints of their results.
 LARGE_COMMANDS = ["LREM list 0 absent", "DEL list", "SUNIONSTORE union set set", "ZUNIONSTORE union 2 sorted set"]
 
@@ -71,31 +69,31 @@ def cpu_seconds(pid: int) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def measure_memory(connection: Connection, pids: list[int], count: int) -> list[float]:
+def measure_memory(connection: Connection, pids: list[int], count: int, settle: int) -> list[float]:
     growth = []
     for first, end in [(0, count), (count, 2 * count), (2 * count, 4 * count)]:
         before = [resident_bytes(pid) for pid in pids]
         fill(connection, end, first=first)
         connection.check_size(end)
-        time.sleep(SETTLE_SECONDS)
+        time.sleep(settle)
         growth.append(max(resident_bytes(pid) - size for pid, size in zip(pids, before, strict=True)) / (end - first))
     return [growth[0], growth[2]]
 
 
-def idle_cpu(pids: list[int], seconds: int) -> float:
+def idle_cpu(pids: list[int], seconds: int, settle: int) -> float:
     """Returns the CPU time of all processes in ms per second."""
-    time.sleep(SETTLE_SECONDS)
+    time.sleep(settle)
     before = sum(map(cpu_seconds, pids))
     time.sleep(seconds)
     return 1000 * (sum(map(cpu_seconds, pids)) - before) / seconds
 
 
-def measure_idle(connection: Connection, pids: list[int], count: int, seconds: int) -> list[float]:
+def measure_idle(connection: Connection, pids: list[int], count: int, seconds: int, settle: int) -> list[float]:
     fill(connection, count)
-    without_ttl = idle_cpu(pids, seconds)
+    without_ttl = idle_cpu(pids, seconds, settle)
     fill(connection, count, f" PX {DAY_MS}")
     connection.check_size(count)
-    return [without_ttl, idle_cpu(pids, seconds)]
+    return [without_ttl, idle_cpu(pids, seconds, settle)]
 
 
 def longest_latency(connection: Connection, end: float) -> float:
@@ -111,11 +109,11 @@ def longest_latency(connection: Connection, end: float) -> float:
     return 1000 * longest
 
 
-def measure_expiry(connection: Connection, count: int, seconds: int) -> list[float]:
+def measure_expiry(connection: Connection, count: int, seconds: int, settle: int) -> list[float]:
     started = time.time()
     fill(connection, count)
     # Setting the deadlines takes about as long as creating the keys.
-    deadline = time.time() + 3 * (time.time() - started) + SETTLE_SECONDS + seconds
+    deadline = time.time() + 3 * (time.time() - started) + settle + seconds
     connection.call_all(f"PEXPIREAT key:{number:012} {int(1000 * deadline)}" for number in range(count))
     connection.check_size(count)
     quiet_end = deadline - 0.1
@@ -128,7 +126,7 @@ def measure_expiry(connection: Connection, count: int, seconds: int) -> list[flo
     return latencies
 
 
-def measure_large(connection: Connection, count: int) -> list[float]:
+def measure_large(connection: Connection, count: int, settle: int) -> list[float]:
     for command in ["RPUSH list", "SADD set", "ZADD sorted"]:
         score = "1 " if command.startswith("Z") else ""
         connection.call_all(
@@ -137,7 +135,7 @@ def measure_large(connection: Connection, count: int) -> list[float]:
         )
     times = []
     for command in LARGE_COMMANDS:
-        time.sleep(SETTLE_SECONDS / 2)
+        time.sleep(settle / 2)
         started = time.perf_counter()
         connection.call(command)
         times.append(1000 * (time.perf_counter() - started))
@@ -150,18 +148,19 @@ def main() -> None:
     parser.add_argument("address", metavar="HOST:PORT")
     parser.add_argument("keys", type=int)
     parser.add_argument("seconds", type=int, help="duration of each observation")
+    parser.add_argument("settle", type=int, help="seconds in which the server completes the work that a load has left behind")
     parser.add_argument("pids", type=int, nargs="+", help="the server's processes")
     args = parser.parse_args()
     connection = Connection(args.address)
     connection.check_size(0)
     if args.measurement == "memory":
-        results = measure_memory(connection, args.pids, args.keys)
+        results = measure_memory(connection, args.pids, args.keys, args.settle)
     elif args.measurement == "idle":
-        results = measure_idle(connection, args.pids, args.keys, args.seconds)
+        results = measure_idle(connection, args.pids, args.keys, args.seconds, args.settle)
     elif args.measurement == "large":
-        results = measure_large(connection, args.keys)
+        results = measure_large(connection, args.keys, args.settle)
     else:
-        results = measure_expiry(connection, args.keys, args.seconds)
+        results = measure_expiry(connection, args.keys, args.seconds, args.settle)
     print(*(f"{result:.1f}" for result in results))
 
 

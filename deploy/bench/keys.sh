@@ -5,13 +5,15 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=SCRIPTDIR/../../client/interop/redis/differential/servers.sh
 source "$here/../../client/interop/redis/differential/servers.sh"
+# shellcheck source=SCRIPTDIR/common.sh
+source "$here/common.sh"
 
 usage() {
   cat <<'TEXT'
 Usage: deploy/bench/keys.sh [--keys N] [--expiring N] [--elements N] [--seconds N] [memory | idle | expiry | large]...
 
 Measures string keys whose names and values have 16 bytes each, on Redis with `appendfsync always` and at the leader of
-three nodes. Each measurement has new servers, with their data in TMPDIR. Prints the results as Markdown.
+three nodes. Each measurement has new servers, with their data in TMPDIR. Prints the table of docs/performance.md.
 
   memory        the growth of the resident memory for each key; of three nodes, that of the one that has grown most
   idle          the CPU time of idle servers, with keys that do not expire, and with keys that expire in a day
@@ -71,7 +73,7 @@ trap 'exit 143' TERM
 # The start functions set `port` to that of Redis or of the leader.
 
 start_redis() {
-  servers_start_redis redis --appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0
+  servers_start_redis redis "${durable[@]}"
   port=$SERVERS_PORT
 }
 
@@ -89,50 +91,52 @@ declare -A results
 # Makes the measurement $1 with $2 keys on each kind of server.
 measure() {
   local server
+  # Redis writes no checkpoints, so it needs less time to become idle.
+  local -A settle=([redis]=1 [nodes]=5)
   for server in redis nodes; do
     servers_say "$1: $server"
     "start_$server"
     results[$server]=$(timeout $((600 + 2 * seconds)) python3 -B "$here/keys.py" "$1" "$SERVERS_HOST:$port" "$2" "$seconds" \
-      "${SERVERS_PIDS[@]}")
+      "${settle[$server]}" "${SERVERS_PIDS[@]}")
     servers_stop
     rm -rf "${SERVERS_DIR:?}"/*
   done
 }
 
-rows=()
-
-# Adds a row with the description $2 for number $1 of the last measurement.
-add_row() {
-  rows+=("| $2 | $(cut -d ' ' -f "$1" <<<"${results[redis]}") | $(cut -d ' ' -f "$1" <<<"${results[nodes]}") |")
+# Prints a row with the description $1. The other arguments select numbers of the last measurement.
+print_row() {
+  local server field cells
+  printf '| %s |' "$1"
+  for server in redis nodes; do
+    cells=
+    for field in "${@:2}"; do cells+=" / $(grouped "$(cut -d ' ' -f "$field" <<<"${results[$server]}")")"; done
+    printf '%s |' "${cells# /}"
+  done
+  printf '\n'
 }
 
 servers_find_redis
 servers_build
+printf '| | Redis | 3 nodes |\n|---|--:|--:|\n'
 for measurement in "${measurements[@]}"; do
   case $measurement in
     memory)
       measure memory "$keys"
-      add_row 1 "resident bytes for each of $keys keys, in one process"
-      add_row 2 "the same for each key from $((2 * keys)) to $((4 * keys))"
+      print_row "resident bytes per key in one process, first $(grouped "$keys") keys" 1
+      print_row "the same from $(grouped $((2 * keys))) to $(grouped $((4 * keys))) keys" 2
       ;;
     idle)
       measure idle "$keys"
-      add_row 1 "idle CPU time of all processes with $keys keys, ms/s"
-      add_row 2 "the same if they have a TTL"
+      print_row "idle CPU time with $(grouped "$keys") keys, without / with a TTL, ms/s" 1 2
       ;;
     expiry)
       measure expiry "$expiring"
-      add_row 1 "longest latency in $seconds s before keys expire, ms"
-      add_row 2 "the same while $expiring keys expire together"
+      print_row "longest latency before / while $(grouped "$expiring") keys expire together, ms" 1 2
       ;;
     large)
       measure large "$elements"
-      add_row 1 "LREM on $elements elements, ms"
-      add_row 2 "DEL of that list"
-      add_row 3 "SUNIONSTORE of two such collections"
-      add_row 4 "ZUNIONSTORE of two"
+      print_row "LREM / DEL on a list of $(grouped "$elements") elements, ms" 1 2
+      print_row "SUNIONSTORE / ZUNIONSTORE of two such collections, ms" 3 4
       ;;
   esac
 done
-printf '\n| | Redis | 3 nodes |\n|---|--:|--:|\n'
-printf '%s\n' "${rows[@]}"
