@@ -5,21 +5,23 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=SCRIPTDIR/../../client/interop/redis/differential/servers.sh
 source "$here/../../client/interop/redis/differential/servers.sh"
+# shellcheck source=SCRIPTDIR/common.sh
+source "$here/common.sh"
 # shellcheck source=SCRIPTDIR/values.sh
 source "$here/values.sh"
 
 usage() {
   cat <<'TEXT'
 Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--limit SECONDS] [--dir DIR]
-                               [--only-mixed | --only-values | --only-storage]
+                               [--only-appends | --only-mixed | --only-values | --only-storage]
 
 Measures appends of 100 bytes with 1, 16 and 256 clients, all on this machine: Redis with `appendfsync always`,
 alone and with two replicas, Millstream with one and three nodes, and etcd and NATS JetStream with three nodes. Each
 client has one connection and waits for each answer. The servers take turns, because the speed of a machine varies.
-Then measures reads and mixed pipelines on Redis, and at the leader and a follower of three nodes, and likewise the
-loads on values: SET, ZADD, GET and BullMQ. Last come the storage loads, each on a new Redis and three new nodes:
-appends to 100,000 streams, and appends of 8,192 bytes. Prints the medians as Markdown. keys.sh measures the memory and
-the expiry of keys.
+Then measures reads and mixed pipelines on Redis, alone and with two replicas, and at the leader and a follower of three
+nodes, and likewise the loads on values: SET, ZADD, GET and BullMQ. Last come the storage loads, each on new servers:
+appends to 100,000 streams, and appends of 8,192 bytes. Prints the medians as the tables of docs/performance.md.
+keys.sh measures the memory and the expiry of keys.
 
 Downloads Redis 8.8 with micromamba, unless SERVERS_REDIS names a redis-server. Installs etcd and NATS from the
 distribution if they are missing, or leaves them out. Builds Millstream first, unless MILLSTREAM_NO_BUILD=1.
@@ -32,6 +34,7 @@ The nodes inherit the environment, so MILLSTREAM_ENGINE selects their storage en
   --limit SECONDS   time limit of all measurements together, without installation and build [1800]
   --dir DIR         where the servers keep their data, in a new directory that is removed at the end [TMPDIR or /tmp].
                     It should be on a disk, since the time to sync matters
+  --only-appends    measures only the appends
   --only-mixed      measures only the reads and mixed pipelines
   --only-values     measures only the loads on values
   --only-storage    measures only the storage loads
@@ -56,6 +59,7 @@ while (($# > 0)); do
       parent=$2
       shift
       ;;
+    --only-appends) mixed=false values=false storage=false ;;
     --only-mixed) appends=false values=false storage=false ;;
     --only-values) appends=false mixed=false storage=false ;;
     --only-storage) appends=false mixed=false values=false ;;
@@ -70,7 +74,7 @@ while (($# > 0)); do
   esac
   shift
 done
-$mixed || $values || $storage || servers_fail "--only-mixed, --only-values and --only-storage exclude each other" || exit 2
+$appends || $mixed || $values || $storage || servers_fail "the --only options exclude each other" || exit 2
 
 SERVERS_DIR=$(mktemp -d -p "$parent" millstream-compare.XXXXXX)
 # shellcheck disable=SC2317,SC2329 # called by the trap
@@ -91,7 +95,7 @@ counts=(1 16 256)
 declare -A pids address protocol
 servers=()
 # By server, workload and number of clients: the result of each round, and at the end their median.
-declare -A rate p50 cpu kernel client
+declare -A rate p50 cpu
 # With the same keys, over all rounds: the number of commands, the longest wait of another client in µs, and the bytes
 # that the server's processes wrote to the disk.
 declare -A total longest written
@@ -114,21 +118,19 @@ build() {
 
 # ---- measurement
 
-# Clock ticks: of server $1 in user space and in the kernel, and of the clients that have ended.
+# The CPU time of server $1 in clock ticks.
 cpu_ticks() {
-  local pid stat fields user=0 system=0
+  local pid stat fields ticks=0
   for pid in ${pids[$1]}; do
     stat=$(<"/proc/$pid/stat")
     read -ra fields <<<"${stat##*) }"
-    user=$((user + fields[11])) system=$((system + fields[12]))
+    ticks=$((ticks + fields[11] + fields[12]))
   done
-  stat=$(<"/proc/$$/stat")
-  read -ra fields <<<"${stat##*) }"
-  printf '%d %d %d' "$user" "$system" $((fields[13] + fields[14]))
+  printf '%d' "$ticks"
 }
 
-# Prints the rate and the median latency in µs of server $1 under workload $2 with $3 clients. The storage loads add
-# the number of commands, and those with many streams the longest wait of another client in µs.
+# Prints the rate and the median latency in µs of server $1 under workload $2 with $3 clients. All loads but those of gRPC
+# add the number of commands, and those with many streams the longest wait of another client in µs.
 run_load() {
   local limited=(timeout --kill-after=5 $((seconds + 60))) output
   case $2 in
@@ -146,19 +148,18 @@ run_load() {
 
 # Adds a result of server $1 under workload $2 with $3 clients.
 measure() {
-  local key=$1,$2,$3 before after line costs per_second latency commands waited
+  local key=$1,$2,$3 before after line per_second latency commands waited
   ((SECONDS < limit)) || servers_fail "the time limit of $limit s has passed"
   before=$(cpu_ticks "$1")
   line=$(run_load "$@" </dev/null)
+  [[ $1 != replicas && $1 != wait ]] || await_replicas
   after=$(cpu_ticks "$1")
   read -r per_second latency commands waited <<<"$line"
   commands=${commands:-$((per_second * seconds))}
-  read -ra costs < <(awk -v ticks="$(getconf CLK_TCK)" -v calls="$commands" \
-    '{ us = 1e6 / ticks / calls; print ($4 + $5 - $1 - $2) * us, ($5 - $2) * us, ($6 - $3) * us }' <<<"$before $after")
   rate[$key]+=" $per_second" p50[$key]+=" $latency"
   total[$key]=$((${total[$key]:-0} + commands))
   ((${waited:-0} <= ${longest[$key]:-0})) || longest[$key]=$waited
-  cpu[$key]+=" ${costs[0]}" kernel[$key]+=" ${costs[1]}" client[$key]+=" ${costs[2]}"
+  cpu[$key]+=" $(awk "BEGIN { print ($after - $before) * 1e6 / $(getconf CLK_TCK) / $commands }")"
   servers_say "$1, $2 ($3): $per_second/s${waited:+, longest wait $((waited / 1000)) ms}"
 }
 
@@ -187,23 +188,15 @@ add_server() {
   pids[$1]=${SERVERS_PIDS[*]: -$2} protocol[$1]=$3 address[$1]=$4
 }
 
-durable=(--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0)
-
 start_redis() {
   servers_start_redis redis "${durable[@]}"
   add_server redis 1 xadd "$SERVERS_HOST:$SERVERS_PORT"
 }
 
-# These share the cores and the disk as three nodes do.
 start_redis_replicas() {
-  local primary replica
-  servers_start_redis primary "${durable[@]}" --repl-diskless-sync-delay 0
-  primary=$SERVERS_PORT
-  for replica in 1 2; do servers_start_redis "replica-$replica" "${durable[@]}" --replicaof "$SERVERS_HOST" "$primary"; done
-  [[ $(printf 'SET ready 1\nWAIT 2 30000\n' | redis-cli -h "$SERVERS_HOST" -p "$primary" | tail -n 1) == 2 ]] ||
-    servers_fail "the replicas of Redis do not follow"
-  add_server replicas 3 xadd "$SERVERS_HOST:$primary"
-  add_server wait 3 xadd-wait "$SERVERS_HOST:$primary"
+  start_replicated_redis
+  add_server replicas 3 xadd "$SERVERS_HOST:${replicated_ports[0]}"
+  add_server wait 3 xadd-wait "$SERVERS_HOST:${replicated_ports[0]}"
 }
 
 start_one_node() {
@@ -292,15 +285,13 @@ ratio() {
 
 print_rates() {
   local server name count key
-  printf '| server |'
-  for count in "${counts[@]}"; do printf ' appends/s (%d) | p50 ms | CPU µs |' "$count"; done
-  printf '\n|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|\n'
+  printf '| server | 1 client | ms | 16 clients | ms | 256 clients | ms |\n|---|--:|--:|--:|--:|--:|--:|\n'
   while IFS=: read -r server name; do
     [[ -n ${rate[$server,append,1]:-} ]] || continue
     printf '| %s |' "$name"
     for count in "${counts[@]}"; do
       key=$server,append,$count
-      awk "BEGIN { printf \" %d | %.2f | %.0f |\", ${rate[$key]}, ${p50[$key]} / 1000, ${cpu[$key]} }"
+      printf ' %s | %s |' "$(cell "${rate[$key]}" "${cpu[$key]}")" "$(grouped "${p50[$key]} / 1000" 2)"
     done
     printf '\n'
   done <<'TEXT'
@@ -314,55 +305,28 @@ nats:NATS JetStream, 3 nodes, no fsync
 TEXT
 }
 
-# The ratio of the rates of $1 and $2 for each number of clients.
-ratios() {
-  local count list=()
-  for count in "${counts[@]}"; do list+=("$(ratio "${rate[$1,append,$count]:-}" "${rate[$2,append,$count]:-}")"); done
-  printf '%s / %s / %s' "${list[@]}"
+# Prints the cells of workload $1 with $2 clients: the rate of Redis, and the ratio to it for each of the other arguments,
+# SERVER or SERVER:WORKLOAD.
+cells() {
+  local redis=redis,$1,$2 turn key
+  printf ' %s |' "$(cell "${rate[$redis]}" "$(cpu_time "$redis")")"
+  for turn in "${@:3}"; do
+    [[ $turn == *:* ]] || turn+=:$1
+    key=${turn/:/,},$2
+    printf ' %s |' "$(cell "${rate[$key]}" "$(cpu_time "$key")" "${rate[$redis]}")"
+  done
 }
 
 print_ratios() {
   cat <<TEXT
-| | ratio |
-|---|--:|
-| 3 nodes to Redis, with 1 / 16 / 256 clients | $(ratios three redis) |
-| 3 nodes to Redis with asynchronous replicas | $(ratios three replicas) |
-| 3 nodes to Redis with replicas and WAIT | $(ratios three wait) |
-| server CPU per append, 3 nodes to Redis, 256 clients | $(ratio "${cpu[three,append,256]:-}" "${cpu[redis,append,256]:-}") |
-| 1 node to Redis, 256 clients | $(ratio "${rate[one,append,256]:-}" "${rate[redis,append,256]:-}") |
-| gRPC with one connection to RESP, 3 nodes, 256 clients | $(ratio "${rate[three,grpc-append,256]:-}" "${rate[three,append,256]:-}") |
-| 3 nodes to etcd, 256 clients | $(ratio "${rate[three,append,256]:-}" "${rate[etcd,append,256]:-}") |
-| 3 nodes to NATS, with 1 / 16 / 256 clients | $(ratios three nats) |
-| pipelines of 16 XADD, 16 clients: 1 node / 3 nodes to Redis | $(ratio "${rate[one,pipeline,16]:-}" \
-    "${rate[redis,pipeline,16]:-}") / $(ratio "${rate[three,pipeline,16]:-}" "${rate[redis,pipeline,16]:-}") |
-| server CPU per append in these pipelines, 3 nodes to Redis | $(ratio "${cpu[three,pipeline,16]:-}" \
-    "${cpu[redis,pipeline,16]:-}") |
-| XREADGROUP and XACK of 10 entries, 3 nodes to Redis, 16 clients | $(ratio "${rate[three,group,16]:-}" "${rate[redis,group,16]:-}") |
-TEXT
-}
-
-print_batches() {
-  local key name
-  printf '| | entries/s | servers, µs | client, µs |\n|---|--:|--:|--:|\n'
-  while IFS=: read -r key name; do
-    awk "BEGIN { printf \"| $name | %d | %.1f | %.1f |\\n\", ${rate[$key]}, ${cpu[$key]}, ${client[$key]} }"
-  done <<'TEXT'
-redis,batch,16:Redis, as a pipeline
-replicas,batch,16:the same with 2 asynchronous replicas
-three,grpc-batch,16:Millstream, 3 nodes, gRPC
-TEXT
-}
-
-print_costs() {
-  local key name
-  printf '| | servers | of that in the kernel | client |\n|---|--:|--:|--:|\n'
-  while IFS=: read -r key name; do
-    awk "BEGIN { printf \"| $name | %.1f | %.1f | %.1f |\\n\", ${cpu[$key]}, ${kernel[$key]}, ${client[$key]} }"
-  done <<'TEXT'
-redis,append,256:Redis
-one,append,256:Millstream, 1 node
-three,append,256:Millstream, 3 nodes
-three,grpc-append,256:Millstream, 3 nodes, gRPC
+| load | Redis | 2 replicas | 3 nodes |
+|---|--:|--:|--:|
+| XADD, 1 client |$(cells append 1 replicas three)
+| XADD, 16 clients |$(cells append 16 replicas three)
+| XADD, 256 clients |$(cells append 256 replicas three)
+| the same, with one gRPC connection to Millstream |$(cells append 256 replicas three:grpc-append)
+| pipelines of 16 XADD, 16 clients |$(cells pipeline 16 replicas three)
+| pipelines of 100, as gRPC batches for Millstream |$(cells batch 16 replicas three:grpc-batch)
 TEXT
 }
 
@@ -386,31 +350,26 @@ TEXT
 measure_mixed() {
   local workload clients
   while IFS=: read -r workload clients _; do
-    take_turns "$clients" {redis,three,follower}":$workload"
+    take_turns "$clients" {redis,replicas,three,follower}":$workload"
   done < <(mixed_loads)
 }
 
-# Prints the CPU time of measurement $1. That of `del` would include the creation of its streams, which its rate leaves out.
+# Prints the CPU time of measurement $1. `del` has none: it would include the creation of its streams, which its rate leaves out.
 cpu_time() {
-  if [[ $1 == *,del,* ]]; then printf '–'; else awk "BEGIN { printf \"%.1f\", ${cpu[$1]} }"; fi
+  [[ $1 == *,del,* ]] || printf '%s' "${cpu[$1]}"
 }
 
 print_mixed() {
-  printf '\nReads and mixed pipelines: commands/s, ratio of three nodes to Redis, and CPU time of all servers per command:\n\n'
+  printf '\nReads and mixed pipelines: commands/s of Redis, ratios to that, and (µs of CPU time per command):\n\n'
   print_against_redis mixed_loads
 }
 
 # Prints the table of the loads that the function $1 lists.
 print_against_redis() {
-  local workload clients name key server
-  printf '| load | Redis | CPU µs | at the leader | CPU µs | at a follower | CPU µs |\n|---|--:|--:|--:|--:|--:|--:|\n'
+  local workload clients name
+  printf '| load | Redis | 2 replicas | at the leader | at a follower |\n|---|--:|--:|--:|--:|\n'
   while IFS=: read -r workload clients name; do
-    key=$workload,$clients
-    printf '| %s | %d | %s |' "$name" "${rate[redis,$key]}" "$(cpu_time "redis,$key")"
-    for server in three follower; do
-      printf ' %s | %s |' "$(ratio "${rate[$server,$key]}" "${rate[redis,$key]}")" "$(cpu_time "$server,$key")"
-    done
-    printf '\n'
+    printf '| %s |%s\n' "$name" "$(cells "$workload" "$clients" replicas three follower)"
   done < <("$1")
 }
 
@@ -443,19 +402,22 @@ await_idle_disk() {
   servers_say "the disk is still busy a minute after the load"
 }
 
-# Replaces all servers by an empty Redis and three empty nodes.
+# Replaces all servers by empty ones: Redis alone and with replicas, and three nodes.
 replace_servers() {
   servers_stop
   rm -rf "${SERVERS_DIR:?}"/*
   start_redis
+  start_redis_replicas
   start_three_nodes
 }
 
-# Frees the memory and the append-only file of Redis. With large entries, both grow by gigabytes in each round.
+# Frees the memory and the append-only files of the Redis servers at these ports, of which the first is the primary. With large
+# entries, both grow by gigabytes in each round.
 empty_redis() {
-  local cli=(redis-cli -e -h "$SERVERS_HOST" -p "${address[redis]##*:}")
-  "${cli[@]}" flushall sync >/dev/null
-  "${cli[@]}" bgrewriteaof >/dev/null
+  local port
+  redis-cli -e -h "$SERVERS_HOST" -p "$1" flushall sync >/dev/null
+  (($# == 1)) || await_replicas
+  for port; do redis-cli -e -h "$SERVERS_HOST" -p "$port" bgrewriteaof >/dev/null; done
   await_idle_disk
 }
 
@@ -465,7 +427,9 @@ measure_storage_load() {
   replace_servers
   for ((round = 0; round < rounds; round++)); do
     measure redis "$1" "$2"
-    [[ $1 != large ]] || empty_redis
+    [[ $1 != large ]] || empty_redis "${address[redis]##*:}"
+    measure replicas "$1" "$2"
+    [[ $1 != large ]] || empty_redis "${replicated_ports[@]}"
     find_leader
     address[three]=$leader
     before=$(disk_bytes)
@@ -488,21 +452,18 @@ measure_storage() {
 
 # Prints the longest wait of measurement $1 in ms, or a dash if it has none.
 longest_wait() {
-  if [[ -n ${longest[$1]:-} ]]; then printf '%d' $(((${longest[$1]} + 500) / 1000)); else printf '–'; fi
+  if [[ -n ${longest[$1]:-} ]]; then grouped "${longest[$1]} / 1000"; else printf '–'; fi
 }
 
 print_storage() {
-  local workload clients name redis three bytes
-  printf '\nStorage loads, in rounds of %d s: appends/s, and CPU time of all servers per append. Over all rounds: the\n' $((3 * seconds))
-  printf 'longest wait of another client that appends every 10 ms, and the bytes written per node and byte of payload:\n\n'
-  printf '| load | Redis | CPU µs | wait ms | 3 nodes | to Redis | CPU µs | wait ms | bytes written |\n'
-  printf '|---|--:|--:|--:|--:|--:|--:|--:|--:|\n'
+  local workload clients name three bytes
+  printf '\nStorage loads, in rounds of %d s: appends/s of Redis, ratios to that, and (µs of CPU time per append). For the\n' $((3 * seconds))
+  printf 'nodes, over all rounds: the longest wait of another client, and the bytes written per node and byte of payload:\n\n'
+  printf '| load | Redis | 2 replicas | 3 nodes | wait, ms | bytes written |\n|---|--:|--:|--:|--:|--:|\n'
   while IFS=: read -r workload clients name; do
-    redis=redis,$workload,$clients three=three,$workload,$clients bytes=100
+    three=three,$workload,$clients bytes=100
     [[ $workload != large ]] || bytes=8192
-    printf '| %s | %d | %s | %s |' "$name" "${rate[$redis]}" "$(cpu_time "$redis")" "$(longest_wait "$redis")"
-    printf ' %d | %s | %s | %s |' "${rate[$three]}" "$(ratio "${rate[$three]}" "${rate[$redis]}")" \
-      "$(cpu_time "$three")" "$(longest_wait "$three")"
+    printf '| %s |%s %s |' "$name" "$(cells "$workload" "$clients" replicas three)" "$(longest_wait "$three")"
     # A file system in memory counts no written bytes.
     printf ' %s |\n' "$(ratio "${written[$three]#0}" $((3 * bytes * ${total[$three]})))"
   done < <(storage_loads)
@@ -516,27 +477,21 @@ versions() {
 }
 
 measure_appends() {
-  start_redis_replicas
   start_one_node
   if $etcd; then start_etcd; else servers_say "etcd cannot be installed and is left out"; fi
   if $nats; then start_nats; else servers_say "NATS cannot be installed and is left out"; fi
   take_turns 1 "${servers[@]/%/:append}"
   take_turns 16 "${servers[@]/%/:append}"
   take_turns 256 "${servers[@]/%/:append}" three:grpc-append
-  take_turns 16 {redis,three}:group
-  take_turns 16 {redis,one,three}:pipeline
+  take_turns 16 {redis,replicas,three}:pipeline
   take_turns 16 {redis,replicas}:batch three:grpc-batch
 }
 
 print_appends() {
-  printf '\nAppends with (1), (16) and (256) clients, median latency, and CPU time of all servers per append:\n\n'
+  printf '\nAppends/s, (µs of CPU time of all servers per append), and the median latency:\n\n'
   print_rates
-  printf '\n'
+  printf '\nAppends/s of Redis, and ratios to that:\n\n'
   print_ratios
-  printf '\nBatches of 100 entries from 16 clients, and CPU time per entry:\n\n'
-  print_batches
-  printf '\nCPU time per append with 256 clients, in µs:\n\n'
-  print_costs
 }
 
 servers_find_redis
@@ -550,13 +505,14 @@ build
 SECONDS=0
 if $appends || $mixed; then
   start_redis
+  start_redis_replicas
   start_three_nodes
 fi
 if $appends; then measure_appends; fi
 if $mixed; then measure_mixed; fi
 if $values; then measure_values; fi
 if $storage; then measure_storage; fi
-for name in rate p50 cpu kernel client; do keep_medians "$name"; done
+for name in rate p50 cpu; do keep_medians "$name"; done
 
 if $appends; then print_appends; fi
 if $mixed; then print_mixed; fi

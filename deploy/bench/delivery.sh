@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Measures what policies cost, and compares Consume with Redis. Prints Markdown. Takes about three minutes.
+# Measures consumer groups beside Redis, with and without a policy, and Consume; then the lateness of deadlines, and what leases
+# cost an idle cluster. Prints the tables of docs/performance.md. Takes about two minutes.
 # Downloads Redis 8.8 with micromamba, and builds Millstream unless MILLSTREAM_NO_BUILD=1.
 #
 # Usage: deploy/bench/delivery.sh [ROUNDS]    [default: 5]
@@ -8,11 +9,14 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=SCRIPTDIR/../../client/interop/redis/differential/servers.sh
 source "$here/../../client/interop/redis/differential/servers.sh"
+# shellcheck source=SCRIPTDIR/common.sh
+source "$here/common.sh"
 
 rounds=${1:-5}
 [[ $# -le 1 && $rounds =~ ^[1-9][0-9]?$ ]] || servers_fail "usage: deploy/bench/delivery.sh [ROUNDS]" || exit 2
-seconds=2
-idle_seconds=20
+seconds=1
+lateness_seconds=3
+idle_seconds=10
 
 SERVERS_DIR=$(mktemp -d)
 trap 'servers_stop; rm -rf "$SERVERS_DIR"' EXIT
@@ -24,8 +28,12 @@ trap 'exit 143' TERM
 MILLSTREAM_NO_BUILD=1 servers_build
 programs=$(dirname "$SERVERS_NODE")
 
-servers_start_redis redis --appendonly yes --appendfsync always
-redis=$SERVERS_HOST:$SERVERS_PORT redis_pid=$SERVERS_PID
+# By server: its RESP address and its processes.
+declare -A address pids
+servers_start_redis redis "${durable[@]}"
+address[redis]=$SERVERS_HOST:$SERVERS_PORT pids[redis]=$SERVERS_PID
+start_replicated_redis
+address[replicas]=$SERVERS_HOST:${replicated_ports[0]} pids[replicas]=${SERVERS_PIDS[*]: -3}
 # The scrub reads all stored data at a fixed rate, with or without leases, and would hide their cost.
 export MILLSTREAM_SCRUB_BYTES=0
 servers_start_nodes nodes 3
@@ -35,65 +43,102 @@ for i in 0 1 2; do
     leader_pid=${SERVERS_NODE_PIDS[i]}
   fi
 done
+address[nodes]=$leader pids[nodes]=${SERVERS_NODE_PIDS[*]}
 
 load() { timeout 300 "$programs/millstream-bench-load" "$@"; }
 millstream() { timeout 300 "$programs/millstream" --output json --endpoints "$endpoint" "$@"; }
 # Prints the first number with the name $1 in the JSON on standard input.
 number() { grep -o "\"$1\":[0-9.]*" | sed -n '1s/.*://p'; }
-median() { printf '%s\n' "$@" | sort -g | sed -n "$((($# + 1) / 2))p"; }
-calculate() { awk "BEGIN { printf \"$1\", $2 }"; }
-# Prints the CPU time of these processes in nanoseconds.
+median() { xargs -n 1 <<<"$1" | sort -g | sed -n "$(((rounds + 1) / 2))p"; }
+# Sends the command in the other arguments to server $1.
+call() { redis-cli -e -h "$SERVERS_HOST" -p "${address[$1]#*:}" "${@:2}" >/dev/null; }
+# Prints the CPU time of the processes in the list $1 in nanoseconds.
 cpu_ns() {
   local pid
-  for pid; do cat "/proc/$pid"/task/*/schedstat; done | awk '{ sum += $1 } END { printf "%.0f", sum }'
+  for pid in $1; do cat "/proc/$pid"/task/*/schedstat; done | awk '{ sum += $1 } END { printf "%.0f", sum }'
+}
+
+# Waits until the leader has finished its checkpoints and uses less than 5 % of a core, for at most a minute.
+await_idle_leader() {
+  local waited before
+  for ((waited = 0; waited < 60; waited++)); do
+    before=$(cpu_ns "$leader_pid")
+    sleep 1
+    (($(cpu_ns "$leader_pid") - before >= 50000000)) || return 0
+  done
+  servers_say "the leader is still busy a minute after the load"
 }
 
 # Prints the leader's use of a core in percent, and the log entries that it writes while no client works.
 idle() {
   local index cpu
-  sleep 10 # for checkpoints to finish
+  await_idle_leader
   index=$(millstream cluster status | number applied_index) cpu=$(cpu_ns "$leader_pid")
   sleep "$idle_seconds"
-  calculate '%.2f | ' "($(cpu_ns "$leader_pid") - $cpu) / $idle_seconds / 1e7"
+  printf '%s | ' "$(grouped "($(cpu_ns "$leader_pid") - $cpu) / $idle_seconds / 1e7" 1)"
   printf '%d' $(($(millstream cluster status | number applied_index) - index))
 }
 
-printf '| idle cluster | CPU of the leader, %% of a core | log entries in %d s |\n|---|--:|--:|\n' "$idle_seconds"
-printf '| no groups | %s |\n' "$(idle)"
-leased=$(load lease-many "$leader")
-printf '| %d leased entries | %s |\n\n' "$leased" "$(idle)"
-redis-cli -p "${leader#*:}" del bench-leases >/dev/null
-
-printf '| from the deadline to the reader, 16 clients | p50 ms | p99 ms |\n|---|--:|--:|\n'
-for deadline in lease schedule; do
-  times=$(load "$deadline" "$leader" 16 10)
-  printf '| %s | %s | %s |\n' "$deadline" "$(calculate %.1f "${times% *} / 1000")" "$(calculate %.1f "${times#* } / 1000")"
-done
-
-# By load: the entries per second, and the CPU time of the servers for each entry, of each round.
+# By server and load: the entries per second, and the CPU time of the servers for each entry, of each round.
 declare -A rates costs
-# Runs the group load $2 at the address $3 with $4 clients, and records it as $1. The other arguments are the server's processes.
+
+# Adds a result of server $1 under the load named $2, which the other arguments run. They print the entries per second first.
 measure() {
-  local name=$1 before result rate
-  load group-fill "$3" >/dev/null
-  before=$(cpu_ns "${@:5}")
-  result=$(load "$2" "$3" "$4" "$seconds")
-  rate=$((${result% *} * 10))
-  rates[$name]+=" $rate" costs[$name]+=" $(calculate %.1f "($(cpu_ns "${@:5}") - $before) / 1000 / $rate / $seconds")"
+  local before result rate
+  before=$(cpu_ns "${pids[$1]}")
+  result=$("${@:3}")
+  [[ $1 != replicas ]] || await_replicas
+  rate=${result%% *}
+  rates[$1,$2]+=" $rate"
+  costs[$1,$2]+=" $(awk "BEGIN { print ($(cpu_ns "${pids[$1]}") - $before) / 1000 / $rate / $seconds }")"
+  servers_say "$1, $2: $rate/s"
 }
+
+# Like measure, for the load $3 of the load generator with $4 clients, on a new group. Further arguments are its policy.
+measure_group() {
+  call "$1" xgroup create bench-group group 0
+  (($# == 4)) || call "$1" xgroup policy bench-group group "${@:5}"
+  measure "$1" "$2" load "$3" "${address[$1]}" "$4" "$seconds"
+  call "$1" xgroup destroy bench-group group
+}
+
+consume() { millstream bench consume --stream bench-group --window 1000 --seconds "$seconds" | number entries_per_second; }
+
+# Prints the row with the description $1 for the load named $2. For the nodes, $3 can name another load.
+row() {
+  local redis replicas=replicas,$2 nodes=nodes,${3:-$2}
+  redis=$(median "${rates[redis,$2]}")
+  printf '| %s | %s | %s | %s |\n' "$1" "$(cell "$redis" "$(median "${costs[redis,$2]}")")" \
+    "$(cell "$(median "${rates[$replicas]}")" "$(median "${costs[$replicas]}")" "$redis")" \
+    "$(cell "$(median "${rates[$nodes]}")" "$(median "${costs[$nodes]}")" "$redis")"
+}
+
+without_groups=$(idle)
+
+for server in redis replicas nodes; do load group-fill "${address[$server]}" >/dev/null; done
+await_replicas
 for ((round = 0; round < rounds; round++)); do
-  measure redis group-filled "$redis" 1 "$redis_pid"
-  measure plain group-filled "$leader" 16 "${SERVERS_NODE_PIDS[@]}"
-  measure policy group-policy "$leader" 16 "${SERVERS_NODE_PIDS[@]}"
-  rates[consume]+=" $(millstream bench consume --fill 500000 --seconds "$seconds" | number entries_per_second)"
+  for server in redis replicas nodes; do measure_group "$server" one-client group 1; done
+  for server in redis replicas nodes; do measure_group "$server" many-clients group 16; done
+  measure_group nodes policy group 16 lease 30000 backoff 100 1000 maxdeliveries 5 deadletter bench-dead
+  for server in redis replicas nodes; do measure_group "$server" large-reads group-1000 1; done
+  measure nodes consume consume
 done
-for name in "${!rates[@]}"; do
-  read -ra values <<<"${rates[$name]}" && rates[$name]=$(median "${values[@]}")
-  read -ra values <<<"${costs[$name]:-–}" && costs[$name]=$(median "${values[@]}")
+printf '| load | Redis | 2 replicas | 3 nodes |\n|---|--:|--:|--:|\n'
+row "XREADGROUP COUNT 10 and XACK, 1 client" one-client
+row "the same, 16 clients" many-clients
+row "XREADGROUP COUNT 1000 and XACK, 1 client" large-reads
+row "the same, with \`Consume\` for Millstream" large-reads consume
+printf '\nCPU time per entry with 16 clients: %s µs without a policy, and %s µs with a lease, backoff and dead letters.\n' \
+  "$(grouped "$(median "${costs[nodes,many-clients]}")")" "$(grouped "$(median "${costs[nodes,policy]}")")"
+
+printf '\n| from the deadline to a blocked reader | median, ms | p99, ms |\n|---|--:|--:|\n'
+for deadline in 'lease:expired lease' 'schedule:scheduled entry'; do
+  times=$(load "${deadline%:*}" "$leader" 16 "$lateness_seconds")
+  printf '| %s | %s | %s |\n' "${deadline#*:}" "$(grouped "${times% *} / 1000")" "$(grouped "${times#* } / 1000")"
 done
-row() { printf '| %s | %s | %s | %s |\n' "$1" "${rates[$2]}" "$(calculate %.2f "${rates[$2]} / ${rates[$3]}")" "${costs[$2]}"; }
-printf '\n| read and acknowledged | entries/s | ratio | server CPU per entry, µs |\n|---|--:|--:|--:|\n'
-row "Redis, XREADGROUP COUNT 10 and XACK, one connection" redis redis
-row "Consume, one connection" consume redis
-row "XREADGROUP COUNT 10 and XACK, 16 clients, no policy" plain plain
-row "the same with a lease, backoff and dead letters" policy plain
+
+leased=$(load lease-many "$leader")
+with_leases=$(idle)
+printf '\n| idle leader, %d s | %% of a core | new log entries |\n|---|--:|--:|\n' "$idle_seconds"
+printf '| no groups | %s |\n| %s leased entries | %s |\n' "$without_groups" "$(grouped "$leased")" "$with_leases"

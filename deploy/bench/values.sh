@@ -59,13 +59,15 @@ measure_values() {
   local workload clients
   replace_servers
   fill_values redis
+  fill_values replicas
+  await_replicas
   fill_values three
   while IFS=: read -r workload clients _; do
-    take_turns "$clients" {redis,three,follower}":$workload"
+    take_turns "$clients" {redis,replicas,three,follower}":$workload"
   done < <(value_loads)
 }
 
 print_values() {
-  printf '\nValues: commands or jobs per second, ratio of three nodes to Redis, and CPU time of all servers for each:\n\n'
+  printf '\nValues: commands or jobs per second of Redis, ratios to that, and (µs of CPU time for each):\n\n'
   print_against_redis value_loads
 }

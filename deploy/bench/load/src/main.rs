@@ -1,11 +1,10 @@
 //! Closed-loop load on Redis, Millstream, etcd or NATS, for `../compare.sh` and `../delivery.sh`.
 //!
 //! `millstream-bench-load PEER HOST:PORT CLIENTS SECONDS`: each client has one connection and sends its next call when
-//! the last one has been answered. Prints the commands per second and the median latency in microseconds. All clients run
-//! on one thread, so that they take little CPU time from the servers.
+//! the last one has been answered. Prints the commands per second, the median latency in microseconds, and the number
+//! of commands. All clients run on one thread, so that they take little CPU time from the servers.
 //!
-//! The loads of [`storage`] also print the number of commands, and those with many streams then the longest latency of
-//! another client in microseconds.
+//! The loads with many streams in [`storage`] also print the longest latency of another client in microseconds.
 
 mod delivery;
 mod etcd;
@@ -55,7 +54,7 @@ struct Measurement {
 
 impl fmt::Display for Measurement {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{:.0} {}", self.commands as f64 / self.seconds, self.median_us)
+        write!(formatter, "{:.0} {} {}", self.commands as f64 / self.seconds, self.median_us, self.commands)
     }
 }
 
@@ -91,29 +90,23 @@ fn run(args: &[String]) -> Result<String> {
             "xadd-wait" => measure(clients, duration, |n| resp::AppendAndWait::connect(address, n)).await,
             "batch" => measure(clients, duration, |n| resp::Pipeline::<100>::connect(address, n)).await,
             "pipeline" => measure(clients, duration, |n| resp::Pipeline::<16>::connect(address, n)).await,
-            "group" | "group-filled" | "group-policy" => {
-                match peer.as_str() {
-                    "group" => resp::Group::fill(address).await?,
-                    "group-policy" => resp::Group::set_policy(address).await?,
-                    _ => {}
-                }
-                measure(clients, duration, |n| resp::Group::connect(address, n)).await
-            }
+            "group" => measure(clients, duration, |n| resp::Group::connect(address, n, 10)).await,
+            "group-1000" => measure(clients, duration, |n| resp::Group::connect(address, n, 1000)).await,
             "lease" => return delivery::lateness(Deadline::Lease, address, clients, duration).await,
             "schedule" => return delivery::lateness(Deadline::Schedule, address, clients, duration).await,
             "etcd" => measure(clients, duration, |n| etcd::Put::connect(address, n)).await,
             "nats" => measure(clients, duration, |n| nats::Publish::connect(address, n)).await,
             "streams" => return many_streams::<1>(address, clients, duration).await,
             "streams-pipeline" => return many_streams::<16>(address, clients, duration).await,
-            "large" => return large_entries(address, clients, duration).await,
+            "large" => measure(clients, duration, |n| storage::LargeEntry::connect(address, n)).await,
             name if mixed::NAMES.contains(&name) => {
                 measure(clients, duration, |n| mixed::Mixed::connect(name, address, n)).await
             }
             _ => {
                 let mixed = mixed::NAMES.join(", ");
                 Err(format!(
-                    "the peers are xadd, xadd-wait, batch, pipeline, group, group-fill, group-filled, group-policy, lease, \
-                     lease-many, schedule, {mixed}, streams, streams-pipeline, large, etcd, nats and nats-create"
+                    "the peers are xadd, xadd-wait, batch, pipeline, group, group-fill, group-1000, lease, lease-many, \
+                     schedule, {mixed}, streams, streams-pipeline, large, etcd, nats and nats-create"
                 )
                 .into())
             }
@@ -126,12 +119,7 @@ fn run(args: &[String]) -> Result<String> {
 async fn many_streams<const N: usize>(address: &str, clients: usize, duration: Duration) -> Result<String> {
     let load = measure(clients, duration, |n| storage::ManyStreams::<N>::connect(address, n));
     let (measured, longest) = storage::with_probe(address, load).await?;
-    Ok(format!("{measured} {} {}", measured.commands, longest.as_micros()))
-}
-
-async fn large_entries(address: &str, clients: usize, duration: Duration) -> Result<String> {
-    let measured = measure(clients, duration, |n| storage::LargeEntry::connect(address, n)).await?;
-    Ok(format!("{measured} {}", measured.commands))
+    Ok(format!("{measured} {}", longest.as_micros()))
 }
 
 /// `connect` gets the number of a client.

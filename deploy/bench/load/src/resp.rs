@@ -1,4 +1,7 @@
 //! Redis and Millstream over RESP.
+//!
+//! Replies are not decoded with `redis-protocol`, because the client shares its cores with the servers. That crate
+//! allocates for each array, and takes about 40 % more time for a reply of XRANGE than [`Connection::exchange`].
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -164,37 +167,34 @@ impl<const N: u64> Peer for Pipeline<N> {
     }
 }
 
-/// XREADGROUP of ten entries, then XACK.
+/// XREADGROUP of a number of entries, then XACK. Each entry counts as a command.
 pub(crate) struct Group {
     connection: Connection,
     read: Vec<u8>,
+    count: u64,
 }
 
 impl Group {
-    /// Creates the stream and the group.
+    /// Creates the stream. `delivery.sh` creates the group before each measurement.
     pub(crate) async fn fill(address: &str) -> Result<()> {
         let mut connection = Connection::open(address).await?;
         connection.ask("DEL bench-group").await?;
-        fill(&mut connection, "bench-group", GROUP_ENTRIES).await?;
-        connection.ask("XGROUP CREATE bench-group group 0").await.map(drop)
+        fill(&mut connection, "bench-group", GROUP_ENTRIES).await
     }
 
-    pub(crate) async fn set_policy(address: &str) -> Result<()> {
-        let policy =
-            "XGROUP POLICY bench-group group LEASE 30000 BACKOFF 100 1000 MAXDELIVERIES 5 DEADLETTER bench-dead";
-        Connection::open(address).await?.ask(policy).await.map(drop)
-    }
-
-    pub(crate) async fn connect(address: &str, client: usize) -> Result<Self> {
+    /// `count` must divide [`GROUP_ENTRIES`], so that each read returns that number of entries.
+    pub(crate) async fn connect(address: &str, client: usize, count: u64) -> Result<Self> {
         let connection = Connection::open(address).await?;
-        let consumer = format!("consumer-{client}");
-        let read: [&[u8]; 9] =
-            [b"XREADGROUP", b"GROUP", b"group", consumer.as_bytes(), b"COUNT", b"10", b"STREAMS", b"bench-group", b">"];
-        Ok(Self { connection, read: request(&read) })
+        let read = format!("XREADGROUP GROUP group consumer-{client} COUNT {count} STREAMS bench-group >");
+        Ok(Self { connection, read: request(&read.split(' ').map(str::as_bytes).collect::<Vec<_>>()), count })
     }
 }
 
 impl Peer for Group {
+    fn commands(&self) -> u64 {
+        self.count
+    }
+
     async fn call(&mut self) -> Result<()> {
         let mut reply = self.connection.call(&self.read).await?;
         if reply.is_empty() {
