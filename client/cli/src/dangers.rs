@@ -2,7 +2,7 @@
 
 use millstream_client::Member;
 
-use crate::report::age;
+use crate::verbs::report::age;
 use crate::view::{View, spare};
 
 /// A larger offset of a clock or of the cluster's time, in either direction, is a problem. The nodes have the same limit.

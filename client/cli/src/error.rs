@@ -3,8 +3,7 @@
 use std::io;
 
 use millstream_client::{ConsumerError, Error};
-
-use crate::escape;
+use millstream_escape as escape;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
@@ -63,6 +62,19 @@ impl From<ConsumerError> for CliError {
             ConsumerError::InvalidConcurrency => CliError::Usage(error.to_string()),
             _ => CliError::Client(Error::OutcomeUnknown { message: error.to_string() }),
         }
+    }
+}
+
+impl From<millstream_migrate::Error> for CliError {
+    fn from(error: millstream_migrate::Error) -> Self {
+        use millstream_migrate::Error::{Changed, Limit, Refused, Rejected, TimedOut, Unavailable, Usage};
+
+        let exit_code = match error {
+            Changed(_) | Rejected(_) | Limit(_) | Refused(_) => 1,
+            Usage(_) => 2,
+            Unavailable(_) | TimedOut(_) => 3,
+        };
+        CliError::Migration { message: error.to_string(), exit_code }
     }
 }
 

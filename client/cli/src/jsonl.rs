@@ -14,7 +14,6 @@ use futures::StreamExt;
 use futures::stream::FuturesOrdered;
 use indicatif::{ProgressBar, ProgressStyle};
 use millstream_client::{Append, Appended, Batch, BatchMode, Client, EntryId, Error, OperationResult};
-use millstream_streams::limits;
 use serde_json::json;
 use tokio::sync::mpsc;
 
@@ -37,11 +36,9 @@ const APPEND_BYTES: usize = 64;
 const BATCH_ENTRIES_MAX: usize = 5_000;
 /// The limit if each append trims and may scan entries that groups refer to: the operations of a batch share one scan
 /// limit.
-const BATCH_SCANS_MAX: usize = (limits::WORK_MAX / limits::APPEND_SCAN_MAX) as usize;
+const BATCH_SCANS_MAX: usize = 100;
 /// Ranges of line numbers in a message.
 const RANGES_SHOWN: usize = 10;
-
-const _: () = assert!(BATCH_ENTRIES_MAX <= limits::BATCH_OPERATIONS_MAX);
 
 pub(crate) struct Import {
     /// `-` is stdin.
@@ -438,6 +435,8 @@ fn progress_bar(bytes: Option<u64>) -> ProgressBar {
 mod tests {
     use std::io::Cursor;
 
+    use millstream_streams::limits;
+
     use super::*;
 
     fn batches(items: mpsc::Receiver<Vec<Item>>, entries_max: usize, bytes_max: usize) -> Batches {
@@ -477,6 +476,12 @@ mod tests {
         assert_eq!(numbers(&mut batches).await, Some(vec![2]));
         drop(writer);
         assert_eq!(numbers(&mut batches).await, None);
+    }
+
+    #[test]
+    fn batches_are_within_the_limits_of_the_store() {
+        const { assert!(BATCH_ENTRIES_MAX <= limits::BATCH_OPERATIONS_MAX) };
+        assert_eq!(BATCH_SCANS_MAX as u64, limits::WORK_MAX / limits::APPEND_SCAN_MAX);
     }
 
     #[test]

@@ -2,49 +2,28 @@
 //!
 //! Output is text on terminals and one JSON object per line for programs; errors go to stderr. Bytes that are not UTF-8
 //! are escaped in text, and written as `{"$base64": "…"}` in JSON.
+//!
+//! [`verbs`] has the options and the code of each verb. The other modules are the utilities that the verbs use.
 
-mod append;
-mod backup;
-mod batch;
-mod bench;
-mod certs;
-mod cluster;
-mod consume;
 mod cpu;
 mod dangers;
 mod error;
-mod escape;
 mod exec;
-mod explain;
 mod filter;
 mod first_byte;
-mod groups;
-mod health;
-mod info;
 mod jsonl;
 mod lines;
 mod login;
-mod migrate;
-mod operation;
 mod output;
 mod parse;
-mod pending;
 mod period;
-mod policy;
 mod port;
-mod profile;
 mod reach;
-mod read;
 mod record;
-mod report;
-mod schedule;
-mod settings;
-mod streams;
 mod table;
 mod times;
-mod top;
-mod users;
 mod verb;
+mod verbs;
 mod view;
 
 use std::process::ExitCode;
@@ -59,8 +38,12 @@ use millstream_manual::Manual;
 use crate::error::CliError;
 use crate::login::Login;
 use crate::output::{Format, Output, say};
-use crate::profile::Target;
 use crate::reach::Reach;
+use crate::verbs::profile::Target;
+use crate::verbs::{
+    backup, batch, bench, certs, cluster, consume, explain, migrate, operation, policy, profile, read, report,
+    schedule, streams, top, users,
+};
 
 const AFTER_HELP: &str = "\
 Exit codes: 0 done, 1 refused by the store, 2 usage, 3 unavailable or outcome unknown.

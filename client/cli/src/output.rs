@@ -3,12 +3,11 @@
 use std::fmt;
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
-use base64::Engine;
 use millstream_client::{DeliveredEntry, Entry, EntryId, Redelivery, Removal};
+use millstream_escape::{self as escape, bytes_as_json, bytes_as_text};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
-use crate::escape;
 use crate::table::Table;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -226,40 +225,4 @@ pub(crate) fn entry_as_json(entry: &Entry) -> Value {
 /// ` name=value` for each field.
 pub(crate) fn fields_as_text(entry: &Entry) -> String {
     entry.fields.iter().map(|(name, value)| format!(" {}={}", bytes_as_text(name), bytes_as_text(value))).collect()
-}
-
-/// A string if the bytes are UTF-8, else `{"$base64": "…"}`.
-pub(crate) fn bytes_as_json(bytes: &[u8]) -> Value {
-    match str::from_utf8(bytes) {
-        Ok(text) => text.into(),
-        Err(_) => json!({ "$base64": base64::engine::general_purpose::STANDARD.encode(bytes) }),
-    }
-}
-
-/// Plain text is unchanged. Other text is quoted and escaped, so that a terminal does not interpret control characters.
-pub(crate) fn bytes_as_text(bytes: &[u8]) -> String {
-    let Ok(text) = str::from_utf8(bytes) else { return format!("\"{}\"", bytes.escape_ascii()) };
-    let is_plain = |c: char| !c.is_whitespace() && !escape::is_unsafe(c) && c != '"' && c != '\\';
-    if !text.is_empty() && text.chars().all(is_plain) { text.to_owned() } else { format!("{text:?}") }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn binary_values_are_preserved_in_text_and_json() {
-        for (bytes, text, json) in [
-            (&b"tea"[..], "tea", json!("tea")),
-            ("grün".as_bytes(), "grün", json!("grün")),
-            (b"", "\"\"", json!("")),
-            (b"two words", "\"two words\"", json!("two words")),
-            (b"\x1b[2J", "\"\\u{1b}[2J\"", json!("\u{1b}[2J")),
-            ("a\u{202e}b".as_bytes(), "\"a\\u{202e}b\"", json!("a\u{202e}b")),
-            (b"\xff\x00", "\"\\xff\\x00\"", json!({ "$base64": "/wA=" })),
-        ] {
-            assert_eq!(bytes_as_text(bytes), text);
-            assert_eq!(bytes_as_json(bytes), json);
-        }
-    }
 }

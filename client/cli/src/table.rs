@@ -1,9 +1,8 @@
 //! Tables as lines of text. Widths are columns of a terminal, of which a wide character takes two.
 
+use millstream_escape as escape;
 use serde_json::Value;
 use unicode_width::UnicodeWidthStr;
-
-use crate::escape;
 
 /// Columns between two cells.
 const GAP: usize = 2;

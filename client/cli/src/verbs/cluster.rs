@@ -1,0 +1,195 @@
+//! `cluster status|health|add|promote|remove|keep|transfer`.
+
+use std::io::{self, IsTerminal};
+use std::time::Duration;
+
+use clap::Subcommand;
+use millstream_client::{Client, Member};
+use serde_json::{Value, json};
+
+use crate::dangers::dangers;
+use crate::error::CliError;
+use crate::output::{Output, say};
+use crate::parse;
+use crate::reach::Reach;
+use crate::verbs::health::Health;
+use crate::view::View;
+
+#[derive(Subcommand)]
+pub(crate) enum Cluster {
+    /// Shows the role, lag, health, storage engine and clock offset of every member. The digests of two nodes are comparable at the same applied
+    /// index
+    Status,
+    Health(Health),
+    /// Adds a node that was started with --join as a learner: it receives the log and has no vote
+    Add {
+        /// The node's id, which must never have been used in this cluster
+        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+        node_id: u64,
+        /// The node's address for other nodes (its --peer-listen) as host:port
+        peer_address: String,
+    },
+    /// Gives a learner a vote once it has caught up
+    Promote {
+        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+        node_id: u64,
+        /// How long to wait for a node that is far behind, at most 30s; a plain number is seconds
+        #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse::duration)]
+        wait: Duration,
+    },
+    /// Removes a node permanently: its id can never be used again. Stop the node afterwards. Asks for confirmation if
+    /// the node leads or the cluster would tolerate fewer failures
+    Remove {
+        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+        node_id: u64,
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Removes all members except those at these addresses. For scripts that make a cluster smaller; removes nothing if
+    /// there are no others
+    Keep {
+        /// Peer addresses of the members to keep, as host:port
+        #[arg(required = true)]
+        peer_addresses: Vec<String>,
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Transfers leadership to a node and waits until it leads
+    Transfer {
+        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+        node_id: u64,
+    },
+}
+
+impl Cluster {
+    pub(crate) async fn run(self, client: &Client, reach: &Reach, out: &mut Output) -> Result<(), CliError> {
+        match self {
+            Self::Status => status(&View::of(client, reach).await, out),
+            Self::Health(health) => health.run(&View::of(client, reach).await, out),
+            Self::Add { node_id, peer_address } => members(client.add_learner(node_id, peer_address).await?, out),
+            Self::Promote { node_id, wait } => members(client.change_voters([node_id], [], wait).await?, out),
+            Self::Remove { node_id, yes } => {
+                let view = View::when_reachable(client, reach).await?;
+                if !yes && let Some(risk) = view.risk_of_removing(node_id) {
+                    ask(&risk)?;
+                }
+                remove(client, &view, &[node_id], out).await
+            }
+            Self::Keep { peer_addresses, yes } => {
+                keep(client, &View::when_reachable(client, reach).await?, &peer_addresses, yes, out).await
+            }
+            Self::Transfer { node_id } => {
+                let term = client.transfer_leader(node_id).await?;
+                Ok(out.result(format!("node {node_id} leads"), json!({ "leader_id": node_id, "term": term }))?)
+            }
+        }
+    }
+}
+
+async fn keep(client: &Client, view: &View, addresses: &[String], yes: bool, out: &mut Output) -> Result<(), CliError> {
+    view.require_status()?;
+    let all = view.members().to_vec();
+    let (kept, others): (Vec<_>, Vec<_>) = all.iter().partition(|member| addresses.contains(&member.peer_address));
+    if others.is_empty() {
+        return members(all, out);
+    }
+    let names = others.iter().map(|member| format!("{} at {}", member.node_id, member.peer_address));
+    let names = names.collect::<Vec<_>>().join(", ");
+    let (running, voters) = view.voters_among(&kept);
+    if running <= voters / 2 {
+        return Err(CliError::Usage(format!(
+            "only {running} of {voters} voters at these addresses run, which is no majority; the others are {names}"
+        )));
+    }
+    if !yes {
+        let warning = view.split_warning().map(|warning| format!("{warning}. ")).unwrap_or_default();
+        ask(&format!("{warning}This removes {names}"))?;
+    }
+    let others: Vec<u64> = others.iter().map(|member| member.node_id).collect();
+    remove(client, view, &others, out).await
+}
+
+/// Removes nodes. If the leader is among them, another node leads first; otherwise the cluster would wait for an election.
+async fn remove(client: &Client, view: &View, node_ids: &[u64], out: &mut Output) -> Result<(), CliError> {
+    let stays = |member: &&Member| member.voter && view.runs(member) && !node_ids.contains(&member.node_id);
+    if view.leader_id().is_some_and(|leader| node_ids.contains(&leader))
+        && let Some(next) = view.members().iter().filter(stays).max_by_key(|member| member.matched_index)
+    {
+        // The removal works without it, too.
+        let _ = client.transfer_leader(next.node_id).await;
+    }
+    members(client.change_voters([], node_ids.iter().copied(), Duration::ZERO).await?, out)
+}
+
+fn status(view: &View, out: &mut Output) -> Result<(), CliError> {
+    let rows = view.lines().into_iter().map(|line| -> [Value; 14] {
+        let report = line.report.as_ref();
+        let status = report.map(|report| &report.status);
+        [
+            line.node_id.into(),
+            line.role.into(),
+            line.address.into(),
+            status.map(|status| status.term).into(),
+            status.map(|status| status.applied_index).into(),
+            line.lag.into(),
+            line.health.into(),
+            status.map(|status| status.durable_index).into(),
+            status.map(|status| status.state_digest.as_str()).into(),
+            status.map(|status| status.version.as_str()).into(),
+            report.and_then(|report| report.engine.as_deref()).into(),
+            report.and_then(|report| report.clock_offset_ms).into(),
+            report.and_then(|report| report.cluster_time_offset_ms).into(),
+            line.error.into(),
+        ]
+    });
+    let header = [
+        "node",
+        "role",
+        "address",
+        "term",
+        "applied_index",
+        "lag",
+        "health",
+        "durable_index",
+        "digest",
+        "version",
+        "engine",
+        "clock_offset_ms",
+        "cluster_time_offset_ms",
+        "error",
+    ];
+    let printed = out.table(header, rows.collect()).and_then(|()| out.flush());
+    let warnings = view.split_warning().map_or_else(|| dangers(view), |warning| vec![warning]);
+    if !warnings.is_empty() {
+        say("");
+    }
+    for warning in warnings {
+        say(format_args!("WARNING: {warning}."));
+    }
+    printed?;
+    view.require_status()
+}
+
+fn ask(risk: &str) -> Result<(), CliError> {
+    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+        return Err(CliError::Usage(format!("{risk}: use --yes to do it anyway")));
+    }
+    eprint!("{risk}. The ids of removed nodes can never be used again. Continue? [y/N] ");
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    match answer.trim().to_ascii_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(CliError::Usage("nothing was removed".to_owned())),
+    }
+}
+
+fn members(members: Vec<Member>, out: &mut Output) -> Result<(), CliError> {
+    let rows = members.into_iter().map(|member| {
+        let Member { node_id, peer_address, client_address, voter, matched_index, answers: _ } = member;
+        let votes = if voter { "voter" } else { "learner" };
+        [node_id.into(), votes.into(), peer_address.into(), client_address.into(), matched_index.into()]
+    });
+    Ok(out.table(["node", "votes", "peer_address", "address", "matched_index"], rows.collect())?)
+}

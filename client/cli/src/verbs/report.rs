@@ -1,0 +1,123 @@
+//! `report`: the groups of all streams, the worst first.
+
+use clap::Args;
+use millstream_client::{Client, GroupReport};
+use millstream_escape::bytes_as_text;
+use serde_json::{Value, json};
+
+use crate::error::CliError;
+use crate::output::{Format, Output};
+use crate::table::Align::{Left, Right};
+use crate::table::Table;
+
+const AFTER_HELP: &str = "\
+Conditions, the worst first:
+  stuck         a consumer has kept an entry for 30s, or entries have waited that long while no consumer received any
+  paused        the group is paused
+  behind        an entry that is not processed is older than 30s
+  dead letters  the group has dead letters
+  ok            none of these
+`millstream explain STREAM GROUP` tells more.";
+
+/// Lists the groups of all streams with their lag, pending entries and dead letters, the worst first
+#[derive(Args)]
+#[command(after_help = AFTER_HELP)]
+pub(crate) struct Report {
+    /// Only streams whose names have this prefix
+    #[arg(long, default_value = "")]
+    prefix: String,
+    /// Only the N worst groups [default: all]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    count: Option<u32>,
+}
+
+impl Report {
+    pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
+        let groups = client.report_all(&self.prefix, self.count.map(|count| count as usize)).await?;
+        match out.format() {
+            Format::Json => groups.iter().try_for_each(|group| out.json(as_json(group)))?,
+            Format::Text if groups.is_empty() => out.text(&no_groups(&self.prefix))?,
+            Format::Text => out.text_table(&table(&groups))?,
+        }
+        Ok(())
+    }
+}
+
+fn table(groups: &[GroupReport]) -> Table {
+    let titles = [
+        ("stream", Left),
+        ("group", Left),
+        ("health", Left),
+        ("lag", Right),
+        ("pending", Right),
+        ("oldest pending", Left),
+        ("age", Right),
+        ("dead letters", Right),
+        ("consumers", Right),
+    ];
+    let row = |group: &GroupReport| {
+        [
+            group.stream.clone(),
+            group.group.clone(),
+            health(group),
+            group.lag.to_string(),
+            group.pending.to_string(),
+            group.oldest_pending_id.map_or("-".to_owned(), |id| id.to_string()),
+            age(group.oldest_pending_ms),
+            group.dead_letters.to_string(),
+            group.consumers.to_string(),
+        ]
+    };
+    Table::new(titles, groups.iter().map(row))
+}
+
+pub(crate) fn as_json(group: &GroupReport) -> Value {
+    json!({
+        "stream": group.stream,
+        "group": group.group,
+        "health": group.health.name(),
+        "lag": group.lag,
+        "pending": group.pending,
+        "oldest_pending_id": group.oldest_pending_id.map(|id| id.to_string()),
+        "oldest_pending_ms": group.oldest_pending_ms,
+        "waiting_ms": group.waiting_ms,
+        "dead_letters": group.dead_letters,
+        "consumers": group.consumers,
+        "entries_added": group.entries_added,
+    })
+}
+
+pub(crate) fn health(group: &GroupReport) -> String {
+    group.health.name().replace('_', " ")
+}
+
+/// Milliseconds in their two largest units, rounded down; `-` if they are unknown.
+pub(crate) fn age(ms: Option<u64>) -> String {
+    let Some(ms) = ms else { return "-".to_owned() };
+    match ms / 1_000 {
+        0 => format!("{ms}ms"),
+        seconds @ ..60 => format!("{seconds}s"),
+        seconds @ ..3_600 => format!("{}m{:02}s", seconds / 60, seconds % 60),
+        seconds @ ..86_400 => format!("{}h{:02}m", seconds / 3_600, seconds / 60 % 60),
+        seconds => format!("{}d{:02}h", seconds / 86_400, seconds / 3_600 % 24),
+    }
+}
+
+/// The line that replaces an empty table.
+pub(crate) fn no_groups(prefix: &str) -> String {
+    match prefix {
+        "" => "no groups; `millstream group create STREAM GROUP` creates one".to_owned(),
+        prefix => format!("no groups on streams with the prefix {}", bytes_as_text(prefix.as_bytes())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ages_have_at_most_two_units() {
+        let ages = [0, 999, 59_999, 60_000, 3_599_000, 3_660_000, 90_000_000].map(|ms| age(Some(ms)));
+        assert_eq!(ages, ["0ms", "999ms", "59s", "1m00s", "59m59s", "1h01m", "1d01h"]);
+    }
+}

@@ -1,0 +1,102 @@
+//! `schedule`: entries that are appended later.
+
+use std::ops::Bound;
+use std::time::Duration;
+
+use clap::{ArgGroup, Subcommand};
+use futures::{StreamExt, TryStreamExt};
+use millstream_client::{Client, Entry, EntryId, ListScheduled};
+use serde_json::json;
+
+use crate::error::CliError;
+use crate::output::{Output, entry_as_json, fields_as_text};
+use crate::parse;
+use crate::period;
+
+/// The store's default page size.
+const PAGE: u32 = 1_000;
+
+#[derive(Subcommand)]
+pub(crate) enum Schedule {
+    /// Stores an entry that is appended after a delay or at a time, and prints its ticket (XSCHEDULE ADD)
+    ///
+    /// The ticket identifies the entry until it is appended and gets its id. Its first part is the time at which the
+    /// entry is due.
+    #[command(group = ArgGroup::new("due").args(["delay", "at"]).required(true))]
+    Add {
+        /// The stream; created if it does not exist
+        stream: String,
+        /// Fields of the entry, in this order
+        #[arg(value_name = "FIELD=VALUE", value_parser = parse::field, required = true)]
+        fields: Vec<(String, String)>,
+        /// Append the entry after this time, such as 15m; a plain number is milliseconds
+        #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
+        delay: Option<Duration>,
+        /// Append the entry at this time: milliseconds since the Unix epoch, or a date such as 2026-12-26T09:15. A time
+        /// in the past is due at once
+        #[arg(long, value_name = "UNIX_MS|DATE", value_parser = parse::unix_ms)]
+        at: Option<u64>,
+    },
+    /// Prints the scheduled entries of a stream in the order in which they are due (XSCHEDULE LIST)
+    List {
+        /// The stream; one that does not exist has no scheduled entries
+        stream: String,
+        /// Only entries that are due at this time or later: 10m is in ten minutes; 2026-12-26T09:15 is local time
+        #[arg(long, value_name = "TIME", value_parser = parse::due_since)]
+        since: Option<EntryId>,
+        /// Only entries that are due at this time or earlier
+        #[arg(long, value_name = "TIME", value_parser = parse::due_until)]
+        until: Option<EntryId>,
+        /// At most N entries [default: all]
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+        count: Option<u32>,
+    },
+    /// Deletes scheduled entries that were not appended yet (XSCHEDULE CANCEL)
+    Cancel {
+        stream: String,
+        /// Tickets that `add` or `list` has printed; unknown ones are ignored
+        #[arg(value_name = "TICKET", required = true, value_parser = parse::id)]
+        tickets: Vec<EntryId>,
+    },
+}
+
+impl Schedule {
+    pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
+        match self {
+            Self::Add { stream, fields, delay, at } => {
+                let entry = match at {
+                    Some(unix_ms) => millstream_client::Schedule::at(&stream, unix_ms),
+                    None => millstream_client::Schedule::after(&stream, delay.unwrap_or_default()),
+                };
+                let entry = fields.into_iter().fold(entry, |entry, (name, value)| entry.field(name, value));
+                let done = client.schedule(entry).await?;
+                let (ticket, due_ms, log_index) = (done.ticket.to_string(), done.ticket.ms, done.receipt.log_index);
+                let json = json!({ "stream": stream, "ticket": ticket, "due_ms": due_ms, "log_index": log_index });
+                out.result(ticket, json)?;
+            }
+            Self::List { stream, since, until, count } => {
+                period::check_order(since, until)?;
+                let list = ListScheduled::of(stream).page_size(count.map_or(PAGE, |count| count.min(PAGE)));
+                let list = list.start(since.map_or(Bound::Unbounded, Bound::Included));
+                let entries = client.list_scheduled_all(list).take(count.map_or(usize::MAX, |count| count as usize));
+                let mut entries = std::pin::pin!(entries);
+                while let Some(scheduled) = entries.try_next().await? {
+                    let ticket = scheduled.ticket;
+                    if until.is_some_and(|until| until < ticket) {
+                        break;
+                    }
+                    let entry = Entry { id: ticket, fields: scheduled.fields };
+                    let fields = entry_as_json(&entry)["fields"].take();
+                    let json = json!({ "ticket": ticket.to_string(), "due_ms": ticket.ms, "fields": fields });
+                    out.result(format!("{ticket}{}", fields_as_text(&entry)), json)?;
+                }
+            }
+            Self::Cancel { stream, tickets } => {
+                let done = client.cancel_scheduled(stream, tickets).await?;
+                let json = json!({ "cancelled": done.cancelled, "log_index": done.receipt.log_index });
+                out.result(format!("cancelled {}", done.cancelled), json)?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,64 @@
+//! What all keys of a migration, and all keys of one database, share.
+
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_streams::EntryId;
+use tokio::sync::Semaphore;
+
+use crate::limits::Limits;
+use crate::net::link::Link;
+use crate::options::RetryMethod;
+use crate::report::Report;
+use crate::selection::Selection;
+use crate::source::Source;
+use crate::stream::retries::Retries;
+use crate::stream::schedule::Snapshot;
+use crate::writer::Writer;
+
+pub(crate) struct Context<'a> {
+    pub(crate) report: Report<'a>,
+    pub(crate) selection: Selection,
+    /// Of the target.
+    pub(crate) limits: Limits,
+    pub(crate) source_limits: Limits,
+    /// Overwrite keys that the migration has not written.
+    pub(crate) replaces: bool,
+    /// Delete selected keys that the source lacks, even if the migration has not written them.
+    pub(crate) deletes_others: bool,
+    /// A source without selected keys is no mistake.
+    pub(crate) allows_empty_source: bool,
+    /// This is a way back without --key and --exclude, so Redis may have selected keys that the way in has left out.
+    pub(crate) needs_selection: bool,
+    /// `None`: entries that wait for a retry stay pending, and are reported.
+    pub(crate) retries: Option<RetryMethod>,
+    pub(crate) appends_scheduled: bool,
+    /// The last copy and its comparison have begun.
+    pub(crate) is_final: Cell<bool>,
+    pub(crate) timeout: Duration,
+    /// False once the source has shown that it lacks HPEXPIRETIME.
+    pub(crate) source_may_expire_fields: Cell<bool>,
+    /// Limits the number of keys that read large pages at the same time, and with it the memory.
+    pub(crate) large_pages: Arc<Semaphore>,
+    /// By the hash of database and name of a stream: the id up to which its entries were found equal. An entry never
+    /// changes, so later passes only look for deletions there.
+    pub(crate) compared: RefCell<HashMap<u128, EntryId>>,
+}
+
+pub(crate) struct Database {
+    /// The number in the source.
+    pub(crate) number: u32,
+    pub(crate) source: Source,
+    /// For reads.
+    pub(crate) target: Link,
+    pub(crate) writer: Writer,
+    /// The name of the hash with the marks.
+    pub(crate) record: String,
+    /// The current pass has found no selected key in the source.
+    pub(crate) source_is_empty: Cell<bool>,
+    /// By the name of a stream: what the final step has found, and hands over after its comparison.
+    pub(crate) retries: RefCell<HashMap<Vec<u8>, Retries>>,
+    pub(crate) snapshots: RefCell<HashMap<Vec<u8>, Snapshot>>,
+}
