@@ -1,8 +1,8 @@
 //! What endangers a cluster although each of its members may serve: too few voters, and wrong clocks.
 
 use millstream_client::Member;
+use millstream_units::duration;
 
-use crate::verbs::report::age;
 use crate::view::{View, spare};
 
 /// A larger offset of a clock or of the cluster's time, in either direction, is a problem. The nodes have the same limit.
@@ -57,7 +57,7 @@ fn cluster_time(view: &View) -> Option<String> {
 fn excessive(offset_ms: i64) -> Option<String> {
     let direction = if 0 < offset_ms { "ahead of" } else { "behind" };
     let ms = offset_ms.unsigned_abs();
-    (OFFSET_MS_MAX < ms).then(|| format!("{} {direction}", age(Some(ms))))
+    (OFFSET_MS_MAX < ms).then(|| format!("{} {direction}", duration::compact(ms)))
 }
 
 #[cfg(test)]

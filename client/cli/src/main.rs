@@ -5,6 +5,7 @@
 //!
 //! [`verbs`] has the options and the code of each verb. The other modules are the utilities that the verbs use.
 
+mod clock;
 mod cpu;
 mod dangers;
 mod error;
@@ -21,7 +22,6 @@ mod port;
 mod reach;
 mod record;
 mod table;
-mod times;
 mod verb;
 mod verbs;
 mod view;

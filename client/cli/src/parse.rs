@@ -5,8 +5,11 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use millstream_client::{EntryId, GroupPosition, NackMode};
+use millstream_units::duration::{self, Unit};
+use millstream_units::time::{self, Direction, Time, Zone};
+use millstream_units::{Error, size};
 
-use crate::times;
+use crate::clock;
 
 /// The default client port of a node.
 const PORT: u16 = 7420;
@@ -50,8 +53,8 @@ impl Point {
         if let Ok(id) = EntryId::parse_with_seq(text, seq) {
             return Ok(Self::Id(id));
         }
-        let time = time(text, times::ago);
-        time.unwrap_or_else(|| Err(format!("expected {others}an id (ms-seq or ms), or {TIMES}"))).map(Self::Time)
+        let time = time(text, &format!("{others}an id (ms-seq or ms), or {TIMES}"))?;
+        Ok(Self::Time(time.unix_ms(clock::start_ms(), Direction::Past)))
     }
 
     /// The id; for a time, the id with `seq` in its millisecond.
@@ -65,43 +68,46 @@ impl Point {
 
 const TIMES: &str = "a time such as 10m, 2026-12-26 or 2026-12-26T09:15";
 
-/// A date, or a span with a unit, which `from_now` turns into a time. `None` if the text is neither.
-fn time(text: &str, from_now: fn(Duration) -> u64) -> Option<Result<u64, String>> {
-    let span = split_time(text).and_then(|(number, unit_ms)| fractional(number, unit_ms?));
-    span.map(|span| Ok(from_now(span))).or_else(|| times::date(text))
+/// A point in time. A date without an offset is local time. `forms` names everything that the argument may be.
+fn time(text: &str, forms: &str) -> Result<Time, String> {
+    time::parse(text, Zone::Local).map_err(|error| match error {
+        Error::Date(_) => error.expected("a date such as 2026-12-26 or 2026-12-26T09:15:30+01:00"),
+        _ => error.expected(forms),
+    })
 }
 
-/// A time, as the id with `seq` in its millisecond. Ids count only if they are times, so `10` is a missing unit.
-fn time_as_id(text: &str, seq: u64, from_now: fn(Duration) -> u64) -> Result<EntryId, String> {
-    // In 1973. Seconds since the epoch stay below it.
+/// A time, as the id with `seq` in its millisecond. An id is accepted only if its first part is a plausible time, so
+/// that `10` is reported as a number without a unit.
+fn time_as_id(text: &str, seq: u64, direction: Direction) -> Result<EntryId, String> {
+    // This is a time in 1973, and larger than a time in seconds since the epoch.
     const MS_MIN: u64 = 100_000_000_000;
-    match time(text, from_now) {
-        Some(ms) => Ok(EntryId::new(ms?, seq)),
-        None => {
-            let id = EntryId::parse_with_seq(text, seq).ok().filter(|id| MS_MIN <= id.ms);
-            id.ok_or_else(|| format!("expected {TIMES}, or milliseconds since the Unix epoch"))
-        }
+    if let Ok(id) = EntryId::parse_with_seq(text, seq)
+        && MS_MIN <= id.ms
+    {
+        return Ok(id);
     }
+    let time = time(text, &format!("{TIMES}, or milliseconds since the Unix epoch"))?;
+    Ok(EntryId::new(time.unix_ms(clock::start_ms(), direction), seq))
 }
 
 /// The first id of a time.
 pub(crate) fn since(text: &str) -> Result<EntryId, String> {
-    time_as_id(text, 0, times::ago)
+    time_as_id(text, 0, Direction::Past)
 }
 
 /// The last id of a time.
 pub(crate) fn until(text: &str) -> Result<EntryId, String> {
-    time_as_id(text, u64::MAX, times::ago)
+    time_as_id(text, u64::MAX, Direction::Past)
 }
 
 /// [`since`] for tickets, which lie in the future: `10m` is in ten minutes.
 pub(crate) fn due_since(text: &str) -> Result<EntryId, String> {
-    time_as_id(text, 0, times::ahead)
+    time_as_id(text, 0, Direction::Future)
 }
 
 /// [`until`] for tickets.
 pub(crate) fn due_until(text: &str) -> Result<EntryId, String> {
-    time_as_id(text, u64::MAX, times::ahead)
+    time_as_id(text, u64::MAX, Direction::Future)
 }
 
 /// The position from which a reader gets `first` and all later entries.
@@ -121,17 +127,27 @@ fn position_or(text: &str, others: &str) -> Result<EntryId, String> {
     })
 }
 
-/// Milliseconds since the Unix epoch, or a date.
+/// Milliseconds since the Unix epoch, or a time. `10m` alone is refused, because it could be in the past or the future.
 pub(crate) fn unix_ms(text: &str) -> Result<u64, String> {
-    let expected = "expected milliseconds since the Unix epoch, or a date such as 2026-12-26T09:15";
-    times::date(text).unwrap_or_else(|| text.parse().map_err(|_| expected.to_owned()))
+    const FORMS: &str = "milliseconds since the Unix epoch, or a date such as 2026-12-26T09:15";
+    if let Ok(ms) = text.parse() {
+        return Ok(ms);
+    }
+    match time(text, FORMS)? {
+        Time::Distance(_) => Err(format!("expected {FORMS}")),
+        time => Ok(time.unix_ms(clock::start_ms(), Direction::Past)),
+    }
 }
 
-/// An id, or the first id of a date. A span is refused: stored in a setting, it would seem to move with the time.
+/// An id, or the first id of a date. A relative time is refused, because a stored setting does not move with the clock.
 pub(crate) fn id_or_date(text: &str) -> Result<EntryId, String> {
-    match times::date(text) {
-        Some(ms) => Ok(EntryId::new(ms?, 0)),
-        None => id(text).map_err(|problem| format!("{problem}, or a date such as 2026-12-26T09:15")),
+    const FORMS: &str = "an id: ms-seq or ms, or a date such as 2026-12-26T09:15";
+    if let Ok(id) = id(text) {
+        return Ok(id);
+    }
+    match time(text, FORMS)? {
+        Time::Date(ms) => Ok(EntryId::new(ms, 0)),
+        _ => Err(format!("expected {FORMS}")),
     }
 }
 
@@ -239,65 +255,51 @@ pub(crate) fn group_position(text: &str) -> Result<GroupPosition, String> {
 
 const UNITS: &str = "such as 500ms, 10s, 5m, 12h or 7d";
 
-/// Splits a time into its number and the milliseconds of its unit, which is `None` for a plain number.
-fn split_time(text: &str) -> Option<(&str, Option<u64>)> {
-    let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let unit_ms = match &text[number.len()..] {
-        "" => return Some((number, None)),
-        "ms" => 1,
-        "s" => 1_000,
-        // The server's options have `min`.
-        "m" | "min" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return None,
-    };
-    Some((number, Some(unit_ms)))
-}
-
-/// A whole number of units, without rounding.
-fn whole(number: &str, unit_ms: u64) -> Option<Duration> {
-    number.parse::<u64>().ok()?.checked_mul(unit_ms).map(Duration::from_millis)
-}
-
-/// Any number of units that is not negative.
-fn fractional(number: &str, unit_ms: u64) -> Option<Duration> {
-    let seconds = || Some(number.parse::<f64>().ok()? * unit_ms as f64 / 1_000.0);
-    whole(number, unit_ms).or_else(|| Duration::try_from_secs_f64(seconds()?).ok())
-}
-
 /// A time of at most a day. A plain number is seconds.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    match split_time(text).and_then(|(number, unit_ms)| fractional(number, unit_ms.unwrap_or(1_000))) {
+    match duration::parse_or(text, Unit::Seconds) {
         // A day is longer than any call, and does not overflow clocks.
-        Some(time) if time <= Duration::from_secs(86_400) => Ok(time),
-        Some(_) => Err("expected at most a day".to_owned()),
-        None => Err(format!("expected seconds, or a time {UNITS}")),
+        Ok(time) if time <= Duration::from_secs(86_400) => Ok(time),
+        Ok(_) => Err("expected at most a day".to_owned()),
+        Err(error) => Err(error.expected(&format!("seconds, or a time {UNITS}"))),
     }
 }
 
-/// A time for an argument that Redis has too. A plain number is milliseconds, as there.
+/// A time for an argument that Redis has too. A plain number is whole milliseconds, as in Redis.
 pub(crate) fn milliseconds(text: &str) -> Result<Duration, String> {
-    let time = split_time(text).and_then(|(number, unit_ms)| match unit_ms {
-        Some(unit_ms) => fractional(number, unit_ms),
-        None => whole(number, 1),
-    });
-    time.ok_or_else(|| format!("expected milliseconds, or a time {UNITS}"))
+    let time = match duration::parse(text) {
+        Err(Error::MissingUnit) => duration::parse_whole(text, Unit::Milliseconds).map(Duration::from_millis),
+        time => time,
+    };
+    time.map_err(|error| error.expected(&format!("milliseconds, or a time {UNITS}")))
 }
 
 /// Whole days, from 1 to 3,650. A plain number is days.
 pub(crate) fn days(text: &str) -> Result<u32, String> {
-    const DAY_MS: u64 = 86_400_000;
-    let time = split_time(text).and_then(|(number, unit_ms)| whole(number, unit_ms.unwrap_or(DAY_MS)));
-    let ms = time.map(|time| time.as_millis()).filter(|ms| ms.is_multiple_of(DAY_MS.into()));
-    let days = ms.and_then(|ms| u32::try_from(ms / u128::from(DAY_MS)).ok()).filter(|days| (1..=3_650).contains(days));
-    days.ok_or_else(|| "expected whole days from 1 to 3650, such as 90 or 90d".to_owned())
+    match duration::parse_whole(text, Unit::Days) {
+        Ok(days @ 1..=3_650) => Ok(days as u32),
+        _ => Err("expected whole days from 1 to 3650, such as 90 or 90d".to_owned()),
+    }
 }
 
-/// A whole number and a unit. A plain number is refused, because a wrong unit would delete entries.
+/// A time in whole milliseconds. A plain number is refused, because a wrong unit would delete entries.
 pub(crate) fn age(text: &str) -> Result<Duration, String> {
-    let time = split_time(text).and_then(|(number, unit_ms)| whole(number, unit_ms?));
-    time.ok_or_else(|| format!("expected a whole number and a unit, {UNITS}"))
+    let ms = duration::parse(text).and_then(|time| Unit::Milliseconds.count(time));
+    ms.map(Duration::from_millis).map_err(|error| error.expected(&format!("a time with a unit, {UNITS}")))
+}
+
+/// A size. A plain number is bytes.
+pub(crate) fn bytes<T: TryFrom<u64>>(text: &str) -> Result<T, String> {
+    let bytes = size::parse(text).and_then(|bytes| T::try_from(bytes).map_err(|_| Error::Overflow));
+    bytes.map_err(|error| error.expected("a number of bytes, or a size such as 64MiB"))
+}
+
+/// A size of at least one byte.
+pub(crate) fn positive_bytes(text: &str) -> Result<u64, String> {
+    match bytes(text)? {
+        0 => Err("expected at least 1 byte".to_owned()),
+        bytes => Ok(bytes),
+    }
 }
 
 /// `STREAM=INDEX`. The name may contain `=`.
@@ -351,7 +353,8 @@ impl std::convert::From<Mode> for NackMode {
     }
 }
 
-/// The time to wait for entries; a plain number is milliseconds. 0 is the store's maximum of an hour; in Redis it is unlimited.
+/// The time to wait for entries; a plain number is milliseconds. 0 means the store's maximum of an hour, while Redis
+/// waits without a limit.
 pub(crate) fn block(text: &str) -> Result<Duration, String> {
     const MAX: Duration = Duration::from_secs(3600);
     let time = milliseconds(text)?;
@@ -423,7 +426,8 @@ mod tests {
 
     #[test]
     fn a_time_stands_for_its_whole_millisecond() {
-        let (time, ms) = ("1970-01-01T00:00:05Z", 5_000);
+        let time = "1970-01-01T00:00:05Z";
+        let ms = 5_000;
         assert_eq!((start(time), end(time)), (Ok(Bound::Included(at(ms, 0))), Ok(Bound::Included(at(ms, u64::MAX)))));
         assert_eq!(start(&format!("({time}")), Ok(Bound::Excluded(at(ms, u64::MAX))));
         assert_eq!(end(&format!("({time}")), Ok(Bound::Excluded(at(ms, 0))));
@@ -440,16 +444,35 @@ mod tests {
 
     #[test]
     fn spans_count_from_now_and_ids_stay_ids() {
-        let now = times::ago(Duration::ZERO);
+        let now = clock::start_ms();
         assert_eq!((since("10m"), due_since("1.5s")), (Ok(at(now - 600_000, 0)), Ok(at(now + 1_500, 0))));
         assert_eq!((start("1h"), since("99999d")), (Ok(Bound::Included(at(now - 3_600_000, 0))), Ok(EntryId::MIN)));
         assert_eq!((position("2026-12"), position("20261226")), (Ok(at(2026, 12)), Ok(at(20_261_226, 0))));
         assert_eq!((start("(7"), end("(7")), (Ok(Bound::Excluded(at(7, 0))), Ok(Bound::Excluded(at(7, u64::MAX)))));
         assert_eq!(until("1798251419880"), Ok(at(1_798_251_419_880, u64::MAX)));
-        for text in ["", "10", "2026-12", "1798251419", "-5m", "m", "1w", "yesterday", "2026-02-30"] {
+        for text in ["", "10", "2026-12", "1798251419", "-5m", "m", "1mo", "yesterday", "2026-02-30"] {
             assert!(since(text).is_err(), "{text}");
         }
         assert!(id_or_date("7d").is_err() && unix_ms("10m").is_err() && id("10m").is_err());
+    }
+
+    #[test]
+    fn arguments_accept_what_the_programs_print() {
+        let now = clock::start_ms();
+        for (text, ms) in [("1h30m", 5_400_000), ("1.5s", 1_500), ("3 min 20 s", 200_000)] {
+            let expected = Ok(Duration::from_millis(ms));
+            for parse in [duration, milliseconds, age] {
+                assert_eq!(parse(text), expected, "{text}");
+            }
+            assert_eq!(since(text), Ok(at(now - ms, 0)));
+            assert_eq!(due_since(&format!("{text} ago")), Ok(at(now - ms, 0)));
+            assert_eq!(unix_ms(&format!("in {text}")), Ok(now + ms));
+        }
+        assert_eq!((age("1w"), days("1w")), (Ok(Duration::from_secs(7 * 86_400)), Ok(7)));
+        assert_eq!((until("now"), unix_ms("now")), (Ok(at(now, u64::MAX)), Ok(now)));
+        assert_eq!(id_or_date("2026-12-26 14:00:00 UTC"), Ok(at(1_798_293_600_000, 0)));
+        assert_eq!(["9", "1gb", "1.5GiB"].map(positive_bytes), [9, 1_000_000_000, 3 << 29].map(Ok));
+        assert!(id_or_date("now").is_err() && positive_bytes("0").is_err() && bytes::<u32>("4GiB").is_err());
     }
 
     #[test]
@@ -493,7 +516,7 @@ mod tests {
         {
             assert_eq!(age(text), Ok(Duration::from_millis(ms)), "{text}");
         }
-        for text in ["", "5", "d", "1.5h", "-1s", "1w", "999999999999d"] {
+        for text in ["", "5", "d", "0.5ms", "-1s", "1mo", "999999999999d"] {
             assert!(age(text).is_err(), "{text}");
         }
         for (text, ms) in
@@ -502,7 +525,7 @@ mod tests {
             assert_eq!(milliseconds(text), Ok(Duration::from_millis(ms)), "{text}");
         }
         assert_eq!(milliseconds("18446744073709551615"), Ok(Duration::from_millis(u64::MAX)));
-        for text in ["", "ms", "1.5", "-1", "-1s", "1w", "5 m", "1e99d"] {
+        for text in ["", "ms", "1.5", "-1", "-1s", "1mo", "5 x", "1e99d"] {
             assert!(milliseconds(text).is_err(), "{text}");
         }
         assert_eq!((block("6s"), block("1d")), (Ok(Duration::from_secs(6)), Ok(Duration::from_secs(3600))));

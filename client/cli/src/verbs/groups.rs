@@ -170,7 +170,7 @@ pub(crate) struct ReadGroup {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=640_000))]
     total_count: Option<u32>,
     /// At most this many bytes of fields in total, but at least one entry [default: the server's limit]
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "BYTES", value_parser = parse::positive_bytes)]
     max_bytes: Option<u64>,
     /// First deliver pending entries of any consumer that were released or not delivered for at least this long, such as 5m;
     /// a plain number is milliseconds. Each entry then shows how often it was delivered before

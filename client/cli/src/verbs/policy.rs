@@ -8,11 +8,11 @@ use millstream_client::{Client, EntryId, ErrorReason, PauseChanged, PolicyInfo};
 use millstream_escape::{bytes_as_json, bytes_as_text};
 use serde_json::{Value, json};
 
+use crate::clock;
 use crate::error::CliError;
 use crate::output::{Output, say};
 use crate::parse;
 use crate::period::Period;
-use crate::times;
 
 #[derive(Subcommand)]
 pub(crate) enum PolicyVerb {
@@ -196,7 +196,7 @@ const REDRIVE_PAGE: u64 = 1_000;
 
 /// Whether entries that are appended from now on can be inside a range with this end.
 fn is_open(end: Bound<EntryId>) -> bool {
-    (Bound::Unbounded, end).contains(&EntryId::new(times::ago(Duration::ZERO), 0))
+    (Bound::Unbounded, end).contains(&EntryId::new(clock::start_ms(), 0))
 }
 
 impl Redrive {

@@ -124,7 +124,7 @@ pub(crate) struct Read {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=640_000))]
     total_count: Option<u32>,
     /// At most this many bytes of fields in total, but at least one entry [default: the server's limit]
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "BYTES", value_parser = parse::positive_bytes)]
     max_bytes: Option<u64>,
     /// If there are no entries, wait up to this long, such as 6s; a plain number is milliseconds, and 0 is an hour
     #[arg(long, value_name = "TIME", value_parser = parse::block)]

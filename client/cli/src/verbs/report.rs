@@ -93,14 +93,7 @@ pub(crate) fn health(group: &GroupReport) -> String {
 
 /// Milliseconds in their two largest units, rounded down; `-` if they are unknown.
 pub(crate) fn age(ms: Option<u64>) -> String {
-    let Some(ms) = ms else { return "-".to_owned() };
-    match ms / 1_000 {
-        0 => format!("{ms}ms"),
-        seconds @ ..60 => format!("{seconds}s"),
-        seconds @ ..3_600 => format!("{}m{:02}s", seconds / 60, seconds % 60),
-        seconds @ ..86_400 => format!("{}h{:02}m", seconds / 3_600, seconds / 60 % 60),
-        seconds => format!("{}d{:02}h", seconds / 86_400, seconds / 3_600 % 24),
-    }
+    ms.map_or_else(|| "-".to_owned(), millstream_units::duration::compact)
 }
 
 /// The line that replaces an empty table.

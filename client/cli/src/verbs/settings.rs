@@ -35,7 +35,7 @@ pub(crate) struct Configure {
     #[arg(long, value_name = "AGE", value_parser = parse::age)]
     max_age: Option<Duration>,
     /// Retention: keep at most this many bytes; an entry counts as its packed fields and 16 bytes
-    #[arg(long, value_name = "BYTES")]
+    #[arg(long, value_name = "BYTES", value_parser = parse::bytes::<u64>)]
     max_bytes: Option<u64>,
     /// Retention: what to do with consumer groups' references to removed entries [default: keep]
     #[arg(long, value_enum, requires = "bound")]
@@ -76,7 +76,8 @@ impl Verb for Configure {
 
     fn print(&self, result: OperationResult, out: &mut Output) -> Result<(), CliError> {
         let OperationResult::ConfigureStream(done) = result else { return Err(mismatch()) };
-        let (retention, idempotency) = (retention_as_text(&done.config.retention), idempotency_as_text(&done.config));
+        let retention = retention_as_text(&done.config.retention);
+        let idempotency = idempotency_as_text(&done.config);
         let text = format!("retention       {retention}\nidempotency     {idempotency}");
         let json = json!({ "config": config_as_json(&done.config), "log_index": done.receipt.log_index });
         out.result(text, json)?;

@@ -31,7 +31,7 @@ pub(crate) struct Load {
     #[arg(long, value_name = "CALLS", value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     pub(super) rate: Option<u32>,
     /// Size of each entry's value
-    #[arg(long, value_name = "BYTES", default_value_t = 100)]
+    #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = parse::bytes::<usize>)]
     pub(super) payload: usize,
     /// The stream to use
     #[arg(long, default_value = "bench")]

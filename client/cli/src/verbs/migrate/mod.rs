@@ -84,7 +84,7 @@ pub(crate) struct Migrate {
     #[arg(long, conflicts_with = "compare")]
     append_scheduled: bool,
     /// The value of this option at the nodes of Millstream
-    #[arg(long, value_name = "BYTES", default_value_t = 1 << 20)]
+    #[arg(long, value_name = "BYTES", default_value_t = 1 << 20, value_parser = parse::bytes::<usize>)]
     entry_bytes_max: usize,
     /// File with the password of the source [default: that in the URL, or MILLSTREAM_FROM_PASSWORD]
     #[arg(long, value_name = "FILE", requires = "from")]

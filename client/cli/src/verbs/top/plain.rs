@@ -3,9 +3,11 @@
 use std::io;
 
 use futures::StreamExt;
+use millstream_units::time::{self, Zone};
 
 use super::overview::Overview;
 use super::source::Source;
+use crate::clock;
 use crate::error::CliError;
 use crate::output::{Format, Output};
 
@@ -37,7 +39,7 @@ pub(super) async fn run(
 }
 
 fn print_text(overview: &Overview, out: &mut Output) -> io::Result<()> {
-    let mut head = vec![jiff::Zoned::now().strftime("%Y-%m-%dT%H:%M:%S%:z").to_string()];
+    let mut head = vec![time::format(clock::now_ms(), Zone::Local)];
     head.extend(overview.summary());
     head.extend(overview.problems().into_iter().map(|problem| format!("WARNING: {problem}")));
     let groups = match overview.no_groups() {
