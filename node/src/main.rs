@@ -2,7 +2,6 @@ mod arguments;
 mod config_file;
 mod health_check;
 mod logging;
-mod units;
 
 use std::net::UdpSocket;
 use std::path::Path;

@@ -1,45 +1,38 @@
 //! Parses durations, and places in a stream that are given as ids or times.
 
-use jiff::civil::DateTime;
-use jiff::tz::Offset;
-use jiff::{Span, SpanRelativeTo, Timestamp, Unit};
 use millstream_streams::EntryId;
+use millstream_units::Error;
+use millstream_units::duration;
+use millstream_units::time::{self, Direction, Zone};
 
 use super::failure::{Failure, Result};
 
 /// Parses a duration with units, such as `500ms` or `1h 30m`, to milliseconds. `label` names it in an error.
 pub(super) fn duration_ms(text: &str, label: &str) -> Result<u64> {
-    parse_duration(text)
-        .ok_or_else(|| Failure::invalid(format!("{label} must be a duration with a unit, such as 30s or 5m.")))
+    let ms = duration::parse(text).and_then(|time| u64::try_from(time.as_millis()).map_err(|_| Error::Overflow));
+    ms.map_err(|error| invalid(&format!("{label} must be a duration with a unit, such as 30s or 5m"), &error))
 }
 
-fn parse_duration(text: &str) -> Option<u64> {
-    let span: Span = text.trim().parse().ok()?;
-    let ms = span.total((Unit::Millisecond, SpanRelativeTo::days_are_24_hours())).ok()?;
-    (0.0 <= ms).then_some(ms as u64)
-}
-
-/// The shortest text that [`duration_ms`] reads as exactly this duration.
+/// The text with one unit that [`duration_ms`] reads as exactly this duration.
 pub(super) fn exact_duration(ms: u64) -> String {
-    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
-    let (size, unit) = units.into_iter().find(|(size, _)| ms.is_multiple_of(*size)).unwrap_or((1, "ms"));
-    format!("{}{unit}", ms / size)
+    duration::exact(ms)
 }
 
-/// Returns the first id at a place: an id, a duration before `now_ms`, or an ISO date that is in UTC unless it has an offset.
+/// Returns the first id at a place: an id, a duration before `now_ms`, or a date that is in UTC unless it names a zone.
 pub(super) fn first_id(text: &str, now_ms: u64) -> Result<EntryId> {
-    let text = text.trim();
-    let text = text.strip_suffix("UTC").or(text.strip_suffix("ago")).unwrap_or(text).trim_end();
-    if let Ok(id) = EntryId::parse_with_seq(text, 0) {
+    const ADVICE: &str = "Enter an id, a duration such as 10m, or a date such as 2030-01-31 12:00, which is in UTC";
+    if let Ok(id) = EntryId::parse_with_seq(text.trim(), 0) {
         return Ok(id);
     }
-    // A date with the offset Z is no civil date, so this order loses no offset.
-    let date =
-        || text.parse::<Timestamp>().ok().or_else(|| Offset::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok());
-    let ms = parse_duration(text).map(|ms| now_ms.saturating_sub(ms));
-    let ms = ms.or_else(|| Some(u64::try_from(date()?.as_millisecond()).unwrap_or(0)));
-    ms.map(|ms| EntryId::new(ms, 0)).ok_or_else(|| {
-        Failure::invalid("Enter an id, a duration such as 10m, or a date such as 2030-01-31 12:00, which is in UTC.")
+    let time = time::parse(text, Zone::Utc).map_err(|error| invalid(ADVICE, &error))?;
+    Ok(EntryId::new(time.unix_ms(now_ms, Direction::Past), 0))
+}
+
+/// Ends the sentence `advice`, with the reason if that says more.
+fn invalid(advice: &str, error: &Error) -> Failure {
+    Failure::invalid(match error {
+        Error::Syntax | Error::Empty | Error::MissingUnit => format!("{advice}."),
+        _ => format!("{advice} ({error})."),
     })
 }
 
@@ -56,6 +49,8 @@ mod tests {
             ("10m", day - 600_000, 0),
             ("1d 2h ago", day - 26 * 3_600_000, 0),
             ("99999d", 0, 0),
+            ("1.5d", day - 36 * 3_600_000, 0),
+            ("now", day, 0),
             ("2020-02-29", day, 0),
             ("2020-02-29 00:00:01 UTC", day + 1_000, 0),
             ("2020-02-29T01:00+01:00", day, 0),

@@ -1,13 +1,15 @@
-//! Turns numbers and the bytes of users into text that shows what they are. The templates then escape it for HTML.
+//! Formats numbers, times and the bytes of users as readable text. The templates then escape it for HTML.
 
 use std::fmt::Write;
 
 use millstream_streams::{EntryId, age_ms};
+use millstream_units::time::{self, Zone};
 
 use crate::service::words;
 
-/// The bytes of a name or value that a list shows, and the fields of an entry.
+/// A list shows at most this many bytes of a name or value.
 const PREVIEW_BYTES: usize = 120;
+/// A list shows at most this many fields of an entry.
 const PREVIEW_FIELDS: usize = 8;
 
 /// A number, or a reference to one. Templates pass either.
@@ -23,11 +25,11 @@ pub(super) fn counted(count: impl Number, singular: &str, plural: &str) -> Strin
 }
 
 pub(super) fn duration(ms: impl Number) -> String {
-    words::duration(ms.get())
+    millstream_units::duration::spaced(ms.get())
 }
 
 pub(super) fn date(unix_ms: impl Number) -> String {
-    words::date(unix_ms.get())
+    time::format(unix_ms.get(), Zone::Utc)
 }
 
 /// Escapes invalid UTF-8, control characters, and invisible characters that reorder or hide text.
@@ -35,13 +37,17 @@ fn escape(bytes: &[u8], keeps_lines: bool) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for c in chunk.valid().chars() {
-            let is_invisible = matches!(c, '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}');
-            match (c.is_control() || is_invisible) && !(keeps_lines && matches!(c, '\n' | '\t')) {
-                true => text.extend(c.escape_default()),
-                false => text.push(c),
+            let is_kept = keeps_lines && matches!(c, '\n' | '\t');
+            if millstream_escape::is_unsafe(c) && !is_kept {
+                text.extend(c.escape_default());
+            } else {
+                text.push(c);
             }
         }
-        chunk.invalid().iter().for_each(|byte| _ = write!(text, "\\x{byte:02x}"));
+        for byte in chunk.invalid() {
+            // Writing to a string does not fail.
+            _ = write!(text, "\\x{byte:02x}");
+        }
     }
     text
 }
@@ -88,12 +94,7 @@ impl Preview {
 
 /// Formats a size in bytes: `512 B`, `1.5 MiB`.
 pub(super) fn size(bytes: impl Number) -> String {
-    let bytes = bytes.get();
-    let units = [(1_u64 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
-    match units.into_iter().find(|(size, _)| *size <= bytes) {
-        Some((size, unit)) => format!("{:.1} {unit}", bytes as f64 / size as f64),
-        None => format!("{bytes} B"),
-    }
+    millstream_units::size::format(bytes.get())
 }
 
 /// The time in an id; empty if the id is no time.
@@ -120,6 +121,7 @@ mod tests {
         assert_eq!(line(b"a\n\x1b[31m\xff", 100), "a\\n\\u{1b}[31m\\xff");
         assert_eq!(lines("a\n\u{202e}b\r".as_bytes(), 100), "a\n\\u{202e}b\\r");
         assert_eq!([line("Zoë!".as_bytes(), 3), line("Zoë!".as_bytes(), 4), line(b"Zoe", 3)], ["Zo…", "Zoë…", "Zoe"]);
+        assert_eq!(name(&"a\u{ad}\u{2060}b"), "a\\u{ad}\\u{2060}b");
         assert_eq!([name(&""), name(&" "), name(&"<b>")], ["\"\"", "\" \"", "<b>"]);
         assert_eq!([0_u64, 1_023, 1_536, 5 << 30].map(size), ["0 B", "1023 B", "1.5 KiB", "5.0 GiB"]);
     }
