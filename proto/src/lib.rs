@@ -7,6 +7,7 @@
 #[cfg(feature = "services")]
 mod codec;
 pub mod reasons;
+pub mod status;
 mod yielding;
 
 #[cfg(feature = "services")]

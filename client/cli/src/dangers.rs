@@ -1,12 +1,11 @@
 //! What endangers a cluster although each of its members may serve: too few voters, and wrong clocks.
 
 use millstream_client::Member;
+use millstream_proto::status::CLOCK_OFFSET_MS_MAX;
 use millstream_units::duration;
 
 use crate::view::{View, spare};
 
-/// A larger offset of a clock or of the cluster's time, in either direction, is a problem. The nodes have the same limit.
-const OFFSET_MS_MAX: u64 = 2_000;
 const CLOCKS: &str = "see docs/operations/clocks.md";
 
 /// A line for each danger, without a final period. The nodes must belong to one cluster.
@@ -57,7 +56,7 @@ fn cluster_time(view: &View) -> Option<String> {
 fn excessive(offset_ms: i64) -> Option<String> {
     let direction = if 0 < offset_ms { "ahead of" } else { "behind" };
     let ms = offset_ms.unsigned_abs();
-    (OFFSET_MS_MAX < ms).then(|| format!("{} {direction}", duration::compact(ms)))
+    (CLOCK_OFFSET_MS_MAX < ms).then(|| format!("{} {direction}", duration::compact(ms)))
 }
 
 #[cfg(test)]
@@ -86,7 +85,9 @@ mod tests {
         let of = |clock_offset_ms, cluster_time_offset_ms| {
             let mut cluster = view(3, &[]);
             report(&mut cluster, 2).clock_offset_ms = Some(clock_offset_ms);
-            (1..=3).for_each(|id| report(&mut cluster, id).cluster_time_offset_ms = Some(cluster_time_offset_ms));
+            for id in 1..=3 {
+                report(&mut cluster, id).cluster_time_offset_ms = Some(cluster_time_offset_ms);
+            }
             dangers(&cluster).join("\n").replace(CLOCKS, "")
         };
         assert_eq!([of(2_000, -2_000), of(-2_000, 2_000)], ["", ""]);

@@ -230,14 +230,15 @@ impl View {
         }
     }
 
-    /// Entries of the leader's log that a node is not known to have; `None` if the leader has not answered.
+    /// Entries of the leader's log that a node is not known to have. `None` if the leader has not answered, or if the
+    /// node has no entry of a restored cluster yet.
     pub(crate) fn lag(&self, node_id: u64) -> Option<u64> {
         let leader = self.leader()?;
         if leader.node_id == node_id {
             return Some(0);
         }
         let member = leader.members.iter().find(|member| member.node_id == node_id)?;
-        Some(leader.last_log_index.saturating_sub(member.matched_index?))
+        millstream_proto::status::lag(leader.last_log_index, member.matched_index?)
     }
 
     /// How many of these members run and have a vote, and how many have a vote.
@@ -370,6 +371,27 @@ pub(crate) mod tests {
                 (Some(4), "unreachable", "running", Some(5)),
             ]
         );
+    }
+
+    /// Like [`view`] with three voters, after a restore. The learner has no entry yet.
+    pub(crate) fn restored() -> View {
+        const INDEX: u64 = 1_798_243_200_000_000;
+        let mut view = view(3, &[]);
+        for node_id in 1..=3 {
+            report(&mut view, node_id).status.applied_index = INDEX;
+        }
+        let leader = &mut report(&mut view, 1).status;
+        leader.last_log_index = INDEX + 2;
+        for member in &mut leader.members {
+            member.matched_index = Some(if member.voter { INDEX } else { 0 });
+        }
+        view
+    }
+
+    #[test]
+    fn the_lag_of_a_node_that_joins_a_restored_cluster_is_unknown() {
+        let lags: Vec<_> = restored().lines().into_iter().map(|line| line.lag).collect();
+        assert_eq!(lags, [Some(0), Some(2), Some(2), None]);
     }
 
     #[test]

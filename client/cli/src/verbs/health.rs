@@ -91,13 +91,14 @@ impl Health {
     fn problem_of(&self, view: &View, member: &Member) -> Option<String> {
         let node_id = member.node_id;
         let status = view.statuses().find(|status| status.node_id == node_id);
+        let has_no_entry = view.leader().is_some() && member.matched_index == Some(0);
         let problem = match view.lag(node_id) {
             _ if status.is_some_and(|status| status.leader_id == 0) => "knows no leader".to_owned(),
             _ if member.answers == Some(false) => "does not answer the leader".to_owned(),
             // This program need not reach a member that the others reach.
             _ if !view.runs(member) && view.leader_id() != Some(node_id) => "does not answer".to_owned(),
-            // The lag is then the last index, which in a restored cluster is not a number of entries.
-            Some(lag) if self.max_lag < lag && member.matched_index == Some(0) => {
+            // In a restored cluster, the lag of such a member is unknown.
+            lag if has_no_entry && lag.is_none_or(|lag| self.max_lag < lag) => {
                 "has confirmed no log entry yet".to_owned()
             }
             Some(lag) if self.max_lag < lag => format!("is {lag} log entries behind"),
@@ -128,7 +129,7 @@ mod tests {
     use millstream_client::{Error, NodeRole};
 
     use super::*;
-    use crate::view::tests::{report, view};
+    use crate::view::tests::{report, restored, view};
 
     #[track_caller]
     fn check(view: &View, verdict: Verdict, problems: &[&str]) {
@@ -151,6 +152,7 @@ mod tests {
         let mut cluster = view(3, &[]);
         report(&mut cluster, 1).status.members[3].matched_index = Some(0);
         check(&cluster, Verdict::Degraded, &["node 4 has confirmed no log entry yet"]);
+        check(&restored(), Verdict::Degraded, &["node 4 has confirmed no log entry yet"]);
 
         let mut cluster = view(1, &[]);
         report(&mut cluster, 1).status.states_disputed = "at index 1024".to_owned();

@@ -32,6 +32,13 @@ impl Cluster<'_> {
         }
     }
 
+    /// The number of committed log entries that a member has not applied.
+    fn lag(&self, node: &NodeView) -> String {
+        let applied_index = node.description.as_ref().map(|description| description.applied_index);
+        let lag = applied_index.and_then(|index| millstream_proto::status::lag(self.cluster.committed_index, index));
+        lag.map_or_else(|| "unknown".to_owned(), text::number)
+    }
+
     fn summary(&self) -> String {
         let voters: Vec<_> = self.cluster.nodes.iter().filter(|node| node.is_voter).collect();
         let working = voters.iter().filter(|node| node.is_connected).count();

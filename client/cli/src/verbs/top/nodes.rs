@@ -1,6 +1,7 @@
 //! The nodes as `top` shows them.
 
 use millstream_client::{Error, ErrorReason};
+use millstream_proto::status::lag;
 use serde_json::{Value, json};
 
 use crate::table::Align::{Left, Right};
@@ -30,7 +31,7 @@ impl Node {
         let is_voter = view.members().iter().any(|member| member.voter && is_this(&member.node_id));
         let disk = if is_full { Some("nearly_full") } else { (is_voter && status.is_some()).then_some("ok") };
         let applied_lag =
-            view.leader().zip(status).map(|(leader, status)| leader.applied_index.saturating_sub(status.applied_index));
+            view.leader().zip(status).and_then(|(leader, status)| lag(leader.applied_index, status.applied_index));
         Self { id: line.node_id, role: line.role, address: line.address, health: line.health, applied_lag, disk }
     }
 
@@ -107,7 +108,7 @@ mod tests {
     use millstream_client::NodeRole;
 
     use super::*;
-    use crate::view::tests::{report, view};
+    use crate::view::tests::{report, restored, view};
 
     #[test]
     fn each_member_has_one_row_with_its_lag_and_disk() {
@@ -137,6 +138,12 @@ mod tests {
                 "   4  follower     n4:7420  serving            0  -",
             ]
         );
+    }
+
+    #[test]
+    fn the_lag_of_a_node_that_joins_a_restored_cluster_is_unknown() {
+        let lags: Vec<_> = Nodes::of(&restored()).rows.iter().map(|node| node.applied_lag).collect();
+        assert_eq!(lags, [Some(0), Some(0), Some(0), None]);
     }
 
     #[test]
