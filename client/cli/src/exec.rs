@@ -53,14 +53,16 @@ impl ShellCommand {
     /// its process group.
     pub(crate) async fn run(&self, input: &[u8]) -> io::Result<Ended> {
         let mut running = self.spawn()?;
-        let (stdin, stderr) = (running.child.stdin.take(), running.child.stderr.take());
+        let stdin = running.child.stdin.take();
+        let stderr = running.child.stderr.take();
         let (Some(mut stdin), Some(stderr)) = (stdin, stderr) else { return Err(io::Error::other("no pipes")) };
         let mut tail = Vec::new();
         let status = {
             // The command need not read its input.
             let mut writing = pin!(async move { drop(stdin.write_all(input).await) });
             let mut forwarding = pin!(forward(stderr, &mut tail));
-            let (mut is_written, mut is_forwarded) = (false, false);
+            let mut is_written = false;
+            let mut is_forwarded = false;
             let status = loop {
                 tokio::select! {
                     status = running.child.wait() => break status?,
@@ -136,7 +138,8 @@ async fn check_program(program: &str) -> Result<(), String> {
 
 /// Copies the command's stderr to that of this process, and keeps its end.
 async fn forward(mut stderr: ChildStderr, tail: &mut Vec<u8>) {
-    let (mut buffer, mut ours) = (vec![0; 8 << 10], tokio::io::stderr());
+    let mut buffer = vec![0; 8 << 10];
+    let mut ours = tokio::io::stderr();
     while let Ok(length @ 1..) = stderr.read(&mut buffer).await {
         tail.extend_from_slice(&buffer[..length]);
         tail.drain(..tail.len().saturating_sub(STDERR_TAIL_BYTES));

@@ -34,8 +34,8 @@ const BYTES_UNDER_WAY_MAX: usize = 16 << 20;
 const APPEND_BYTES: usize = 64;
 /// A server accepts 10,000 operations, but other clients wait while a batch is applied.
 const BATCH_ENTRIES_MAX: usize = 5_000;
-/// The limit if each append trims and may scan entries that groups refer to: the operations of a batch share one scan
-/// limit.
+/// The size of a batch whose appends trim and may scan entries that groups refer to. The operations of a batch share
+/// one limit for their work, which is enough for this many such appends.
 const BATCH_SCANS_MAX: usize = 100;
 /// Ranges of line numbers in a message.
 const RANGES_SHOWN: usize = 10;
@@ -130,7 +130,8 @@ impl Batches {
         if self.ahead.is_empty() {
             self.ahead = self.items.recv().await?.into();
         }
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         loop {
             while let Some(item) = self.ahead.front() {
                 bytes += item.bytes() + self.item_bytes;
@@ -374,7 +375,8 @@ fn read_ahead(input: Box<dyn Read + Send>, template: Append, keep_ids: bool) -> 
             Ok(lines) => lines,
             Err(error) => return drop(sender.blocking_send(vec![cannot_read(1, error)])),
         };
-        let (mut group, mut bytes) = (Vec::new(), 0);
+        let mut group = Vec::new();
+        let mut bytes = 0;
         for number in 1.. {
             match lines.next() {
                 Ok(Some(line)) => {

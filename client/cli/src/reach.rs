@@ -72,14 +72,12 @@ impl Failure {
 }
 
 fn with_tls_advice(error: String) -> String {
-    let advice = match () {
-        () if error.contains("UnknownIssuer") || error.contains("BadSignature") => {
-            "the CA of --tls-ca has not signed the node's certificate"
-        }
-        () if error.contains("CertificateRequired") => {
-            "the port requires a certificate: set --tls-cert and --tls-key, unless it is the port for other nodes"
-        }
-        () => return error,
+    let advice = if error.contains("UnknownIssuer") || error.contains("BadSignature") {
+        "the CA of --tls-ca has not signed the node's certificate"
+    } else if error.contains("CertificateRequired") {
+        "the port requires a certificate: set --tls-cert and --tls-key, unless it is the port for other nodes"
+    } else {
+        return error;
     };
     format!("{advice}; {error}")
 }
@@ -176,7 +174,8 @@ impl State {
 impl Connector for Reach {
     fn connect(&self, address: &str) -> Connect {
         self.state().failures.remove(address);
-        let (reach, address) = (self.clone(), address.to_owned());
+        let reach = self.clone();
+        let address = address.to_owned();
         let connecting = self.connector.connect(&address);
         Box::pin(async move {
             let io = connecting.await.inspect_err(|error| reach.record(address.clone(), Err(error)))?;
@@ -232,7 +231,8 @@ mod tests {
             (HOUR, ErrorKind::ConnectionRefused, HOUR),
             (HOUR, ErrorKind::InvalidInput, Duration::ZERO),
         ] {
-            let (start, reach) = (Instant::now(), reach(call_timeout));
+            let start = Instant::now();
+            let reach = reach(call_timeout);
             fail(&reach, "a:1", ErrorKind::InvalidInput);
             fail(&reach, "b:1", kind);
             assert_eq!((reach.give_up().await.exit_code(), start.elapsed()), (3, wait), "{kind}");

@@ -116,7 +116,9 @@ impl View {
         }
         let mut groups: Vec<_> =
             clusters.iter().map(|(id, members)| format!("{} in cluster {id}", nodes(members))).collect();
-        groups.extend((!reported.is_empty()).then(|| format!("{} in another cluster", nodes(&reported))));
+        if !reported.is_empty() {
+            groups.push(format!("{} in another cluster", nodes(&reported)));
+        }
         Some(format!(
             "THE NODES BELONG TO DIFFERENT CLUSTERS: {}. Do not delete any data directory: it may have the only copy of its \
              cluster's data",
@@ -256,7 +258,8 @@ impl View {
         let node = voters.iter().find(|member| member.node_id == node_id)?;
         let running = voters.iter().filter(|member| self.runs(member)).count();
         let left = running - usize::from(self.runs(node));
-        let (before, after) = (spare(running, voters.len()), spare(left, voters.len() - 1));
+        let before = spare(running, voters.len());
+        let after = spare(left, voters.len() - 1);
         match after {
             _ if before <= after => None,
             ..0 => Some(format!("without node {node_id}, too few voters run for a majority")),

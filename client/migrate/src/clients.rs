@@ -15,7 +15,7 @@ use crate::net::link::Link;
 use crate::report::{Finding, Subject};
 use crate::used_commands;
 
-/// Writers that the verdict names. The others are counted.
+/// How many clients that may write are named in the verdict. The others are only counted.
 const NAMED_MAX: usize = 20;
 /// The application waits for the verdict, so a silent server gets less time than otherwise.
 const WAIT: Duration = Duration::from_secs(3);

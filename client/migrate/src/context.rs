@@ -21,16 +21,17 @@ use crate::writer::Writer;
 pub(crate) struct Context<'a> {
     pub(crate) report: Report<'a>,
     pub(crate) selection: Selection,
-    /// Of the target.
+    /// The limits of the target.
     pub(crate) limits: Limits,
     pub(crate) source_limits: Limits,
     /// Overwrite keys that the migration has not written.
     pub(crate) replaces: bool,
     /// Delete selected keys that the source lacks, even if the migration has not written them.
     pub(crate) deletes_others: bool,
-    /// A source without selected keys is no mistake.
+    /// Accept a source without selected keys.
     pub(crate) allows_empty_source: bool,
-    /// This is a way back without --key and --exclude, so Redis may have selected keys that the way in has left out.
+    /// The migration goes from Millstream to Redis without --key and --exclude. Redis may then have selected keys that
+    /// were never copied to Millstream.
     pub(crate) needs_selection: bool,
     /// `None`: entries that wait for a retry stay pending, and are reported.
     pub(crate) retries: Option<RetryMethod>,
@@ -51,7 +52,7 @@ pub(crate) struct Database {
     /// The number in the source.
     pub(crate) number: u32,
     pub(crate) source: Source,
-    /// For reads.
+    /// Reads from the target. All writes go through `writer`.
     pub(crate) target: Link,
     pub(crate) writer: Writer,
     /// The name of the hash with the marks.

@@ -36,7 +36,8 @@ pub(crate) struct Key<'a, 'out> {
 
 impl<'a, 'out> Key<'a, 'out> {
     pub(crate) fn new(name: &'a [u8], context: &'a Context<'out>, database: &'a Database) -> Self {
-        let (source, target) = (database.source.link_for(name), &database.target);
+        let source = database.source.link_for(name);
+        let target = &database.target;
         Self { name, context, database, source, target, large_pages: OnceCell::new() }
     }
 
@@ -70,7 +71,7 @@ impl<'a, 'out> Key<'a, 'out> {
     /// The number of items for the next page, after one with `items` items of `bytes` bytes together.
     pub(crate) async fn next_count(&self, items: usize, bytes: usize) -> usize {
         let item_bytes = (bytes / items.max(1)).max(1);
-        // It grows in steps, since a few items say little about the others.
+        // The number grows in steps, because the size of a few items says little about that of the others.
         let count = (PAGE_BYTES / item_bytes).min(16 * items).clamp(1, PAGE_ITEMS_MAX);
         self.reserve(count * item_bytes).await;
         count
@@ -82,7 +83,8 @@ impl<'a, 'out> Key<'a, 'out> {
     }
 
     pub(crate) fn set_compared(&self, id: EntryId) {
-        let (mut compared, hash) = (self.context.compared.borrow_mut(), self.hash());
+        let mut compared = self.context.compared.borrow_mut();
+        let hash = self.hash();
         if id.is_zero() {
             compared.remove(&hash);
         } else if compared.len() < COMPARED_MAX || compared.contains_key(&hash) {

@@ -47,7 +47,7 @@ use crate::selection::Selection;
 use crate::side::Side;
 pub use crate::url::Url;
 
-/// Keys that read large pages at the same time.
+/// How many keys may read large pages at the same time.
 const LARGE_KEYS: usize = 8;
 /// The oldest versions of Redis. A target needs XGROUP CREATECONSUMER and XTRIM MINID.
 const SOURCE_VERSION_MIN: (u32, u32) = (6, 0);

@@ -10,7 +10,7 @@ use crate::net::reply::Items;
 
 /// Bytes of the arguments of a request that Millstream accepts with any configuration.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
-/// An entry whose encoding is not longer has too few fields, and names that are too short, to exceed their limits.
+/// An entry of at most this encoded size cannot exceed the limits on the number of fields and on their names.
 const SMALL_ENTRY_BYTES: usize = 60 << 10;
 
 /// The methods return [`Error::Limit`] with the limit. Redis has none that data from another server could exceed.

@@ -66,7 +66,8 @@ impl<'a> Migration<'a> {
         if target.info.is_cluster() {
             return usage("a Redis Cluster can be the source, but not the target");
         }
-        let (from, to) = (source.side.database, target.side.database);
+        let from = source.side.database;
+        let to = target.side.database;
         if from.is_none() && to.is_some() {
             return usage("--to names a database, so --from must name one, too");
         }
@@ -155,7 +156,8 @@ impl<'a> Migration<'a> {
 
     fn database(&self, number: u32) -> Rc<Database> {
         let new = || {
-            let (source, target) = (&self.source.side.servers, &self.target.side);
+            let source = &self.source.side.servers;
+            let target = &self.target.side;
             let link = || Link::new(target.servers.clone(), target.database.unwrap_or(number));
             let record = record_name(&self.source.side.identity, number);
             Rc::new(Database {

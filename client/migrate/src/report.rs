@@ -11,9 +11,10 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::{Error, Result};
 
-/// Findings that are remembered, so that later passes do not print them again.
+/// How many findings are remembered, so that later passes do not print them again.
 const REMEMBERED_MAX: usize = 100_000;
-/// Keys of only the target that are named, if they stay. The others are counted, since a target may serve other applications.
+/// How many keys that exist only in the target and stay there are printed. Further ones are only counted, because the
+/// target may serve other applications.
 const ONLY_IN_TARGET_MAX: u64 = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -185,7 +186,8 @@ impl<'a> Report<'a> {
         }
         let (prefix, mut json) = subject.describe();
         let text = format!("{}: {prefix}{reason}", finding.name().replace('_', " "));
-        let (mut printed, hash) = (self.printed.borrow_mut(), xxh3_128(text.as_bytes()));
+        let mut printed = self.printed.borrow_mut();
+        let hash = xxh3_128(text.as_bytes());
         if printed.contains(&hash) {
             return Ok(());
         }

@@ -33,7 +33,8 @@ impl Slots {
                 host => format!("{host}:{port}"),
             })
         };
-        let (mut ranges, mut nodes) = (Vec::new(), BTreeSet::new());
+        let mut ranges = Vec::new();
+        let mut nodes = BTreeSet::new();
         let mut replicas = BTreeMap::new();
         for range in reply.items()? {
             let [first, last, primary] = range.first()?;

@@ -12,7 +12,7 @@ use crate::net::commands::command;
 use crate::net::link::{Link, Servers};
 use crate::slots::Slots;
 
-/// Keys that fail together share one request for the slots within this time.
+/// The slots are requested at most once in this time, so keys that fail together share one request.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) enum Source {

@@ -138,7 +138,7 @@ async fn type_and_expiry(link: &Link, name: &[u8]) -> Result<(Reply, i64)> {
         let [kind, expiry] = link.call(read.and(&command!["PEXPIRETIME", name])).await?;
         return Ok((kind, expiry.element().parse()?));
     }
-    // In this order a delay between the commands cannot end a lock early.
+    // With this order, a delay between the commands can only make an expiry later, so no lock ends early.
     let [kind, left, time] = link.call(read.and(&command!["PTTL", name]).and(&command!["TIME"])).await?;
     let left_ms: i64 = left.element().parse()?;
     Ok((kind, if left_ms < 0 { left_ms } else { parse_time_ms(&time)?.saturating_add(left_ms) }))

@@ -40,7 +40,8 @@ pub(crate) async fn dry_run(migration: &Migration<'_>) -> Result<()> {
     report_empty_selection(migration, &tally)?;
     let unsupported = if migration.is_way_in() { used_commands::report_unsupported(migration).await? } else { 0 };
     let Tally { not_copied, conflicts, only_in_target, deleted, .. } = tally;
-    let (keys, entries) = (tally.keys(), tally.entries());
+    let keys = tally.keys();
+    let entries = tally.entries();
     let text = format!(
         "dry run: {keys} keys with {entries} entries; {not_copied} not copied, {conflicts} conflicts, {deleted} keys to delete, \
          {unsupported} unsupported commands"
@@ -154,7 +155,7 @@ fn refuse_conflicts(tally: &Tally, consequence: &str) -> Result<()> {
     }
 }
 
-/// Whether the source lacks selected keys, although some are expected.
+/// Whether the source has no selected keys, and the options do not allow that.
 fn is_empty(migration: &Migration<'_>, tally: &Tally) -> bool {
     tally.selected == 0 && !migration.context.allows_empty_source
 }
@@ -172,7 +173,9 @@ fn report_empty_selection(migration: &Migration<'_>, tally: &Tally) -> Result<()
 
 async fn verdict(migration: &Migration<'_>, tally: &Tally, started: Instant) -> Result<()> {
     let Tally { different, not_copied, only_in_target, .. } = *tally;
-    let (keys, entries, seconds) = (tally.keys(), tally.entries(), seconds(started));
+    let keys = tally.keys();
+    let entries = tally.entries();
+    let seconds = seconds(started);
     report_empty_selection(migration, tally)?;
     if migration.reads_replicas() {
         let reason = "the verdict is about replicas, which may lack the last writes of their primaries";

@@ -13,7 +13,7 @@ use crate::net::link::Link;
 use crate::report::{Finding, Subject};
 use crate::retry::retry;
 
-/// No application needs these: `migrate` itself sends the first, and the nodes of a cluster send each other the second.
+/// Commands that no application needs: `migrate` sends the first, and the nodes of a cluster exchange the second.
 const IGNORED: [&str; 2] = ["hpexpiretime", "restore-asking"];
 
 /// Finds a command of Millstream by its name in INFO or CLIENT LIST, such as `xadd` or `xgroup|create`.

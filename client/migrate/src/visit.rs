@@ -94,7 +94,8 @@ impl<'a, 'out> Visit<'a, 'out> {
 
     /// In the final step, replaces the state of a stream with scheduled entries by one that does not change.
     async fn use_snapshot(&mut self, step: Step) -> Result<()> {
-        let (key, context) = (self.key, self.key.context);
+        let key = self.key;
+        let context = self.key.context;
         if !context.appends_scheduled || !context.is_final.get() {
             return Ok(());
         }
@@ -148,7 +149,8 @@ impl<'a, 'out> Visit<'a, 'out> {
     }
 
     async fn apply_without_source(&self, step: Step) -> Result<()> {
-        let (key, context) = (self.key, self.key.context);
+        let key = self.key;
+        let context = self.key.context;
         let Some(target) = &self.target else {
             // Only the mark is left.
             return if step == Step::Copy && self.mark.is_some() { key.delete().await } else { Ok(()) };
@@ -201,7 +203,8 @@ impl<'a, 'out> Visit<'a, 'out> {
     }
 
     async fn copy(&self, source: &State) -> Result<()> {
-        let (key, target) = (self.key, self.target.as_ref());
+        let key = self.key;
+        let target = self.target.as_ref();
         let has_written = match &source.content {
             Content::Stream(own) => {
                 // The earlier comparison says nothing about a stream that another program has written.
@@ -231,7 +234,8 @@ impl<'a, 'out> Visit<'a, 'out> {
     }
 
     async fn compare(&self, source: &State) -> Result<()> {
-        let (key, target) = (self.key, self.target.as_ref());
+        let key = self.key;
+        let target = self.target.as_ref();
         // First, so that the comparison notices if a retry becomes a dead letter after it was listed.
         self.report_omissions(source).await?;
         let difference = match target {
@@ -256,7 +260,8 @@ impl<'a, 'out> Visit<'a, 'out> {
     }
 
     fn count(&self, source: &State, stream_bytes: u64) {
-        let (mut tally, name_bytes) = (self.key.context.report.tally(), self.key.name.len() as u64);
+        let mut tally = self.key.context.report.tally();
+        let name_bytes = self.key.name.len() as u64;
         match &source.content {
             Content::Stream(stream) => tally.add("stream", stream.length, name_bytes + stream_bytes),
             Content::Value(value) => tally.add(value.kind.name(), value.elements, name_bytes + value.bytes as u64),

@@ -116,7 +116,8 @@ impl Task {
     async fn run(mut self, mut received: mpsc::UnboundedReceiver<Write>) {
         let mut next = received.recv().await;
         while let Some(first) = next.take() {
-            let (mut work, mut bytes) = (first.commands.work(), first.commands.bytes().len());
+            let mut work = first.commands.work();
+            let mut bytes = first.commands.bytes().len();
             let mut writes = vec![first];
             while let Ok(write) = received.try_recv() {
                 work += write.commands.work();

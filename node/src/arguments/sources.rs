@@ -8,8 +8,8 @@ use super::Arguments;
 use crate::config_file;
 
 impl Arguments {
-    /// Reads the command line, the environment and the configuration file. If the command line is not valid, this prints
-    /// a message and ends the process.
+    /// Reads the command line, the environment and the configuration file. If the command line is not valid, this
+    /// prints a message and ends the process.
     pub(crate) fn read() -> Result<Self, String> {
         let command = Self::command();
         let matches = command.clone().get_matches();

@@ -10,7 +10,7 @@ const BINARY: [(&str, u64); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 
 const BYTES: [(&str, u64); 3] = [("", 1), ("B", 1), ("bytes", 1)];
 
 /// Parses a size to bytes. A plain number is bytes. The case of a unit does not matter, so `1gb` is 10^9 bytes like
-/// `1GB`. A fraction of a larger unit is rounded up to whole bytes, because [`format()`] writes sizes such as `1.1 KiB`.
+/// `1GB`. A fraction of a larger unit is rounded up to whole bytes, because [`format()`] writes `1.1 KiB`.
 ///
 /// # Errors
 ///

@@ -64,7 +64,8 @@ impl Certs {
         let clients = clients.iter().map(|name| (format!("client-{name}"), name, Holder::Client));
         // Nothing is written if one of the names is not valid or exists.
         let mut paths = vec![directory.join("ca.pem"), directory.join("ca-key.pem")];
-        let (mut wanted, mut expires) = (Vec::new(), String::new());
+        let mut wanted = Vec::new();
+        let mut expires = String::new();
         for (file, name, holder) in nodes.chain(clients) {
             let own = [format!("{file}.pem"), format!("{file}-key.pem")].map(|name| directory.join(name));
             if let Some(path) =
@@ -74,7 +75,8 @@ impl Certs {
             }
             paths.extend(own.clone());
             let params = params(name, holder, now, days)?;
-            let (date, (hour, minute, second)) = (params.not_after.date(), params.not_after.to_hms());
+            let date = params.not_after.date();
+            let (hour, minute, second) = params.not_after.to_hms();
             expires = format!("{date}T{hour:02}:{minute:02}:{second:02}Z");
             wanted.push((own, params));
         }
@@ -120,7 +122,8 @@ fn failed(error: rcgen::Error) -> CliError {
 
 /// The CA in the directory, or a new one.
 fn authority(directory: &Path) -> Result<Issuer<'static, KeyPair>, CliError> {
-    let (certificate, key) = (directory.join("ca.pem"), directory.join("ca-key.pem"));
+    let certificate = directory.join("ca.pem");
+    let key = directory.join("ca-key.pem");
     if !key.exists() && !certificate.exists() {
         let pair = KeyPair::generate().map_err(failed)?;
         let params = authority_params(&pair);
@@ -196,7 +199,8 @@ fn params(name: &str, holder: Holder<'_>, now: SystemTime, days: u32) -> Result<
 }
 
 fn valid_for(params: &mut CertificateParams, now: SystemTime, days: u32) {
-    (params.not_before, params.not_after) = ((now - BEFORE).into(), (now + DAY * days).into());
+    params.not_before = (now - BEFORE).into();
+    params.not_after = (now + DAY * days).into();
 }
 
 /// Creates a file. An existing one is an error.
@@ -212,7 +216,8 @@ mod tests {
 
     fn certs(directory: &Path, hosts: &[&str], shared_names: &[&str]) -> Certs {
         let own = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        let (hosts, shared_names) = (own(hosts), own(shared_names));
+        let hosts = own(hosts);
+        let shared_names = own(shared_names);
         Certs { directory: directory.join("certs"), hosts, shared_names, clients: vec!["shop".into()], days: 30 }
     }
 

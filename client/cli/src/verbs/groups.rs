@@ -121,8 +121,11 @@ impl Verb for Group {
             OperationResult::ListGroups(page) => {
                 let rows = page.groups.into_iter().map(|info| {
                     let last = info.last_delivered_id.to_string().into();
-                    let (consumers, pending) = (info.consumers.into(), info.pending.into());
-                    let (read, lag, released) = (info.entries_read.into(), info.lag.into(), info.released.into());
+                    let consumers = info.consumers.into();
+                    let pending = info.pending.into();
+                    let read = info.entries_read.into();
+                    let lag = info.lag.into();
+                    let released = info.released.into();
                     [info.group.into(), consumers, pending, released, last, read, lag]
                 });
                 let header = ["group", "consumers", "pending", "released", "last_delivered_id", "entries_read", "lag"];

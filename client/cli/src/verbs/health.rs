@@ -56,7 +56,8 @@ impl Health {
             Verdict::Unavailable => ("unavailable", 3),
             Verdict::Split => ("split", 3),
         };
-        let (leader_id, members) = (view.leader_id(), view.members().len());
+        let leader_id = view.leader_id();
+        let members = view.members().len();
         let mut text = match leader_id {
             Some(leader_id) if verdict != Verdict::Split => {
                 format!("{name}: node {leader_id} leads; members: {members}")
@@ -114,10 +115,15 @@ impl Health {
 /// Differences between the states of the nodes.
 fn state_problems(view: &View) -> Vec<String> {
     let disputed = view.leader().map(|leader| &leader.states_disputed).filter(|disputed| !disputed.is_empty());
-    let mut problems: Vec<_> = disputed.map(|disputed| format!("the states differ: {disputed}")).into_iter().collect();
+    let mut problems = Vec::new();
+    if let Some(disputed) = disputed {
+        problems.push(format!("the states differ: {disputed}"));
+    }
     for (a, b) in view.statuses().flat_map(|a| view.statuses().map(move |b| (a, b))) {
         if a.node_id < b.node_id && a.applied_index == b.applied_index && a.state_digest != b.state_digest {
-            let (a, b, index) = (a.node_id, b.node_id, a.applied_index);
+            let index = a.applied_index;
+            let a = a.node_id;
+            let b = b.node_id;
             problems.push(format!("nodes {a} and {b} have different digests at log index {index}"));
         }
     }

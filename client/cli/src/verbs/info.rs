@@ -49,7 +49,8 @@ fn print_info(info: &StreamInfo, out: &mut Output) -> io::Result<()> {
     let entry = |entry: &Option<Entry>| {
         entry.as_ref().map_or("-".to_owned(), |entry| format!("{}{}", entry.id, fields_as_text(entry)))
     };
-    let (first, last) = (entry(&info.first_entry), entry(&info.last_entry));
+    let first = entry(&info.first_entry);
+    let last = entry(&info.last_entry);
     let mut json = info_as_json(info);
     json["first_entry"] = info.first_entry.as_ref().map(entry_as_json).into();
     json["last_entry"] = info.last_entry.as_ref().map(entry_as_json).into();
@@ -78,7 +79,8 @@ fn info_as_json(info: &StreamInfo) -> Value {
 }
 
 fn info_as_text(info: &StreamInfo) -> String {
-    let (config, producers) = (&info.config, &info.producers);
+    let config = &info.config;
+    let producers = &info.producers;
     let rows = [
         ("stream", escape::line(&info.stream).into_owned()),
         ("length", info.length.to_string()),
@@ -134,7 +136,8 @@ fn group_as_text(group: &GroupDetails) -> String {
         text.push_str(&format!("\n  pending       {id} {owner}, {delivery_count} times"));
     }
     for ConsumerDetails { consumer, seen_ms, active_ms, pending_count, pending: _ } in &group.consumers {
-        let (consumer, active) = (escape::line(consumer), number(*active_ms));
+        let consumer = escape::line(consumer);
+        let active = number(*active_ms);
         text.push_str(&format!(
             "\n  consumer      {consumer}: pending {pending_count}, seen {seen_ms}, active {active}"
         ));

@@ -192,7 +192,8 @@ impl Verb for Pending {
 
 fn print_summary(summary: &PendingSummary, out: &mut Output) -> io::Result<()> {
     let id = |id: Option<EntryId>| id.map(|id| id.to_string());
-    let (min_id, max_id) = (id(summary.min_id), id(summary.max_id));
+    let min_id = id(summary.min_id);
+    let max_id = id(summary.max_id);
     let consumers: serde_json::Map<_, _> =
         summary.consumers.iter().map(|pending| (pending.consumer.clone(), pending.count.into())).collect();
     let mut text = format!("{} pending", summary.count);

@@ -222,7 +222,9 @@ impl Redrive {
                 end = Bound::Included(last);
             }
         }
-        let (mut redriven, mut skipped, count) = (0, 0, count.unwrap_or(u64::MAX));
+        let mut redriven = 0;
+        let mut skipped = 0;
+        let count = count.unwrap_or(u64::MAX);
         loop {
             let page = millstream_client::Redrive::new(&stream, &group, &letters).start(start).end(end);
             let page = page.count((count - redriven).min(REDRIVE_PAGE) as u32);
@@ -231,7 +233,8 @@ impl Redrive {
                     say(format_args!("millstream: returned {redriven} entries before this error"));
                 }
             })?;
-            (redriven, skipped) = (redriven + done.redriven, skipped + done.skipped);
+            redriven += done.redriven;
+            skipped += done.skipped;
             match done.next_start {
                 Some(next) if redriven < count => start = Bound::Included(next),
                 _ => {

@@ -70,7 +70,9 @@ impl Schedule {
                 };
                 let entry = fields.into_iter().fold(entry, |entry, (name, value)| entry.field(name, value));
                 let done = client.schedule(entry).await?;
-                let (ticket, due_ms, log_index) = (done.ticket.to_string(), done.ticket.ms, done.receipt.log_index);
+                let ticket = done.ticket.to_string();
+                let due_ms = done.ticket.ms;
+                let log_index = done.receipt.log_index;
                 let json = json!({ "stream": stream, "ticket": ticket, "due_ms": due_ms, "log_index": log_index });
                 out.result(ticket, json)?;
             }

@@ -59,8 +59,10 @@ impl Argument for usize {
 
 impl Argument for EntryId {
     fn encode(&self, out: &mut Vec<u8>) {
-        let (mut ms, mut seq) = (itoa::Buffer::new(), itoa::Buffer::new());
-        let (ms, seq) = (ms.format(self.ms), seq.format(self.seq));
+        let mut ms = itoa::Buffer::new();
+        let mut seq = itoa::Buffer::new();
+        let ms = ms.format(self.ms);
+        let seq = seq.format(self.seq);
         header(b'$', ms.len() + 1 + seq.len(), out);
         for part in [ms, "-", seq, "\r\n"] {
             out.extend_from_slice(part.as_bytes());

@@ -97,7 +97,9 @@ mod tests {
     use super::*;
 
     fn replies(input: &[u8], packet_bytes: usize, bytes_max: usize) -> Result<Vec<Bytes>, NotResp> {
-        let (mut framer, mut buffer, mut replies) = (Framer::new(), BytesMut::new(), Vec::new());
+        let mut framer = Framer::new();
+        let mut buffer = BytesMut::new();
+        let mut replies = Vec::new();
         for packet in input.chunks(packet_bytes) {
             buffer.extend_from_slice(packet);
             while let Some(reply) = framer.next(&mut buffer, bytes_max)? {

@@ -59,7 +59,8 @@ impl<'a> Element<'a> {
 
     /// The first elements of an array.
     pub(crate) fn first<const N: usize>(self) -> Result<[Element<'a>; N]> {
-        let (mut items, mut first) = (self.items()?, [self; N]);
+        let mut items = self.items()?;
+        let mut first = [self; N];
         for element in &mut first {
             *element = items.next().ok_or_else(Error::malformed)?;
         }

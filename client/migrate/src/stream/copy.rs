@@ -104,7 +104,8 @@ impl StreamCopy<'_, '_> {
 
     /// Returns false if the target cannot be corrected.
     async fn copy_contents(&mut self, target: &StreamInfo) -> Result<bool> {
-        let (key, source) = (self.key, self.source);
+        let key = self.key;
+        let source = self.source;
         let appended = self.append(target).await?;
         if !groups::copy(key, source, target, &mut self.writes).await? {
             return Ok(false);
@@ -145,11 +146,14 @@ impl StreamCopy<'_, '_> {
 
     /// Appends the entries after the target's last id, and returns their number, including placeholders.
     async fn append(&mut self, target: &StreamInfo) -> Result<u64> {
-        let (key, source) = (self.key, self.source);
+        let key = self.key;
+        let source = self.source;
         let report = &key.context.report;
         let mut left = source.entries_added.saturating_sub(target.entries_added).min(source.length);
         report.advance(|progress| progress.entries_left += left);
-        let (mut next, mut count, mut appended) = (target.last_id.next(), entries::first_count(source), 0);
+        let mut next = target.last_id.next();
+        let mut count = entries::first_count(source);
+        let mut appended = 0;
         let outcome = async {
             while let Some(start) = next.filter(|start| *start <= source.last_id) {
                 // The source reads the next page while the target stores the previous one.
@@ -160,7 +164,8 @@ impl StreamCopy<'_, '_> {
                     progress.entries_left -= added.min(left);
                 });
                 report.tally().entries_behind += added;
-                (left, next) = (left.saturating_sub(added), end.next());
+                left = left.saturating_sub(added);
+                next = end.next();
                 for part in parts {
                     appended += part.count() as u64;
                     self.writes.flush().await?;
@@ -282,7 +287,8 @@ async fn pending_ids(
     ids: RangeInclusive<EntryId>,
     count: usize,
 ) -> Result<(BTreeSet<EntryId>, EntryId)> {
-    let (mut pending, mut end) = (BTreeSet::new(), *ids.end());
+    let mut pending = BTreeSet::new();
+    let mut end = *ids.end();
     for groups in source.groups.keys().collect::<Vec<_>>().chunks(GROUPS_PER_CALL) {
         let mut reads = Commands::default();
         groups.iter().for_each(|group| reads.add(words!["XPENDING", key.name, group, ids.start(), end, count]));

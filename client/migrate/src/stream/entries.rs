@@ -112,7 +112,8 @@ impl Comparison {
     pub(super) async fn step(&mut self, key: &Key<'_, '_>, lowest: EntryId) -> Result<Option<Mismatch>> {
         let Some(highest) = self.next else { return Ok(None) };
         let read = |count: usize| command!["XREVRANGE", key.name, highest, lowest, "COUNT", count];
-        let (mut source_count, mut target_count) = (self.count, self.count);
+        let mut source_count = self.count;
+        let mut target_count = self.count;
         let source = read_page(&key.source, &mut source_count, read);
         let (source, target) = try_join(source, read_page(key.target, &mut target_count, read)).await?;
 

@@ -85,7 +85,8 @@ pub(super) async fn copy_pending(
         if !differences.only_in_target.is_empty() {
             writes.commands.add_list(words!["XACK", key.name, group], &differences.only_in_target, &[]);
         }
-        let (mut claimed, mut to_skip) = (0, writes.commands.count());
+        let mut claimed = 0;
+        let mut to_skip = writes.commands.count();
         let is_alike = |one: &Pending, other: &Pending| {
             (&one.consumer, one.deliveries, one.delivered_ms) == (&other.consumer, other.deliveries, other.delivered_ms)
         };

@@ -58,7 +58,8 @@ pub(super) async fn read(
     };
     let rows = page.element().items()?.map(|row| {
         let [id, consumer, idle_ms, deliveries] = row.first()?;
-        let (consumer, idle_ms) = (consumer.bytes()?, idle_ms.parse::<i64>()?);
+        let consumer = consumer.bytes()?;
+        let idle_ms = idle_ms.parse::<i64>()?;
         let is_owned = !consumer.is_empty() || 0 <= idle_ms;
         Ok(Pending {
             id: id.parse()?,
@@ -135,7 +136,8 @@ mod tests {
     use super::*;
 
     fn pending(ms: u64, consumer: &str, deliveries: u64, time_ms: i64) -> Pending {
-        let (id, delivered_ms) = (EntryId::new(ms, 0), Some((time_ms, time_ms + 10)));
+        let id = EntryId::new(ms, 0);
+        let delivered_ms = Some((time_ms, time_ms + 10));
         Pending { id, consumer: Some(consumer.into()), deliveries, delivered_ms }
     }
 

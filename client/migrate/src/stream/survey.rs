@@ -46,7 +46,8 @@ pub(crate) async fn survey(key: &Key<'_, '_>, source: &StreamInfo) -> Result<u64
     };
     let bytes = check_limits(key, &key.source, source, &key.context.limits, report_limit).await?;
 
-    let (entries, groups) = (source.length, source.groups.len());
+    let entries = source.length;
+    let groups = source.groups.len();
     let pending: u64 = source.groups.values().map(|group| group.pending).sum();
     let (prefix, mut json) = key.subject().describe();
     for (name, number) in [("entries", entries), ("bytes", bytes), ("groups", groups as u64), ("pending", pending)] {

@@ -41,7 +41,8 @@ impl Digest {
     pub(super) fn add(&mut self, strings: &[&[u8]]) -> Result<()> {
         let summary = &mut self.summary;
         for element in strings.chunks_exact(summary.kind.width()) {
-            let (first, bytes) = (element[0], element.iter().map(|string| string.len()).sum());
+            let first = element[0];
+            let bytes = element.iter().map(|string| string.len()).sum();
             if summary.kind == Kind::String {
                 summary.is_hyperloglog |= summary.bytes == 0 && first.starts_with(b"HYLL");
                 summary.bytes += bytes;

@@ -8,12 +8,12 @@ use xxhash_rust::xxh3::xxh3_64;
 const RUN: usize = 3;
 /// Memory for elements of the source whose place is not known yet. Beyond it, the rest of the list is written again.
 const UNMATCHED_BYTES_MAX: usize = 8 << 20;
-/// What such an element counts besides its content.
+/// The bytes that each such element counts in addition to its content.
 const ELEMENT_BYTES: usize = 48;
 /// Elements that are inserted or removed in the middle. For each, the server may have to search the whole list.
 const RESIZED_MAX: usize = 100;
 
-/// An index is that after the earlier edits.
+/// A change of a list. Its index refers to the list after all earlier edits.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Edit {
     DropHead(usize),
@@ -114,12 +114,18 @@ impl Editor {
         let mut elements = self.take_unmatched();
         if self.done == 0 {
             elements.truncate(new);
-            self.edits.extend((0 < old).then_some(Edit::DropHead(old)));
-            self.edits.extend((0 < new).then_some(Edit::Prepend(elements)));
+            if 0 < old {
+                self.edits.push(Edit::DropHead(old));
+            }
+            if 0 < new {
+                self.edits.push(Edit::Prepend(elements));
+            }
         } else {
             // An insertion needs an element to start from, so a resized range includes the first one of the run.
             elements.truncate(if old == new { new } else { new + 1 });
-            self.edits.extend((old != new).then_some(Edit::Resize { index: self.done, old: old + 1, new: new + 1 }));
+            if old != new {
+                self.edits.push(Edit::Resize { index: self.done, old: old + 1, new: new + 1 });
+            }
             self.edits.extend((self.done..).zip(elements).map(|(index, element)| Edit::Set(index, element)));
             self.resized += old.abs_diff(new);
         }

@@ -27,7 +27,8 @@ const SMALL_ELEMENTS: u64 = 256;
 
 /// Reads the whole value from one side.
 pub(super) async fn summarize(key: &Key<'_, '_>, link: &Link, kind: Kind) -> Result<Summary> {
-    let (mut pages, mut digest) = (Pages::new(link, kind), Digest::new(kind));
+    let mut pages = Pages::new(link, kind);
+    let mut digest = Digest::new(kind);
     while let Some(page) = pages.next(key).await? {
         digest.add(&page.strings()?)?;
     }
@@ -73,7 +74,9 @@ async fn update(key: &Key<'_, '_>, source: &Summary, expiry_ms: Option<i64>, tar
 }
 
 async fn replace(key: &Key<'_, '_>, kind: Kind, expiry_ms: Option<i64>) -> Result<()> {
-    let (mut pages, mut digest, mut page_count) = (Pages::new(&key.source, kind), Digest::new(kind), 0);
+    let mut pages = Pages::new(&key.source, kind);
+    let mut digest = Digest::new(kind);
+    let mut page_count = 0;
     let mut writes = Writes::new(key, EntryId::MIN);
     writes.commands.add(words!["UNLINK", key.name]);
     while let Some(page) = pages.next(key).await? {
@@ -114,7 +117,8 @@ pub(super) async fn report_omissions(key: &Key<'_, '_>, source: &Summary) -> Res
         key.report(Finding::Note, "a HyperLogLog is copied as a string, but Millstream has no commands for it")?;
     }
     let may_expire = &key.context.source_may_expire_fields;
-    let (mut pages, mut expiring) = (Pages::new(&key.source, Kind::Hash), 0);
+    let mut pages = Pages::new(&key.source, Kind::Hash);
+    let mut expiring = 0;
     while source.kind == Kind::Hash
         && may_expire.get()
         && let Some(page) = pages.next(key).await?

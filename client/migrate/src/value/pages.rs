@@ -49,7 +49,8 @@ impl<'a> Pages<'a> {
     }
 
     pub(super) async fn next(&mut self, key: &Key<'_, '_>) -> Result<Option<Page>> {
-        let (Some(position), kind) = (self.position, self.kind) else { return Ok(None) };
+        let Some(position) = self.position else { return Ok(None) };
+        let kind = self.kind;
         // Pushes and pops at the head move all elements of a list, so its pages overlap.
         let overlap = |count: usize| position.min(count as u64 / 4);
         let read = |count: usize| match kind {

@@ -104,7 +104,8 @@ impl Workload for ConsumeAndAck {
     }
 
     async fn run(self, caller: Caller) {
-        let (record, passes) = (caller.record.clone(), self.passes.clone());
+        let record = caller.record.clone();
+        let passes = self.passes.clone();
         let observer = move |event: &ConsumerEvent| match event {
             ConsumerEvent::Settled { action: SettleAction::Ack, elapsed, .. } => {
                 record.done(OPERATION, *elapsed, 1);

@@ -33,7 +33,8 @@ impl Progress {
             let started = Instant::now();
             loop {
                 tokio::time::sleep(INTERVAL).await;
-                let (elapsed, calls) = (started.elapsed(), record.calls());
+                let elapsed = started.elapsed();
+                let calls = record.calls();
                 updated.set_message(format!("{:.0}/s", calls as f64 / elapsed.as_secs_f64()));
                 updated.set_position(ms(elapsed.min(duration)));
             }

@@ -148,7 +148,7 @@ impl Migrate {
         let usage = |error| CliError::Usage(format!("cannot handle signals: {error}"));
         let mut interrupt = signal(SignalKind::interrupt()).map_err(usage)?;
         let mut terminate = signal(SignalKind::terminate()).map_err(usage)?;
-        let finish = self.follow.then(Finish::listen).transpose().map_err(usage)?;
+        let finish = if self.follow { Some(Finish::listen().map_err(usage)?) } else { None };
         // Every write is a transaction that leaves a correct mark, so the migration can end at any time.
         tokio::select! {
             outcome = self.migrate(cluster, finish, out) => return outcome,

@@ -65,7 +65,8 @@ mod tests {
 
     #[test]
     fn options_take_precedence_over_the_profile() {
-        let (user, password_file) = (Some("ada".to_owned()), Some("/ada".into()));
+        let user = Some("ada".to_owned());
+        let password_file = Some("/ada".into());
         let profile = Profile { user, password_file, tls_ca: Some("/ca".into()), ..Profile::default() };
         let completed = |login, endpoint: &str, has_password_variable| {
             let login = complete(login, profile.clone(), &[endpoint.to_owned()], has_password_variable);

@@ -32,7 +32,8 @@ pub(super) fn draw(frame: &mut Frame<'_>, screen: &mut Screen) {
 }
 
 fn overview_lines(screen: &mut Screen, area: Rect) -> Vec<Line<'static>> {
-    let (overview, height) = (&screen.overview, usize::from(area.height));
+    let overview = &screen.overview;
+    let height = usize::from(area.height);
     let problems = overview.problems().into_iter().map(|problem| Line::from(problem).red().bold());
     let mut lines: Vec<Line<'_>> = problems.collect();
     let room = height.saturating_sub(GROUP_LINES_MIN).max(lines.len());
@@ -66,10 +67,12 @@ fn node_lines(overview: &Overview) -> Vec<Line<'static>> {
 /// The titles, and the rows around the selected one.
 fn group_lines(screen: &mut Screen, width: usize, height: usize) -> Vec<Line<'static>> {
     let Some(groups) = &screen.overview.groups else { return Vec::new() };
-    let (selected, page) = (screen.selected, height.saturating_sub(1).max(1));
+    let selected = screen.selected;
+    let page = height.saturating_sub(1).max(1);
     let first = screen.first_visible.min(groups.rows.len().saturating_sub(page));
     let first = first.clamp((selected + 1).saturating_sub(page), selected);
-    (screen.first_visible, screen.page) = (first, page);
+    screen.first_visible = first;
+    screen.page = page;
 
     let table = groups.table().fit(width, NAMES);
     let mut lines = table.lines();
@@ -96,7 +99,8 @@ fn panel_lines(panel: &mut Panel, area: Rect) -> Vec<Line<'static>> {
 /// Breaks a line at spaces, and inside of longer words. A paragraph of ratatui can wrap, but does not tell how many lines
 /// result, which limits scrolling.
 fn wrap(text: &str, width: usize) -> Vec<String> {
-    let (mut lines, mut line) = (Vec::new(), String::new());
+    let mut lines = Vec::new();
+    let mut line = String::new();
     for word in text.split_inclusive(' ') {
         if !line.is_empty() && width < line.width() + word.trim_end().width() {
             lines.push(std::mem::take(&mut line));
@@ -131,7 +135,9 @@ mod tests {
         let mut terminal = Terminal::new(TestBackend::new(width, height)).expect("infallible");
         terminal.draw(|frame| draw(frame, screen)).expect("infallible");
         let line = |y| {
-            let (buffer, mut text, mut x) = (terminal.backend().buffer(), String::new(), 0);
+            let buffer = terminal.backend().buffer();
+            let mut text = String::new();
+            let mut x = 0;
             while x < width {
                 text.push_str(buffer[(x, y)].symbol());
                 x += buffer[(x, y)].symbol().width().max(1) as u16;

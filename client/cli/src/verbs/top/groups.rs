@@ -78,7 +78,8 @@ impl Groups {
         let ReportTotals { lag, pending, dead_letters, .. } = self.totals;
         let (rate_out, is_complete) = self.rate_out();
         let at_least = if rate_out.is_some() && !is_complete { "at least " } else { "" };
-        let (rate_in, rate_out) = (rate_as_text(self.rate_in), rate_as_text(rate_out));
+        let rate_in = rate_as_text(self.rate_in);
+        let rate_out = rate_as_text(rate_out);
         format!("in/s {rate_in}, out/s {at_least}{rate_out}, lag {lag}, pending {pending}, dead letters {dead_letters}")
     }
 
@@ -146,7 +147,8 @@ pub(super) mod tests {
 
     /// A group `g` on each stream, which has its name, `entries_added` and `lag`.
     pub(in crate::verbs::top) fn page(time_ms: u64, streams: &[(&str, u64, u64)]) -> ReportPage {
-        let (mut page, mut totals) = (ReportPage::default(), ReportTotals::default());
+        let mut page = ReportPage::default();
+        let mut totals = ReportTotals::default();
         for (stream, entries_added, lag) in streams {
             let mut group = GroupReport::default();
             (group.stream, group.group) = ((*stream).to_owned(), "g".to_owned());
@@ -171,7 +173,8 @@ pub(super) mod tests {
 
     #[test]
     fn rates_follow_the_time_of_the_node() {
-        let (first, second) = ((1_000, 100, 0), (3_000, 300, 50));
+        let first = (1_000, 100, 0);
+        let second = (3_000, 300, 50);
         assert_eq!(rates(&[first]), (None, None));
         assert_eq!(rates(&[first, second]), (Some(100.0), Some(75.0)));
         assert_eq!(rates(&[first, second, second]), (Some(100.0), Some(75.0)), "a repeated answer");

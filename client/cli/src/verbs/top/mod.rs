@@ -66,7 +66,8 @@ impl Top {
     ) -> Result<(), CliError> {
         let Self { interval, prefix, count, iterations } = self;
         let request = millstream_client::Report::worst_first().prefix(&prefix).count(count);
-        let (source, overview) = (Source::new(client, options, reach, request, interval), Overview::new(prefix));
+        let source = Source::new(client, options, reach, request, interval);
+        let overview = Overview::new(prefix);
         let format = format.unwrap_or(Format::Text);
         let is_live = format == Format::Text && iterations.is_none() && has_terminal();
         let run = async {

@@ -86,7 +86,8 @@ impl Nodes {
         let number = |number: Option<u64>| number.map_or("-".to_owned(), |number| number.to_string());
         let words = |name: &str| name.replace('_', " ");
         let row = |node: &Node| {
-            let (address, disk) = (node.address.clone(), words(node.disk.unwrap_or("-")));
+            let address = node.address.clone();
+            let disk = words(node.disk.unwrap_or("-"));
             [number(node.id), words(node.role), address, words(node.health), number(node.applied_lag), disk]
         };
         Table::new(titles, self.rows.iter().map(row))

@@ -102,7 +102,8 @@ impl Screen {
 
     fn explain(&mut self) -> Option<Action> {
         let report = &self.rows().get(self.selected)?.report;
-        let (stream, group) = (report.stream.clone(), report.group.clone());
+        let stream = report.stream.clone();
+        let group = report.group.clone();
         let title = escape::line(&format!("group {group} of {stream}")).into_owned();
         self.panel = Some(Panel { title, lines: vec!["Asking the cluster...".to_owned()], scroll: 0 });
         self.follows = true;

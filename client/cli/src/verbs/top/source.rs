@@ -70,7 +70,8 @@ impl<'a> Source<'a> {
     }
 
     fn discover(&self, view: &View) {
-        let (mut client, mut discovered) = (self.client.borrow_mut(), self.discovered.borrow_mut());
+        let mut client = self.client.borrow_mut();
+        let mut discovered = self.discovered.borrow_mut();
         let answered = view.asked.iter().filter(|(_, answer)| answer.is_ok()).map(|(address, _)| address);
         let new = answered.filter(|address| client.endpoints().all(|known| known != *address));
         let mut addresses: BTreeSet<String> = discovered.iter().chain(new).cloned().collect();
