@@ -54,6 +54,7 @@ pub mod net;
 pub mod plan;
 pub mod rpc;
 pub mod run;
+pub mod sample;
 pub mod scenarios;
 pub mod trace;
 pub mod witness;

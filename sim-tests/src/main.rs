@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 use millstream_sim_tests::mutants;
 use millstream_sim_tests::run::Simulation;
+use millstream_sim_tests::sample::Sample;
 use millstream_sim_tests::scenarios::SCENARIOS;
 
 use crate::sim::child::Task;
@@ -57,7 +58,9 @@ enum Verb {
         #[command(flatten)]
         output: Output,
     },
-    /// Runs many seeds, each in its own process. Fails if a seed fails, or if 100 seeds or more miss a coverage mark
+    /// Runs many seeds, each in its own process. Fails if a seed fails or a coverage mark is missing
+    ///
+    /// 20 seeds or more must reach the frequent marks, and 100 or more all marks.
     Sweep {
         /// One seed, or a range such as `0..199`, which includes both ends
         #[arg(long, value_parser = seeds)]
@@ -68,7 +71,7 @@ enum Verb {
         /// Keep results in this directory, and skip seeds that have a result. Results of another build are refused
         #[arg(long, value_name = "DIR")]
         results: Option<PathBuf>,
-        /// Start no further seed after this many seconds
+        /// Start no further seed after this many seconds. The exit code is 77 if seeds remain and nothing has failed
         #[arg(long, value_name = "SECONDS")]
         seconds: Option<u64>,
     },
@@ -110,6 +113,8 @@ enum Verb {
         /// Run only this scenario
         #[arg(long)]
         name: Option<String>,
+        #[command(flatten)]
+        sample: Sample,
         /// Seeds of each scenario
         #[arg(long, default_value = "1", value_parser = seeds)]
         seeds: Seeds,
@@ -184,12 +189,14 @@ fn main() -> io::Result<ExitCode> {
             SCENARIOS.iter().for_each(|scenario| println!("{}", scenario.name));
             Ok(ExitCode::SUCCESS)
         }
-        Verb::Scenarios { name, seeds, jobs, list: false } => {
+        Verb::Scenarios { name, sample, seeds, jobs, list: false } => {
             let names: Vec<_> = SCENARIOS.iter().map(|scenario| scenario.name).collect();
-            let wanted: Vec<_> = names.iter().copied().filter(|n| name.as_ref().is_none_or(|name| name == n)).collect();
+            let mut wanted: Vec<_> =
+                names.iter().copied().filter(|n| name.as_ref().is_none_or(|name| name == n)).collect();
             if wanted.is_empty() {
                 return Err(io::Error::other(format!("unknown scenario; the scenarios are {}", names.join(", "))));
             }
+            sample.retain(&mut wanted, |name| name);
             sweep::scenarios(&wanted, seeds, jobs)
         }
         Verb::Meta { seed, tick_ms, without_shim } => {
@@ -206,6 +213,11 @@ fn main() -> io::Result<ExitCode> {
 mod tests {
     use super::*;
     use millstream_sim_tests::entropy;
+
+    #[test]
+    fn the_options_are_consistent() {
+        <Cli as clap::CommandFactory>::command().debug_assert();
+    }
 
     #[test]
     fn ranges_of_seeds_include_their_end() {

@@ -1,7 +1,7 @@
 //! Coverage marks: counters of notable events in a run.
 //!
-//! A passing sweep is evidence only if faults had an effect. A sweep of at least [`SEEDS_MIN`] seeds therefore fails if
-//! it misses a kind of fault or one of the [`EXPECTED`] marks.
+//! A passing sweep is evidence only if faults had an effect. A sweep therefore fails if it misses a mark that its
+//! number of seeds is almost certain to reach ([`required`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,10 +32,37 @@ impl Marks {
     }
 }
 
-/// Number of seeds from which a missing mark is a failure.
-pub const SEEDS_MIN: u64 = 100;
+/// Number of seeds from which the [`FREQUENT`] marks are required. All of them miss a mark that half of the seeds reach
+/// with a probability of one in a million.
+const SHORT_SWEEP: usize = 20;
+/// Number of seeds from which all marks are required.
+const LONG_SWEEP: usize = 100;
 
-/// Marks that a long sweep must contain, beside each of the [`ACTIONS`].
+/// Marks that about half of the seeds reach, or more. `sim evidence` prints in how many seeds of a sweep each occurs.
+pub const FREQUENT: &[&str] = &[
+    "leader_elected",
+    "leader_elected_under_fault",
+    "leader_stepped_down",
+    "log_truncated",
+    "log_purged",
+    "log_purged_past_follower",
+    "segment_recycled",
+    "checkpoint_written",
+    "snapshot_installed",
+    "stopped_by_disk",
+    "name_lost",
+    "forwarded",
+    "outcome_unknown",
+    "promise_nothing_changed",
+    "asked_again",
+    "dedup_hit",
+    "batch_undone",
+    "entry_taken_over",
+    "resp_answered",
+    "lease_expired",
+];
+
+/// Marks that a long sweep must contain, beside the [`FREQUENT`] ones and each of the [`ACTIONS`].
 pub const EXPECTED: &[&str] = &[
     "power_cut_of_all",
     "power_cut_while_writing",
@@ -46,19 +73,10 @@ pub const EXPECTED: &[&str] = &[
     "leader_removed",
     "leadership_transferred",
     "backup_made",
-    "leader_elected",
-    "leader_elected_under_fault",
-    "stopped_by_disk",
-    "outcome_unknown",
-    "resp_answered",
     "resp_clusterdown",
     "resp_outcome_unknown",
-    "asked_again",
     "commands_batched",
     "pipeline_applied",
-    "promise_nothing_changed",
-    "entry_taken_over",
-    "lease_expired",
     "backoff_ended",
     "dead_letter_appended",
     "dead_letter_redriven",
@@ -75,7 +93,6 @@ pub const EXPECTED: &[&str] = &[
     "scripts_committed",
     "write_lost",
     "write_torn",
-    "name_lost",
     "core_alone",
     "store_migrated",
     "engine_memory",
@@ -83,9 +100,20 @@ pub const EXPECTED: &[&str] = &[
     "five_voters",
 ];
 
-/// The expected marks that are missing.
-pub fn missing(counts: &BTreeMap<String, u64>) -> Vec<&'static str> {
-    ACTIONS.iter().chain(EXPECTED).copied().filter(|name| counts.get(*name).copied().unwrap_or(0) == 0).collect()
+/// The marks that a sweep of this number of seeds must contain.
+pub fn required(seeds: usize) -> Vec<&'static str> {
+    if seeds < SHORT_SWEEP {
+        Vec::new()
+    } else if seeds < LONG_SWEEP {
+        FREQUENT.to_vec()
+    } else {
+        [FREQUENT, ACTIONS, EXPECTED].concat()
+    }
+}
+
+/// The required marks that have no events in `counts`.
+pub fn missing(required: &[&'static str], counts: &BTreeMap<String, u64>) -> Vec<&'static str> {
+    required.iter().copied().filter(|name| counts.get(*name).copied().unwrap_or(0) == 0).collect()
 }
 
 #[cfg(test)]
@@ -93,12 +121,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_without_events_are_missing() {
+    fn a_short_sweep_needs_the_frequent_marks_and_a_long_one_all() {
         let marks = Marks::default();
-        ACTIONS.iter().chain(EXPECTED.iter().skip(1)).for_each(|name| marks.mark(name));
-        marks.add(EXPECTED[0], 0);
-        assert_eq!(missing(&marks.counts()), [EXPECTED[0]]);
-        marks.add(EXPECTED[0], 2);
-        assert!(missing(&marks.counts()).is_empty());
+        for name in FREQUENT.iter().chain(ACTIONS).skip(1).chain(&EXPECTED[1..]) {
+            marks.mark(name);
+        }
+        marks.add(FREQUENT[0], 0);
+        let missing_after = |seeds| missing(&required(seeds), &marks.counts());
+        assert!(missing_after(SHORT_SWEEP - 1).is_empty());
+        assert_eq!(missing_after(SHORT_SWEEP), [FREQUENT[0]]);
+        assert_eq!(missing_after(LONG_SWEEP), [FREQUENT[0], EXPECTED[0]]);
+        marks.add(FREQUENT[0], 2);
+        assert!(missing_after(LONG_SWEEP - 1).is_empty());
+        marks.mark(EXPECTED[0]);
+        assert!(missing_after(LONG_SWEEP).is_empty());
     }
 }

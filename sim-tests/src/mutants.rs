@@ -2,16 +2,20 @@
 //!
 //! A passing sweep is evidence only if the same sweep fails when there is a bug. The feature `mutants` compiles all
 //! planted bugs (`node/streams/src/mutants.rs`) into one build, and each child process enables one of them. The first
-//! seed or scenario that fails *kills* the mutant; a process that panics, exits or hangs counts as a failure. All seeds
-//! and scenarios first run without a mutant. One that fails then cannot kill a mutant, and the command fails.
+//! seed or scenario that fails *kills* the mutant; a process that panics, exits or hangs counts as a failure. Each seed
+//! or scenario first runs without a mutant. One that fails then cannot kill a mutant, and the command fails.
+//!
+//! The attempts for a mutant do not depend on which other mutants are selected. So a mutant has the same result in every
+//! sample as in a run of all mutants.
 
 mod attempt;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clap::Args;
@@ -19,6 +23,8 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use self::attempt::{Attempt, Ended};
+use crate::run::Problem;
+use crate::sample::Sample;
 use crate::scenarios::SCENARIOS;
 
 /// Environment variable with the mutant of a child process.
@@ -30,22 +36,23 @@ const FAREWELL: &str = "mutant: reached ";
 const HANGS_AFTER: (u64, u64) = (10, 30);
 /// Limit of CPU time for a run without a mutant, in seconds.
 const CONTROL_SECONDS_MAX: u64 = 300;
-/// Further seeds for each scenario of a mutant that has survived.
-const SURVIVOR_SEEDS: u64 = 10;
 
 #[derive(Args, Debug, Clone)]
 pub struct Arguments {
     /// Run only this mutant; may be repeated
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
-    /// Seeds to try for each mutant
-    #[arg(long, default_value_t = 20)]
+    #[command(flatten)]
+    sample: Sample,
+    /// Largest number of random plans to try for each mutant
+    // Most mutants need one plan. The hardest ones show in about one of ten, and a change of the timing changes which.
+    #[arg(long, default_value_t = 60)]
     seeds: u64,
-    /// First of these seeds
+    /// First seed of the plans and of the scenarios
     #[arg(long, default_value_t = 1)]
     first_seed: u64,
-    /// Seeds for each scenario that is assigned to a mutant; these run first. A survivor gets ten more. 0: none
-    #[arg(long, default_value_t = 2)]
+    /// Largest number of seeds for each scenario that is assigned to a mutant. 0: none
+    #[arg(long, default_value_t = 12)]
     scenario_seeds: u64,
     /// Run only the mutants that are killed fastest [default without N: 16]
     #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "16")]
@@ -121,8 +128,7 @@ fn reached() -> u64 {
 
 /// Value of [`VARIABLE`] for runs without a mutant.
 const NONE: &str = "none";
-const WITHOUT: &str =
-    "this build has no mutants: cargo run --release -p millstream-sim-tests --features mutants -- mutants";
+const WITHOUT: &str = "this build has no mutants; run `cargo sim mutants`";
 
 /// The result for one mutant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -161,6 +167,7 @@ pub fn run(arguments: &Arguments) -> io::Result<ExitCode> {
         let fast: Vec<_> = FAST.iter().take(count).collect();
         mutants.retain(|mutant| fast.iter().any(|name| **name == mutant.name));
     }
+    arguments.sample.retain(&mut mutants, |mutant| &mutant.name);
     if arguments.list {
         for Planted { name, breaks, seen_by, scenarios } in &mutants {
             println!("{name}: {breaks} Seen by: {seen_by}. Scenarios: {scenarios:?}");
@@ -168,20 +175,13 @@ pub fn run(arguments: &Arguments) -> io::Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
 
-    let (mut fates, mut failed) = try_all(&mutants, arguments)?;
-    for (mutant, fate) in mutants.iter().zip(&mut fates) {
-        // Some scenarios expose their bug only with some seeds, and any change of the timing changes which ones.
-        if fate.killed_by.is_none() && !mutant.scenarios.is_empty() && 0 < arguments.scenario_seeds {
-            let first_seed = arguments.first_seed.saturating_add(arguments.scenario_seeds);
-            let more = Arguments { first_seed, seeds: 0, scenario_seeds: SURVIVOR_SEEDS, ..arguments.clone() };
-            let (again, more_failed) = try_all(std::slice::from_ref(mutant), &more)?;
-            failed += more_failed;
-            for again in again {
-                let (attempts, cpu_ms) = (fate.attempts + again.attempts, fate.cpu_ms + again.cpu_ms);
-                *fate = Fate { attempts, cpu_ms, reached: fate.reached + again.reached, ..again };
-            }
-        }
-    }
+    let controls = Controls::default();
+    let fates = each(&mutants, arguments.jobs, |mutant| {
+        let fate = try_one(mutant, &controls, arguments)?;
+        println!("{}", line(&fate));
+        Ok(fate)
+    })?;
+    let failed = controls.failed.into_inner();
     println!("{}", table(&fates));
     if let Some(path) = &arguments.report {
         std::fs::write(path, serde_json::to_string_pretty(&fates)? + "\n")?;
@@ -191,29 +191,29 @@ pub fn run(arguments: &Arguments) -> io::Result<ExitCode> {
     Ok(if survived == 0 && failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Returns the result for each mutant, and the number of runs that fail without a mutant.
-fn try_all(mutants: &[Planted], arguments: &Arguments) -> io::Result<(Vec<Fate>, usize)> {
-    let controls = controls(mutants, arguments)?;
-    let failed: Vec<_> =
-        controls.iter().filter_map(|(attempt, ended)| Some((attempt, ended.problem.as_ref()?))).collect();
-    for (attempt, problem) in &failed {
-        println!(
-            "fails without a mutant, so it is not used: {}: {}: {}",
-            attempt.name(),
-            problem.check,
-            problem.problem
-        );
-    }
-    let cpu_ms: u64 = controls.values().map(|ended| ended.cpu_ms).sum();
-    let passed = controls.len() - failed.len();
-    println!("without a mutant {passed} of {} runs pass, {:.1} s of CPU", controls.len(), cpu_ms as f64 / 1e3);
+/// The runs without a mutant. Each one runs once, when the first mutant needs it.
+#[derive(Default)]
+struct Controls {
+    /// The inner lock is held during the run, so that other threads wait for its result.
+    runs: Mutex<BTreeMap<Attempt, Arc<Mutex<Option<Ended>>>>>,
+    failed: AtomicUsize,
+}
 
-    let fates = each(mutants, arguments.jobs, |mutant| {
-        let fate = try_one(mutant, &controls, arguments)?;
-        println!("{}", line(&fate));
-        Ok(fate)
-    })?;
-    Ok((fates, failed.len()))
+impl Controls {
+    fn get(&self, attempt: &Attempt, arguments: &Arguments) -> io::Result<Ended> {
+        let run = self.runs.lock().entry(attempt.clone()).or_default().clone();
+        let mut result = run.lock();
+        if let Some(ended) = &*result {
+            return Ok(ended.clone());
+        }
+        let ended = attempt.run(NONE, CONTROL_SECONDS_MAX, &arguments.run)?;
+        if let Some(Problem { check, problem }) = &ended.problem {
+            println!("fails without a mutant, so it is not used: {}: {check}: {problem}", attempt.name());
+            self.failed.fetch_add(1, Ordering::Relaxed);
+        }
+        *result = Some(ended.clone());
+        Ok(ended)
+    }
 }
 
 /// Calls `work` for each item, in `jobs` threads. Returns the results in the order of the items.
@@ -239,25 +239,23 @@ fn each<T: Sync, U: Send>(items: &[T], jobs: usize, work: impl Fn(&T) -> io::Res
     Ok(results.into_inner().into_values().collect())
 }
 
-/// Seeds and scenarios for a mutant; the scenarios, which are most likely to kill it, come first.
+/// The attempts for a mutant: for each seed first its scenarios, which are most likely to kill it, and then the plan.
 fn attempts(mutant: &Planted, arguments: &Arguments) -> Vec<Attempt> {
-    let seeds = |count| (arguments.first_seed..).take(count as usize);
-    let known = |name: &&String| SCENARIOS.iter().any(|scenario| scenario.name == name.as_str());
-    let scenarios = mutant.scenarios.iter().filter(known);
-    let scenarios =
-        scenarios.flat_map(|name| seeds(arguments.scenario_seeds).map(|seed| Attempt::Scenario(name.clone(), seed)));
-    scenarios.chain(seeds(arguments.seeds).map(Attempt::Seed)).collect()
+    let is_known = |name: &&String| SCENARIOS.iter().any(|scenario| scenario.name == name.as_str());
+    let mut attempts = Vec::new();
+    for index in 0..arguments.seeds.max(arguments.scenario_seeds) {
+        let seed = arguments.first_seed.wrapping_add(index);
+        if index < arguments.scenario_seeds {
+            attempts.extend(mutant.scenarios.iter().filter(is_known).map(|name| Attempt::Scenario(name.clone(), seed)));
+        }
+        if index < arguments.seeds {
+            attempts.push(Attempt::Seed(seed));
+        }
+    }
+    attempts
 }
 
-/// Runs all attempts without a mutant.
-fn controls(mutants: &[Planted], arguments: &Arguments) -> io::Result<BTreeMap<Attempt, Ended>> {
-    let all: BTreeSet<_> = mutants.iter().flat_map(|mutant| attempts(mutant, arguments)).collect();
-    let all: Vec<_> = all.into_iter().collect();
-    let ended = each(&all, arguments.jobs, |attempt| attempt.run(NONE, CONTROL_SECONDS_MAX, &arguments.run))?;
-    Ok(all.into_iter().zip(ended).collect())
-}
-
-fn try_one(mutant: &Planted, controls: &BTreeMap<Attempt, Ended>, arguments: &Arguments) -> io::Result<Fate> {
+fn try_one(mutant: &Planted, controls: &Controls, arguments: &Arguments) -> io::Result<Fate> {
     let Planted { name, breaks, seen_by, .. } = mutant.clone();
     let mut fate = Fate {
         name,
@@ -271,7 +269,7 @@ fn try_one(mutant: &Planted, controls: &BTreeMap<Attempt, Ended>, arguments: &Ar
         reached: 0,
     };
     for next in attempts(mutant, arguments) {
-        let Some(Ended { problem: None, cpu_ms, .. }) = controls.get(&next) else { continue };
+        let Ended { problem: None, cpu_ms, .. } = controls.get(&next, arguments)? else { continue };
         let (times, seconds) = HANGS_AFTER;
         let ended = next.run(&mutant.name, seconds + times * cpu_ms / 1_000, &arguments.run)?;
         fate.attempts += 1;
@@ -294,7 +292,10 @@ fn line(fate: &Fate) -> String {
         (Some(check), Some(attempt)) => {
             format!("{name:<24} killed by: {check} ({attempt}; {attempts} tried, {seconds:.1} s of CPU)")
         }
-        _ => format!("{name:<24} SURVIVED {attempts} runs, {seconds:.1} s of CPU, executed {reached} times"),
+        _ => format!(
+            "{name:<24} SURVIVED {attempts} runs, {seconds:.1} s of CPU, executed {reached} times; to repeat: sim \
+             mutants --only {name}"
+        ),
     }
 }
 
@@ -333,7 +334,25 @@ const FAST: &[&str] = &[
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
     use super::*;
+
+    #[test]
+    fn scenarios_and_plans_alternate_up_to_their_limits() {
+        #[derive(Parser)]
+        struct Cli {
+            #[command(flatten)]
+            arguments: Arguments,
+        }
+        let cli = Cli::parse_from(["sim", "--first-seed", "5", "--seeds", "3", "--scenario-seeds", "2"]);
+        let name = SCENARIOS[0].name.to_owned();
+        let scenario = |seed| Attempt::Scenario(name.clone(), seed);
+        let scenarios = vec![name.clone()];
+        let mutant = Planted { name: "A".into(), breaks: String::new(), seen_by: String::new(), scenarios };
+        let expected = [scenario(5), Attempt::Seed(5), scenario(6), Attempt::Seed(6), Attempt::Seed(7)];
+        assert_eq!(attempts(&mutant, &cli.arguments), expected);
+    }
 
     #[test]
     fn the_fast_mutants_exist() {

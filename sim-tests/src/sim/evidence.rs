@@ -84,7 +84,7 @@ fn sweep(parts: &[Part]) -> String {
         }
     };
     table("Faults by kind", &mut plan::ACTIONS.iter().copied());
-    let others = counts.keys().copied().chain(marks::EXPECTED.iter().copied());
+    let others = counts.keys().copied().chain(marks::FREQUENT.iter().chain(marks::EXPECTED).copied());
     let others: BTreeSet<_> = others.filter(|name| !plan::ACTIONS.contains(name)).collect();
     table("Coverage marks", &mut others.into_iter());
     text

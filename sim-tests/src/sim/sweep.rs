@@ -15,6 +15,8 @@ use super::results::{Build, Results, SeedResult};
 
 /// Interval of progress messages.
 const PROGRESS: Duration = Duration::from_secs(10);
+/// Exit code of a sweep that found no failure, but had no time for all its seeds. The gate reports it as skipped.
+const SKIPPED: u8 = 77;
 
 /// Runs the seeds that have no result yet, and prints a summary. Starts no further seed after `limit`.
 pub(crate) fn sweep(
@@ -65,9 +67,16 @@ pub(crate) fn sweep(
         }
         Ok(())
     })?;
-    let State { results, .. } = state.into_inner();
+    let State { results, done, .. } = state.into_inner();
     let of_range = results.all.range(first..=last).map(|(_, result)| result);
-    Ok(print_summary(&of_range.collect::<Vec<_>>(), start.elapsed()))
+    if !print_summary(&of_range.collect::<Vec<_>>(), start.elapsed()) {
+        return Ok(ExitCode::FAILURE);
+    }
+    if done < total {
+        println!("skipped: {} of {total} seeds, because the time has ended", total - done);
+        return Ok(ExitCode::from(SKIPPED));
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 fn print_failure(result: &SeedResult) {
@@ -77,8 +86,8 @@ fn print_failure(result: &SeedResult) {
     }
 }
 
-/// Prints the sums over all seeds. Fails if a seed failed, or if enough seeds ran and a coverage mark is missing.
-fn print_summary(results: &[&SeedResult], wall: Duration) -> ExitCode {
+/// Prints the sums over all seeds. Returns false if a seed failed, or if a required coverage mark is missing.
+fn print_summary(results: &[&SeedResult], wall: Duration) -> bool {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     let mut phases: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for result in results {
@@ -120,13 +129,14 @@ fn print_summary(results: &[&SeedResult], wall: Duration) -> ExitCode {
     }
     let failed: Vec<_> = results.iter().filter(|result| !result.problems.is_empty()).collect();
     failed.iter().for_each(|result| print_failure(result));
-    let missing = marks::missing(&counts);
+    let required = marks::required(seeds);
+    let missing = marks::missing(&required, &counts);
+    println!("coverage: {seeds} seeds must reach {} marks", required.len());
     if !missing.is_empty() {
-        println!("missing marks: {}", missing.join(", "));
+        println!("FAILED: missing marks: {}", missing.join(", "));
     }
     println!("{} passed, {} failed", seeds - failed.len(), failed.len());
-    let seen_enough = missing.is_empty() || (seeds as u64) < marks::SEEDS_MIN;
-    if failed.is_empty() && seen_enough { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    failed.is_empty() && missing.is_empty()
 }
 
 /// Runs these scenarios with each seed.
