@@ -10,6 +10,7 @@ use millstream_process_tests::{Outcome, loopback, wait_for};
 
 use crate::Cli;
 use crate::load::{Filling, Latencies, Probe, fill};
+use crate::memory;
 use crate::table::{Bound, Table, Unit};
 
 /// Sufficient for the slowest machine.
@@ -128,7 +129,7 @@ async fn run(cli: &Cli, nodes: &mut Vec<NodeProcess>, endpoints: &[String], tabl
     for node in nodes {
         let memory = node.memory()?;
         let name = format!("resident of node {}, peak", node.spec().id);
-        table.add(&name, memory.peak as f64, Unit::Bytes, Bound::AtMost(f64::from(1 << 30)));
+        table.add(&name, memory.peak as f64, Unit::Bytes, memory::CATCH_UP.at(cli.entries));
     }
     Ok(())
 }

@@ -7,6 +7,7 @@ use millstream_process_tests::node::NodeProcess;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use crate::memory::IDLE_CONNECTION_BYTES;
 use crate::table::{Bound, Table, Unit};
 
 /// The server's default limit.
@@ -35,7 +36,7 @@ pub(crate) async fn connections(node: &mut NodeProcess, table: &mut Table) -> Ou
     tokio::time::sleep(REST).await;
     let cost = node.memory()?.now.saturating_sub(before);
     table.add("idle RESP connections", count as f64, Unit::Count, Bound::None);
-    let bound = Bound::AtMost((200 << 20) as f64 * count as f64 / CONNECTIONS as f64);
+    let bound = Bound::AtMost((IDLE_CONNECTION_BYTES * count) as f64);
     table.add("idle RESP connections: memory", cost as f64, Unit::Bytes, bound);
     Ok(())
 }

@@ -8,12 +8,13 @@
 //! up ([`catch_up`]), with `--scaling` whether operations cost more with more data ([`scaling`]), and with
 //! `--small-streams` the memory of many streams with one entry each ([`small_streams`]).
 //!
-//! The peak memory is bounded by 800 MiB up to 10 million entries, and by 1,200 MiB with 50 million. Runs with fewer
-//! than 10 million entries have weaker bounds of rates, so that they do not fail on a slow machine.
+//! The bounds of memory depend on the size of the run ([`memory`]). Runs with fewer than 10 million entries have weaker
+//! bounds of rates, so that they do not fail on a slow machine.
 
 mod catch_up;
 mod idle;
 mod load;
+mod memory;
 mod scaling;
 mod single;
 mod small_streams;

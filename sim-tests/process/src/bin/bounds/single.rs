@@ -12,6 +12,7 @@ use millstream_process_tests::node::{NodeProcess, client};
 use crate::Cli;
 use crate::idle;
 use crate::load::{Filled, Filling, Probe, fill, slow};
+use crate::memory;
 use crate::standalone::{self, TIMEOUT, settle};
 use crate::table::{Bound, Table, Unit};
 use crate::verify;
@@ -205,7 +206,7 @@ impl Bench<'_> {
         let start = Instant::now();
         let peak = verify::peak_memory(&spec, TIMEOUT).await?;
         self.table.add("verify", start.elapsed().as_secs_f64(), Unit::Seconds, Bound::None);
-        self.table.add("resident of verify, peak", peak as f64, Unit::Bytes, peak_bound(self.cli.entries));
+        self.table.add("resident of verify, peak", peak as f64, Unit::Bytes, memory::VERIFY.at(self.cli.entries));
         self.node = spec.start()?;
         self.node.ready(TIMEOUT).await.map(drop)
     }
@@ -293,7 +294,7 @@ impl Bench<'_> {
     fn memory(&mut self, when: &str) -> Outcome<()> {
         let memory = self.node.memory()?;
         self.table.add(&format!("resident {when}"), memory.now as f64, Unit::Bytes, Bound::None);
-        let bound = peak_bound(self.cli.entries);
+        let bound = memory::NODE.at(self.cli.entries);
         self.table.add(&format!("resident {when}, peak"), memory.peak as f64, Unit::Bytes, bound);
         Ok(())
     }
@@ -318,12 +319,6 @@ impl Bench<'_> {
         self.table.add("store above 64 MiB / peak size of live entries", beyond, Unit::Times, Bound::AtMost(2.0));
         Ok(())
     }
-}
-
-/// The bound of every peak of resident memory: 800 MiB up to 10 million entries, and 10 MiB for each further million.
-fn peak_bound(entries: u64) -> Bound {
-    let mib = 800.0 + 10.0 * entries.saturating_sub(10_000_000) as f64 / 1e6;
-    Bound::AtMost(mib * f64::from(1 << 20))
 }
 
 fn ms(duration: Duration) -> f64 {

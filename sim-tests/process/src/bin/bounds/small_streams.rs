@@ -14,6 +14,7 @@ use millstream_process_tests::disk::bytes_on_disk;
 use millstream_process_tests::node::{Memory, NodeProcess, client};
 
 use crate::Cli;
+use crate::memory;
 use crate::standalone::{self, TIMEOUT, settle};
 use crate::table::{Bound, Table, Unit};
 
@@ -24,8 +25,6 @@ const BATCH: u64 = 500;
 const IN_FLIGHT: usize = 6;
 /// Number of streams from which the full bounds apply.
 const FULL: u64 = 1_000_000;
-/// Bound of the memory with up to [`FULL`] streams, in bytes. It grows in proportion with more streams.
-const MEMORY_MAX: f64 = (1_200 << 20) as f64;
 /// Bound of the peak during a restart, relative to the memory at rest.
 const RESTART_RATIO_MAX: f64 = 1.2;
 /// Bytes that a restart may need in addition with fewer than [`FULL`] streams, where buffers of fixed size dominate.
@@ -154,8 +153,7 @@ impl Bench<'_> {
 
     /// All figures are resident bytes. `peaks` has the peak of each kind of restart.
     fn memory(&mut self, empty: u64, at_rest: u64, peaks: [(&str, u64); 2]) {
-        let bound = Bound::AtMost(MEMORY_MAX * self.streams.max(FULL) as f64 / FULL as f64);
-        self.table.add("resident at rest", at_rest as f64, Unit::Bytes, bound);
+        self.table.add("resident at rest", at_rest as f64, Unit::Bytes, memory::STREAMS.at(self.streams));
         let each = at_rest.saturating_sub(empty) as f64 / self.streams as f64;
         self.table.add("bytes of memory per stream, without the empty node", each, Unit::Count, Bound::None);
         let mut ratio_max = RESTART_RATIO_MAX;
@@ -167,6 +165,7 @@ impl Bench<'_> {
                 RESTART_ALLOWANCE / f64::from(1 << 20)
             );
         }
+        let bound = memory::STREAMS_RESTART.at(self.streams);
         for (after, peak) in peaks {
             self.table.add(&format!("resident in the restart after {after}, peak"), peak as f64, Unit::Bytes, bound);
             let name = format!("peak in the restart after {after} / resident at rest");
