@@ -2,8 +2,8 @@
 # Starts the nodes of compose.yaml, kills the container of the leader while a client writes, and checks that the others go
 # on and that no acknowledged entry is lost. A Docker engine of its own runs in namespaces, and ends with this script.
 #
-# Needs Linux, python3 and root. If Docker is missing, apt-get and micromamba download it to the user's cache folder. Where that
-# is impossible, the script says so and succeeds.
+# Needs Linux, python3 and root. If Docker is missing, apt-get and micromamba download it to the user's cache folder. Without
+# these, the exit code is 77, which means skipped.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -16,7 +16,7 @@ trap 'exit 143' INT TERM
 
 skip() {
   cluster_say "skipped: $*"
-  exit 0
+  exit 77
 }
 
 # The packages are unpacked, not installed: they would start a service.
@@ -42,7 +42,7 @@ start_engine() {
   ip link set lo up
   dockerd --data-root /run/images </dev/null >"$work/dockerd.log" 2>&1 &
   until docker version >/dev/null 2>&1; do
-    ((SECONDS < deadline)) || skip "the Docker engine does not start: $(tail -n 1 "$work/dockerd.log")"
+    ((SECONDS < deadline)) || cluster_fail "the Docker engine does not start: $(tail -n 1 "$work/dockerd.log")"
     cluster_pause 0.2
   done
 }
@@ -142,7 +142,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 if [[ ! -f $tools/complete ]] && ! { command -v dockerd && docker compose version; } >/dev/null 2>&1; then
   { command -v apt-get && command -v micromamba; } >/dev/null || skip "Docker is missing"
-  download >"$work/download.log" 2>&1 || skip "Docker cannot be downloaded: $(tail -n 1 "$work/download.log")"
+  download >"$work/download.log" 2>&1 || cluster_fail "Docker cannot be downloaded: $(tail -n 1 "$work/download.log")"
 fi
 # shellcheck disable=SC2119 # there is nothing to build besides
 cluster_build

@@ -2,8 +2,9 @@
 # Builds the packages and installs each on a clean Debian, which systemd-nspawn starts with a network of its own. Prints the
 # time from the start of the installation to the first acknowledged append.
 #
-# Needs root and apt-get; otherwise it tests only the wheels, in a new virtual environment. debootstrap and systemd-container
-# are installed if they are missing. The Debian remains in the user's cache folder; what the tests change in it is discarded.
+# Needs root and apt-get; otherwise it tests only the wheels, in a new virtual environment, and exits with code 77 (skipped).
+# debootstrap and systemd-container are installed if they are missing. The Debian remains in the user's cache folder; what the
+# tests change in it is discarded.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -58,23 +59,27 @@ download_dependencies() {
     --constraint "$python_package/requirements.txt" --dest "$work/dependencies" "$work"/millstream_client-*.whl
 }
 
-has_debian() {
-  if ((EUID != 0)); then
-    echo "this needs root"
-    return 1
-  fi
-  install_debian && run_in_debian /bin/true
-}
+missing=
+if ((EUID != 0)); then
+  missing="this needs root"
+elif ! command -v apt-get >/dev/null; then
+  missing="apt-get is missing"
+elif ! unshare --mount --net --pid --fork true 2>/dev/null; then
+  missing="this machine permits no namespaces"
+fi
 
-if has_debian </dev/null >"$work/system.log" 2>&1; then
+if [[ -z $missing ]]; then
+  { install_debian && run_in_debian /bin/true; } </dev/null >"$work/system.log" 2>&1 ||
+    cluster_fail "a clean Debian cannot be installed or started: $(tail -n 5 "$work/system.log")"
   download_dependencies "$(basename "$(readlink "$debian/usr/bin/python3")" | tr -dc 0-9.)"
   for package in deb tarball wheel; do install_test "$package" run_in_debian /packages/install-test.sh; done
 else
-  cluster_say "skipped: the Debian package and the tarball, as no clean Debian can be started: $(tail -n 1 "$work/system.log")"
+  cluster_say "skipped: the Debian package and the tarball, as no clean Debian can be started: $missing"
   download_dependencies "$(python3 -c 'import platform; print(platform.python_version())')"
   CLUSTER_NODES=(1)
   cluster_pick_base_port 29420
   install_test wheel env "MILLSTREAM_LISTEN=$(cluster_endpoints)" "MILLSTREAM_ENDPOINTS=$(cluster_endpoints)" \
     "MILLSTREAM_PEER_LISTEN=$CLUSTER_HOST:$(cluster_peer_port 1)" "MILLSTREAM_RESP_LISTEN=$(cluster_redis_endpoints)" \
     "$work/install-test.sh"
+  exit 77
 fi

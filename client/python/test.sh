@@ -31,7 +31,7 @@ clean_up() {
   # An interrupted test may have left a node frozen.
   kill -CONT "${CLUSTER_PIDS[@]}" 2>/dev/null || true
   cluster_stop || status=1
-  if ((status != 0)); then tail -n 10 "$CLUSTER_DIR"/*.log >&2 2>/dev/null || true; fi
+  if ((status != 0 && status != 77)); then tail -n 10 "$CLUSTER_DIR"/*.log >&2 2>/dev/null || true; fi
   rm -rf "$work"
   exit "$status"
 }
@@ -71,4 +71,6 @@ done
 status=0
 wait "$tests_pid" || status=$?
 tests_pid=
+# prepare_go_example has printed why it is skipped.
+if ((status == 0)) && [[ -z ${GO_EXAMPLE:-} ]]; then status=77; fi
 exit "$status"

@@ -19,7 +19,7 @@ clean_up() {
   local status=$? index
   trap - EXIT
   trap '' INT TERM
-  if ((status != 0)); then
+  if ((status != 0 && status != 77)); then
     if [[ -f $KUBECONFIG ]]; then kubectl get pods,jobs,pvc >&2 || true; fi
     tail -n 15 "$work"/*.log "$work"/pods/*.log >&2 || true
   fi
@@ -54,16 +54,14 @@ version=${MILLSTREAM_KUBERNETES:-1.33}
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/millstream/kubernetes-$version
 if [[ ! -f $cache/complete ]] && ! command -v micromamba >/dev/null; then
   cluster_say "skipped: micromamba is missing, which downloads Kubernetes"
-  exit 0
+  exit 77
 fi
 if [[ ! -f $cache/complete ]]; then
   cluster_say "downloading Kubernetes"
   rm -rf "$cache"
   micromamba create --yes --quiet --prefix "$cache" --override-channels --channel conda-forge \
-    etcd "kubernetes-client=$version" kubernetes-helm "kubernetes-server=$version" >"$work/install.log" 2>&1 || {
-    cluster_say "skipped: Kubernetes cannot be downloaded: $(tail -n 1 "$work/install.log")"
-    exit 0
-  }
+    etcd "kubernetes-client=$version" kubernetes-helm "kubernetes-server=$version" >"$work/install.log" 2>&1 ||
+    cluster_fail "Kubernetes cannot be downloaded"
   touch "$cache/complete"
 fi
 PATH=$cache/bin:$PATH

@@ -32,7 +32,7 @@ prepare_node() {
 }
 
 # Unpacks the packages of Debian 12 (PHP 8.2, phpredis 5.3.7, Symfony 5.4) into the cache. The release pins their versions,
-# because Debian removes a version when it publishes a security fix. Fails and sets `missing` if they are not available.
+# because Debian removes a version when it publishes a security fix. Fails and sets `missing` on another system.
 prepare_php() {
   local packages=$frameworks/php/packages.txt folder archive php
   folder=$cache/frameworks-php-$(cache_key "$packages")
@@ -46,8 +46,7 @@ prepare_php() {
     # Without root the update fails, and the existing package lists are used.
     apt-get -qq update >/dev/null 2>&1 || true
     if ! (cd "$work/archives" && xargs apt-get -qq download <"$packages") 2>"$work/apt.log"; then
-      missing="apt-get: $(first_complaint "$work/apt.log" '^W:')"
-      return 1
+      cluster_fail "PHP cannot be downloaded: $(first_complaint "$work/apt.log" '^W:')" || exit
     fi
     rm -rf "$folder"
     mkdir -p "$folder" || exit
@@ -58,8 +57,7 @@ prepare_php() {
     -d "extension_dir=$folder/usr/lib/php/20220829" -d extension=posix -d extension=igbinary -d extension=redis
     -d "include_path=$folder/usr/share/php")
   if ! "${php[@]}" --version >"$work/php.log" 2>&1; then
-    missing="PHP does not start: $(first_complaint "$work/php.log" '^$')"
-    return 1
+    cluster_fail "PHP does not start: $(first_complaint "$work/php.log" '^$')" || exit
   fi
   command=("${php[@]}" "$frameworks/php/$1.php")
 }

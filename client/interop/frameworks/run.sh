@@ -47,7 +47,7 @@ Programs:
 $(printf '%s ' "${catalogue[@]%%:*}" | fold -s -w 110 | sed 's/^/  /; s/ $//')
 
 Needs Python 3.11 and cargo. If node 20 or newer and npm are missing, node is installed from PyPI. symfony needs
-Debian 12, whose PHP it unpacks into the cache; elsewhere it is skipped, which is an error only if it was named.
+Debian 12, whose PHP it unpacks into the cache; elsewhere it is skipped: the exit code is 77, or 1 if it was named.
 --redis needs micromamba, unless SERVERS_REDIS names a redis-server.
 TEXT
 }
@@ -99,7 +99,7 @@ clean_up() {
     wait "$program_pid" 2>/dev/null || true
   fi
   servers_stop || status=1
-  if ((status != 0)); then tail -n 5 "$work"/servers/*.log 2>/dev/null | cut -c 1-200 >&2 || true; fi
+  if ((status != 0 && status != 77)); then tail -n 5 "$work"/servers/*.log 2>/dev/null | cut -c 1-200 >&2 || true; fi
   rm -rf "$work"
   exit "$status"
 }
@@ -218,4 +218,5 @@ done
 print_table
 for line in "${skipped[@]}"; do printf 'skipped: %s\n' "$line"; done
 printf '\n%d programs in %d s against %s; %d failures\n' ${#runnable[@]} "$SECONDS" "$(servers_name)" "$failures"
-exit $((failures > 0))
+((failures == 0)) || exit 1
+((${#skipped[@]} == 0)) || exit 77

@@ -78,8 +78,8 @@ install_fred() {
 # The first error message in the file $1. $2 matches lines that are not errors.
 first_complaint() { grep -vE "$2" "$1" | head -n 1 | cut -c 1-250; }
 
-# The next two functions set the variable in their name. If a tool or package is not available, they fail and set
-# `missing` to the reason, and the program is left out. If the build fails, the script ends.
+# The next two functions set the variable in their name. If a tool is missing, they fail and set
+# `missing` to the reason, and the program is left out. If a download or the build fails, the script ends.
 
 # Sets `go_redis`.
 install_go_redis() {
@@ -91,8 +91,7 @@ install_go_redis() {
     return 1
   fi
   if ! (cd "$here/go" && timeout 180 go list -deps .) 2>"$work/go.log" >/dev/null; then
-    missing="go: $(first_complaint "$work/go.log" '^go: downloading')"
-    return 1
+    cluster_fail "go-redis cannot be downloaded: $(first_complaint "$work/go.log" '^go: downloading')" || exit
   fi
   cluster_say "building the program with go-redis"
   (cd "$here/go" && go build -o "$work/go-redis" .) || exit
@@ -115,8 +114,7 @@ install_jedis() {
     cluster_say "fetching Jedis"
     if ! timeout 300 mvn --batch-mode -Dstyle.color=never --file "$here/java/pom.xml" -DoutputDirectory="$jars" \
       org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies >"$work/mvn.log" 2>&1; then
-      missing="mvn: $(first_complaint "$work/mvn.log" '\[(INFO|WARNING)\]')"
-      return 1
+      cluster_fail "Jedis cannot be downloaded: $(first_complaint "$work/mvn.log" '\[(INFO|WARNING)\]')" || exit
     fi
   fi
   cluster_say "compiling the program with Jedis"

@@ -23,8 +23,8 @@ the example orders-http: each with the cases of cases.txt, and then while the le
 Prints a table at the end.
 
   --quick                the part for .ci/run: redis-py, node-redis with a leader failure, orders-http
-  --all                  fail if go-redis or Jedis cannot run. By default they are left out, with a message, if their
-                         tools or packages are not available
+  --all                  fail if go-redis or Jedis cannot run. By default they are skipped if their tools are
+                         missing, and the exit code is 77
   --secure               with TLS and a user; without fred, Jedis, node-redis 3 and the HTTP services
   --only NAME            only the programs whose names contain NAME
   --no-build             do not build the node and the example
@@ -86,7 +86,7 @@ clean_up() {
     wait "$program_pid" 2>/dev/null || true
   fi
   servers_stop || status=1
-  if ((status != 0)); then tail -n 5 "$work"/servers/*.log 2>/dev/null | cut -c 1-200 >&2 || true; fi
+  if ((status != 0 && status != 77)); then tail -n 5 "$work"/servers/*.log 2>/dev/null | cut -c 1-200 >&2 || true; fi
   rm -rf "$work"
   exit "$status"
 }
@@ -235,8 +235,9 @@ else
 fi
 
 ((${#results[@]} == 0)) || print_table
-for line in "${left_out[@]}"; do printf 'left out: %s\n' "$line"; done
+for line in "${left_out[@]}"; do printf 'skipped: %s\n' "$line"; done
 ((${#results[@]} > 0)) || cluster_fail "no program was run"
 printf '\n%d programs in %d s against %s\n' ${#results[@]} $((SECONDS - began)) "$(servers_name)"
 for complaint in "${complaints[@]}"; do printf 'FAILED: %s\n' "$complaint"; done
-exit $((${#complaints[@]} > 0))
+((${#complaints[@]} == 0)) || exit 1
+((${#left_out[@]} == 0)) || exit 77

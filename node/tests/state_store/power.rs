@@ -140,7 +140,11 @@ fn cut_again_and_again(engine: Engine) {
     };
     let mut disk = match Disk::new(if large { 3_072 } else { 512 }) {
         Ok(disk) => disk,
-        Err(reason) => return println!("SKIPPED: no power cuts with {engine:?}: {reason}"),
+        Err(reason) => {
+            // The test harness hides the output of `eprintln!` in a test that passes. The gate looks for this line.
+            let line = format!("\nskipped: the power cuts with {engine:?}: {reason}\n");
+            return std::io::stderr().write_all(line.as_bytes()).expect("writes");
+        }
     };
     let (cuts, noise) = (number("MILLSTREAM_POWER_CUTS", 3), Noise::new());
     let mut results = Results::open(engine);

@@ -12,6 +12,7 @@ use std::future::Future;
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use tokio::signal::unix::{SignalKind, signal};
@@ -24,6 +25,12 @@ pub type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Polling interval of [`wait_for`].
 pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Prints what was not tested and why, and returns the exit code that the gate reports as skipped.
+pub fn skipped(reason: &str) -> ExitCode {
+    println!("skipped: {reason}");
+    ExitCode::from(77)
+}
 
 /// A temporary directory, removed with its content on drop.
 pub struct Scratch(PathBuf);

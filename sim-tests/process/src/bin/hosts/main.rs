@@ -8,7 +8,7 @@
 //! With `--upgrade-from`, all nodes start with an older program, and the new one replaces it node by node: in one run the
 //! leader first, in a second one the leader last.
 //!
-//! The program needs root. Without it, or without one of the tools, it prints a message and succeeds.
+//! The program needs root. Without it, or without one of the tools, it exits with code 77, which means skipped.
 
 mod clock;
 mod cluster;
@@ -19,11 +19,11 @@ mod network;
 mod outages;
 mod run;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
-use millstream_process_tests::{Outcome, until_interrupted};
+use millstream_process_tests::{Outcome, skipped, until_interrupted};
 
 use crate::fault::Kind;
 
@@ -46,6 +46,9 @@ struct Cli {
     /// Path of an older server, which is upgraded in two runs: the leader first, and the leader last
     #[arg(long, value_name = "PROGRAM")]
     upgrade_from: Option<PathBuf>,
+    /// Make only one of the two runs: that which upgrades the leader first, or last
+    #[arg(long, value_name = "TURN", requires = "upgrade_from")]
+    upgrade_leader: Option<Turn>,
     /// Directory for the disks
     #[arg(long, value_name = "DIRECTORY", default_value_os_t = std::env::temp_dir())]
     dir: PathBuf,
@@ -55,19 +58,29 @@ struct Cli {
 }
 
 /// The place of the leader in the order of an upgrade.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Turn {
     First,
     Last,
 }
 
 fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let mut cli = Cli::parse();
     if let Some(reason) = isolation::missing() {
-        println!("skipped: {reason}");
-        return ExitCode::SUCCESS;
+        return skipped(&reason);
     }
-    match start(cli) {
+    if cli.faults.is_empty() {
+        cli.faults = Kind::value_variants().to_vec();
+    }
+    let faketime = clock::library();
+    let skips_clocks = faketime.is_none() && cli.faults.contains(&Kind::Clock);
+    if skips_clocks {
+        cli.faults.retain(|kind| *kind != Kind::Clock);
+    }
+    match start(&cli, faketime.as_deref()) {
+        Ok(true) if skips_clocks => {
+            skipped("the faults of clocks, because libfaketime is not installed (Debian: apt-get install libfaketime)")
+        }
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -78,21 +91,16 @@ fn main() -> ExitCode {
 }
 
 /// Returns whether everything passed.
-fn start(mut cli: Cli) -> Outcome<bool> {
-    let faketime = clock::library();
-    if cli.faults.is_empty() {
-        cli.faults = Kind::value_variants().to_vec();
-    }
-    if faketime.is_none() && cli.faults.contains(&Kind::Clock) {
-        println!("no faults of clocks, since libfaketime is not installed (Debian: apt-get install faketime)");
-        cli.faults.retain(|kind| *kind != Kind::Clock);
-    }
-    let runs = if cli.upgrade_from.is_none() { vec![None] } else { vec![Some(Turn::First), Some(Turn::Last)] };
+fn start(cli: &Cli, faketime: Option<&Path>) -> Outcome<bool> {
+    let runs = match cli.upgrade_leader {
+        None if cli.upgrade_from.is_some() => vec![Some(Turn::First), Some(Turn::Last)],
+        turn => vec![turn],
+    };
     let mut passed = true;
     for turn in runs {
         isolation::enter()?;
         let runtime = tokio::runtime::Runtime::new()?;
-        passed &= runtime.block_on(until_interrupted(run::run(&cli, turn, faketime.as_deref())))?;
+        passed &= runtime.block_on(until_interrupted(run::run(cli, turn, faketime)))?;
     }
     Ok(passed)
 }

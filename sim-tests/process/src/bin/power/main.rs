@@ -7,8 +7,8 @@
 //! three nodes, since any two must have all acknowledged data. Then all three run, and each is asked for its local
 //! state. The next cut continues with the same data. After a failure, the next cluster starts empty.
 //!
-//! Mounting needs root. Without it, the program prints a message and succeeds. With `--resume`, each cut is a line in a
-//! file, and a later run continues the count.
+//! Mounting needs root. Without it, the program exits with code 77, which means skipped. With `--resume`, each cut is
+//! a line in a file, and a later run continues the count.
 
 mod actor;
 mod cluster;
@@ -24,7 +24,7 @@ use clap::Parser;
 use millstream_client::Freshness;
 use millstream_process_tests::disk::missing;
 use millstream_process_tests::node::{agreed, client, leader, program};
-use millstream_process_tests::{Outcome, until_interrupted};
+use millstream_process_tests::{Outcome, skipped, until_interrupted};
 use millstream_sim_tests::entropy::Rng;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -112,8 +112,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 async fn main() -> ExitCode {
     let cli = Cli::parse();
     if let Some(reason) = missing() {
-        println!("skipped: {reason}");
-        return ExitCode::SUCCESS;
+        return skipped(&reason);
     }
     match until_interrupted(run(&cli)).await {
         Ok(true) => ExitCode::SUCCESS,
