@@ -124,7 +124,7 @@ class Checks(unittest.TestCase):
         untyped_javascript = "export function double(value) {\n  return 2 * value;\n}\n"
         typed = "import pg from 'pg';\n/** @param {string} name */\nexport const open = (name) => pg(process.env[name]);\n"
         old = "#!/bin/sh\necho $1\n"
-        self.write({"test_a.py": untyped_python, "tests/a.mjs": untyped_javascript, "a.mjs": typed, ".ci/run": old})
+        self.write({"test_a.py": untyped_python, "tests/a.mjs": untyped_javascript, "a.mjs": typed, ".ci/no-mutants": old})
         self.expect([ROOT / ".ci/lint", self.folder])
         self.write(
             {

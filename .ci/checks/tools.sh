@@ -29,17 +29,18 @@ install_python_tools() {
   PATH=$folder/bin:$PATH
 }
 
-install_shellcheck() {
-  local version=0.11.0
-  local folder=$tools/shellcheck-$version
-  if [[ $(shellcheck --version 2>/dev/null) == *"version: $version"* ]]; then return; fi
+# The program $1 in version $2 from conda-forge, unless the PATH has that version.
+install_conda_tool() {
+  local name=$1 version=$2
+  local folder=$tools/$name-$version
+  if "$name" --version 2>/dev/null | grep --fixed-strings --word-regexp "$version" >/dev/null; then return; fi
   if [[ ! -f $folder/complete ]]; then
     if ! command -v micromamba >/dev/null; then
-      echo "error: micromamba is missing, which downloads shellcheck $version. Install one of them" >&2
+      echo "error: micromamba is missing, which downloads $name $version. Install one of them" >&2
       return 1
     fi
     rm -rf "$folder"
-    micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge "shellcheck=$version" >&2
+    micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge "$name=$version" >&2
     touch "$folder/complete"
   fi
   PATH=$folder/bin:$PATH

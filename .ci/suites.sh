@@ -1,0 +1,83 @@
+# shellcheck shell=bash disable=SC2154
+# The suites of the gate, in the order in which they start. Sourced by .ci/run, which sets `seed`.
+#
+#   suite NAME TIER [--needs=SUITE]... [--background] COMMAND...
+#
+# The tier says when a suite runs without being named:
+#   default    in every run
+#   rotation   with --release. Each other run has one of these suites, which the seed chooses
+#   release    with --release
+#   build      when another suite needs it
+#
+# --needs names an earlier suite that must pass first. --background runs the suite with the lowest priority beside the following
+# ones. That is for work that does not depend on real time, such as a build or a simulation.
+
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/millstream/target}
+export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never}
+# Tests with real nodes mostly wait, so twice as many as usual run at once.
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))}
+# Scripts use the programs of the builds that their suites need.
+export MILLSTREAM_NO_BUILD=1
+
+built=$CARGO_TARGET_DIR/release
+jobs=$(nproc)
+# With a directory of its own, clippy compiles nothing for the README's commands, and their times are those of a first build.
+linting=(env "CARGO_TARGET_DIR=$CARGO_TARGET_DIR/lint")
+turns=(first last)
+
+suite format default cargo fmt --all --check
+suite lint default .ci/lint
+suite dependencies default .ci/dependencies
+suite advisories default .ci/dependencies advisories
+suite clippy default "${linting[@]}" cargo clippy --workspace --all-targets -- -D warnings
+
+# The README's commands: `demo` is the first one, and `test-build` and `tests` together are the second one.
+suite demo default env -u MILLSTREAM_NO_BUILD deploy/local/run.sh --demo
+suite test-build default cargo test --workspace --no-run
+suite tests default --needs=test-build cargo test --workspace
+
+# The same build as that of `demo`, so it has nothing to do after that suite.
+suite programs build env -u MILLSTREAM_NO_BUILD bash -c 'source deploy/local/cluster.sh && cluster_build --example order_pipeline'
+suite sim-build build --background cargo build-sim
+
+suite doc default "${linting[@]}" RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps
+suite compatibility default --needs=test-build .ci/compatibility
+suite checks default --needs=test-build python3 -B -m unittest discover --start-directory .ci/checks
+suite client-crates rotation .ci/client-crates
+suite redis-clients default --needs=programs client/interop/redis/run.sh --quick
+suite redis-compare default --needs=programs client/interop/redis/differential/run.sh --seconds 20 --seed 1
+suite redis-secure rotation --needs=programs client/interop/redis/run.sh --quick --secure
+suite frameworks rotation --needs=programs client/interop/frameworks/run.sh --quick
+suite failover rotation --needs=programs client/interop/failover/run.sh --quick
+suite migrate rotation --needs=programs client/interop/migrate/run.sh --quick
+suite console rotation --needs=programs client/interop/console/run.sh
+suite grpc-clients rotation --needs=programs client/interop/python/run.sh --secure
+suite python-client rotation --needs=programs client/python/test.sh
+suite prometheus rotation --needs=programs deploy/prometheus/test.sh
+
+suite no-mutants default --needs=programs --needs=sim-build .ci/no-mutants "$built/sim"
+suite bounds default --needs=programs --needs=sim-build "$built/bounds" --entries 200000
+# Not a part of `sim-build`, whose assertions would be counted.
+suite instructions-build build cargo build --release -p millstream-node -p millstream-cli -p millstream-client --example instructions
+suite instructions rotation --needs=instructions-build "$built/examples/instructions"
+suite packages release --needs=programs deploy/package-test.sh
+suite containers release --needs=programs deploy/compose-test.sh
+suite kubernetes release --needs=programs deploy/helm/test.sh
+suite hosts release --needs=programs --needs=sim-build .ci/hosts --minutes 5
+suite power release --needs=programs --needs=sim-build "$built/power" --cuts 20
+suite both-upgrades release --needs=programs --needs=sim-build .ci/hosts --upgrade --minutes 2
+suite old-node default .ci/old-node
+
+# The simulations use the CPU time in which `upgrade` waits. A sweep needs 20 seeds for its check of coverage.
+simulation=(--needs=sim-build --background "$built/sim")
+suite determinism default "${simulation[@]}" check --seeds "$seed"
+suite regressions default "${simulation[@]}" regressions --jobs "$jobs"
+suite scenarios default "${simulation[@]}" scenarios --sample 12 --sample-seed "$seed" --jobs "$jobs"
+suite sweep default "${simulation[@]}" sweep --seeds "$seed..$((seed + 19))" --jobs "$jobs"
+suite mutants default "${simulation[@]}" mutants --sample 4 --sample-seed "$seed" --jobs "$jobs"
+suite upgrade default --needs=programs --needs=sim-build .ci/hosts --upgrade --minutes 1 --upgrade-leader "${turns[seed / 100 % 2]}"
+
+suite all-scenarios release --needs=sim-build "$built/sim" scenarios --jobs "$jobs"
+suite all-mutants release --needs=sim-build "$built/sim" mutants --jobs "$jobs"
+suite full-sweep release --needs=sim-build "$built/sim" sweep --seeds "$seed..$((seed + 499))" --jobs "$jobs"
+suite full-determinism release --needs=sim-build "$built/sim" check --seeds 1..10
