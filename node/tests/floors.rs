@@ -35,7 +35,7 @@ const CORE_LAYERS: [&[&str]; 10] = [
 /// Modules of the simulation by layer, the lowest first.
 const SIMULATION_LAYERS: [&[&str]; 12] = [
     &["entropy"],
-    &["trace"],
+    &["sample", "trace"],
     &["disk", "history", "net"],
     &["checks", "rpc"],
     &["invariants", "plan"],
