@@ -109,7 +109,7 @@ trap 'exit 143' TERM
 
 # Prints the path of Redis 8.8. In a subshell, because that file defines other functions with the names of servers.sh.
 find_redis() (
-  # shellcheck source=SCRIPTDIR/../redis/differential/servers.sh
+  # shellcheck source=/dev/null # its variables are meant to stay in the subshell
   source "$here/../redis/differential/servers.sh"
   servers_find_redis && printf '%s' "$SERVERS_REDIS"
 )
