@@ -13,7 +13,7 @@ const LAYERS: [&[&str]; 9] = [
     &["replica"],
     &["service"],
     &["api", "console", "http", "resp"],
-    &["server", "offline", "config_file", "units", "health_check", "logging"],
+    &["server", "offline", "config_file", "health_check", "logging"],
     &["arguments"],
     &["main", "lib"],
 ];
