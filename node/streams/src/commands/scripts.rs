@@ -14,6 +14,7 @@ use super::values::encoded_len;
 use super::{Command, Outcome};
 use crate::cluster::sessions::{Admission, RequestId};
 use crate::encoding::block::{BlockError, Blocks};
+use crate::encoding::codec;
 use crate::encoding::digest::Summary;
 use crate::levels;
 use crate::limits::PIPELINE_LARGE_WORK;
@@ -168,7 +169,7 @@ impl Command {
 
     /// A hash that distinguishes a retry from another command with the same request id.
     pub fn fingerprint(&self) -> u64 {
-        xxh3_64(&minicbor::to_vec(self).unwrap_or_default())
+        xxh3_64(&codec::encode_body(Vec::new(), self))
     }
 }
 

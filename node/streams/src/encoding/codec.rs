@@ -45,6 +45,12 @@ pub(crate) fn encode<T: Encode<()>>(value: &T) -> Vec<u8> {
 /// Appends the version byte and the value.
 pub(crate) fn encode_into<T: Encode<()>>(mut bytes: Vec<u8>, value: &T) -> Vec<u8> {
     bytes.push(VERSION);
+    encode_body(bytes, value)
+}
+
+/// Appends the value without the version byte. Use this instead of `minicbor::to_vec`, whose writer would make the
+/// compiler generate the encoders of all types once more.
+pub(crate) fn encode_body<T: Encode<()>>(bytes: Vec<u8>, value: &T) -> Vec<u8> {
     let mut e = Encoder::new(Writer(bytes));
     let encoded = e.encode(value).is_ok();
     // Writing to a Vec cannot fail, and no `Encode` in this crate returns errors.
