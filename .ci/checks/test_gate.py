@@ -55,10 +55,20 @@ class Gate(unittest.TestCase):
         self.declare(SUITES)
         git = ["git", "-C", self.folder, "-c", "user.name=test", "-c", "user.email=test@example.net"]
         subprocess.run([*git, "init", "--quiet"], check=True)
-        subprocess.run([*git, "commit", "--quiet", "--allow-empty", "--no-gpg-sign", "--message", "Test"], check=True)
-        commit = subprocess.check_output([*git, "rev-parse", "HEAD"], text=True)
+
+        def commit(name):
+            (self.folder / name).write_text("")
+            subprocess.run([*git, "add", name], check=True)
+            subprocess.run([*git, "commit", "--quiet", "--no-gpg-sign", "--message", "Test"], check=True)
+            return int(subprocess.check_output([*git, "rev-parse", "HEAD"], text=True)[:8], 16)
+
+        for name in ["a.rs", "b.rs"]:
+            seed = commit(name)
+            self.run_gate(0, "first")
+            self.assertIn(f"--seed {seed}\n", self.output)
+        commit("README.md")
         self.run_gate(0, "first")
-        self.assertIn(f"--seed {int(commit[:8], 16)}\n", self.output)
+        self.assertIn(f"--seed {seed}\n", self.output)
 
     def test_wrong_arguments_and_the_list_run_nothing(self):
         self.declare("suite first default touch ran")
