@@ -37,12 +37,24 @@ cluster_fail() {
   return 1
 }
 
+# Says how long the build will take. The state machine and the server are compiled one after the other, so more than
+# three cores do not help.
+cluster_build_time() {
+  local cpu_minutes=15 cores
+  if [[ -x $(cluster_binary millstream-node) ]]; then
+    echo "a few seconds if nothing has changed, and up to $((cpu_minutes / 2)) minutes after a change of the server"
+    return
+  fi
+  cores=$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
+  echo "the first build takes about $((cpu_minutes / (cores < 3 ? cores : 3) + 1)) minutes with $cores CPU core(s), depending on their speed"
+}
+
 # Builds what a local cluster needs, and what the arguments name besides. The packages are the same for all callers, so
 # that none rebuilds what another has built with other features.
 # MILLSTREAM_NO_BUILD=1: the release binaries are there already.
 cluster_build() {
   [[ ${MILLSTREAM_NO_BUILD:-} != 1 ]] || return 0
-  cluster_say "building (release)"
+  cluster_say "building (release): $(cluster_build_time)"
   (cd "$CLUSTER_ROOT" &&
     cargo build --release -p millstream-node -p millstream-cli -p millstream-client --bins "$@")
 }
