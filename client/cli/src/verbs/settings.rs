@@ -11,7 +11,7 @@ use crate::output::Output;
 use crate::parse::{self, References};
 use crate::verb::{Verb, mismatch};
 
-/// Changes a stream's settings: retention and idempotent production (XCFGSET)
+/// Changes a stream's settings: retention, and idempotent production as with XCFGSET
 ///
 /// Settings that are not given are unchanged, but retention is replaced as a whole: give all its limits. Entries beyond
 /// the limits are removed within about a second.
