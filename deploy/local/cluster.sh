@@ -40,7 +40,7 @@ cluster_fail() {
 # Says how long the build will take. The state machine and the server are compiled one after the other, so more than
 # three cores do not help.
 cluster_build_time() {
-  local cpu_minutes=15 cores
+  local cpu_minutes=18 cores
   if [[ -x $(cluster_binary millstream-node) ]]; then
     echo "a few seconds if nothing has changed, and up to $((cpu_minutes / 2)) minutes after a change of the server"
     return
