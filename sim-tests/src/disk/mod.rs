@@ -1,7 +1,7 @@
 //! A simulated disk that guarantees only what a real one does.
 //!
 //! Every file has its current content, which reads return, and its durable content. A write changes the former; only
-//! [`File::sync`] makes it durable. The same applies to names in a directory and [`Fs::sync_dir`]: after a power loss,
+//! `File::sync` makes it durable. The same applies to names in a directory and `Fs::sync_dir`: after a power loss,
 //! a synced file without a durable name is gone.
 //!
 //! - **Killed process** ([`Disk::kill_process`]): unsynced writes stay readable, but are still not durable. A program

@@ -45,7 +45,7 @@ pub struct ReadGroup {
     pub total_max: u32,
     /// Before new entries, deliver pending entries of any consumer whose last delivery is at least this many
     /// milliseconds ago, and released ones (CLAIM). Deleted entries are skipped and stay pending; at most
-    /// [`CLAIM_SCAN_MAX`] entries are examined. `None`: new entries only. Applies to streams with
+    /// `CLAIM_SCAN_MAX` entries are examined. `None`: new entries only. Applies to streams with
     /// [`GroupReadFrom::New`].
     #[n(7)]
     pub claim_min_idle_ms: Option<u64>,
