@@ -81,3 +81,4 @@ suite all-scenarios release --needs=sim-build "$built/sim" scenarios --jobs "$jo
 suite all-mutants release --needs=sim-build "$built/sim" mutants --jobs "$jobs"
 suite full-sweep release --needs=sim-build "$built/sim" sweep --seeds "$seed..$((seed + 499))" --jobs "$jobs"
 suite full-determinism release --needs=sim-build "$built/sim" check --seeds 1..10
+suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=5000000 cargo test --workspace --test model

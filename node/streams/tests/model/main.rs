@@ -56,7 +56,7 @@ const REGRESSIONS: &[(&str, &str)] = &[
 
 #[test]
 fn the_core_does_as_the_model_says() {
-    let commands = number("MILLSTREAM_MODEL_COMMANDS").unwrap_or(1_000_000);
+    let commands = number("MILLSTREAM_MODEL_COMMANDS").unwrap_or(COMMANDS_FOR_COVERAGE);
     let mut seed = number("MILLSTREAM_MODEL_SEED").unwrap_or(FIRST_SEED);
     let mut coverage = Coverage::default();
     while coverage.commands < commands {
