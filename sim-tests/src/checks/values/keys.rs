@@ -5,6 +5,9 @@
 //!
 //! The search goes through the responses in their order, and keeps all states that the key may have. It puts a call into the
 //! order as late as possible: at its own response, or before a call that is answered earlier.
+//!
+//! Calls with unknown outcomes can explain one value in exponentially many ways. So the search first keeps only a few
+//! of these ways, and more only if it then finds no order. Only the complete search rejects a history.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,6 +16,9 @@ use crate::history::values::{Key, KeyAction, KeyKind, Moment, ValueAction, Value
 
 /// Allows for the rounding of times to milliseconds.
 const ROUNDING_MS: u64 = 2;
+
+/// The widths of the incomplete searches.
+const WIDTHS: [usize; 4] = [1, 4, 32, 256];
 
 /// A value, with the earliest and the latest time at which it may expire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,26 +43,35 @@ struct State {
 }
 
 /// A set of states. A state is left out if another one differs only by needing fewer calls with unknown outcomes.
-#[derive(Default)]
-struct States(BTreeMap<(Option<Held>, Calls), Vec<Calls>>);
+struct States {
+    states: BTreeMap<(Option<Held>, Calls), Vec<Calls>>,
+    /// The largest number of states that differ only in those calls. The states that need the fewest are kept.
+    width: usize,
+}
 
 impl States {
+    fn new(width: usize) -> Self {
+        Self { states: BTreeMap::new(), width }
+    }
+
     /// Returns false if the state is left out.
     fn insert(&mut self, state: &State) -> bool {
-        let others = self.0.entry((state.held, state.early.clone())).or_default();
+        let others = self.states.entry((state.held, state.early.clone())).or_default();
         if others.iter().any(|other| other.is_subset(&state.unknown)) {
             return false;
         }
         others.retain(|other| !other.is_superset(&state.unknown));
-        others.push(state.unknown.clone());
-        true
+        let position = others.partition_point(|other| other.len() <= state.unknown.len());
+        others.insert(position, state.unknown.clone());
+        others.truncate(self.width);
+        position < self.width
     }
 
     fn into_queue(self) -> VecDeque<State> {
         let states = |((held, early), all): ((_, Calls), Vec<Calls>)| {
             all.into_iter().map(move |unknown| State { held, early: early.clone(), unknown })
         };
-        self.0.into_iter().flat_map(states).collect()
+        self.states.into_iter().flat_map(states).collect()
     }
 }
 
@@ -82,6 +97,13 @@ struct Search<'a> {
 
 impl Search<'_> {
     fn run(&self) -> Result<(), String> {
+        if WIDTHS.into_iter().any(|width| self.search(width).is_ok()) {
+            return Ok(());
+        }
+        self.search(usize::MAX)
+    }
+
+    fn search(&self, width: usize) -> Result<(), String> {
         let responses = self.calls.iter().enumerate().map(|(position, (_, call))| (call.answered, position));
         let responses: BTreeSet<_> = responses.filter(|(answered, _)| *answered != Moment::NEVER).collect();
         let mut states = VecDeque::from([State::default()]);
@@ -89,7 +111,7 @@ impl Search<'_> {
             let before: BTreeSet<_> = states.iter().map(|state| state.held).collect();
             let is_open = |other: &usize| (self.calls[*other].1.made..=self.calls[*other].1.answered).contains(&now);
             let open: Vec<_> = (0..self.calls.len()).filter(is_open).collect();
-            states = self.answer(states, position, &open);
+            states = self.answer(states, position, &open, width);
             if states.is_empty() {
                 let others: Vec<_> = open.iter().filter(|it| **it != position).map(|it| self.calls[*it].1).collect();
                 let call = self.calls[position].1;
@@ -102,8 +124,9 @@ impl Search<'_> {
     }
 
     /// Extends each order by `open` calls until it has the call at `position`.
-    fn answer(&self, mut queue: VecDeque<State>, position: usize, open: &[usize]) -> VecDeque<State> {
-        let (mut seen, mut done) = (States::default(), States::default());
+    fn answer(&self, mut queue: VecDeque<State>, position: usize, open: &[usize], width: usize) -> VecDeque<State> {
+        let mut seen = States::new(width);
+        let mut done = States::new(width);
         while let Some(mut state) = queue.pop_front() {
             if state.early.remove(&position) {
                 done.insert(&state);

@@ -36,6 +36,19 @@ fn reads_of_a_key_follow_one_order() {
     assert!(!passes(&[&set, &increment, &on_key(Get, 20, 21, &[9])]));
 }
 
+/// Each read is explained by either of two lost writes, so the complete search would keep 2^24 states.
+#[test]
+fn many_unknown_outcomes_do_not_stop_the_search() {
+    let mut calls = Vec::new();
+    for value in 0..24 {
+        let ms = 10 * value as u64;
+        calls.push(unknown(on_key(Set { value, ttl_ms: None }, ms, 0, &[])));
+        calls.push(unknown(on_key(Replace { expected: (0 < value).then_some(value - 1), value }, ms + 1, 0, &[])));
+        calls.push(on_key(Get, ms + 2, ms + 3, &[value]));
+    }
+    assert_eq!(keys::check(&evidence(&calls.iter().collect::<Vec<_>>())), Ok(()));
+}
+
 #[test]
 fn a_key_expires_once_and_on_time() {
     let set = on_key(Set { value: 7, ttl_ms: Some(100) }, 1, 10, &[1]);
