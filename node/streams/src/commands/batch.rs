@@ -259,16 +259,13 @@ fn undone_if_refused(
     let changes = context.changes.len();
     let payloads = context.payloads.as_ref().map_or(0, |payloads| payloads.len());
     let command_bytes = context.state.command_bytes;
-    context.state.keyspace.begin();
+    let saved = context.state.keyspace.clone();
     let batched = apply(context);
     if !matches!(batched, Err(Stop::Refused(_))) {
-        context.state.keyspace.commit();
         return batched;
     }
-    if crate::mutant!(RefusedBatchKept) {
-        context.state.keyspace.commit();
-    } else {
-        context.state.keyspace.rollback();
+    if !crate::mutant!(RefusedBatchKept) {
+        context.state.keyspace.rollback(saved);
     }
     context.state.command_bytes = command_bytes;
     context.changes.truncate(changes);

@@ -45,8 +45,11 @@ impl Apply for DeleteConsumer {
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
         let owned = group.number(&self.consumer).filter(|_| group.policy().is_some()).and_then(|it| group.consumer(it));
-        let failed: Vec<_> =
-            owned.iter().flat_map(|it| it.pending()).filter_map(|id| group.pending().get(*id).copied()).collect();
+        let failed: Vec<_> = owned
+            .iter()
+            .flat_map(|it| it.pending().iter())
+            .filter_map(|id| group.pending().get(*id).copied())
+            .collect();
         for pending in &failed {
             group.fail(pending.id, pending.delivery_count, CONSUMER_DELETED, Retry::AfterBackoff(context.now_ms));
         }

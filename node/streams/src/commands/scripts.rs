@@ -16,6 +16,7 @@ use crate::cluster::sessions::{Admission, RequestId};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::codec;
 use crate::encoding::digest::Summary;
+use crate::keyspace::Keyspace;
 use crate::levels;
 use crate::limits::PIPELINE_LARGE_WORK;
 use crate::state::State;
@@ -177,6 +178,7 @@ impl Command {
 #[must_use = "a trial must be ended"]
 pub struct Trial {
     meta: Meta,
+    keyspace: Keyspace,
     command_bytes: u64,
     uncounted_bytes: u64,
     bytes_max: u64,
@@ -206,9 +208,14 @@ impl State {
     pub fn begin_trial(&mut self, now_ms: u64, bytes_max: u64) -> Trial {
         let command_bytes = self.command_bytes;
         let uncounted_bytes = self.uncounted_bytes;
-        let trial = Trial { meta: self.meta.clone(), command_bytes, uncounted_bytes, bytes_max };
+        let trial = Trial {
+            meta: self.meta.clone(),
+            keyspace: self.keyspace.clone(),
+            command_bytes,
+            uncounted_bytes,
+            bytes_max,
+        };
         self.meta.clock_ms = now_ms;
-        self.keyspace.begin();
         trial
     }
 
@@ -238,10 +245,9 @@ impl State {
     }
 
     pub fn end_trial(&mut self, trial: Trial) {
-        if crate::mutant!(TrialNotUndone) {
-            self.keyspace.values.commit();
+        if !crate::mutant!(TrialNotUndone) {
+            self.keyspace.rollback(trial.keyspace);
         }
-        self.keyspace.rollback();
         self.meta = trial.meta;
         self.command_bytes = trial.command_bytes;
         self.uncounted_bytes = trial.uncounted_bytes;

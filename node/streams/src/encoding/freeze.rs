@@ -163,8 +163,11 @@ impl From<Piece> for Frozen {
 }
 
 impl Piece {
-    pub(crate) fn deferred<D: Deferred>(changes: Vec<D>) -> Piece {
-        Piece { lists: vec![(TypeId::of::<Vec<D>>(), Box::new(changes))], bodies: Vec::new() }
+    /// Adds a change whose rows are found later.
+    pub(crate) fn defer<D: Deferred>(&mut self, change: D) {
+        if let Some(list) = self.list(Vec::new) {
+            list.push(change);
+        }
     }
 
     /// Adds a row to write.

@@ -1,7 +1,7 @@
 //! Keeps the timers of keys up to date.
 
-use super::Keyspace;
 use super::object::Object;
+use super::{Keyspace, object_mut};
 use crate::limits::{RETENTION_DOUBLINGS_MAX, RETENTION_INTERVAL_MS};
 use crate::timers::{Timer, Timers, next_tick, updated_tick};
 use crate::types::change::Change;
@@ -52,17 +52,19 @@ impl Keyspace {
     }
 
     fn reschedule(&mut self, timers: &mut Timers, now_ms: u64, offset: TimeOffset, changes: &mut Vec<Change>) {
-        for deleted in self.gone.iter_mut().skip(self.gone_unscheduled) {
-            match deleted.len() {
-                1 => deleted.values_mut().for_each(|object| object.remove_timers(timers)),
+        for at in self.gone_unscheduled..self.gone.len() {
+            let Some(deleted) = self.gone.get_mut(&at) else { break };
+            let only = deleted.keys().next().copied().filter(|_| deleted.len() == 1);
+            match only.and_then(|incarnation| object_mut(deleted, incarnation)) {
+                Some(object) => object.remove_timers(timers),
                 // All keys were deleted. Those that exist now are newer, and get their timers below.
-                _ => timers.remove_keys(),
+                None => timers.remove_keys(),
             }
         }
         self.gone_unscheduled = self.gone.len();
         // All old timers go first, because two streams may have exchanged their keys.
         for incarnation in &self.changes.unscheduled {
-            if let Some(object) = self.objects.get_mut(incarnation)
+            if let Some(object) = object_mut(&mut self.objects, *incarnation)
                 && object.renamed.as_ref().is_some_and(|earlier| earlier.in_timers.is_some())
             {
                 object.remove_timers(timers);
@@ -70,7 +72,7 @@ impl Keyspace {
             }
         }
         for incarnation in self.changes.unscheduled.drain(..) {
-            if let Some(object) = self.objects.get_mut(&incarnation) {
+            if let Some(object) = object_mut(&mut self.objects, incarnation) {
                 object.schedule(timers, now_ms, offset, changes);
             }
         }
@@ -85,7 +87,7 @@ impl Keyspace {
     /// See [`Stream::postpone`](crate::stream::Stream::postpone).
     pub(crate) fn postpone(&mut self, stream: &StreamName, timer: &Timer, timers: &mut Timers, now_ms: u64) {
         let incarnation = self.incarnation(stream);
-        if let Some(object) = incarnation.and_then(|incarnation| self.objects.get_mut(&incarnation)) {
+        if let Some(object) = incarnation.and_then(|incarnation| object_mut(&mut self.objects, incarnation)) {
             object.stream.postpone(timer, timers, now_ms);
         }
     }
@@ -103,7 +105,9 @@ impl Keyspace {
         had_effect: bool,
     ) {
         let incarnation = self.incarnation(key);
-        let Some(object) = incarnation.and_then(|incarnation| self.objects.get_mut(&incarnation)) else { return };
+        let Some(object) = incarnation.and_then(|incarnation| object_mut(&mut self.objects, incarnation)) else {
+            return;
+        };
         let mut deadline_ms = object.stream.deadline_ms().map(|unix_ms| offset.to_clock(unix_ms));
         if !had_effect && deadline_ms.is_some_and(|deadline_ms| deadline_ms <= now_ms) {
             // Rounding up to the next tick adds the last interval.

@@ -1,7 +1,6 @@
 //! Operations on keys of any type.
 
-use super::Keyspace;
-use super::changes::Undo;
+use super::{Keyspace, object_mut};
 use crate::limits::DATABASES;
 use crate::types::change::Change;
 use crate::types::key_info::Properties;
@@ -63,7 +62,8 @@ impl Keyspace {
 
     /// Sets or removes the expiry of an existing key, for the command at log index `index`.
     pub(crate) fn set_expiry(&mut self, key: &Key, at_ms: Option<u64>, index: u64) {
-        let Some(object) = self.names.get(key).and_then(|incarnation| self.objects.get_mut(incarnation)) else {
+        let Some(object) = self.names.get(key).and_then(|incarnation| object_mut(&mut self.objects, *incarnation))
+        else {
             return self.values.set_expiry(key, at_ms, index);
         };
         self.changes.open(object);
@@ -76,18 +76,12 @@ impl Keyspace {
     pub(crate) fn rename_stream(&mut self, from: &Key, to: &Key, index: u64) {
         debug_assert!(self.properties(to).is_none(), "a stream is renamed to the existing key {to:?}");
         let Some(&incarnation) = self.names.get(from) else { return };
-        let Some(object) = self.objects.get_mut(&incarnation) else { return };
+        let Some(object) = object_mut(&mut self.objects, incarnation) else { return };
         self.changes.open(object);
         object.renamed.get_or_insert_default().note(from);
         self.changes.touch(object, index);
-        self.changes.record(Undo::Renamed { incarnation, from: from.clone() });
-        self.move_stream(incarnation, to);
-    }
-
-    pub(super) fn move_stream(&mut self, incarnation: u64, to: &Key) {
-        let Some(object) = self.objects.get_mut(&incarnation) else { return };
-        let from = std::mem::replace(&mut object.info.key, to.clone());
-        self.unlink(&from);
+        object.info.key = to.clone();
+        self.unlink(from);
         self.link(to, incarnation);
     }
 }

@@ -2,7 +2,11 @@
 //!
 //! A key is either that of a stream ([`object`], [`streams`]) or that of one of the [`Values`]. Streams have incarnations, and are
 //! ordered by name. Everything that does not depend on the type goes through this module: lookups, deletion and expiry
-//! ([`keys`]), rollback, checkpoints and timers.
+//! ([`keys`]), checkpoints and timers.
+//!
+//! Everything in the key space is [copy-on-write](crate::types::cow_map), so it is cloned in constant time. That is the only
+//! mechanism to undo changes: a transaction returns to the clone from its start, and a script runs on a clone of its own. A new
+//! field is therefore undone without further code, but must be cheap to clone.
 
 mod changes;
 mod checkpoint;
@@ -12,21 +16,28 @@ pub(crate) mod object;
 pub(crate) mod restore;
 mod streams;
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use self::changes::{Changes, Journal, Undo};
+use self::changes::Changes;
 use self::object::Object;
+use crate::types::cow_map::CowMap;
 use crate::types::names::{ALL_DATABASES, Key};
 use crate::value::Values;
 
 /// Objects by their incarnations.
-type Objects = BTreeMap<u64, Box<Object>>;
+type Objects = CowMap<u64, Arc<Object>>;
 
-#[derive(Debug, Default)]
+/// The object with this incarnation, to change it. It is copied if a clone of the key space shares it.
+#[inline]
+fn object_mut(objects: &mut Objects, incarnation: u64) -> Option<&mut Object> {
+    objects.get_mut(&incarnation).map(Arc::make_mut)
+}
+
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Keyspace {
     objects: Objects,
     /// Their incarnations by their keys.
-    names: BTreeMap<Key, u64>,
+    names: CowMap<Key, u64>,
     /// The number of streams in each database.
     counts: [usize; ALL_DATABASES],
     /// A stream has had an expiry.
@@ -37,7 +48,7 @@ pub(crate) struct Keyspace {
     incarnations: u64,
     changes: Changes,
     /// The deletions since the last freeze: each has one object, or all of them.
-    gone: Vec<Objects>,
+    gone: CowMap<usize, Objects>,
     /// The number of those deletions whose timers are removed.
     gone_unscheduled: usize,
 }
@@ -46,7 +57,6 @@ impl Keyspace {
     /// Checks in constant time what must hold between two log entries, if debug assertions are enabled.
     #[inline]
     pub(crate) fn check_invariants(&self) {
-        debug_assert!(self.changes.journal.is_none(), "a transaction is neither committed nor rolled back");
         debug_assert_eq!(self.names.len(), self.objects.len(), "each stream has exactly one name");
         debug_assert_eq!(self.counts.iter().sum::<usize>(), self.names.len(), "the numbers of streams are wrong");
         debug_assert!(
@@ -108,8 +118,10 @@ impl Keyspace {
     /// Returns false if there is no such stream.
     fn delete_stream(&mut self, key: &Key) -> bool {
         let Some(incarnation) = self.unlink(key) else { return false };
-        let object = self.objects.remove_entry(&incarnation);
-        self.keep_deleted(object.into_iter().collect());
+        let Some(object) = self.objects.remove(&incarnation) else { return false };
+        let mut deleted = Objects::default();
+        deleted.insert(incarnation, object);
+        self.keep_deleted(deleted);
         true
     }
 
@@ -117,7 +129,7 @@ impl Keyspace {
     fn delete_all_streams(&mut self) -> u64 {
         let all = std::mem::take(&mut self.objects);
         let count = all.len() as u64;
-        self.names.clear();
+        self.names = CowMap::default();
         self.counts = Default::default();
         if count > 0 {
             self.keep_deleted(all);
@@ -127,68 +139,20 @@ impl Keyspace {
 
     fn keep_deleted(&mut self, mut objects: Objects) {
         // The current freeze takes a single object now, so that it need not search all deletions for it.
-        if objects.len() == 1 {
-            objects.values_mut().for_each(|object| self.changes.take(object));
+        if objects.len() == 1
+            && let Some(&only) = objects.first_key_value().map(|(incarnation, _)| incarnation)
+            && let Some(object) = object_mut(&mut objects, only)
+        {
+            self.changes.take(object);
         }
         objects.values().for_each(|object| self.changes.count_deletion(object));
-        self.changes.record(Undo::Deleted);
         self.gone.push(objects);
     }
-}
 
-/// Rollback, for atomic batches and for scripts.
-impl Keyspace {
-    /// Starts to record how to undo changes.
-    pub(crate) fn begin(&mut self) {
-        debug_assert!(self.changes.journal.is_none(), "transactions cannot be nested");
-        self.changes.journal = Some(Journal { incarnations: self.incarnations, undo: Vec::new() });
-        self.values.begin();
-    }
-
-    /// Keeps the changes and stops recording.
-    pub(crate) fn commit(&mut self) {
-        debug_assert!(self.changes.journal.is_some(), "commit without begin");
-        self.values.commit();
-        for undo in self.changes.journal.take().map(|journal| journal.undo).unwrap_or_default() {
-            if let Undo::Opened { incarnation, .. } = undo
-                && let Some(object) = self.objects.get_mut(&incarnation)
-            {
-                object.stream.commit();
-            }
-        }
-    }
-
-    /// Undoes the changes since [`Keyspace::begin`].
-    pub(crate) fn rollback(&mut self) {
-        debug_assert!(self.changes.journal.is_some(), "rollback without begin");
-        self.values.rollback();
-        let Some(Journal { incarnations, undo }) = self.changes.journal.take() else { return };
-        self.incarnations = incarnations;
-        for undo in undo.into_iter().rev() {
-            match undo {
-                Undo::Created(incarnation) => {
-                    if let Some(object) = self.objects.remove(&incarnation) {
-                        self.unlink(&object.info.key);
-                        self.changes.dirty_bytes -= object.counted_bytes;
-                    }
-                }
-                Undo::Deleted => {
-                    for (incarnation, object) in self.gone.pop().unwrap_or_default() {
-                        self.link(&object.info.key, incarnation);
-                        self.changes.count_return(&object);
-                        self.objects.insert(incarnation, object);
-                    }
-                }
-                Undo::Renamed { incarnation, from } => self.move_stream(incarnation, &from),
-                Undo::Opened { incarnation, last_change_index, expires_at_ms } => {
-                    if let Some(object) = self.objects.get_mut(&incarnation) {
-                        object.info.last_change_index = last_change_index;
-                        object.info.expires_at_ms = expires_at_ms;
-                        object.stream.rollback();
-                        self.changes.count(object);
-                    }
-                }
-            }
-        }
+    /// Undoes all changes since `saved` was cloned from this key space. No freeze may have begun or continued meanwhile.
+    pub(crate) fn rollback(&mut self, saved: Keyspace) {
+        debug_assert_eq!(self.changes.freeze, saved.changes.freeze, "a checkpoint has begun within a transaction");
+        let changed = std::mem::replace(self, saved);
+        self.changes.taken.inherit(changed.changes.taken);
     }
 }

@@ -1,5 +1,7 @@
 //! A stream with the properties of its key.
 
+use std::sync::Arc;
+
 use crate::encoding::freeze::{Piece, Rows};
 use crate::stream::Stream;
 use crate::stream::rows::StreamKey;
@@ -7,7 +9,7 @@ use crate::types::key_info::{KeyInfo, Properties};
 use crate::types::names::Key;
 use crate::types::value_type::ValueType;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Object {
     pub(crate) info: KeyInfo,
     pub(crate) stream: Stream,
@@ -23,7 +25,7 @@ pub(crate) struct Object {
 }
 
 /// Where a renamed stream still has an earlier key.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct EarlierKeys {
     /// Until the next freeze.
     in_rows: Option<Key>,
@@ -39,8 +41,8 @@ impl EarlierKeys {
 }
 
 impl Object {
-    pub(super) fn new(info: KeyInfo, stream: Stream) -> Box<Object> {
-        Box::new(Object {
+    pub(super) fn new(info: KeyInfo, stream: Stream) -> Arc<Object> {
+        Arc::new(Object {
             info,
             stream,
             dirty_for: None,

@@ -1,11 +1,12 @@
 //! Builds the key space from its rows, which arrive in the order of their keys.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::Keyspace;
 use super::object::Object;
+use super::{Keyspace, object_mut};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::row::{DeletedKey, RowError, RowKind};
 use crate::stream::Stream;
@@ -70,7 +71,7 @@ impl KeyspaceBuilder {
         let Some(object) = self.owner(stream, "a group of stream") else { return Ok(()) };
         let group = Group::restore(row)?;
         let incarnation = group.incarnation();
-        object.stream.groups.insert(name.clone(), Box::new(group));
+        object.stream.groups.insert(name.clone(), Arc::new(group));
         match self.groups.insert(incarnation, (stream, name)) {
             Some((_, other)) => Err(format!("another group has the same incarnation as {other:?}").into()),
             None => Ok(()),
@@ -103,7 +104,7 @@ impl KeyspaceBuilder {
 
     pub(crate) fn add_policy(&mut self, PolicyKey { group }: PolicyKey, row: &[u8]) -> Result<(), RowError> {
         if let Some((stream, name)) = self.groups.get(&group)
-            && let Some(object) = self.keyspace.objects.get_mut(stream)
+            && let Some(object) = object_mut(&mut self.keyspace.objects, *stream)
         {
             object.stream.note_policy(name);
         }
@@ -159,7 +160,8 @@ impl KeyspaceBuilder {
         {
             return Err(format!("{what} {incarnation}, which does not exist"));
         }
-        for object in self.keyspace.objects.values_mut() {
+        for incarnation in self.keyspace.objects.keys().copied().collect::<Vec<_>>() {
+            let Some(object) = object_mut(&mut self.keyspace.objects, incarnation) else { continue };
             object.stream.entries.finish_restore().map_err(|error| in_stream(object, &error))?;
             object.schedule(timers, now_ms, offset, &mut Vec::new());
         }
@@ -170,11 +172,11 @@ impl KeyspaceBuilder {
 
     /// The object to which a row belongs. `what` describes the row, in case there is no such object.
     fn owner(&mut self, incarnation: u64, what: &'static str) -> Option<&mut Object> {
-        let object = self.keyspace.objects.get_mut(&incarnation);
+        let object = object_mut(&mut self.keyspace.objects, incarnation);
         if object.is_none() {
             self.orphans.insert(incarnation, what);
         }
-        object.map(|object| &mut **object)
+        object
     }
 
     /// Passes the group with this incarnation to `add`. `what` describes the row, in case there is no such group.
@@ -185,7 +187,7 @@ impl KeyspaceBuilder {
         add: impl FnOnce(&mut Group) -> Result<(), DecodeError>,
     ) -> Result<(), RowError> {
         let found = self.groups.get(&incarnation).and_then(|(stream, name)| {
-            Some((name, self.keyspace.objects.get_mut(stream)?.stream.groups.get_mut(name)?))
+            Some((name, Arc::make_mut(object_mut(&mut self.keyspace.objects, *stream)?.stream.groups.get_mut(name)?)))
         });
         match found {
             Some((name, group)) => add(group).map_err(|error| format!("group {name:?}: {error}"))?,

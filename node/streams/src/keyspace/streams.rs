@@ -2,9 +2,9 @@
 
 use std::ops::{Bound, Deref, DerefMut};
 
-use super::Keyspace;
-use super::changes::{Changes, Undo};
+use super::changes::Changes;
 use super::object::Object;
+use super::{Keyspace, object_mut};
 use crate::stream::Stream;
 use crate::stream::config::{StreamConfig, StreamDefaults};
 use crate::stream::entries::Entries;
@@ -55,12 +55,13 @@ impl Keyspace {
         &'a self,
         from: Bound<&StreamName>,
     ) -> impl Iterator<Item = (&'a StreamName, &'a Stream)> + use<'a> {
-        let names = self.names.range::<StreamName, _>((from, Bound::Unbounded));
+        let names = self.names.range((from, Bound::Unbounded));
         names.filter_map(|(name, incarnation)| Some((name, &self.objects.get(incarnation)?.stream)))
     }
 
     pub(crate) fn stream_mut(&mut self, name: &StreamName) -> Option<StreamMut<'_>> {
-        let object = self.objects.get_mut(&self.incarnation(name)?)?;
+        let incarnation = self.incarnation(name)?;
+        let object = object_mut(&mut self.objects, incarnation)?;
         self.changes.open(object);
         Some(StreamMut { object, changes: &mut self.changes })
     }
@@ -76,14 +77,12 @@ impl Keyspace {
             debug_assert!(self.values.get(name).is_none(), "{name:?} would be both a stream and a value");
             let incarnation = self.next_incarnation();
             self.link(name, incarnation);
-            self.changes.record(Undo::Created(incarnation));
-            incarnation
-        });
-        let object = self.objects.entry(incarnation).or_insert_with(|| {
             let info = KeyInfo { key: name.clone(), incarnation, last_change_index: 0, expires_at_ms: None };
             let config = defaults.map_or_else(StreamConfig::default, StreamConfig::from);
-            Object::new(info, Stream::new(incarnation, config))
+            self.objects.insert(incarnation, Object::new(info, Stream::new(incarnation, config)));
+            incarnation
         });
+        let object = object_mut(&mut self.objects, incarnation).expect("each name has an object");
         self.changes.open(object);
         StreamMut { object, changes: &mut self.changes }
     }
@@ -109,7 +108,7 @@ impl Keyspace {
     /// Must be called after the command at log index `index` has changed a group from [`Keyspace::find_group_mut`].
     pub(crate) fn touch(&mut self, name: &StreamName, index: u64) {
         let incarnation = self.incarnation(name);
-        if let Some(object) = incarnation.and_then(|incarnation| self.objects.get_mut(&incarnation)) {
+        if let Some(object) = incarnation.and_then(|incarnation| object_mut(&mut self.objects, incarnation)) {
             self.changes.touch(object, index);
         }
     }

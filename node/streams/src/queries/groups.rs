@@ -57,7 +57,7 @@ impl GroupInfo {
     pub(super) fn of(stream: &Stream, name: &GroupName, group: &Group) -> GroupInfo {
         GroupInfo {
             group: name.clone(),
-            consumers: group.consumers().len() as u64,
+            consumers: group.consumer_count() as u64,
             pending: group.pending().len(),
             last_delivered_id: group.last_id(),
             entries_read: group.entries_read(),
@@ -174,7 +174,7 @@ impl State {
     ) -> Result<Vec<GroupInfo>, Refusal> {
         let stream = self.keyspace.find_stream(stream)?;
         let from = after.map_or(Unbounded, Excluded);
-        let those = stream.groups.range::<GroupName, _>((from, Unbounded)).take(count as usize);
+        let those = stream.groups.range((from, Unbounded)).take(count as usize);
         Ok(those.map(|(name, group)| GroupInfo::of(stream, name, group)).collect())
     }
 

@@ -134,7 +134,7 @@ impl State {
                     page.streams += 1;
                     page.entries_added = page.entries_added.saturating_add(stream.entries.counters().entries_added);
                 }
-                for (group, found) in stream.groups.range::<GroupName, _>((first_group, Unbounded)) {
+                for (group, found) in stream.groups.range((first_group, Unbounded)) {
                     page.groups.push(self.describe_group((name, stream), (group, found), now_ms, &mut page.work));
                     if work_max <= page.work || groups_max <= page.groups.len() {
                         return ReportPage { next: Some((name.clone(), Some(group.clone()))), ..page };
@@ -208,7 +208,7 @@ impl State {
             oldest_pending,
             waiting_ms,
             dead_letters,
-            consumers: group.consumers().len() as u64,
+            consumers: group.consumer_count() as u64,
             entries_added: counters.entries_added,
             missed: group.entries_read().filter(|_| is_overtaken).map_or(0, |read| removed.saturating_sub(read)),
             longest_delivery,

@@ -131,7 +131,7 @@ impl State {
 fn sample_group(group: &Group, from: EntryId, hash: &mut Hash) {
     hash.id(group.last_id());
     hash.option(group.entries_read());
-    hash.number(group.consumers().len() as u64);
+    hash.number(group.consumer_count() as u64);
     // Groups of earlier versions have no policy, so their hash is unchanged.
     if let Some(queue) = group.queue() {
         let index = &queue.index;

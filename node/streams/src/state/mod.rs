@@ -153,9 +153,8 @@ impl State {
         self.keyspace.streams_from(Bound::Unbounded).map(|(_, stream)| stream.entries.counters().bytes).sum()
     }
 
-    /// Starts to take all changes since the last freeze, as of now; later commands do not affect them. It only sorts
-    /// the numbers of the changed keys, so commands wait some milliseconds at most. A freeze must be completed with [`State::continue_freeze`],
-    /// or its changes are lost.
+    /// Starts to take all changes since the last freeze, as of now; later commands do not affect them. It takes the values
+    /// in constant time. A freeze must be completed with [`State::continue_freeze`], or its changes are lost.
     pub fn begin_freeze(&mut self) {
         let mut frozen = Piece::default();
         if 0 < std::mem::take(&mut self.command_bytes) {
@@ -167,7 +166,7 @@ impl State {
         self.keyspace.begin_freeze(frozen);
     }
 
-    /// Continues a freeze with up to `keys_max` keys, at some microseconds each. Returns all changes when it is
+    /// Continues a freeze with up to `keys_max` streams, at some microseconds each. Returns all changes when it is
     /// complete. Commands can be applied between the steps: a command that changes a key first takes its changes for
     /// the freeze.
     pub fn continue_freeze(&mut self, keys_max: usize) -> Option<Frozen> {
@@ -200,8 +199,8 @@ impl State {
         if let Some(origin) = self.origin {
             all.put(OriginKey {}, origin);
         }
-        let all = Frozen { pieces: vec![all, self.keyspace.values.all_rows()] };
-        Ok(all.into_rows().rows.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
+        self.keyspace.values.all_rows(&mut all);
+        Ok(Frozen::from(all).into_rows().rows.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
     }
 
     /// A hash of [`State::all_rows`].

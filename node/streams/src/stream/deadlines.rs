@@ -33,18 +33,21 @@ impl Stream {
         set(&|| Timer::Schedule(stream.clone()), &mut own.schedule_ms, due_ms);
         while let Some(name) = own.changed.pop_first() {
             let group = self.groups.get(&name);
-            let ticks = own.groups.entry(name.clone()).or_default();
+            let mut ticks = own.groups.get(&name).cloned().unwrap_or_default();
             set(&|| retries(stream, &name), &mut ticks.retries_ms, group.and_then(|group| group.retry_deadline_ms()));
             set(
                 &|| dead_letters(stream, &name),
                 &mut ticks.dead_letters_ms,
                 group.and_then(|it| it.first_dead_letter()).map(|_| 0),
             );
-            match group.filter(|group| group.policy().is_some()).map(|group| group.available(&self.entries)) {
-                None => drop(own.groups.remove(&name)),
-                Some(0) => {}
-                Some(_) if crate::mutant!(RetriesWakeNoReader) => {}
-                Some(entries) => changes.push(Change::Available { stream: stream.clone(), group: name, entries }),
+            let Some(group) = group.filter(|group| group.policy().is_some()) else {
+                own.groups.remove(&name);
+                continue;
+            };
+            own.groups.insert(name.clone(), ticks);
+            let entries = group.available(&self.entries);
+            if 0 < entries && !crate::mutant!(RetriesWakeNoReader) {
+                changes.push(Change::Available { stream: stream.clone(), group: name, entries });
             }
         }
     }
@@ -74,9 +77,10 @@ impl Stream {
         let Some(own) = self.timers.take() else { return };
         let StreamTimers { groups, mut schedule_ms, .. } = *own;
         timers.set(|| Timer::Schedule(stream.clone()), &mut schedule_ms, None);
-        for (name, mut ticks) in groups {
-            timers.set(|| retries(stream, &name), &mut ticks.retries_ms, None);
-            timers.set(|| dead_letters(stream, &name), &mut ticks.dead_letters_ms, None);
+        for (name, ticks) in &groups {
+            let mut ticks = ticks.clone();
+            timers.set(|| retries(stream, name), &mut ticks.retries_ms, None);
+            timers.set(|| dead_letters(stream, name), &mut ticks.dead_letters_ms, None);
         }
     }
 }

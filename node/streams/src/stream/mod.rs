@@ -16,13 +16,14 @@ pub(crate) mod rows;
 pub(crate) mod schedule;
 pub(crate) mod trim;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use self::config::StreamConfig;
 use self::entries::Entries;
 use self::group::Group;
 use self::producers::Producers;
 use self::schedule::Schedule;
+use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::names::GroupName;
 
 /// What a changed group adds to the dirty bytes for its head and its policy, besides its name.
@@ -31,11 +32,10 @@ const GROUP_DIRTY_BYTES: u64 = 128;
 const DELETION_BYTES: u64 = 32;
 
 /// A stream. It exists until it is deleted, even without entries. The key space has its name.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Stream {
     pub(crate) entries: Entries,
-    /// Boxed, since a node of the map has space for eleven values, and most streams have few groups.
-    pub(crate) groups: BTreeMap<GroupName, Box<Group>>,
+    pub(crate) groups: CowMap<GroupName, Arc<Group>>,
     /// Idempotency keys by producer.
     pub(crate) producers: Producers,
     /// Exists once an entry has been scheduled.
@@ -44,29 +44,27 @@ pub(crate) struct Stream {
     config: StreamConfig,
     dirty_head: bool,
     /// Groups that may have changed since the last freeze.
-    dirty_groups: BTreeSet<GroupName>,
+    dirty_groups: CowSet<GroupName>,
     /// Groups that were deleted since the last freeze.
-    gone_groups: Vec<(GroupName, Group)>,
+    gone_groups: CowMap<usize, (GroupName, Arc<Group>)>,
     /// Rows of the stream were passed on for writing.
     stored: bool,
     /// The sum of [`Group::counted_bytes`].
     group_bytes: u64,
     /// The group that was last handed out to be changed. Only its [`Group::counted_bytes`] may be outdated.
     open_group: Option<GroupName>,
-    /// Undoes the changes since [`Stream::begin`].
-    journal: Option<Box<Journal>>,
 }
 
 /// The deadlines that the stream has in the index of timers.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct StreamTimers {
     schedule_ms: Option<u64>,
-    groups: BTreeMap<GroupName, GroupTimers>,
+    groups: CowMap<GroupName, GroupTimers>,
     /// Groups with a policy that the current log entry may have changed.
-    changed: BTreeSet<GroupName>,
+    changed: CowSet<GroupName>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct GroupTimers {
     retries_ms: Option<u64>,
     dead_letters_ms: Option<u64>,
@@ -78,38 +76,21 @@ impl StreamTimers {
     }
 }
 
-#[derive(Debug)]
-struct Journal {
-    config: StreamConfig,
-    /// In the order of the changes.
-    undo: Vec<Undo>,
-}
-
-#[derive(Debug)]
-enum Undo {
-    Created(GroupName),
-    /// The last group in `gone_groups` was deleted.
-    Deleted,
-    /// The group may have changed.
-    Opened(GroupName),
-}
-
 impl Stream {
     pub(crate) fn new(incarnation: u64, config: StreamConfig) -> Stream {
         Stream {
             entries: Entries::new(incarnation),
-            groups: BTreeMap::new(),
+            groups: CowMap::default(),
             producers: Producers::default(),
             schedule: None,
             timers: None,
             config,
             dirty_head: true,
-            dirty_groups: BTreeSet::new(),
-            gone_groups: Vec::new(),
+            dirty_groups: CowSet::default(),
+            gone_groups: CowMap::default(),
             stored: false,
             group_bytes: 0,
             open_group: None,
-            journal: None,
         }
     }
 
@@ -134,12 +115,7 @@ impl Stream {
             self.open_group = Some(name.clone());
             self.dirty_groups.insert(name.clone());
         }
-        let group = self.groups.get_mut(name)?;
-        if let Some(journal) = &mut self.journal
-            && group.begin()
-        {
-            journal.undo.push(Undo::Opened(name.clone()));
-        }
+        let group = Arc::make_mut(self.groups.get_mut(name)?);
         if group.policy().is_some() {
             self.timers.get_or_insert_default().note_change(name);
         }
@@ -150,7 +126,7 @@ impl Stream {
         if let Some(name) = &self.open_group
             && let Some(group) = self.groups.get_mut(name)
         {
-            count_group(&mut self.group_bytes, name, group);
+            count_group(&mut self.group_bytes, name, Arc::make_mut(group));
         }
     }
 
@@ -175,37 +151,25 @@ impl Stream {
 
     /// The scheduled entries, to change them.
     pub(crate) fn schedule_mut(&mut self) -> &mut Schedule {
-        self.schedule.get_or_insert_with(|| {
-            let mut schedule = Box::<Schedule>::default();
-            if self.journal.is_some() {
-                schedule.begin();
-            }
-            schedule
-        })
+        self.schedule.get_or_insert_default()
     }
 
     /// Adds a group, which must not exist yet.
     pub(crate) fn add_group(&mut self, name: GroupName, mut group: Group) {
         debug_assert!(!self.groups.contains_key(&name), "the group {name:?} exists already");
-        if let Some(journal) = &mut self.journal {
-            journal.undo.push(Undo::Created(name.clone()));
-        }
         self.dirty_groups.insert(name.clone());
         count_group(&mut self.group_bytes, &name, &mut group);
-        self.groups.insert(name, Box::new(group));
+        self.groups.insert(name, Arc::new(group));
     }
 
     /// Deletes a group; false if it does not exist.
     pub(crate) fn delete_group(&mut self, name: &GroupName) -> bool {
         let Some(group) = self.groups.remove(name) else { return false };
         self.group_bytes -= group.counted_bytes;
-        if let Some(journal) = &mut self.journal {
-            journal.undo.push(Undo::Deleted);
-        }
         if let Some(timers) = &mut self.timers {
             timers.note_change(name);
         }
-        self.gone_groups.push((name.clone(), *group));
+        self.gone_groups.push((name.clone(), group));
         true
     }
 }
@@ -214,68 +178,4 @@ impl Stream {
 fn count_group(total: &mut u64, name: &GroupName, group: &mut Group) {
     let bytes = GROUP_DIRTY_BYTES + name.as_bytes().len() as u64 + group.dirty_bytes();
     *total = *total + bytes - std::mem::replace(&mut group.counted_bytes, bytes);
-}
-
-/// Rollback, for atomic batches.
-impl Stream {
-    /// Starts to record how to undo changes. False if this is already the case.
-    pub(crate) fn begin(&mut self) -> bool {
-        if self.journal.is_some() {
-            return false;
-        }
-        self.journal = Some(Box::new(Journal { config: self.config, undo: Vec::new() }));
-        self.entries.begin();
-        self.producers.begin();
-        if let Some(schedule) = &mut self.schedule {
-            schedule.begin();
-        }
-        true
-    }
-
-    /// Keeps the changes and stops recording.
-    pub(crate) fn commit(&mut self) {
-        let Some(journal) = self.journal.take() else { return };
-        self.entries.commit();
-        self.producers.commit();
-        if let Some(schedule) = &mut self.schedule {
-            schedule.commit();
-        }
-        for undo in journal.undo {
-            if let Undo::Opened(name) = undo
-                && let Some(group) = self.groups.get_mut(&name)
-            {
-                group.commit();
-            }
-        }
-    }
-
-    /// Undoes the changes since [`Stream::begin`].
-    pub(crate) fn rollback(&mut self) {
-        let Some(journal) = self.journal.take() else { return };
-        self.entries.rollback();
-        self.producers.rollback();
-        if let Some(schedule) = &mut self.schedule {
-            schedule.rollback();
-        }
-        self.config = journal.config;
-        for undo in journal.undo.into_iter().rev() {
-            match undo {
-                Undo::Created(name) => {
-                    self.group_bytes -= self.groups.remove(&name).map_or(0, |group| group.counted_bytes);
-                }
-                Undo::Deleted => {
-                    if let Some((name, group)) = self.gone_groups.pop() {
-                        self.group_bytes += group.counted_bytes;
-                        self.groups.insert(name, Box::new(group));
-                    }
-                }
-                Undo::Opened(name) => {
-                    if let Some(group) = self.groups.get_mut(&name) {
-                        group.rollback();
-                        count_group(&mut self.group_bytes, &name, group);
-                    }
-                }
-            }
-        }
-    }
 }

@@ -1,6 +1,6 @@
 //! The idempotency keys of a stream: which producer appended which entry with which key.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use minicbor::{Decode, Encode};
@@ -10,6 +10,7 @@ use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::{RowKind, row_kind};
 use crate::limits::IDEMPOTENCY_PAGE_KEYS;
+use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
 
 row_kind! {
@@ -32,29 +33,27 @@ pub(crate) struct ProducerCounters {
 ///
 /// Each key has a number: the value of [`ProducerCounters::added`] when it was recorded. If a producer has too many
 /// keys, those with the smallest numbers are removed.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Producers {
     counters: ProducerCounters,
     /// By number.
-    records: BTreeMap<u64, Record>,
+    records: CowMap<u64, Record>,
     /// The producers with at least one key.
-    by_producer: BTreeMap<ProducerId, Keys>,
+    by_producer: CowMap<ProducerId, Keys>,
     /// Entry and number of each key: the order in which they expire.
-    by_id: BTreeSet<(EntryId, u64)>,
+    by_id: CowSet<(EntryId, u64)>,
     /// Pages that changed since the last freeze, including deleted ones.
-    dirty: BTreeSet<u64>,
+    dirty: CowSet<u64>,
     /// The approximate size of those pages.
     dirty_bytes: u64,
-    /// Undoes the changes since [`Producers::begin`].
-    journal: Option<Box<Journal>>,
 }
 
 /// The keys of one producer, at least one.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct Keys {
-    numbers: BTreeMap<IdempotencyKey, u64>,
+    numbers: CowMap<IdempotencyKey, u64>,
     /// The same numbers in ascending order.
-    oldest_first: BTreeSet<u64>,
+    oldest_first: CowSet<u64>,
 }
 
 /// A recorded key, as a page contains it.
@@ -69,20 +68,6 @@ pub(crate) struct Record {
     /// The entry that was appended with the key. It may have been deleted.
     #[n(3)]
     id: EntryId,
-}
-
-#[derive(Debug)]
-struct Journal {
-    counters: ProducerCounters,
-    /// In the order of the changes.
-    undo: Vec<Undo>,
-}
-
-#[derive(Debug)]
-enum Undo {
-    /// The key with this number was added.
-    Added(u64),
-    Removed(Record),
 }
 
 /// The approximate size of the key of a page, and that of a record besides its producer and its key.
@@ -128,19 +113,16 @@ impl Producers {
     pub(crate) fn record(&mut self, producer: &ProducerId, key: &IdempotencyKey, id: EntryId, keys_max: u32) {
         // An expired key that was not removed yet.
         if let Some(&stale) = self.by_producer.get(producer).and_then(|keys| keys.numbers.get(key)) {
-            self.forget(stale);
+            self.remove(stale);
         }
         self.counters.added += 1;
         let number = self.counters.added;
         self.add(Record { number, producer: producer.clone(), key: key.clone(), id });
-        if let Some(journal) = &mut self.journal {
-            journal.undo.push(Undo::Added(number));
-        }
         while let Some(Keys { oldest_first, .. }) = self.by_producer.get(producer)
             && oldest_first.len() > keys_max as usize
             && let Some(&oldest) = oldest_first.first()
         {
-            self.forget(oldest);
+            self.remove(oldest);
         }
     }
 
@@ -160,7 +142,7 @@ impl Producers {
             && id.ms <= ms
             && expired < limit
         {
-            self.forget(number);
+            self.remove(number);
             expired += 1;
         }
         expired
@@ -169,14 +151,7 @@ impl Producers {
     /// Removes all keys. The counters are kept.
     pub(crate) fn clear(&mut self) {
         while let Some((&number, _)) = self.records.first_key_value() {
-            self.forget(number);
-        }
-    }
-
-    fn forget(&mut self, number: u64) {
-        let Some(record) = self.remove(number) else { return };
-        if let Some(journal) = &mut self.journal {
-            journal.undo.push(Undo::Removed(record));
+            self.remove(number);
         }
     }
 
@@ -184,10 +159,11 @@ impl Producers {
     fn add(&mut self, mut record: Record) -> bool {
         let number = record.number;
         // Shares the memory of the producer's id between all its keys.
-        if let Some((known, _)) = self.by_producer.get_key_value(&record.producer) {
-            record.producer = known.clone();
+        match self.by_producer.get_key_value(&record.producer) {
+            Some((known, _)) => record.producer = known.clone(),
+            None => drop(self.by_producer.insert(record.producer.clone(), Keys::default())),
         }
-        let keys = self.by_producer.entry(record.producer.clone()).or_default();
+        let Some(keys) = self.by_producer.get_mut(&record.producer) else { return false };
         let is_new = keys.numbers.insert(record.key.clone(), number).is_none();
         keys.oldest_first.insert(number);
         self.by_id.insert((record.id, number));
@@ -228,36 +204,6 @@ impl Producers {
     }
 }
 
-/// Rollback, for atomic batches.
-impl Producers {
-    /// Starts to record how to undo changes.
-    pub(crate) fn begin(&mut self) {
-        self.journal = Some(Box::new(Journal { counters: self.counters, undo: Vec::new() }));
-    }
-
-    /// Keeps the changes and stops recording.
-    pub(crate) fn commit(&mut self) {
-        self.journal = None;
-    }
-
-    /// Undoes the changes since [`Producers::begin`]. Dirty marks are kept.
-    pub(crate) fn rollback(&mut self) {
-        let Some(journal) = self.journal.take() else { return };
-        let Journal { counters, undo } = *journal;
-        self.counters = counters;
-        for undo in undo.into_iter().rev() {
-            match undo {
-                Undo::Added(number) => {
-                    self.remove(number);
-                }
-                Undo::Removed(record) => {
-                    self.add(record);
-                }
-            }
-        }
-    }
-}
-
 /// Rows: pages of keys by number. The counters are in the stream's head row.
 impl Producers {
     /// Builds the keys from the head row's counters and the pages by number.
@@ -278,7 +224,7 @@ impl Producers {
                 }
             }
         }
-        producers.dirty.clear();
+        producers.dirty = CowSet::default();
         producers.dirty_bytes = 0;
         Ok(producers)
     }
@@ -295,7 +241,7 @@ impl Producers {
     /// Takes the pages that changed since the last freeze. `stream` is the stream's incarnation.
     pub(crate) fn freeze(&mut self, stream: u64, frozen: &mut Piece) {
         self.dirty_bytes = 0;
-        for page in std::mem::take(&mut self.dirty) {
+        for &page in std::mem::take(&mut self.dirty).iter() {
             frozen.set(ProducersKey { stream, page }, Some(self.page(page)).filter(|records| !records.is_empty()));
         }
     }
@@ -425,7 +371,6 @@ mod tests {
                     }
                     Step::Clear => producers.clear(),
                     Step::Freeze if begun.is_some() => {
-                        producers.commit();
                         begun = None;
                     }
                     Step::Freeze => {
@@ -440,13 +385,12 @@ mod tests {
                         prop_assert_eq!(&stored, &all_rows(&producers));
                     }
                     Step::Begin if begun.is_none() => {
-                        producers.begin();
-                        begun = Some((producers.counters(), all_rows(&producers)));
+                        begun = Some((producers.clone(), (producers.counters(), all_rows(&producers))));
                     }
                     Step::Begin => {}
                     Step::Rollback => {
-                        if let Some(before) = begun.take() {
-                            producers.rollback();
+                        if let Some((saved, before)) = begun.take() {
+                            producers = saved;
                             prop_assert_eq!(before, (producers.counters(), all_rows(&producers)));
                         }
                     }
@@ -457,8 +401,8 @@ mod tests {
                 other => panic!("row of another kind: {other:?}"),
             });
             let restored = Producers::restore(producers.counters(), pages.collect()).unwrap();
-            prop_assert_eq!(&restored.records, &producers.records);
-            prop_assert_eq!(&restored.by_id, &producers.by_id);
+            prop_assert!(restored.records.iter().eq(&producers.records));
+            prop_assert!(restored.by_id.iter().eq(producers.by_id.iter()));
             prop_assert_eq!(restored.len(), producers.len());
         }
     }

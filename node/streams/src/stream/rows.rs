@@ -1,5 +1,7 @@
 //! The rows of a stream: a head, and the rows of its entries, groups and idempotency keys.
 
+use std::sync::Arc;
+
 use minicbor::{Decode, Encode};
 
 use super::Stream;
@@ -12,6 +14,7 @@ use super::schedule::Schedule;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::freeze::{Deleted, Piece, Rows};
 use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
+use crate::types::cow_map::CowMap;
 use crate::types::key_info::KeyInfo;
 use crate::types::names::{GroupName, Key};
 
@@ -46,12 +49,12 @@ pub(crate) struct StreamHead {
 }
 
 /// The deleted groups of the stream with this incarnation.
-struct GoneGroups(u64, Vec<(GroupName, Group)>);
+struct GoneGroups(u64, CowMap<usize, (GroupName, Arc<Group>)>);
 
 impl Deleted for GoneGroups {
     fn delete_rows(self, rows: &mut Rows) {
         let GoneGroups(stream, groups) = self;
-        groups.into_iter().for_each(|(name, group)| group.delete_rows(&GroupKey { stream, name }, rows));
+        groups.values().for_each(|(name, group)| group.delete_rows(&GroupKey { stream, name: name.clone() }, rows));
     }
 }
 
@@ -107,9 +110,9 @@ impl Stream {
         if let Some(schedule) = &mut self.schedule {
             schedule.freeze(info.incarnation, frozen);
         }
-        for name in std::mem::take(&mut self.dirty_groups) {
-            if let Some(group) = self.groups.get_mut(&name) {
-                group.freeze(info.incarnation, &name, frozen);
+        for name in std::mem::take(&mut self.dirty_groups).iter() {
+            if let Some(group) = self.groups.get_mut(name) {
+                Arc::make_mut(group).freeze(info.incarnation, name, frozen);
             }
         }
     }
@@ -129,7 +132,7 @@ impl Stream {
     /// the heads of its groups.
     pub(crate) fn delete_rows(&self, key: &Key, info: &KeyInfo, rows: &mut Rows) {
         self.groups.values().for_each(|group| group.mark_as_garbage(rows));
-        self.gone_groups.iter().for_each(|(_, group)| group.mark_as_garbage(rows));
+        self.gone_groups.values().for_each(|(_, group)| group.mark_as_garbage(rows));
         if self.stored {
             rows.delete(StreamKey { name: key.clone() }.encode());
             rows.put(&DeletedKey { incarnation: info.incarnation }, &DeletedRow {});

@@ -15,15 +15,13 @@ row_kind! {
     16 "Scheduled" ScheduledKey { stream: u64, ticket: EntryId } => Fields, []
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Schedule {
     entries: TrackedMap<EntryId, Fields>,
     /// The size of the entries, as [`SCHEDULED_BYTES_MAX`] counts it.
     bytes: u64,
     /// The number of the last ticket. The stream's head row stores it.
     added: u64,
-    /// That number at [`Schedule::begin`].
-    saved_added: u64,
 }
 
 impl RowValue for Fields {
@@ -76,21 +74,6 @@ impl Schedule {
         old
     }
 
-    /// Starts to record how to undo changes.
-    pub(super) fn begin(&mut self) {
-        self.saved_added = self.added;
-        self.entries.begin();
-    }
-
-    pub(super) fn commit(&mut self) {
-        drop(self.entries.end());
-    }
-
-    pub(super) fn rollback(&mut self) {
-        self.added = self.saved_added;
-        self.entries.end().for_each(|(ticket, fields)| drop(self.set(ticket, fields)));
-    }
-
     /// The approximate size of the rows that the next freeze takes.
     pub(super) fn dirty_bytes(&self) -> u64 {
         self.entries.dirty_bytes()
@@ -98,7 +81,7 @@ impl Schedule {
 
     /// Takes the changes since the last freeze. `stream` is the stream's incarnation.
     pub(super) fn freeze(&mut self, stream: u64, frozen: &mut Piece) {
-        self.entries.freeze().for_each(|(ticket, fields)| frozen.set(ScheduledKey { stream, ticket }, fields));
+        self.entries.freeze(|ticket, fields| frozen.set(ScheduledKey { stream, ticket }, fields));
     }
 
     pub(super) fn all_rows(&self, stream: u64, frozen: &mut Piece) {

@@ -1,16 +1,15 @@
 //! The values of one database, and their changes since the last freeze.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::chunked_map::ChunkedMap;
 use super::collection::{Collection, cursor_of};
 use super::record::{Record, Value};
-use super::rows::Changed;
+use super::rows::{Changed, ValueKey};
 use super::sizes::{deletion_bytes, written_bytes};
-use crate::encoding::freeze::{Deferred, Deleted, Rows};
+use crate::encoding::freeze::{Deferred, Deleted, Piece, Rows};
+use crate::encoding::row::RowKind;
 use crate::types::blob::Blob;
+use crate::types::cow_map::{CowMap, CowSet};
 
 /// A name with its position in a scan. Keys are ordered by that, so a cursor needs no state and is valid on every node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,7 +25,7 @@ impl Name {
 }
 
 /// A key that has changed since the last freeze.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct DirtyKey {
     /// The large collection whose pages are stored under the key.
     stored: Option<Arc<Collection>>,
@@ -34,14 +33,14 @@ struct DirtyKey {
     bytes: u64,
 }
 
-type Dirty = BTreeMap<Name, DirtyKey>;
+type Dirty = CowMap<Name, DirtyKey>;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Database {
     pub(super) number: u8,
-    pub(super) records: ChunkedMap<Name, Record>,
+    pub(super) records: CowMap<Name, Record>,
     /// The keys that expire, by that time.
-    pub(super) expiries: BTreeSet<(u64, Name)>,
+    pub(super) expiries: CowSet<(u64, Name)>,
     /// The sum of those times.
     pub(super) expiry_sum_ms: u128,
     /// The sum of [`Record::memory_bytes`].
@@ -53,8 +52,6 @@ pub(super) struct Database {
     /// The approximate size of the next checkpoint if the database is flushed now.
     pub(super) flush_bytes: u64,
     dirty: Dirty,
-    /// The keys that the current freeze has not taken yet.
-    awaiting: Dirty,
 }
 
 impl Database {
@@ -62,27 +59,15 @@ impl Database {
         Database { number, ..Database::default() }
     }
 
-    /// Marks a key for the next checkpoint, and must be called before the key changes. If the current freeze still
-    /// needs the key, its record is added to `taken`. Returns true for the first change since the last freeze.
-    pub(super) fn mark_dirty(&mut self, name: &Name, taken: &mut Vec<Changed>) -> bool {
-        if let Some((name, dirty)) = self.awaiting.remove_entry(name) {
-            taken.push(self.changed(name, dirty));
+    /// Marks a key for the next checkpoint, and must be called before the key changes.
+    pub(super) fn mark_dirty(&mut self, name: &Name) {
+        if self.dirty.contains_key(name) {
+            return;
         }
-        let Entry::Vacant(vacant) = self.dirty.entry(name.clone()) else { return false };
         let value = self.records.get(name).map(|record| &record.value);
-        vacant.insert(DirtyKey { stored: value.and_then(Value::paged).cloned(), bytes: 0 });
+        self.dirty.insert(name.clone(), DirtyKey { stored: value.and_then(Value::paged).cloned(), bytes: 0 });
         if value.is_none() {
             self.flush_bytes += deletion_bytes(&name.bytes, None);
-        }
-        true
-    }
-
-    /// Undoes the first [`Database::mark_dirty`] of a key that has its record of the last freeze again.
-    pub(super) fn mark_unchanged(&mut self, name: &Name) {
-        let Some(dirty) = self.dirty.remove(name) else { return };
-        self.dirty_bytes -= dirty.bytes;
-        if self.records.get(name).is_none() {
-            self.flush_bytes -= deletion_bytes(&name.bytes, None);
         }
     }
 
@@ -133,37 +118,42 @@ impl Database {
         Some(Record { value, expires_at_ms: record.expires_at_ms, last_change_index: record.last_change_index })
     }
 
-    fn changed(&self, name: Name, DirtyKey { stored, .. }: DirtyKey) -> Changed {
-        Changed { db: self.number, record: self.records.get(&name).cloned(), name: name.bytes, stored }
-    }
-
-    /// The previous freeze must be complete.
-    pub(super) fn begin_freeze(&mut self) {
-        assert!(self.awaiting.is_empty(), "the previous freeze is not complete");
-        self.awaiting = std::mem::take(&mut self.dirty);
+    /// Takes the changes since the last freeze, in constant time.
+    pub(super) fn freeze(&mut self, frozen: &mut Piece) {
+        if !self.dirty.is_empty() {
+            frozen.defer(self.clone());
+        }
+        self.dirty = Dirty::default();
         self.dirty_bytes = 0;
         self.flush_bytes = self.deletion_bytes;
     }
 
-    /// Takes at most `keys_max` keys for the current freeze. Returns true if none are left.
-    pub(super) fn continue_freeze(&mut self, keys_max: &mut usize, taken: &mut Vec<Changed>) -> bool {
-        while 0 < *keys_max
-            && let Some((name, dirty)) = self.awaiting.pop_first()
-        {
-            taken.push(self.changed(name, dirty));
-            *keys_max -= 1;
+    pub(super) fn all_rows(&self, frozen: &mut Piece) {
+        let mut all = self.clone();
+        all.dirty = Dirty::default();
+        self.records.keys().for_each(|name| drop(all.dirty.insert(name.clone(), DirtyKey { stored: None, bytes: 0 })));
+        all.freeze(frozen);
+    }
+}
+
+impl Deferred for Database {
+    const KIND: u8 = ValueKey::NUMBER;
+
+    fn write_rows(self, rows: &mut Rows) {
+        for (name, DirtyKey { stored, .. }) in &self.dirty {
+            let record = self.records.get(name);
+            Changed { db: self.number, name: &name.bytes, stored: stored.as_ref(), record }.write_rows(rows);
         }
-        self.awaiting.is_empty()
     }
 }
 
 impl Deleted for Database {
-    fn delete_rows(mut self, rows: &mut Rows) {
-        self.dirty.keys().for_each(|name| drop(self.records.remove(name)));
-        let unchanged = self.records.into_entries().map(|(name, record)| (name, record.value.paged().cloned()));
-        let changed = self.dirty.into_iter().map(|(name, dirty)| (name, dirty.stored));
+    fn delete_rows(self, rows: &mut Rows) {
+        let unchanged = self.records.iter().filter(|(name, _)| !self.dirty.contains_key(name));
+        let unchanged = unchanged.map(|(name, record)| (name, record.value.paged()));
+        let changed = self.dirty.iter().map(|(name, dirty)| (name, dirty.stored.as_ref()));
         for (name, stored) in unchanged.chain(changed) {
-            Changed { db: self.number, name: name.bytes, stored, record: None }.write_rows(rows);
+            Changed { db: self.number, name: &name.bytes, stored, record: None }.write_rows(rows);
         }
     }
 }

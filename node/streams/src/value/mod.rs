@@ -3,7 +3,6 @@
 //! A [`Value`](record::Value) is cheap to clone: a clone shares its pages, and a change replaces only the pages that it concerns. So a rollback
 //! keeps the previous value, a checkpoint compares two versions, and a read of a large value needs no lock.
 
-mod chunked_map;
 pub(crate) mod collection;
 mod database;
 pub(crate) mod pages;

@@ -10,7 +10,7 @@ use super::collection::Collection;
 use super::pages::{Page, Pages};
 use super::record::{Record, Value};
 use crate::encoding::codec::DecodeError;
-use crate::encoding::freeze::{Deferred, Rows};
+use crate::encoding::freeze::Rows;
 use crate::encoding::row::{RowKind, row_kind};
 use crate::types::blob::Blob;
 use crate::types::value_type::ValueType;
@@ -56,13 +56,13 @@ struct Layout {
 
 /// A key that has changed since the last freeze.
 #[derive(Debug)]
-pub(super) struct Changed {
+pub(super) struct Changed<'a> {
     pub(super) db: u8,
-    pub(super) name: Blob,
+    pub(super) name: &'a Blob,
     /// The large collection whose pages are stored under the key.
-    pub(super) stored: Option<Arc<Collection>>,
+    pub(super) stored: Option<&'a Arc<Collection>>,
     /// `None`: the key was deleted.
-    pub(super) record: Option<Record>,
+    pub(super) record: Option<&'a Record>,
 }
 
 impl Value {
@@ -77,10 +77,8 @@ fn parts(collection: &Collection) -> impl Iterator<Item = (u64, &Arc<[u8]>)> {
     both.flat_map(|(pages, offset)| pages.pages().iter().map(move |page| (2 * page.number + offset, &page.bytes)))
 }
 
-impl Deferred for Changed {
-    const KIND: u8 = ValueKey::NUMBER;
-
-    fn write_rows(self, rows: &mut Rows) {
+impl Changed<'_> {
+    pub(super) fn write_rows(self, rows: &mut Rows) {
         let key = |part| ValueKey { db: self.db, name: self.name.clone(), part };
         let mut stored: BTreeMap<_, _> = self.stored.iter().flat_map(|collection| parts(collection)).collect();
         for (part, page) in self.record.iter().filter_map(|record| record.value.paged()).flat_map(|it| parts(it)) {
@@ -89,7 +87,7 @@ impl Deferred for Changed {
             }
         }
         stored.into_keys().for_each(|part| rows.delete(key(part).encode()));
-        let Some(Record { value, expires_at_ms, last_change_index }) = &self.record else {
+        let Some(Record { value, expires_at_ms, last_change_index }) = self.record else {
             return rows.delete(key(HEAD).encode());
         };
         let numbers = |pages: &Pages| (pages.next_number(), pages.pages().iter().map(|page| page.number).collect());

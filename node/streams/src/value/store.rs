@@ -1,64 +1,41 @@
-//! The values of all databases, with their rollback, expiry and checkpoints.
+//! The values of all databases, with their expiry and checkpoints.
 
-use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::sync::Arc;
+
+use ecow::EcoVec;
 
 use super::collection::{Collection, Edits};
 use super::database::{Database, Name};
 use super::pages::DirtyPages;
 use super::record::{Record, Value};
-use super::rows::Changed;
 use crate::encoding::freeze::Piece;
 use crate::limits::{EXPIRY_INTERVAL_MS, VALUE_MEMORY_BYTES_DEFAULT};
 use crate::timers::{Timer, Timers, updated_tick};
 use crate::types::blob::Blob;
+use crate::types::cow_map::CowMap;
 use crate::types::names::{ALL_DATABASES, Key, SUBSCRIBERS_DB};
 use crate::types::value_type::ValueType;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Values {
     /// By number. It is empty until the first value is set, so that streams alone pay nothing for values.
-    databases: Vec<Database>,
+    databases: EcoVec<Database>,
     /// See [`Values::memory_bytes_max`]. `None`: the default.
     pub(crate) configured_bytes_max: Option<u64>,
     /// The databases that were flushed since the last freeze.
-    flushed: Vec<Database>,
-    /// The changes that the current freeze has taken.
-    taken: Vec<Changed>,
+    flushed: CowMap<usize, Database>,
     /// The number of freezes that have begun.
     freezes: u64,
     /// The approximate size of the rows that delete the databases in `flushed`.
     flush_bytes: u64,
     /// The memory of those databases.
     flushed_memory_bytes: u64,
-    journal: Option<Journal>,
     /// No key expires earlier. It may be too early while a log entry is applied.
     first_expiry_ms: Option<u64>,
     /// The first expiry may have changed since the timer was set.
     is_timer_outdated: bool,
     timer_ms: Option<u64>,
-}
-
-#[derive(Debug)]
-struct Journal {
-    configured_bytes_max: Option<u64>,
-    undo: Vec<Undo>,
-    /// The keys in `undo` since the last flush. Saving a large collection again would copy its list of pages again.
-    saved: BTreeSet<(u8, Name)>,
-}
-
-#[derive(Debug)]
-enum Undo {
-    Changed {
-        db: u8,
-        name: Name,
-        record: Option<Record>,
-        /// It was the first change of the key since the last freeze.
-        is_first: bool,
-    },
-    /// The last flush took place.
-    Flushed,
 }
 
 impl Values {
@@ -71,7 +48,7 @@ impl Values {
         if self.databases.is_empty() {
             self.databases = (0..ALL_DATABASES as u8).map(Database::new).collect();
         }
-        &mut self.databases[usize::from(db)]
+        &mut self.databases.make_mut()[usize::from(db)]
     }
 
     /// Returns true if no value was ever set.
@@ -97,7 +74,7 @@ impl Values {
     /// The keys of a database from a cursor on, each with its own cursor.
     pub(crate) fn scan(&self, db: u8, cursor: u64) -> impl Iterator<Item = (u64, &Blob, &Record)> {
         let from = Name { cursor, bytes: Blob::from("") };
-        let records = self.database(db).map(|database| database.records.iter_from(&from));
+        let records = self.database(db).map(|database| database.records.range(from..));
         records.into_iter().flatten().map(|(name, record)| (name.cursor, &name.bytes, record))
     }
 
@@ -114,7 +91,7 @@ impl Values {
     /// Sets or removes a record, and returns the previous one.
     pub(crate) fn set(&mut self, key: &Key, record: Option<Record>) -> Option<Record> {
         let name = Name::new(key.as_bytes());
-        self.mark_dirty(key.db(), &name);
+        self.database_mut(key.db()).mark_dirty(&name);
         self.replace(key.db(), &name, record)
     }
 
@@ -123,7 +100,7 @@ impl Values {
         let Some(value) = self.get(key).map(|record| record.value.clone()) else { return };
         let name = Name::new(key.as_bytes());
         let expires_at_ms = at_ms.and_then(NonZeroU64::new);
-        self.mark_dirty(key.db(), &name);
+        self.database_mut(key.db()).mark_dirty(&name);
         self.replace(key.db(), &name, Some(Record { value, expires_at_ms, last_change_index: index }));
     }
 
@@ -138,7 +115,7 @@ impl Values {
     ) -> R {
         let db = key.db();
         let name = Name::new(key.as_bytes());
-        self.mark_dirty(db, &name);
+        self.database_mut(db).mark_dirty(&name);
         let (old, expires_at_ms, last_change_index) = match self.database_mut(db).take_value(&name) {
             Some(Record { value, expires_at_ms, last_change_index }) => (Some(value), expires_at_ms, last_change_index),
             None => (None, None, index),
@@ -157,19 +134,6 @@ impl Values {
         result
     }
 
-    /// Marks a key for the next checkpoint, and saves its record for a rollback. Must be called before the key changes.
-    fn mark_dirty(&mut self, db: u8, name: &Name) {
-        self.database_mut(db);
-        let database = &mut self.databases[usize::from(db)];
-        let is_first = database.mark_dirty(name, &mut self.taken);
-        if let Some(journal) = &mut self.journal
-            && journal.saved.insert((db, name.clone()))
-        {
-            let record = database.records.get(name).cloned();
-            journal.undo.push(Undo::Changed { db, name: name.clone(), record, is_first });
-        }
-    }
-
     fn replace(&mut self, db: u8, name: &Name, record: Option<Record>) -> Option<Record> {
         let expires_at_ms = record.as_ref().and_then(|record| record.expires_at_ms);
         let old = self.database_mut(db).replace(name, record);
@@ -182,19 +146,15 @@ impl Values {
 
     /// Deletes all values of a database, and returns their number. The next checkpoint frees them.
     pub(crate) fn flush(&mut self, db: u8) -> usize {
-        let Some(database) = self.databases.get_mut(usize::from(db)).filter(|it| !it.records.is_empty()) else {
+        let Some(database) = self.databases.make_mut().get_mut(usize::from(db)).filter(|it| !it.records.is_empty())
+        else {
             return 0;
         };
-        database.continue_freeze(&mut { usize::MAX }, &mut self.taken);
         let count = database.records.len();
         self.flush_bytes += database.flush_bytes;
         self.flushed_memory_bytes += database.memory_bytes;
         self.flushed.push(std::mem::replace(database, Database::new(db)));
         self.is_timer_outdated = true;
-        if let Some(journal) = &mut self.journal {
-            journal.undo.push(Undo::Flushed);
-            journal.saved.clear();
-        }
         count
     }
 
@@ -211,7 +171,7 @@ impl Values {
             while expired < limit
                 && let Some((_, name)) = self.database_mut(db).expiries.first().filter(|it| it.0 <= now_ms).cloned()
             {
-                self.mark_dirty(db, &name);
+                self.database_mut(db).mark_dirty(&name);
                 self.replace(db, &name, None);
                 expired += 1;
             }
@@ -226,39 +186,6 @@ impl Values {
             self.first_expiry_ms = self.databases.iter().filter_map(|it| Some(it.expiries.first()?.0)).min();
             let tick_ms = self.first_expiry_ms.map(|ms| updated_tick(self.timer_ms, ms, now_ms, EXPIRY_INTERVAL_MS));
             timers.set(|| Timer::Values, &mut self.timer_ms, tick_ms);
-        }
-    }
-
-    /// Starts to record how to undo changes.
-    pub(crate) fn begin(&mut self) {
-        let configured_bytes_max = self.configured_bytes_max;
-        self.journal = Some(Journal { configured_bytes_max, undo: Vec::new(), saved: BTreeSet::new() });
-    }
-
-    pub(crate) fn commit(&mut self) {
-        self.journal = None;
-    }
-
-    /// Undoes the changes since [`Values::begin`]. They add nothing to the next checkpoint.
-    pub(crate) fn rollback(&mut self) {
-        let Some(Journal { configured_bytes_max, undo, .. }) = self.journal.take() else { return };
-        self.configured_bytes_max = configured_bytes_max;
-        for undo in undo.into_iter().rev() {
-            match undo {
-                Undo::Changed { db, name, record, is_first } => {
-                    self.replace(db, &name, record);
-                    if is_first {
-                        self.database_mut(db).mark_unchanged(&name);
-                    }
-                }
-                Undo::Flushed => {
-                    let Some(database) = self.flushed.pop() else { continue };
-                    self.flush_bytes -= database.flush_bytes;
-                    self.flushed_memory_bytes -= database.memory_bytes;
-                    let db = database.number;
-                    *self.database_mut(db) = database;
-                }
-            }
         }
     }
 
@@ -277,32 +204,17 @@ impl Values {
         self.databases.iter().map(|it| it.deletion_bytes).sum()
     }
 
-    /// See [`crate::State::begin_freeze`]. The previous freeze must be complete.
+    /// See [`crate::State::begin_freeze`].
     pub(crate) fn begin_freeze(&mut self, frozen: &mut Piece) {
         self.freezes += 1;
         self.flush_bytes = 0;
         self.flushed_memory_bytes = 0;
-        self.flushed.drain(..).for_each(|database| frozen.delete(database));
-        self.databases.iter_mut().for_each(Database::begin_freeze);
+        std::mem::take(&mut self.flushed).values().for_each(|database| frozen.delete(database.clone()));
+        self.databases.make_mut().iter_mut().for_each(|database| database.freeze(frozen));
     }
 
-    /// Takes at most `keys_max` keys. Returns all changes if the freeze is complete.
-    pub(crate) fn continue_freeze(&mut self, mut keys_max: usize) -> Option<Piece> {
-        let is_complete = self.databases.iter_mut().all(|it| it.continue_freeze(&mut keys_max, &mut self.taken));
-        is_complete.then(|| Piece::deferred(std::mem::take(&mut self.taken)))
-    }
-
-    pub(crate) fn all_rows(&self) -> Piece {
-        let changed = self.databases.iter().flat_map(|database| {
-            let records = database.records.iter();
-            records.map(|(name, it)| Changed {
-                db: database.number,
-                name: name.bytes.clone(),
-                stored: None,
-                record: Some(it.clone()),
-            })
-        });
-        Piece::deferred(changed.collect())
+    pub(crate) fn all_rows(&self, frozen: &mut Piece) {
+        self.databases.iter().for_each(|database| database.all_rows(frozen));
     }
 
     /// Adds a record from its rows.

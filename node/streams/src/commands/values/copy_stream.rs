@@ -30,8 +30,7 @@ impl StreamCopy {
         let stream = keyspace.find_stream(name)?;
         let counters = *stream.entries.counters();
         let config = *stream.config();
-        let in_groups: u64 =
-            stream.groups.values().map(|it| 1 + it.pending().len() + it.consumers().len() as u64).sum();
+        let in_groups: u64 = stream.groups.values().map(|it| 1 + it.pending().len() + it.consumer_count() as u64).sum();
         Refusal::check_limit("copied entries", counters.length + in_groups, COPIED_ENTRIES_MAX)?;
         Refusal::check_limit("copied bytes", counters.bytes, COPIED_STREAM_BYTES_MAX)?;
         let mut entries = Vec::new();

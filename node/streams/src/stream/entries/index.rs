@@ -9,6 +9,7 @@ use crate::encoding::codec;
 use crate::encoding::freeze::{Deleted, Rows};
 use crate::encoding::row::{RowKey, RowKind, row_kind};
 use crate::limits::{BLOCK_BYTES, BLOCK_ENTRIES};
+use crate::types::cow_map::CowMap;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 
@@ -125,12 +126,12 @@ impl GoneBlock {
 }
 
 /// The obsolete blocks and bodies of the stream with this incarnation.
-pub(super) struct GoneBlocks(pub(super) u64, pub(super) Vec<GoneBlock>);
+pub(super) struct GoneBlocks(pub(super) u64, pub(super) CowMap<usize, GoneBlock>);
 
 impl Deleted for GoneBlocks {
     fn delete_rows(self, rows: &mut Rows) {
         let GoneBlocks(stream, blocks) = self;
-        for GoneBlock { first, version, parts, index } in blocks {
+        for &GoneBlock { first, version, parts, index } in blocks.values() {
             if index {
                 rows.delete(BlockIndexKey { stream, first }.encode());
             }

@@ -14,7 +14,6 @@ mod block_map;
 mod index;
 mod rows;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
@@ -22,13 +21,14 @@ use super::counters::Counters;
 use super::trim::{Bound, Verdict};
 use crate::encoding::block::{Block, BlockError, BlockKey, Blocks, EntryRef};
 use crate::limits::ENTRIES_ADDED_MAX;
+use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use block_map::BlockMap;
 pub(crate) use index::{BlockIndexKey, IndexRow, is_dead};
 use index::{GoneBlock, IndexedBlock, Open, View, size};
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Entries {
     /// The stream's incarnation.
     stream: u64,
@@ -40,28 +40,13 @@ pub(crate) struct Entries {
     /// The counters changed since the last freeze.
     dirty_head: bool,
     /// Blocks whose index rows changed since the last freeze, including deleted blocks.
-    dirty_blocks: BTreeSet<EntryId>,
+    dirty_blocks: CowSet<EntryId>,
     /// Obsolete blocks and bodies that a freeze has passed on for writing, so that their rows must be deleted.
-    gone: Vec<GoneBlock>,
+    gone: CowMap<usize, GoneBlock>,
     /// The number of those rows.
     gone_rows: u64,
     /// The size of the entries that the next freeze writes although no command since the last one contains them.
     copied_bytes: u64,
-    /// Undoes the changes since [`Entries::begin`].
-    journal: Option<Box<Journal>>,
-}
-
-/// The state at [`Entries::begin`].
-#[derive(Debug)]
-struct Journal {
-    counters: Counters,
-    open: Option<Open>,
-    /// The length of [`Entries::gone`].
-    gone: usize,
-    gone_rows: u64,
-    copied_bytes: u64,
-    /// The blocks that changed, as they were; `None`: the block did not exist.
-    blocks: BTreeMap<EntryId, Option<IndexedBlock>>,
 }
 
 /// What a query plan needs of one block.
@@ -86,11 +71,10 @@ impl Entries {
             blocks: BlockMap::default(),
             open: None,
             dirty_head: true,
-            dirty_blocks: BTreeSet::new(),
-            gone: Vec::new(),
+            dirty_blocks: CowSet::default(),
+            gone: CowMap::default(),
             gone_rows: 0,
             copied_bytes: 0,
-            journal: None,
         }
     }
 
@@ -134,9 +118,6 @@ impl Entries {
                 if self.dirty_blocks.last() != Some(&first) {
                     self.dirty_blocks.insert(first);
                 }
-                if let Some(journal) = &mut self.journal {
-                    journal.save(first, Some(block));
-                }
                 block.push(id, fields);
                 open.last = id;
             }
@@ -145,9 +126,6 @@ impl Entries {
                 if let Some((first, block)) = sealed.filter(|_| open.is_some()) {
                     self.dirty_blocks.insert(first);
                     block.seal();
-                }
-                if let Some(journal) = &mut self.journal {
-                    journal.save(id, None);
                 }
                 let mut body = Block::default();
                 body.push(id, fields);
@@ -310,7 +288,9 @@ impl Entries {
         // The open block can contain deleted entries with ids greater than the new last id. These ids can be used
         // again, but not in this block, so it is sealed.
         if self.open.is_some_and(|open| last_id < open.last) {
-            self.dirty_blocks.extend(self.blocks.last().map(|(first, _)| first));
+            if let Some((first, _)) = self.blocks.last() {
+                self.dirty_blocks.insert(first);
+            }
             self.open = None;
         }
         true
@@ -326,9 +306,6 @@ impl Entries {
             self.refresh_first_id();
             return;
         };
-        if let Some(journal) = &mut self.journal {
-            journal.save(first, Some(block));
-        }
         let bytes: u64 = body.marked(marks).map(|entry| size(entry.packed_len())).sum();
         block.meta.dead = dead;
         block.meta.live_bytes = block.meta.live_bytes.saturating_sub(bytes as u32);
@@ -371,9 +348,6 @@ impl Entries {
         }
         if block.written == 0 {
             self.copied_bytes = self.copied_bytes.saturating_sub(block.meta.bytes.into());
-        }
-        if let Some(journal) = &mut self.journal {
-            journal.save(first, Some(&block));
         }
     }
 
@@ -487,7 +461,6 @@ impl Entries {
     /// Returns what a query needs of the blocks that overlap with a range. Newest first if `reverse`.
     pub(crate) fn plan(&self, start: EntryId, end: EntryId, reverse: bool) -> impl Iterator<Item = PlanPart> {
         let from = self.blocks.containing(start).map_or(start, |(first, _)| first);
-        // `range` panics if the end is before the start.
         let mut range = (start <= end).then(|| self.blocks.range(from..=end));
         std::iter::from_fn(move || {
             let range = range.as_mut()?;
@@ -544,48 +517,6 @@ impl Cursor<'_> {
 
     pub(crate) fn contains(&mut self, id: EntryId) -> Result<bool, BlockError> {
         Ok(self.get(id)?.is_some())
-    }
-}
-
-/// Rollback, for atomic batches.
-impl Entries {
-    /// Starts to record how to undo changes.
-    pub(crate) fn begin(&mut self) {
-        debug_assert!(self.journal.is_none(), "transactions cannot be nested");
-        let Entries { counters, open, gone_rows, copied_bytes, .. } = *self;
-        let gone = self.gone.len();
-        self.journal =
-            Some(Box::new(Journal { counters, open, gone, gone_rows, copied_bytes, blocks: BTreeMap::new() }));
-    }
-
-    /// Keeps the changes and stops recording.
-    pub(crate) fn commit(&mut self) {
-        self.journal = None;
-    }
-
-    /// Undoes the changes since [`Entries::begin`]. Dirty marks are kept.
-    pub(crate) fn rollback(&mut self) {
-        let Some(journal) = self.journal.take() else { return };
-        let Journal { counters, open, gone, gone_rows, copied_bytes, blocks } = *journal;
-        self.gone_rows = gone_rows;
-        self.copied_bytes = copied_bytes;
-        self.counters = counters;
-        self.open = open;
-        self.gone.truncate(gone);
-        for (first, block) in blocks {
-            match block {
-                Some(block) => self.blocks.insert(first, block),
-                None => drop(self.blocks.remove(first)),
-            }
-        }
-        self.check_invariants();
-    }
-}
-
-impl Journal {
-    /// Records a block before its first change.
-    fn save(&mut self, first: EntryId, block: Option<&IndexedBlock>) {
-        self.blocks.entry(first).or_insert_with(|| block.cloned());
     }
 }
 

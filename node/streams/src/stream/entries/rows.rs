@@ -29,13 +29,12 @@ impl Entries {
 
     /// Takes the changes since the last freeze.
     pub(crate) fn freeze(&mut self, frozen: &mut Piece) {
-        debug_assert!(self.journal.is_none(), "a checkpoint takes entries that are not committed");
         self.gone_rows = 0;
         self.copied_bytes = 0;
         if !self.gone.is_empty() {
             frozen.delete(GoneBlocks(self.stream, std::mem::take(&mut self.gone)));
         }
-        for first in std::mem::take(&mut self.dirty_blocks) {
+        for &first in std::mem::take(&mut self.dirty_blocks).iter() {
             let open = self.open_at(first).map(|open| open.last);
             let Some(block) = self.blocks.get_mut(first) else { continue };
             if let Some(held) = &block.held

@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use proptest::prelude::*;
 
@@ -161,7 +163,6 @@ proptest! {
                     entries.set_last_id(last_id, entries.counters().entries_added, EntryId::MIN);
                 }
                 Step::Freeze { .. } if begun.is_some() => {
-                    entries.commit();
                     begun = None;
                 }
                 Step::Freeze { thaw, restore } => {
@@ -176,13 +177,12 @@ proptest! {
                     }
                 }
                 Step::Begin if begun.is_none() => {
-                    begun = Some((*entries.counters(), all_rows(&entries, &store), model.clone()));
-                    entries.begin();
+                    begun = Some((entries.clone(), *entries.counters(), all_rows(&entries, &store), model.clone()));
                 }
                 Step::Begin => {}
                 Step::Rollback => {
-                    if let Some((counters, rows, before)) = begun.take() {
-                        entries.rollback();
+                    if let Some((saved, counters, rows, before)) = begun.take() {
+                        entries = saved;
                         prop_assert_eq!(*entries.counters(), counters);
                         prop_assert_eq!(all_rows(&entries, &store), rows);
                         model = before;

@@ -1,11 +1,11 @@
 //! A consumer of a group.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use minicbor::{Decode, Encode};
 
 use crate::encoding::row::row_kind;
+use crate::types::cow_map::CowSet;
 use crate::types::entry_id::EntryId;
 use crate::types::names::ConsumerName;
 
@@ -17,7 +17,7 @@ row_kind! {
 pub(crate) struct Consumer {
     pub(super) row: ConsumerRow,
     /// The ids of its pending entries.
-    pub(super) pending: BTreeSet<EntryId>,
+    pub(super) pending: CowSet<EntryId>,
     /// When it last tried to read and found nothing, in milliseconds of the state's clock; 0: unknown. Only the leader
     /// records it, without a command: it is not stored, and nothing replicated may depend on it.
     pub(super) attempted_ms: AtomicU64,
@@ -35,9 +35,15 @@ pub(crate) struct ConsumerRow {
     pub(super) active_ms: Option<u64>,
 }
 
+impl Clone for Consumer {
+    fn clone(&self) -> Self {
+        Consumer { row: self.row.clone(), pending: self.pending.clone(), attempted_ms: self.attempted_ms().into() }
+    }
+}
+
 impl Consumer {
     pub(super) fn new(row: ConsumerRow) -> Consumer {
-        Consumer { row, pending: BTreeSet::new(), attempted_ms: AtomicU64::new(0) }
+        Consumer { row, pending: CowSet::default(), attempted_ms: AtomicU64::new(0) }
     }
 
     /// When it last tried to read and found nothing, in milliseconds of the state's clock; 0 if this replica does not
@@ -66,7 +72,7 @@ impl Consumer {
     }
 
     /// The ids of its pending entries.
-    pub(crate) fn pending(&self) -> &BTreeSet<EntryId> {
+    pub(crate) fn pending(&self) -> &CowSet<EntryId> {
         &self.pending
     }
 }

@@ -11,7 +11,6 @@ pub(crate) mod retries;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use minicbor::{Decode, Encode};
@@ -21,6 +20,7 @@ use self::queue::{Queue, Stage};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::{Piece, Rows};
 use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
+use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName};
 
@@ -34,13 +34,13 @@ row_kind! {
     ["incarnation", "last_id", "entries_read", "next_consumer", "next_put", "paused"]
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Group {
     head: GroupHead,
     /// The consumers' numbers by name.
-    numbers: BTreeMap<ConsumerName, u64>,
+    numbers: CowMap<ConsumerName, u64>,
     /// By number.
-    consumers: BTreeMap<u64, Consumer>,
+    consumers: CowMap<u64, Consumer>,
     pending: PendingList,
     /// Exists once the group has had a policy.
     queue: Option<Box<Queue>>,
@@ -48,21 +48,11 @@ pub(crate) struct Group {
     /// Rows of the group were passed on for writing.
     stored: bool,
     /// Consumers that changed since the last freeze, including deleted ones.
-    dirty_consumers: BTreeSet<u64>,
+    dirty_consumers: CowSet<u64>,
     /// The length of the names of those consumers.
     dirty_name_bytes: u64,
     /// What the group adds to the dirty bytes of its stream.
     pub(super) counted_bytes: u64,
-    /// Undoes the changes since [`Group::begin`].
-    journal: Option<Box<Journal>>,
-}
-
-/// The group at [`Group::begin`], without its pending entries.
-#[derive(Debug)]
-struct Journal {
-    head: GroupHead,
-    /// The consumers that changed, as they were, with their last attempts; `None`: the consumer did not exist.
-    consumers: BTreeMap<u64, Option<(ConsumerRow, u64)>>,
 }
 
 #[derive(Debug, Clone, Copy, Encode, Decode)]
@@ -98,16 +88,15 @@ impl Group {
     pub(crate) fn new(incarnation: u64, last_id: EntryId, entries_read: Option<u64>) -> Group {
         Group {
             head: GroupHead { incarnation, last_id, entries_read, next_consumer: 0, next_put: 0, paused: None },
-            numbers: BTreeMap::new(),
-            consumers: BTreeMap::new(),
+            numbers: CowMap::default(),
+            consumers: CowMap::default(),
             pending: PendingList::default(),
             queue: None,
             dirty_head: true,
             stored: false,
-            dirty_consumers: BTreeSet::new(),
+            dirty_consumers: CowSet::default(),
             dirty_name_bytes: 0,
             counted_bytes: 0,
-            journal: None,
         }
     }
 
@@ -160,14 +149,18 @@ impl Group {
     }
 
     /// Names and numbers, in byte order of the names.
-    pub(crate) fn consumers(&self) -> impl ExactSizeIterator<Item = (&ConsumerName, u64)> {
+    pub(crate) fn consumers(&self) -> impl Iterator<Item = (&ConsumerName, u64)> {
         self.numbers.iter().map(|(name, number)| (name, *number))
+    }
+
+    pub(crate) fn consumer_count(&self) -> usize {
+        self.numbers.len()
     }
 
     /// The consumers with names after `after`, in byte order.
     pub(crate) fn consumers_after(&self, after: Option<&ConsumerName>) -> impl Iterator<Item = (&ConsumerName, u64)> {
         let from = after.map_or(Unbounded, Excluded);
-        self.numbers.range::<ConsumerName, _>((from, Unbounded)).map(|(name, number)| (name, *number))
+        self.numbers.range((from, Unbounded)).map(|(name, number)| (name, *number))
     }
 
     pub(crate) fn consumer(&self, number: u64) -> Option<&Consumer> {
@@ -188,10 +181,6 @@ impl Group {
         if self.dirty_consumers.insert(number) {
             self.dirty_name_bytes += self.consumers.get(&number).map_or(0, |it| it.name().as_bytes().len() as u64);
         }
-        if let Some(journal) = &mut self.journal {
-            let before = || self.consumers.get(&number).map(|was| (was.row.clone(), was.attempted_ms()));
-            journal.consumers.entry(number).or_insert_with(before);
-        }
     }
 
     /// Creates the consumer if it does not exist. Returns its number, and whether it was created.
@@ -202,10 +191,7 @@ impl Group {
         let number = self.head.next_consumer;
         self.head.next_consumer = number.saturating_add(1);
         self.dirty_head = true;
-        // A rollback may have left the number marked.
-        if !self.dirty_consumers.contains(&number) {
-            self.dirty_name_bytes += name.as_bytes().len() as u64;
-        }
+        self.dirty_name_bytes += name.as_bytes().len() as u64;
         self.change_consumer(number);
         self.numbers.insert(name.clone(), number);
         let row = ConsumerRow { name: name.clone(), seen_ms: now_ms, active_ms: None };
@@ -238,7 +224,7 @@ impl Group {
         self.change_consumer(number);
         self.numbers.remove(name);
         let consumer = self.consumers.remove(&number)?;
-        for id in &consumer.pending {
+        for id in consumer.pending.iter() {
             let removed = self.pending.remove(*id);
             debug_assert!(
                 removed.is_some_and(|pending| pending.consumer == Some(number)) || crate::mutant!(ClaimKeepsOwner),
@@ -324,65 +310,10 @@ impl Group {
     }
 }
 
-/// Rollback, for atomic batches.
-impl Group {
-    /// Starts to record how to undo changes. False if this is already the case.
-    pub(crate) fn begin(&mut self) -> bool {
-        if self.journal.is_some() {
-            return false;
-        }
-        self.journal = Some(Box::new(Journal { head: self.head, consumers: BTreeMap::new() }));
-        self.pending.begin();
-        if let Some(queue) = &mut self.queue {
-            queue.begin();
-        }
-        true
-    }
-
-    /// Keeps the changes and stops recording.
-    pub(crate) fn commit(&mut self) {
-        self.journal = None;
-        self.pending.commit();
-        if let Some(queue) = &mut self.queue {
-            queue.commit();
-        }
-    }
-
-    /// Undoes the changes since [`Group::begin`]. Dirty marks are kept.
-    pub(crate) fn rollback(&mut self) {
-        let Some(journal) = self.journal.take() else { return };
-        let Journal { head, consumers } = *journal;
-        self.head = head;
-        if let Some(queue) = &mut self.queue {
-            queue.rollback();
-        }
-        let (gone, back) = self.pending.rollback();
-        for pending in &gone {
-            self.disown(pending);
-        }
-        // Created consumers are removed before deleted ones are restored, since they can have the same names.
-        for (number, _) in consumers.iter().filter(|(_, before)| before.is_none()) {
-            if let Some(consumer) = self.consumers.remove(number) {
-                self.numbers.remove(consumer.name());
-            }
-        }
-        for (number, (row, attempted_ms)) in consumers.into_iter().filter_map(|(number, was)| Some((number, was?))) {
-            self.numbers.insert(row.name.clone(), number);
-            let pending = self.consumers.remove(&number).map(|consumer| consumer.pending).unwrap_or_default();
-            self.consumers.insert(number, Consumer { row, pending, attempted_ms: attempted_ms.into() });
-        }
-        debug_assert_eq!(self.numbers.len(), self.consumers.len(), "each consumer has exactly one name");
-        for pending in &back {
-            self.own(pending);
-        }
-    }
-}
-
 /// Rows: a head, consumers by number, pages of pending entries.
 impl Group {
     /// Takes the changes since the last freeze.
     pub(crate) fn freeze(&mut self, stream: u64, name: &GroupName, frozen: &mut Piece) {
-        debug_assert!(self.journal.is_none(), "a checkpoint takes a group that is not committed");
         let group = self.head.incarnation;
         self.stored = true;
         self.dirty_name_bytes = 0;
@@ -394,7 +325,7 @@ impl Group {
             }
             frozen.put(GroupKey { stream, name: name.clone() }, head);
         }
-        for number in std::mem::take(&mut self.dirty_consumers) {
+        for &number in std::mem::take(&mut self.dirty_consumers).iter() {
             let row = self.consumers.get(&number).map(|consumer| consumer.row.clone());
             frozen.set(ConsumerKey { group, consumer: number }, row);
         }

@@ -4,8 +4,6 @@
 //! waits for. A delivered entry has a note only if it has an ordering key, has failed before or was redriven.
 //! The indexes are derived from the notes.
 
-use std::collections::BTreeSet;
-
 use minicbor::{Decode, Encode};
 
 use super::policy::{Policy, PolicyCounters};
@@ -13,6 +11,7 @@ use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::{RowValue, TrackedMap};
 use crate::limits::KEPT_ENTRY_BYTES;
+use crate::types::cow_map::CowSet;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::names::ConsumerName;
@@ -92,28 +91,26 @@ pub(crate) struct Failure {
     pub(crate) deliveries: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Queue {
     /// `None`: the policy was removed, and there are no notes.
     row: Option<PolicyRow>,
     dirty_row: bool,
-    /// The row at [`Queue::begin`].
-    saved_row: Option<Option<PolicyRow>>,
     notes: TrackedMap<EntryId, Note>,
     pub(crate) index: Index,
 }
 
 /// The entries by their stages and keys.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Index {
-    pub(crate) ready: BTreeSet<EntryId>,
-    pub(crate) backoff: BTreeSet<(u64, EntryId)>,
-    pub(crate) dead: BTreeSet<EntryId>,
+    pub(crate) ready: CowSet<EntryId>,
+    pub(crate) backoff: CowSet<(u64, EntryId)>,
+    pub(crate) dead: CowSet<EntryId>,
     /// The number of held entries.
     pub(crate) held: u64,
     /// The number of entries whose notes need a policy.
     dependent: u64,
-    by_key: BTreeSet<(u64, EntryId)>,
+    by_key: CowSet<(u64, EntryId)>,
     /// The size of the copies, as [`REDRIVEN_BYTES_MAX`](crate::limits::REDRIVEN_BYTES_MAX) counts it.
     pub(crate) copied_bytes: u64,
 }
@@ -121,7 +118,7 @@ pub(crate) struct Index {
 impl Index {
     /// Adds a note to the indexes, or removes it.
     fn update(&mut self, id: EntryId, note: &Note, is_added: bool) {
-        fn update<T: Ord>(set: &mut BTreeSet<T>, item: T, is_added: bool) {
+        fn update<T: Ord + Clone>(set: &mut CowSet<T>, item: T, is_added: bool) {
             if is_added {
                 set.insert(item)
             } else {
@@ -207,7 +204,7 @@ impl Queue {
         self.notes.items().get(&id)
     }
 
-    pub(crate) fn notes(&self) -> impl ExactSizeIterator<Item = (&EntryId, &Note)> {
+    pub(crate) fn notes(&self) -> impl Iterator<Item = (&EntryId, &Note)> {
         self.notes.items().iter()
     }
 
@@ -247,30 +244,12 @@ impl Queue {
         }
     }
 
-    /// Starts to record how to undo changes.
-    pub(super) fn begin(&mut self) {
-        self.saved_row = Some(self.row.clone());
-        self.notes.begin();
-    }
-
-    pub(super) fn commit(&mut self) {
-        self.saved_row = None;
-        drop(self.notes.end());
-    }
-
-    pub(super) fn rollback(&mut self) {
-        if let Some(row) = self.saved_row.take() {
-            self.row = row;
-        }
-        self.notes.end().for_each(|(id, note)| drop(self.set_note(id, note)));
-    }
-
     /// Takes the changes since the last freeze. `group` is the group's incarnation.
     pub(super) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
         if std::mem::take(&mut self.dirty_row) {
             frozen.set(PolicyKey { group }, self.row.clone());
         }
-        self.notes.freeze().for_each(|(id, note)| frozen.set(NoteKey { group, id }, note));
+        self.notes.freeze(|id, note| frozen.set(NoteKey { group, id }, note));
     }
 
     pub(super) fn all_rows(&self, group: u64, frozen: &mut Piece) {

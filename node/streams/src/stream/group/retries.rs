@@ -68,13 +68,7 @@ impl Group {
         }
         let is_first = self.policy().is_none();
         Refusal::check_limit("released entries", if is_first { self.pending.released() } else { 0 }, WORK_MAX)?;
-        let queue = self.queue.get_or_insert_with(|| {
-            let mut queue = Box::<Queue>::default();
-            if self.journal.is_some() {
-                queue.begin();
-            }
-            queue
-        });
+        let queue = self.queue.get_or_insert_default();
         let counters = queue.row().map(|row| row.counters).unwrap_or_default();
         *queue.row_mut() = Some(PolicyRow { policy: policy.clone(), counters });
         if is_first {

@@ -1,3 +1,5 @@
+use std::collections::{BTreeMap, BTreeSet};
+
 use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -104,9 +106,13 @@ fn restore(rows: &[(RowKey, Bytes)]) -> Result<Group, DecodeError> {
 /// Everything that is derived from the rows.
 fn derived(group: &Group) -> impl PartialEq + std::fmt::Debug + use<> {
     let order: Vec<Pending> = group.pending.in_order().copied().collect();
-    let own: Vec<(u64, BTreeSet<EntryId>)> =
-        group.consumers.iter().map(|(number, consumer)| (*number, consumer.pending.clone())).collect();
-    (order, group.pending.len(), group.pending.released(), own, group.numbers.clone())
+    let own: Vec<(u64, BTreeSet<EntryId>)> = group
+        .consumers
+        .iter()
+        .map(|(number, consumer)| (*number, consumer.pending.iter().copied().collect()))
+        .collect();
+    let numbers: Vec<_> = group.consumers().map(|(name, number)| (name.clone(), number)).collect();
+    (order, group.pending.len(), group.pending.released(), own, numbers)
 }
 
 /// Compares the derived data with the list by id.
@@ -158,7 +164,7 @@ proptest! {
                 Step::Remove { n } => model.remove(EntryId::new(*n, 0)),
                 Step::DeleteConsumer { consumer } => {
                     let own = group.number(&names()[*consumer]).and_then(|number| group.consumer(number));
-                    own.into_iter().flat_map(Consumer::pending).for_each(|id| model.remove(*id));
+                    own.into_iter().flat_map(|own| own.pending().iter()).for_each(|id| model.remove(*id));
                 }
                 Step::Seen { .. } | Step::Move { .. } => {}
             }
@@ -189,8 +195,7 @@ proptest! {
         prop_assert_eq!(all_rows(&restored), rows);
     }
 
-    /// A rollback leaves no trace in the rows or the derived data; a commit has the same result as changes without
-    /// a journal.
+    /// A rollback leaves no trace in the rows or the derived data, and a clone does not affect later changes.
     #[test]
     fn rolls_back(before in steps(), since in steps()) {
         let mut group = filled();
@@ -199,23 +204,21 @@ proptest! {
         frozen(&mut group, &mut stored);
         let (rows, beside) = (all_rows(&group), derived(&group));
 
-        prop_assert!(group.begin());
-        prop_assert!(!group.begin());
+        let saved = group.clone();
         since.iter().for_each(|step| apply(&mut group, step, 2));
-        group.rollback();
+        group = saved;
         prop_assert_eq!(all_rows(&group), rows.clone());
         prop_assert_eq!(derived(&group), beside);
         frozen(&mut group, &mut stored);
         prop_assert_eq!(stored.clone().into_iter().collect::<Vec<_>>(), rows.clone());
 
         let mut plain = restore(&rows).unwrap();
-        prop_assert!(group.begin());
+        let saved = group.clone();
         since.iter().for_each(|step| {
             apply(&mut group, step, 3);
             apply(&mut plain, step, 3);
         });
-        group.commit();
-        group.rollback();
+        drop(saved);
         prop_assert_eq!(all_rows(&group), all_rows(&plain));
         prop_assert_eq!(derived(&group), derived(&plain));
         frozen(&mut group, &mut stored);
@@ -232,13 +235,13 @@ fn an_attempt_is_remembered_for_as_long_as_its_consumer_is_there() {
         consumer.map(Consumer::attempted_ms)
     };
     let rows = all_rows(&group);
-    [5, 7, 6].iter().for_each(|at_ms| group.consumers[&0].note_attempt(*at_ms));
+    [5, 7, 6].iter().for_each(|at_ms| group.consumer(0).unwrap().note_attempt(*at_ms));
     assert_eq!((attempted(&group), all_rows(&group)), (Some(7), rows), "it stands in no row");
-    assert!(group.begin());
+    let saved = group.clone();
     group.delete_consumer(&alice);
     group.seen(&alice, 9);
     assert_eq!(attempted(&group), Some(0), "it is another");
-    group.rollback();
+    group = saved;
     assert_eq!(attempted(&group), Some(7));
     group.delete_consumer(&alice);
     group.create_consumer(&alice, 9);

@@ -5,12 +5,11 @@
 
 mod pages;
 
-use std::collections::BTreeMap;
-
 use minicbor::{Decode, Encode};
 
 use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::Piece;
+use crate::types::cow_map::CowMap;
 use crate::types::entry_id::EntryId;
 use pages::Pages;
 pub(crate) use pages::PendingKey;
@@ -66,11 +65,11 @@ impl Rank {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct PendingList {
     pages: Pages,
     /// Contains all pending entries.
-    order: BTreeMap<Rank, EntryId>,
+    order: CowMap<Rank, EntryId>,
     /// Number of released entries.
     released: u64,
 }
@@ -139,32 +138,6 @@ impl PendingList {
         let removed = self.order.remove(&pending.rank());
         debug_assert_eq!(removed, Some(pending.id), "a pending entry is missing in the order of deliveries");
         debug_assert!(self.released <= self.len(), "more entries are released than pending");
-    }
-}
-
-/// Rollback, for atomic batches.
-impl PendingList {
-    /// Starts to record how to undo changes.
-    pub(crate) fn begin(&mut self) {
-        self.pages.begin();
-    }
-
-    /// Keeps the changes and stops recording.
-    pub(crate) fn commit(&mut self) {
-        self.pages.commit();
-    }
-
-    /// Undoes the changes since [`PendingList::begin`], including the layout of the pages. Returns the removed and the
-    /// restored pending entries; unchanged ones can be in both lists.
-    pub(crate) fn rollback(&mut self) -> (Vec<Pending>, Vec<Pending>) {
-        let (gone, back) = self.pages.rollback();
-        for pending in &gone {
-            self.leave_order(pending);
-        }
-        for pending in &back {
-            self.enter_order(pending);
-        }
-        (gone, back)
     }
 }
 

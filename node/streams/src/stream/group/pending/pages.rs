@@ -3,7 +3,6 @@
 //! A page contains the pending ids from its own key to the key of the next page; the first page has the key 0-0. Ids
 //! are mostly added and removed in order, so a full last page is followed by a new one instead of being split.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use minicbor::{Encode, Encoder, encode};
@@ -13,6 +12,7 @@ use crate::encoding::codec::{self, DecodeError};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::limits::PAGE_ENTRIES;
+use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
 
 /// What a changed page, and each entry in it, adds to the dirty bytes that a checkpoint must write. Less than their
@@ -35,20 +35,18 @@ impl Encode<()> for SharedPage {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Pages {
     /// Shared with the code that writes them to the store: a page that changes in the meantime is copied.
-    pages: BTreeMap<EntryId, Arc<Vec<Pending>>>,
+    pages: CowMap<EntryId, Arc<Vec<Pending>>>,
     marks: Marks,
 }
 
 /// Tracks the changes of pages.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct Marks {
     /// Pages that changed since the last freeze, including deleted ones.
-    dirty: BTreeSet<EntryId>,
-    /// The pages that changed since [`Pages::begin`], as they were; `None`: the page did not exist.
-    saved: Option<BTreeMap<EntryId, Option<Arc<Vec<Pending>>>>>,
+    dirty: CowSet<EntryId>,
     /// The number of entries in the dirty pages.
     dirty_entries: u64,
 }
@@ -59,22 +57,19 @@ impl Marks {
         if self.dirty.insert(key) {
             self.dirty_entries += before.map_or(0, |page| page.len() as u64);
         }
-        if let Some(saved) = &mut self.saved {
-            saved.entry(key).or_insert_with(|| before.cloned());
-        }
     }
 }
 
 impl Pages {
     pub(super) fn get(&self, id: EntryId) -> Option<&Pending> {
-        let (_, page) = self.pages.range(..=id).next_back()?;
+        let (_, page) = self.pages.floor(&id)?;
         page.get(position(page, id).ok()?)
     }
 
     /// Returns the previous pending entry with this id.
     pub(super) fn put(&mut self, pending: Pending) -> Option<Pending> {
         let id = pending.id;
-        let Some((&key, page)) = self.pages.range_mut(..=id).next_back() else {
+        let Some((&key, page)) = self.pages.floor_mut(&id) else {
             self.marks.change(EntryId::MIN, None);
             self.marks.dirty_entries += 1;
             self.pages.insert(EntryId::MIN, Arc::new(vec![pending]));
@@ -112,7 +107,7 @@ impl Pages {
     }
 
     pub(super) fn remove(&mut self, id: EntryId) -> Option<Pending> {
-        let (&key, page) = self.pages.range_mut(..=id).next_back()?;
+        let (&key, page) = self.pages.floor_mut(&id)?;
         let at = position(page, id).ok()?;
         self.marks.change(key, Some(page));
         let page = Arc::make_mut(page);
@@ -126,7 +121,7 @@ impl Pages {
 
     /// In ascending order of ids, starting at `start`.
     pub(super) fn iter_from(&self, start: EntryId) -> impl Iterator<Item = &Pending> {
-        let from = self.pages.range(..=start).next_back().map_or(start, |(key, _)| *key);
+        let from = self.pages.floor(&start).map_or(start, |(key, _)| *key);
         self.pages.range(from..).flat_map(|(_, page)| page.iter()).skip_while(move |pending| pending.id < start)
     }
 
@@ -136,40 +131,11 @@ impl Pages {
     }
 }
 
-/// Rollback, for atomic batches.
-impl Pages {
-    /// Starts to record each page before its first change.
-    pub(super) fn begin(&mut self) {
-        debug_assert!(self.marks.saved.is_none(), "transactions cannot be nested");
-        self.marks.saved = Some(BTreeMap::new());
-    }
-
-    /// Keeps the changes and stops recording.
-    pub(super) fn commit(&mut self) {
-        self.marks.saved = None;
-    }
-
-    /// Restores the recorded pages. Returns their entries before and after the rollback.
-    pub(super) fn rollback(&mut self) -> (Vec<Pending>, Vec<Pending>) {
-        let mut gone = Vec::new();
-        let mut back = Vec::new();
-        for (key, before) in self.marks.saved.take().unwrap_or_default() {
-            gone.extend(self.pages.remove(&key).iter().flat_map(|page| page.iter()));
-            if let Some(page) = before {
-                back.extend_from_slice(&page);
-                self.pages.insert(key, page);
-            }
-        }
-        self.marks.dirty_entries = self.marks.dirty_entries + back.len() as u64 - gone.len() as u64;
-        (gone, back)
-    }
-}
-
 /// Rows: one per page.
 impl Pages {
     /// Takes the pages that changed since the last freeze. `group` is the group's incarnation.
     pub(super) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
-        for from in std::mem::take(&mut self.marks.dirty) {
+        for &from in std::mem::take(&mut self.marks.dirty).iter() {
             frozen.set(PendingKey { group, from }, self.pages.get(&from).cloned().map(SharedPage));
         }
         self.marks.dirty_entries = 0;
@@ -196,7 +162,8 @@ impl Pages {
         if !ascending || !in_place || page.len() > PAGE_ENTRIES {
             return Err(DecodeError::Malformed { problem: "invalid page of pending entries".to_owned() });
         }
-        Ok(self.pages.entry(from).insert_entry(Arc::new(page)).into_mut())
+        self.pages.insert(from, Arc::new(page));
+        Ok(self.pages.get(&from).map_or(&[], |page| page))
     }
 }
 
@@ -206,6 +173,8 @@ fn position(page: &[Pending], id: EntryId) -> Result<usize, usize> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -246,33 +215,8 @@ mod tests {
             for (key, page) in &pages.pages {
                 prop_assert_eq!(restored.restore_page(*key, &codec::encode(&**page)), Ok(&page[..]));
             }
-            prop_assert_eq!(restored.pages, pages.pages);
+            prop_assert!(restored.pages.iter().eq(&pages.pages));
         }
 
-        /// A rollback restores the layout of the pages and returns the changed entries.
-        #[test]
-        fn rolls_back_to_the_same_pages(before in steps(), since in steps()) {
-            let mut pages = filled();
-            let apply = |pages: &mut Pages, steps: Vec<(bool, u64)>, number| {
-                for (put, n) in steps {
-                    if put {
-                        pages.put(Pending { put_number: number, ..pending(n) });
-                    } else {
-                        pages.remove(EntryId::new(n, 0));
-                    }
-                }
-            };
-            apply(&mut pages, before, 1000);
-            let expected = pages.pages.clone();
-            pages.begin();
-            apply(&mut pages, since, 2000);
-            let held: BTreeMap<EntryId, Pending> = pages.iter_from(EntryId::MIN).map(|p| (p.id, *p)).collect();
-            let (gone, back) = pages.rollback();
-            prop_assert_eq!(&pages.pages, &expected);
-            let mut again = held;
-            again.retain(|_, p| !gone.contains(p));
-            again.extend(back.into_iter().map(|p| (p.id, p)));
-            prop_assert!(pages.iter_from(EntryId::MIN).eq(again.values()));
-        }
     }
 }
