@@ -239,12 +239,12 @@ pub(crate) struct Arguments {
     /// Refuses EVAL, FCALL and the other commands on scripts and functions
     #[arg(long, help_heading = CLIENTS, env = "MILLSTREAM_NO_SCRIPTS")]
     no_scripts: bool,
-    /// Milliseconds after which a script is stopped without effect. Other writes wait while it runs
+    /// Milliseconds of CPU time after which a script is stopped without effect. Other writes wait while it runs
     #[arg(
         long,
         help_heading = CLIENTS,
         env = "MILLSTREAM_SCRIPT_TIME_MS",
-        default_value_t = 1_000,
+        default_value_t = 10_000,
         value_parser = parse::milliseconds
     )]
     script_time_ms: u64,

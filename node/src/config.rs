@@ -108,7 +108,7 @@ pub struct Limits {
     pub call_time_max: Duration,
     /// Whether clients may run scripts and functions.
     pub allows_scripts: bool,
-    /// The time of a script, or of all scripts of a transaction: 1 s. Other writes wait meanwhile.
+    /// The CPU time of a script, or of all scripts of a transaction, unless the cluster has a limit: 10 s. Other writes wait meanwhile.
     pub script_time_max: Duration,
 }
 
@@ -122,7 +122,7 @@ impl Default for Limits {
             proposal_bytes_max: 64 << 20,
             call_time_max: Duration::from_secs(30),
             allows_scripts: true,
-            script_time_max: Duration::from_secs(1),
+            script_time_max: Duration::from_secs(10),
         }
     }
 }
@@ -167,6 +167,8 @@ impl Default for RaftTimes {
 pub struct LogOptions {
     /// Size of a segment file in bytes: 64 MiB. Disk space is freed in units of one segment.
     pub segment_bytes: u64,
+    /// A larger command on values, transaction or script is written in parts of this many bytes: 2 MiB.
+    pub part_bytes: usize,
     /// Bytes of the newest entries kept in memory, for followers and for apply: 32 MiB.
     pub tail_bytes_max: usize,
     /// Bytes of log kept for slow followers: 512 MiB. A follower that needs earlier entries gets a snapshot.
@@ -188,6 +190,7 @@ impl Default for LogOptions {
     fn default() -> Self {
         Self {
             segment_bytes: 64 << 20,
+            part_bytes: 2 << 20,
             tail_bytes_max: 32 << 20,
             bytes_kept: 512 << 20,
             entries_kept: 10_000_000,
@@ -266,13 +269,10 @@ pub struct RespOptions {
     pub connections_max: usize,
     /// Maximum number of arguments of a request: 1,048,576, as in Redis.
     pub arguments_max: usize,
-    /// Bytes of one argument, and of all arguments of a request: 4 MiB. A request that is too large for an entry is
-    /// refused before it is read.
-    pub argument_bytes_max: usize,
-    /// Bytes of one reply: 64 MiB. Redis has no limit. A larger reply is replaced by an error, not truncated.
+    /// Bytes of entries after which a read or a claim leaves the rest for the client's next call: 64 MiB.
     pub reply_bytes_max: usize,
-    /// Bytes of requests and replies in memory, all connections together: 512 MiB. Above it, the connections that hold
-    /// most are closed. 0: no limit.
+    /// Bytes of requests and replies in memory, all connections together: 512 MiB. Above half of it, large replies
+    /// wait for each other. Above it, connections are closed, first those that do not read. 0: no limit.
     pub clients_bytes_max: usize,
     /// Timeout for a client to read a reply: 60 s, plus 1 s per MiB. Then its connection is closed.
     pub write_time_max: Duration,
@@ -289,7 +289,6 @@ impl Default for RespOptions {
             wait: Duration::from_secs(4),
             connections_max: 10_000,
             arguments_max: 1 << 20,
-            argument_bytes_max: 4 << 20,
             reply_bytes_max: 64 << 20,
             clients_bytes_max: 512 << 20,
             write_time_max: Duration::from_secs(60),

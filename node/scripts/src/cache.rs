@@ -2,6 +2,7 @@
 //! stored.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use lru::LruCache;
 
@@ -20,6 +21,8 @@ pub(crate) struct Script {
     pub(crate) chunk: Chunk,
     /// `None` if the script has no shebang.
     pub(crate) flags: Option<Flags>,
+    /// The script was called again since it was stored, or since it was last spared from eviction.
+    pub(crate) is_used: AtomicBool,
 }
 
 pub(crate) struct Library {
@@ -28,23 +31,19 @@ pub(crate) struct Library {
     pub(crate) functions: Vec<Registration>,
 }
 
+#[derive(Default)]
 pub(crate) struct Cache {
     pub(crate) scripts: Entries<Script>,
     pub(crate) libraries: Entries<Library>,
     engine: Option<Engine>,
-    memory_bytes_max: usize,
 }
 
 impl Cache {
-    pub(crate) fn new(memory_bytes_max: usize) -> Self {
-        Self { scripts: Entries::new(), libraries: Entries::new(), engine: None, memory_bytes_max }
-    }
-
     /// Returns the Lua state to which the compiled code belongs.
     pub(crate) fn engine(&mut self) -> Result<&mut Engine, Abort> {
         match &mut self.engine {
             Some(engine) => Ok(engine),
-            empty => Ok(empty.insert(Engine::new(self.memory_bytes_max)?)),
+            empty => Ok(empty.insert(Engine::new()?)),
         }
     }
 
@@ -55,7 +54,7 @@ impl Cache {
         }
         let (flags, code) = shebang::parse_script(body)?;
         let chunk = self.engine()?.compile(Kind::Script, code, host)?;
-        Ok(self.scripts.insert(sha, Script { chunk, flags }, body.len()))
+        Ok(self.scripts.insert(sha, Script { chunk, flags, is_used: AtomicBool::new(false) }, body.len()))
     }
 
     /// Returns the library with this body. If necessary, compiles it and runs it to find its functions.
@@ -78,11 +77,21 @@ pub(crate) struct Entries<T> {
     bytes: usize,
 }
 
-impl<T> Entries<T> {
-    fn new() -> Self {
+impl<T> Default for Entries<T> {
+    fn default() -> Self {
         Self { entries: LruCache::unbounded(), bytes: 0 }
     }
+}
 
+impl Entries<Script> {
+    /// Returns and resets [`Script::is_used`].
+    pub(crate) fn take_use(&self, sha: &[u8]) -> bool {
+        let entry = Sha::try_from(sha).ok().and_then(|sha| self.entries.peek(&sha));
+        entry.is_some_and(|(script, _)| script.is_used.swap(false, Ordering::Relaxed))
+    }
+}
+
+impl<T> Entries<T> {
     pub(crate) fn get(&mut self, sha: &Sha) -> Option<Arc<T>> {
         self.entries.get(sha).map(|(value, _)| value.clone())
     }

@@ -33,6 +33,12 @@ pub trait Host {
     /// Returns whether the memory limit for values is exceeded.
     fn is_out_of_memory(&mut self) -> bool;
 
+    /// The bytes that a script may allocate, including garbage that is not yet collected.
+    fn memory_bytes_max(&self) -> usize;
+
+    /// Aborts the script if its reply may not have this size. Each value counts as 16 bytes plus the length of its text.
+    fn check_reply(&self, bytes: usize) -> Result<(), Abort>;
+
     /// Reports that the script has got this error for a limit that Redis does not have, whether it has caught the error or not.
     /// The host decides if the script ends without effect.
     fn limit_reached(&mut self, _error: &str) -> Result<(), Abort> {

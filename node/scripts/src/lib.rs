@@ -14,7 +14,7 @@
 //! - `shebang`: the first line of a script or library.
 //! - `lua`: the Lua state, its limits and its libraries.
 
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 mod cache;
 mod commands;
@@ -33,20 +33,15 @@ use millstream_streams::redis::Resp;
 use cache::Cache;
 use failure::Failure;
 pub use host::{Abort, CallFlags, Host};
-pub use limits::{DEPTH_MAX, EVALUATED_SCRIPTS_MAX, REDIS_VERSION, REPLY_BYTES_MAX, SOURCE_BYTES_MAX};
+pub use limits::{DEPTH_MAX, EVALUATED_SCRIPTS_MAX, REDIS_VERSION, SOURCE_BYTES_MAX};
 
-/// Executes the commands for scripts and functions.
+/// Executes the commands for scripts and functions. The Lua state is created at its first use.
+#[derive(Default)]
 pub struct Interpreter {
     cache: Cache,
 }
 
 impl Interpreter {
-    /// Returns an interpreter in which a script may allocate `memory_bytes_max` bytes, including garbage that is not
-    /// yet collected. The Lua state is created at its first use.
-    pub fn new(memory_bytes_max: usize) -> Self {
-        Self { cache: Cache::new(memory_bytes_max) }
-    }
-
     /// Executes `request`, which starts with EVAL, EVALSHA, FCALL, one of their read-only forms, SCRIPT or FUNCTION.
     /// The reply can be encoded in either version of the protocol.
     ///

@@ -2,8 +2,6 @@
 
 /// The largest script or library, in bytes. The compiler cannot be interrupted, so this bounds its time.
 pub const SOURCE_BYTES_MAX: usize = 1 << 20;
-/// The largest reply of a script, in bytes. Each value counts as 16 bytes plus the length of its text.
-pub const REPLY_BYTES_MAX: usize = 8 << 20;
 /// The deepest nesting of tables in replies, JSON and unpacked MessagePack. Their conversions are recursive.
 pub const DEPTH_MAX: usize = 200;
 /// The number of stored scripts that came from EVAL and not from SCRIPT LOAD.

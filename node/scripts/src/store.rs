@@ -52,20 +52,31 @@ impl Store<'_> {
         }
     }
 
-    /// Stores a script of EVAL if it is missing, and removes the oldest one beyond the limit.
-    pub(crate) fn add_evaluated_script(&mut self, sha: &Sha, body: &Bytes) -> Result<(), Abort> {
+    /// Stores a new script of EVAL. At the limit, this removes the oldest one that is not in use: `take_use` tells that once for
+    /// each use, and such a script moves to the end of the list.
+    pub(crate) fn add_evaluated_script(
+        &mut self,
+        sha: &Sha,
+        body: &Bytes,
+        take_use: impl Fn(&[u8]) -> bool,
+    ) -> Result<(), Abort> {
         // A script that frees memory must run although it cannot be stored.
-        if self.has_script(sha)? || self.0.is_out_of_memory() {
+        if self.0.is_out_of_memory() {
             return Ok(());
         }
-        self.call(&[word("HSET"), SCRIPTS, copy(sha), body.clone()])?;
-        if let Resp::Integer(count) = self.call(&[word("RPUSH"), EVALUATED, copy(sha)])?
-            && count > EVALUATED_SCRIPTS_MAX as i64
-            && let Some(oldest) = bulk(self.call(&[word("LPOP"), EVALUATED])?)
+        if let Resp::Integer(count) = self.call(&[word("LLEN"), EVALUATED])?
+            && EVALUATED_SCRIPTS_MAX as i64 <= count
         {
-            self.call(&[word("HDEL"), SCRIPTS, oldest])?;
+            while let Some(oldest) = bulk(self.call(&[word("LPOP"), EVALUATED])?) {
+                if !take_use(&oldest) {
+                    self.call(&[word("HDEL"), SCRIPTS, oldest])?;
+                    break;
+                }
+                self.call(&[word("RPUSH"), EVALUATED, oldest])?;
+            }
         }
-        Ok(())
+        self.call(&[word("HSET"), SCRIPTS, copy(sha), body.clone()])?;
+        self.call(&[word("RPUSH"), EVALUATED, copy(sha)]).map(drop)
     }
 
     pub(crate) fn remove_scripts(&mut self) -> Result<(), Abort> {

@@ -135,6 +135,9 @@ impl From<Refusal> for ApiError {
             Refusal::LimitExceeded { field, limit } => {
                 Self::new(ErrorReason::LimitExceeded, message).with("field", field).with("limit", limit)
             }
+            Refusal::LimitReached { limit, value } => {
+                Self::new(ErrorReason::LimitExceeded, message).with("field", limit.name()).with("limit", value)
+            }
             Refusal::IdZero => Self::new(ErrorReason::IdZero, message),
             Refusal::IdNotGreater { last_id } => Self::new(ErrorReason::IdNotGreater, message).with("last_id", last_id),
             Refusal::IdExhausted => Self::new(ErrorReason::IdExhausted, message),
@@ -184,7 +187,9 @@ impl From<Refusal> for ApiError {
             Refusal::NodeIncarnationMismatch { .. } => Self::invalid("node_id", message),
             Refusal::WrongType { .. } => Self::invalid("stream", message),
             // Only commands of Redis clients get these.
-            Refusal::OutOfMemory | Refusal::Value(_) | Refusal::Outdated => Self::invalid("message", message),
+            Refusal::OutOfMemory | Refusal::Value(_) | Refusal::Outdated | Refusal::ReplyNotKept => {
+                Self::invalid("message", message)
+            }
             // The service checks the permission again.
             Refusal::UsersChanged { .. } => Self::new(ErrorReason::PermissionDenied, message),
         }

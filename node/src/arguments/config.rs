@@ -116,8 +116,6 @@ impl Arguments {
                 sentinel_without_auth: self.sentinel_without_auth,
                 wait: Duration::from_millis(self.resp_wait_ms),
                 clients_bytes_max: self.resp_clients_bytes_max,
-                // Larger than the largest entry, so that a command with a slightly larger one gets the proper error.
-                argument_bytes_max: RespOptions::default().argument_bytes_max.max(2 * self.entry_bytes_max),
                 ..RespOptions::default()
             },
             security,

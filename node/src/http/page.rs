@@ -5,6 +5,8 @@ use std::sync::atomic::Ordering;
 use millstream_streams::limits::DATABASES;
 use millstream_streams::{Answer, EntryId, PendingQuery, PolicyCounters, PolicyInfo, Query, StreamName};
 
+use millstream_streams::ClusterLimit;
+
 use super::text::{Family, Value};
 use crate::access::Access;
 use crate::metrics::Metrics;
@@ -104,6 +106,9 @@ fn work(metrics: &Metrics) -> Vec<Family> {
     let times = used().map(|(name, calls)| ([("operation", *name)], Value::Times(calls.seconds.read())));
     let events = MARKS.iter().zip(&metrics.events);
     let events = events.map(|((name, _), count)| ([("event", *name)], Value::Count(count.load(Ordering::Relaxed))));
+    let refusals = ClusterLimit::ALL.iter().zip(&metrics.limit_refusals);
+    let refusals =
+        refusals.map(|(limit, count)| ([("limit", limit.name())], Value::Count(count.load(Ordering::Relaxed))));
     let expiries = metrics.certificate_expiries().clone().into_iter();
     vec![
         Family::gauge("certificate_expiry_timestamp_seconds", "When a certificate in use expires, as Unix time")
@@ -114,6 +119,11 @@ fn work(metrics: &Metrics) -> Vec<Family> {
             .rows(times),
         Family::gauge("redis_clients", "Connections of Redis clients")
             .value(std::sync::Arc::strong_count(&metrics.redis_clients).saturating_sub(1) as f64),
+        Family::counter(
+            "limit_refusals",
+            "Requests of the clients of this node that were refused at a limit of the cluster",
+        )
+        .rows(refusals),
         Family::counter("events", "Rare events").rows(events),
     ]
 }

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use millstream_streams::ClusterLimit;
 use parking_lot::{Mutex, MutexGuard};
 
 pub(crate) use calls::{Calls, Outcome};
@@ -25,6 +26,8 @@ pub(crate) struct Metrics {
     pub(crate) calls: BTreeMap<&'static str, Calls>,
     /// How often each of [`MARKS`] occurred.
     pub(crate) events: [AtomicU64; MARKS.len()],
+    /// The refusals at each limit of the cluster.
+    pub(crate) limit_refusals: [AtomicU64; ClusterLimit::ALL.len()],
     /// Each connection of a Redis client holds a clone.
     pub(crate) redis_clients: Arc<()>,
     pub(crate) traces: Option<Traces>,
@@ -40,6 +43,7 @@ impl Metrics {
         Arc::new(Self {
             calls: operations.map(|name| (name, Calls::default())).collect(),
             events: std::array::from_fn(|_| AtomicU64::new(0)),
+            limit_refusals: Default::default(),
             redis_clients: Arc::default(),
             traces,
             certificate_expiries: Mutex::default(),

@@ -31,6 +31,8 @@ pub struct Execute<'c> {
     /// How long the command may wait in the leader's queue before it is proposed. `None`: as long as the leader allows. Not
     /// sent with a group read that waits.
     pub queue_timeout: Option<Duration>,
+    /// No earlier attempt of this request can have an effect.
+    pub is_first_attempt: bool,
 }
 
 /// The result of [`Execute`]; `None`: a group read found nothing in time, and nothing was proposed.
@@ -106,7 +108,7 @@ pub struct Stored {
 impl<'c> Execute<'c> {
     /// A command that does not wait.
     pub(crate) fn new(request: Option<RequestId>, command: &'c Command, users_at: u64) -> Self {
-        Self { request, command, users_at, wait: Duration::ZERO, queue_timeout: None }
+        Self { request, command, users_at, wait: Duration::ZERO, queue_timeout: None, is_first_attempt: false }
     }
 
     fn proposal(&self) -> Bytes {
@@ -117,7 +119,7 @@ impl<'c> Execute<'c> {
     pub(super) fn from_proposal(proposal: &'c Proposal, wait_ms: u64, queue_timeout_ms: u64) -> Self {
         let queue_timeout = Some(queue_timeout_ms).filter(|ms| *ms != 0).map(Duration::from_millis);
         let Proposal { request, command, users_at, .. } = proposal;
-        Self { request: *request, command, users_at: *users_at, wait: Duration::from_millis(wait_ms), queue_timeout }
+        Self { wait: Duration::from_millis(wait_ms), queue_timeout, ..Self::new(*request, command, *users_at) }
     }
 }
 
@@ -196,6 +198,7 @@ impl Peers {
             queue_timeout_ms: call
                 .queue_timeout
                 .map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX).max(1)),
+            is_first_attempt: call.is_first_attempt,
         };
         let answer = self
             .call(&target, RpcKind::Execute, deadline, request, |mut client, request| async move {

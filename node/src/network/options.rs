@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use millstream_streams::limits::COMMAND_BYTES_MAX;
 
-/// Largest message between nodes, in bytes: 64 MiB.
-const MESSAGE_BYTES_MAX: usize = 64 << 20;
+/// Largest message between nodes, in bytes: the largest transaction or reply that an operator can allow, with its encoding.
+const MESSAGE_BYTES_MAX: usize = 1_280 << 20;
 /// The largest command that may be in a log, in bytes: earlier versions accepted any request of up to 34 MiB.
-const LOGGED_BYTES_MAX: usize = if COMMAND_BYTES_MAX < 35 << 20 { 35 << 20 } else { COMMAND_BYTES_MAX };
+pub(super) const LOGGED_BYTES_MAX: usize = if COMMAND_BYTES_MAX < 35 << 20 { 35 << 20 } else { COMMAND_BYTES_MAX };
 /// Upper bound of the other bytes in the message of a command: 1 MiB.
 const HEADERS_BYTES_MAX: usize = 1 << 20;
 
@@ -43,8 +43,8 @@ pub struct NetworkOptions {
     pub stream_window_bytes: u32,
     /// HTTP/2 flow control window of a connection, in bytes: 8 MiB.
     pub connection_window_bytes: u32,
-    /// Largest message, in bytes: 64 MiB, which is more than any log entry needs. Most are far smaller: the log
-    /// reader returns 2 MiB at a time, or one larger entry.
+    /// Largest message, in bytes: 1,280 MiB, for forwarded commands and their replies. Replication needs far less: the log reader
+    /// returns 2 MiB at a time, or one larger entry.
     pub message_bytes_max: usize,
     /// Bytes of a snapshot in one message: 512 KiB. Limited to 1 byte to 1 MiB, which is the maximum that a receiver
     /// accepts.
@@ -85,7 +85,7 @@ impl Default for NetworkOptions {
 impl NetworkOptions {
     /// Additional time for the answer to a request of this many bytes: 1 s per 2 MB, which 20 Mbit/s achieve. Without
     /// it the largest entries would time out on a slow connection again and again.
-    pub(super) fn time_for(&self, bytes: usize) -> Duration {
+    pub(crate) fn time_for(bytes: usize) -> Duration {
         Duration::from_millis(bytes as u64 / BYTES_PER_MS_MIN)
     }
 }

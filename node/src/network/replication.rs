@@ -24,6 +24,7 @@ use super::convert::{append_to_pb, stream_result_from_pb, unreachable};
 use super::error::PeerError;
 use super::identity::Stamp;
 use super::link::{Lane, Link};
+use super::options::NetworkOptions;
 use super::pacing::{Commits, Pause};
 use super::peers::{Peers, Target, later};
 use crate::types::{LogEntry, LogPayload, NodeId, TypeConfig};
@@ -97,7 +98,7 @@ where
 {
     async fn open(peers: Arc<Peers>, target: Target, first: Append, input: S) -> Result<Self, PeerError> {
         let link = peers.link(&target, Lane::Append)?;
-        let deadline = peers.options.answer_timeout + peers.options.time_for(payload_bytes(&first));
+        let deadline = peers.options.answer_timeout + NetworkOptions::time_for(payload_bytes(&first));
         let shared = Guard::new(first, input);
         let requests =
             Requests { shared: shared.0.clone(), peers: peers.clone(), to: target.id, link: link.clone(), held: None };
@@ -357,7 +358,7 @@ impl<S: Stream<Item = Append> + Send + Unpin + 'static> Stream for Requests<S> {
         let stamp = Stamp::now(&*peers.context, request.vote.leader_id);
         shared.outstanding.push_back(Sent {
             stamp,
-            at: stamp.sent + peers.options.time_for(bytes),
+            at: stamp.sent + NetworkOptions::time_for(bytes),
             has_entries,
             is_small,
         });

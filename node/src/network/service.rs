@@ -34,7 +34,7 @@ use super::identity::PeerContext;
 use super::join::{JoinOutcome, JoinRequest};
 use super::link::FRAME_BYTES;
 use super::membership::{self, ChangeOutcome, MemberChange, MembershipError};
-use super::options::NetworkOptions;
+use super::options::{LOGGED_BYTES_MAX, NetworkOptions};
 use super::receive_snapshot::Receiver;
 use super::snapshot::SnapshotOffer;
 use super::throttle::Throttle;
@@ -143,7 +143,7 @@ impl RaftService for RaftApi {
         let api = self.0.clone();
         let mut incoming = request.into_inner();
         // A client opens a stream only when it has a request to send.
-        let begin_timeout = api.options.answer_timeout + api.options.time_for(api.options.message_bytes_max);
+        let begin_timeout = api.options.answer_timeout + NetworkOptions::time_for(LOGGED_BYTES_MAX);
         let first = match tokio::time::timeout(begin_timeout, incoming.message()).await {
             Ok(first) => first?.ok_or_else(|| Status::invalid_argument("a replication stream without requests"))?,
             Err(_) => return Err(Status::aborted("the replication stream has no request in time")),
@@ -342,7 +342,10 @@ impl RaftService for RaftApi {
         let request = request.into_inner();
         let from = self.0.admit(request.envelope.as_ref(), None)?;
         let proposal = decode_proposal(&request.proposal)?;
-        let call = Execute::from_proposal(&proposal, 0, request.queue_timeout_ms);
+        let call = Execute {
+            is_first_attempt: request.is_first_attempt,
+            ..Execute::from_proposal(&proposal, 0, request.queue_timeout_ms)
+        };
         let result = commands::executed_to_pb(self.0.commands.execute(from, call, &|| {}).await);
         Ok(Response::new(pb::ExecuteResponse { envelope: self.0.sign(from), result: Some(result) }))
     }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use millstream_streams::{Part, Parts};
 use serde::Serialize;
 
 use super::error::ToolError;
@@ -311,6 +312,7 @@ fn replay(
     };
     let applied = covered.map_or(0, |log_id| log_id.index);
     let (mut proposals, mut newest_at_covered) = (0, None);
+    let mut parts = Parts::default();
     for frame in frames {
         let entry = match frame {
             Ok(frame) if frame.group == GROUP => match frame.content {
@@ -330,7 +332,12 @@ fn replay(
         if let LogPayload::Normal(proposal) = &entry.payload {
             proposals += 1;
             progress("replay", proposals);
-            if let Err(error) = millstream_streams::Proposal::decode(&proposal.0) {
+            let proposal = match Part::decode(&proposal.0).map(|part| parts.add(entry.log_id.index, part)) {
+                None => proposal.0.clone(),
+                Some(Some(all)) => all.concat().into(),
+                Some(None) => continue,
+            };
+            if let Err(error) = millstream_streams::Proposal::decode(&proposal) {
                 checked.damage.push(format!("the proposal of log entry {}: {error}", entry.log_id.index));
             }
         }

@@ -87,7 +87,7 @@ impl Replica {
         let network = NetworkFactory(peers.clone());
         // openraft applies the log here, and no checkpoints are written yet: with backpressure it could wait forever.
         let suspended = backpressure.suspend();
-        let raft = Raft::new(shared.node_id(), raft_config, network, log, StateMachine(shared.clone()))
+        let raft = Raft::new(shared.node_id(), raft_config, network, log, StateMachine::new(shared.clone()))
             .await
             .map_err(|fatal| StartError::Raft(fatal.to_string()))?;
         drop(suspended);

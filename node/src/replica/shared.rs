@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use millstream_streams::{Blocks, NodeRecord, State};
+use millstream_streams::{Blocks, ClusterLimits, NodeRecord, State};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::watch;
 
@@ -45,6 +45,8 @@ pub(crate) struct Shared {
     /// Copied from the state, like the identities.
     pub(super) users: watch::Sender<Arc<Users>>,
     users_changed_at: AtomicU64,
+    /// Copied from the state. `None` before its upgrade.
+    limits: RwLock<Option<ClusterLimits>>,
     pub(crate) failure: Arc<NodeFailure>,
 }
 
@@ -52,10 +54,22 @@ pub(crate) struct Shared {
 pub(crate) struct Machine {
     pub(crate) state: State,
     pub(crate) last_applied: Option<LogId>,
+    /// The same without the parts of a command that is not complete yet. They are not in the state, so a checkpoint ends before them.
+    pub(crate) last_complete: Option<LogId>,
     pub(crate) membership: StoredMembership,
 }
 
 impl Machine {
+    /// A state that contains the log up to `last_applied`.
+    pub(crate) fn new(state: State, last_applied: Option<LogId>, membership: StoredMembership) -> Self {
+        Self { state, last_applied, last_complete: last_applied, membership }
+    }
+
+    /// The index that a checkpoint would cover.
+    pub(crate) fn complete_index(&self) -> u64 {
+        self.last_complete.as_ref().map_or(0, |id| id.index)
+    }
+
     pub(crate) fn applied_index(&self) -> u64 {
         self.last_applied.as_ref().map_or(0, |id| id.index)
     }
@@ -96,6 +110,7 @@ impl Shared {
         let cluster_id: Arc<str> = data_dir.identity().cluster_id.as_deref().unwrap_or_default().into();
         let applied = watch::Sender::new(machine.applied_index());
         let users = Users::of(&machine.state);
+        let limits = RwLock::new(limits_of(&machine.state));
         let state_dir = Arc::new(state_dir);
         let failure = Arc::new(NodeFailure::new(world.clone(), state_dir.clone()));
         let blocks = StoredBlocks::new(store).reporting_to(Arc::downgrade(&failure));
@@ -116,6 +131,7 @@ impl Shared {
             identities: RwLock::new(Identities { cluster_id, nodes: BTreeMap::new() }),
             users_changed_at: AtomicU64::new(users.changed_at),
             users: watch::Sender::new(Arc::new(users)),
+            limits,
             failure,
         });
         shared.refresh_identities();
@@ -188,9 +204,15 @@ impl Shared {
         self.users_changed_at.load(Ordering::Acquire)
     }
 
-    /// Copies the users from the state. The caller holds its lock, so that no query sees a state
+    /// The limits of the cluster as of the last applied command; `None` before the [upgrade](State::is_upgraded).
+    pub(crate) fn limits(&self) -> Option<ClusterLimits> {
+        *self.limits.read()
+    }
+
+    /// Copies the users and the limits from the state. The caller holds its lock, so that no query sees a state
     /// that is newer than the permissions.
-    pub(crate) fn refresh_users(&self, state: &State) {
+    pub(crate) fn refresh_settings(&self, state: &State) {
+        *self.limits.write() = limits_of(state);
         if state.users_changed_at() != self.users_changed_at() {
             self.users.send_replace(Arc::new(Users::of(state)));
             self.users_changed_at.store(state.users_changed_at(), Ordering::Release);
@@ -238,4 +260,8 @@ impl Shared {
     pub(crate) fn is_suspect(&self) -> bool {
         self.failure.is_corrupt()
     }
+}
+
+fn limits_of(state: &State) -> Option<ClusterLimits> {
+    state.is_upgraded().then(|| *state.limits())
 }

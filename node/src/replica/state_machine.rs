@@ -3,8 +3,9 @@
 use std::io;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::{Stream, StreamExt};
-use millstream_streams::{Applied, ApplyError, Change, Decoded, Reply};
+use millstream_streams::{Applied, ApplyError, Change, Decoded, Part, Parts, Reply};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 
@@ -14,7 +15,7 @@ use super::shared::Machine;
 use super::snapshot::install::{self, CheckpointSnapshot, SnapshotData};
 use super::snapshot::send;
 use super::subsystems::Subsystems;
-use crate::types::{LogEntry, LogId, LogPayload, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::types::{LogEntry, LogId, LogPayload, Proposal, SnapshotMeta, StoredMembership, TypeConfig};
 
 /// Entries applied under one hold of the state's lock: queries wait for at most this many.
 const APPLY_CHUNK: usize = 128;
@@ -22,30 +23,71 @@ const APPLY_CHUNK: usize = 128;
 /// This cluster's Raft.
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
-pub(crate) struct StateMachine(pub(crate) Arc<Subsystems>);
+pub(crate) struct StateMachine {
+    shared: Arc<Subsystems>,
+    /// The parts of the large command at the end of the applied log.
+    parts: Parts,
+}
+
+/// What a log entry means for the state.
+enum Prepared {
+    /// It is blank, a membership, or a part of a command that can no longer be completed.
+    Nothing,
+    /// It is a part of a command, but not the last one.
+    Part,
+    /// It is a command, or completes one. The bytes are those of the whole proposal.
+    Command(Bytes, Result<Decoded, ApplyError>),
+}
 
 impl StateMachine {
-    /// Loads the blocks that group reads and claims need on another thread, because connections and heartbeats need this one.
-    async fn read_ahead(&self, proposals: &[Option<Result<Decoded, ApplyError>>]) {
-        let proposals = || proposals.iter().flatten().flatten().map(Decoded::proposal);
-        let now_ms = proposals().map(|proposal| proposal.at_ms).max().unwrap_or_default();
-        let ahead = self.0.machine().state.read_ahead(proposals().map(|proposal| &proposal.command), now_ms);
-        let bytes_max = self.0.config.limits.response_bytes_max;
-        if ahead.run(&Cached(&self.0.blocks), bytes_max).is_ok() {
-            return;
-        }
-        self.0.world.probe.mark("blocks_read_ahead");
-        let blocks = self.0.blocks.clone();
-        // A command that needs a block reports it if it cannot be read.
-        let _ = Box::pin(self.0.world.blocking(move || Ok(ahead.run(&*blocks, bytes_max)))).await;
+    pub(crate) fn new(shared: Arc<Subsystems>) -> Self {
+        Self { shared, parts: Parts::default() }
     }
 
-    /// Applies one entry; `decoded` is its proposal. With `serve`, a client of this node waits for the result.
+    /// Decodes an entry before the state is locked. A command in parts is decoded on another thread.
+    async fn prepare(&mut self, entry: &LogEntry) -> io::Result<Prepared> {
+        let LogPayload::Normal(Proposal(bytes)) = &entry.payload else {
+            self.parts.clear();
+            return Ok(Prepared::Nothing);
+        };
+        let decode = |bytes: Bytes| Prepared::Command(bytes.clone(), Decoded::new(&bytes));
+        let Some(part) = Part::decode(bytes) else {
+            self.parts.clear();
+            return Ok(decode(bytes.clone()));
+        };
+        match self.parts.add(entry.log_id.index, part) {
+            Some(all) => Box::pin(self.shared.world.blocking(move || Ok(decode(all.concat().into())))).await,
+            None if self.parts.is_empty() => Ok(Prepared::Nothing),
+            None => Ok(Prepared::Part),
+        }
+    }
+
+    /// Loads the blocks that group reads and claims need on another thread, because connections and heartbeats need this one.
+    async fn read_ahead(&self, entries: &[Prepared]) {
+        let proposals = || {
+            entries.iter().filter_map(|entry| match entry {
+                Prepared::Command(_, Ok(decoded)) => Some(decoded.proposal()),
+                _ => None,
+            })
+        };
+        let now_ms = proposals().map(|proposal| proposal.at_ms).max().unwrap_or_default();
+        let ahead = self.shared.machine().state.read_ahead(proposals().map(|proposal| &proposal.command), now_ms);
+        let bytes_max = self.shared.config.limits.response_bytes_max;
+        if ahead.run(&Cached(&self.shared.blocks), bytes_max).is_ok() {
+            return;
+        }
+        self.shared.world.probe.mark("blocks_read_ahead");
+        let blocks = self.shared.blocks.clone();
+        // A command that needs a block reports it if it cannot be read.
+        let _ = Box::pin(self.shared.world.blocking(move || Ok(ahead.run(&*blocks, bytes_max)))).await;
+    }
+
+    /// Applies one entry. With `serve`, a client of this node waits for the result.
     fn apply_entry(
         &self,
         machine: &mut Machine,
         entry: LogEntry,
-        decoded: Option<Result<Decoded, ApplyError>>,
+        prepared: Prepared,
         serve: bool,
     ) -> Result<Option<Applied>, ApplyError> {
         let index = entry.log_id.index;
@@ -55,37 +97,29 @@ impl StateMachine {
             "entry {index} is applied after entry {}",
             machine.applied_index()
         );
-        let probe = &*self.0.world.probe;
-        let applied = match entry.payload {
-            LogPayload::Blank => {
-                probe.applied(index, term, &[], None, false);
-                None
-            }
-            LogPayload::Normal(proposal) => {
-                let decoded = decoded.unwrap_or_else(|| Decoded::new(&proposal.0))?;
-                let applied = machine.state.apply_decoded(index, decoded, &*self.0.blocks, serve)?;
-                probe.applied(index, term, &proposal.0, Some(&applied.outcome), applied.repeated);
+        let probe = &*self.shared.world.probe;
+        if !matches!(prepared, Prepared::Part) || millstream_streams::mutant!(CheckpointWithinParts) {
+            machine.last_complete = Some(entry.log_id);
+        }
+        let applied = match prepared {
+            Prepared::Command(proposal, decoded) => {
+                let applied = machine.state.apply_decoded(index, decoded?, &*self.shared.blocks, serve)?;
+                probe.applied(index, term, &proposal, Some(&applied.outcome), applied.repeated);
                 Some(applied)
             }
-            LogPayload::Membership(membership) => {
+            Prepared::Nothing | Prepared::Part => {
                 probe.applied(index, term, &[], None, false);
-                machine.membership = StoredMembership::new(Some(entry.log_id), membership);
                 None
             }
         };
+        if let LogPayload::Membership(membership) = entry.payload {
+            machine.membership = StoredMembership::new(Some(entry.log_id), membership);
+        }
         machine.last_applied = Some(entry.log_id);
         if index.is_multiple_of(digests::STEP) {
-            self.0.digests.record_state(&self.0.data, machine);
+            self.shared.digests.record_state(&self.shared.data, machine);
         }
         Ok(applied)
-    }
-}
-
-/// The proposal of an entry, if it has one.
-fn decode(entry: &LogEntry) -> Option<Result<Decoded, ApplyError>> {
-    match &entry.payload {
-        LogPayload::Normal(proposal) => Some(Decoded::new(&proposal.0)),
-        LogPayload::Blank | LogPayload::Membership(_) => None,
     }
 }
 
@@ -102,7 +136,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = CheckpointBuilder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
-        let machine = self.0.machine();
+        let machine = self.shared.machine();
         Ok((machine.last_applied, machine.membership.clone()))
     }
 
@@ -122,19 +156,22 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let mut identities_changed = false;
             // The proposals of this node have passed the throttle, and their clients wait.
             let has_proposals = chunk.iter().flatten().any(|(_, responder)| responder.is_some());
-            if !has_proposals && self.0.checkpoints.backpressure.is_full() {
-                self.0.world.probe.mark("back_pressure");
-                self.0.checkpoints.backpressure.wait().await;
+            if !has_proposals && self.shared.checkpoints.backpressure.is_full() {
+                self.shared.world.probe.mark("back_pressure");
+                self.shared.checkpoints.backpressure.wait().await;
             }
-            let decoded: Vec<_> = chunk.iter().map(|item| decode(&item.as_ref().ok()?.0)).collect();
-            self.read_ahead(&decoded).await;
+            let chunk = chunk.into_iter().collect::<io::Result<Vec<_>>>()?;
+            let mut prepared = Vec::with_capacity(chunk.len());
+            for (entry, _) in &chunk {
+                prepared.push(self.prepare(entry).await?);
+            }
+            self.read_ahead(&prepared).await;
             let applied_index = {
-                let mut machine = self.0.machine_mut();
-                for (item, decoded) in chunk.into_iter().zip(decoded) {
-                    let (entry, responder) = item?;
+                let mut machine = self.shared.machine_mut();
+                for ((entry, responder), prepared) in chunk.into_iter().zip(prepared) {
                     let mut applied = self
-                        .apply_entry(&mut machine, entry, decoded, responder.is_some())
-                        .inspect_err(|error| self.0.failure.apply_failed(error))
+                        .apply_entry(&mut machine, entry, prepared, responder.is_some())
+                        .inspect_err(|error| self.shared.failure.apply_failed(error))
                         .map_err(|error| io::Error::other(format!("an entry could not be applied: {error}")))?;
                     if let Some(applied) = &mut applied {
                         changes.append(&mut applied.changes);
@@ -144,19 +181,19 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                         answers.push((responder, applied));
                     }
                 }
-                self.0.refresh_users(&machine.state);
-                self.0.checkpoints.set_dirty(&machine.state);
+                self.shared.refresh_settings(&machine.state);
+                self.shared.checkpoints.set_dirty(&machine.state);
                 let first_ms = machine.state.timers().next().map(|(deadline_ms, _)| deadline_ms);
-                self.0.first_deadline_ms.send_if_modified(|known| std::mem::replace(known, first_ms) != first_ms);
+                self.shared.first_deadline_ms.send_if_modified(|known| std::mem::replace(known, first_ms) != first_ms);
                 machine.applied_index()
             };
             if identities_changed {
-                self.0.refresh_identities();
+                self.shared.refresh_identities();
             }
             // Waiting readers are woken before producers get their answers: once a producer knows that its entry is
             // appended, the readers are being served.
-            self.0.watch.notify(&changes);
-            self.0.applied.send_replace(applied_index);
+            self.shared.watch.notify(&changes);
+            self.shared.applied.send_replace(applied_index);
             if let [first, .., last] = &mut answers[..]
                 && millstream_streams::mutant!(AnswersExchanged)
             {
@@ -170,21 +207,21 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn try_create_snapshot_builder(&mut self, _force: bool) -> Option<Self::SnapshotBuilder> {
-        Some(CheckpointBuilder(self.0.clone()))
+        Some(CheckpointBuilder(self.shared.clone()))
     }
 
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
-        CheckpointBuilder(self.0.clone())
+        CheckpointBuilder(self.shared.clone())
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> io::Result<()> {
-        install::install(&self.0, &self.0.digests, meta, snapshot).await?;
-        self.0.checkpoints.set_dirty(&self.0.machine().state);
+        install::install(&self.shared, &self.shared.digests, meta, snapshot).await?;
+        self.shared.checkpoints.set_dirty(&self.shared.machine().state);
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<CheckpointSnapshot>> {
-        Ok(send::newest(&self.0.data, &self.0.outgoing))
+        Ok(send::newest(&self.shared.data, &self.shared.outgoing))
     }
 }
 

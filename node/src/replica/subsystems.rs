@@ -12,6 +12,7 @@ use super::checkpoint::write::Checkpoints;
 use super::disk::space::FreeSpace;
 use super::integrity::digests::Digests;
 use super::integrity::scrub::Scrub;
+use super::leader::busy::Busy;
 use super::leader::contact::{Contact, OtherClusters, Removal};
 use super::membership::feature_levels::FeatureLevels;
 use super::shared::Shared;
@@ -29,6 +30,7 @@ pub(crate) struct Subsystems {
     pub(crate) disk_hangs: AtomicBool,
     pub(crate) outgoing: Arc<Outgoing>,
     pub(crate) incoming: Incoming,
+    pub(crate) busy: Busy,
     pub(crate) contact: Contact,
     pub(crate) removal: Removal,
     pub(crate) other_clusters: OtherClusters,
@@ -50,6 +52,7 @@ impl Subsystems {
             free_space,
             disk_hangs: AtomicBool::new(false),
             incoming: Incoming::default(),
+            busy: Busy::default(),
             contact: Contact::default(),
             removal: Removal::default(),
             other_clusters: OtherClusters::default(),

@@ -55,7 +55,10 @@ impl Service {
         call: Execute<'_>,
         on_blocked: &(dyn Fn() + Sync),
     ) -> Executed {
-        let Execute { request, command, users_at, wait, queue_timeout } = call;
+        let Execute { request, command, users_at, wait, queue_timeout, is_first_attempt } = call;
+        if self.replica.needs_upgrade(command) {
+            Box::pin(self.replica.upgrade()).await?;
+        }
         let presence = || self.presence(from.filter(|_| !wait.is_zero()));
         let executed = match command {
             // Boxed, as the future of every command would otherwise be as large as these.
@@ -69,8 +72,11 @@ impl Service {
                 Box::pin(self.pop_here(request, (command, kind, keys), users_at, deadline, presence(), on_blocked))
                     .await
             }
-            _ if command.has_scripts() => Box::pin(self.run_scripts(request, command, users_at)).await.map(Some),
-            _ => self.propose(request, command, users_at, queue_timeout).await.map(Some),
+            _ => match self.let_waiters_go_first(command, is_first_attempt).await {
+                Err(error) => Err(error),
+                Ok(()) if command.has_scripts() => Box::pin(self.run_scripts(call)).await.map(Some),
+                Ok(()) => self.propose(request, command, users_at, queue_timeout).await.map(Some),
+            },
         };
         to_executed(executed)
     }

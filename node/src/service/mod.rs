@@ -21,6 +21,7 @@ mod coalesce_queue;
 mod consumer_times;
 mod diagnostics;
 mod leader;
+mod limit_refusals;
 mod login;
 mod measure;
 mod membership;
@@ -40,11 +41,12 @@ mod sessions;
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests;
 mod users;
+mod waiters_first;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_streams::{BlockError, Refusal};
+use millstream_streams::{BlockError, ClusterLimit, Refusal};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -60,6 +62,7 @@ use coalesce_queue::CoalesceQueue;
 pub(crate) use diagnostics::{ClusterView, Explanation, NodeView, Report, Searched, words};
 use diagnostics::{ReportCache, Trends};
 pub(crate) use leader::LeaderCalls;
+use limit_refusals::LimitWarnings;
 pub(crate) use login::Login;
 pub(crate) use measure::operations;
 pub(crate) use query::Answered;
@@ -152,6 +155,7 @@ pub(crate) struct Service {
     remote_calls: Arc<Semaphore>,
     followers: Arc<Followers>,
     scripts: Arc<Scripts<Result<Committed>>>,
+    limit_warnings: Arc<LimitWarnings>,
     reports: Arc<ReportCache>,
     trends: Arc<Trends>,
     /// The TLS settings of the ports.
@@ -179,6 +183,7 @@ impl Service {
             remote_calls,
             followers: Arc::default(),
             scripts: Arc::new(Scripts::new()),
+            limit_warnings: Arc::default(),
             reports: Arc::default(),
             trends: Arc::new(Trends::new()),
             certificates: Arc::new([]),
@@ -188,6 +193,11 @@ impl Service {
     /// Reports the expiry of these certificates from now on.
     pub(crate) fn with_certificates(self, certificates: Arc<[Arc<Tls>]>) -> Self {
         Self { certificates, ..self }
+    }
+
+    /// Logs and counts that a client of this node was refused at a limit, with the error `text`.
+    pub(crate) fn note_refusal(&self, limit: ClusterLimit, user: &str, text: &str) {
+        self.limit_warnings.note(self.metrics.as_deref(), limit, user, text);
     }
 
     /// Counts calls from now on.

@@ -8,9 +8,6 @@ use millstream_streams::{Command, RequestId};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// What a script may allocate, in bytes.
-const MEMORY_BYTES_MAX: usize = 128 << 20;
-
 /// `R` is the result of a request.
 pub(super) struct Scripts<R> {
     pub(super) queue: Mutex<Queue<R>>,
@@ -34,12 +31,14 @@ pub(super) struct ScriptRequest {
     pub(super) command: Command,
     /// See [`Proposal::users_at`](millstream_streams::Proposal::users_at).
     pub(super) users_at: u64,
+    /// See [`Execute::is_first_attempt`](crate::network::Execute::is_first_attempt).
+    pub(super) is_first_attempt: bool,
 }
 
 impl<R> Scripts<R> {
     pub(super) fn new() -> Self {
         let queue = Mutex::new(Queue { waiting: VecDeque::new(), is_served: false });
-        Self { queue, interpreter: Mutex::new(Interpreter::new(MEMORY_BYTES_MAX)) }
+        Self { queue, interpreter: Mutex::default() }
     }
 
     /// Drops the requests of cancelled callers, and returns true if the task that runs rounds must continue. After

@@ -32,6 +32,40 @@ impl Watch {
         self.group_waiter(&GroupName::of_type(kind), keys, false)
     }
 
+    /// Returns true if there is any waiter for elements or for the entries of a group.
+    pub(crate) fn has_queues(&self) -> bool {
+        !self.waiting().queues.waiters.is_empty()
+    }
+
+    /// Returns true if a client waits for the elements of a list or sorted set with this name.
+    pub(crate) fn awaits_elements(&self, key: &Key) -> bool {
+        self.waiting().queues.queues.get(key).is_some_and(|queues| queues.keys().any(GroupName::is_of_type))
+    }
+
+    /// Resolves when the waiters of these keys that were woken before the call have asked for a delivery or found nothing. `None`: the
+    /// waiters for any element.
+    pub(crate) async fn woken_served(&self, keys: Option<&[&Key]>) {
+        let is_concerned = |waiter: &QueuedWaiter| match keys {
+            Some(keys) => keys.iter().any(|key| waiter.streams.contains(*key)),
+            None => waiter.group.is_of_type(),
+        };
+        let (wakes, decision) = {
+            let queues = &self.waiting().queues;
+            (queues.wakes, queues.decision.clone())
+        };
+        loop {
+            let decided = decision.notified();
+            {
+                let queues = &self.waiting().queues;
+                let mut woken = queues.undecided.range(..wakes).filter_map(|(_, ticket)| queues.waiters.get(ticket));
+                if !woken.any(is_concerned) {
+                    return;
+                }
+            }
+            decided.await;
+        }
+    }
+
     /// Registers a waiter of this group on these streams, at the end of their queues. `claims`: it wants released pending
     /// entries as well as new ones.
     pub fn group_waiter<'a>(
@@ -51,7 +85,7 @@ impl Watch {
             notify: notify.clone(),
             claims,
             woken: false,
-            undecided: false,
+            undecided: None,
             turn: turn.clone(),
             deleted: None,
         };

@@ -12,6 +12,12 @@ pub(super) struct Queues {
     pub(super) queues: BTreeMap<StreamName, BTreeMap<GroupName, Box<Queue>>>,
     /// By ticket.
     pub(super) waiters: BTreeMap<u64, QueuedWaiter>,
+    /// The tickets of the [undecided](QueuedWaiter::undecided) waiters, by the number of their wake.
+    pub(super) undecided: BTreeMap<u64, u64>,
+    /// The number of the next wake.
+    pub(super) wakes: u64,
+    /// Notified when a waiter is no longer undecided.
+    pub(super) decision: Arc<Notify>,
     /// How often a waiter was looked up: the tests measure the cost of an operation by it.
     #[cfg(test)]
     pub(super) lookups: u64,
@@ -44,8 +50,8 @@ pub(super) struct QueuedWaiter {
     /// Woken, and has not read the state since.
     pub(super) woken: bool,
     /// Woken, and has neither asked for a delivery nor found that there is nothing to deliver. The waiters behind it wait
-    /// until it has done one of the two.
-    pub(super) undecided: bool,
+    /// until it has done one of the two. The value is the number of the wake.
+    pub(super) undecided: Option<u64>,
     /// Notified when no waiter before this one may be undecided any more.
     pub(super) turn: Arc<Notify>,
     /// The first of its streams whose group was deleted.
@@ -168,12 +174,15 @@ impl Queues {
     }
 
     pub(super) fn wake(&mut self, ticket: u64) {
+        let next = self.wakes;
         let Some(waiter) = self.waiter(ticket) else { return };
         waiter.woken = true;
-        waiter.undecided = true;
+        let number = *waiter.undecided.get_or_insert(next);
         waiter.notify.notify_one();
         let group = waiter.group.clone();
         let streams = waiter.streams.clone();
+        self.wakes += 1;
+        self.undecided.insert(number, ticket);
         for stream in &*streams {
             let Some(queue) = self.queue(stream, &group) else { continue };
             queue.asleep.remove(&ticket);
@@ -204,10 +213,12 @@ impl Queues {
 
     /// The waiter is no longer undecided. Notifies those behind it whose turn may have come.
     pub(super) fn decided(&mut self, ticket: u64) {
-        let Some(waiter) = self.waiter(ticket).filter(|waiter| waiter.undecided) else { return };
-        waiter.undecided = false;
+        let Some(waiter) = self.waiter(ticket) else { return };
+        let Some(number) = waiter.undecided.take() else { return };
         let group = waiter.group.clone();
         let streams = waiter.streams.clone();
+        self.undecided.remove(&number);
+        self.decision.notify_waiters();
         for stream in &*streams {
             let free = self.queue(stream, &group).map(|queue| queue.decided(ticket)).unwrap_or_default();
             for ticket in free {

@@ -11,6 +11,10 @@ pub trait Clock: Send + Sync + 'static {
     }
     /// Time since a fixed moment. Never decreases.
     fn monotonic(&self) -> Duration;
+    /// The CPU time of the calling thread since a fixed moment.
+    fn thread_cpu(&self) -> Duration {
+        self.monotonic()
+    }
 }
 
 pub struct SystemClock {
@@ -38,5 +42,14 @@ impl Clock for SystemClock {
 
     fn monotonic(&self) -> Duration {
         self.start.elapsed()
+    }
+
+    fn thread_cpu(&self) -> Duration {
+        let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+        // SAFETY: `time` is valid for the write.
+        match unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut time) } {
+            0 => Duration::new(time.tv_sec as u64, time.tv_nsec as u32),
+            _ => self.monotonic(),
+        }
     }
 }

@@ -69,7 +69,7 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 41] = [
+pub const MARKS: [(&str, &str); 44] = [
     ("asked_again", "a command with an unknown outcome was sent again, and answered"),
     ("back_pressure", "apply waited for a checkpoint"),
     ("blocks_read_ahead", "blocks were loaded on another thread before a group read or a claim was applied"),
@@ -77,6 +77,7 @@ pub const MARKS: [(&str, &str); 41] = [
     ("checkpoint_refused", "a checkpoint was due, but the disk was full or the state was corrupt"),
     ("checkpoint_written", "a checkpoint was written"),
     ("cluster_formed", "this node formed the cluster"),
+    ("command_in_parts", "a large command was written to the log in parts"),
     ("commands_batched", "commands of several Redis clients shared a log entry"),
     ("commit_unknown", "a proposal was answered COMMIT_UNKNOWN"),
     ("dead_swept", "garbage collection removed rows of deleted data"),
@@ -99,10 +100,12 @@ pub const MARKS: [(&str, &str); 41] = [
     ("overloaded", "a proposal was refused with OVERLOADED"),
     ("permission_renewed", "a permission was checked again, as the users had changed"),
     ("pipeline_applied", "reads and writes of any kind shared a log entry"),
+    ("pipeline_divided", "a pipeline was divided, so that a waiting client got an element before the next request"),
     ("readdressed", "a member's peer address was changed"),
     ("removal_noticed", "a node learned that it was removed from its cluster"),
     ("replication_paused", "the leader collected entries for a follower that commits did not wait for"),
     ("retention_due", "the leader proposed to fire timers"),
+    ("scripts_only_read", "scripts without effects were answered without a log entry"),
     ("scripts_outdated", "the effects of scripts were discarded, because another entry was applied before them"),
     ("segment_recycled", "an old segment's file became a new one"),
     ("snapshot_installed", "a snapshot was installed"),

@@ -59,6 +59,7 @@ pub use timers::Timer;
 pub use types::blob::Blob;
 pub use types::change::Change;
 pub use types::channel::{ByKind, Message, SubscriptionKind};
+pub use types::cluster_limits::{ClusterLimit, ClusterLimits};
 pub use types::datum::Datum;
 pub use types::entry::{Entry, Fields, FieldsError};
 pub use types::entry_id::{EntryId, ParseEntryIdError};

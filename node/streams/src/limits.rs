@@ -1,8 +1,8 @@
 //! All limits of the state machine, with their units and reasons.
 //!
 //! They are constants because all replicas must agree on them: with a configurable limit, one replica could refuse what
-//! another applies. Limits that an operator can lower, such as that of 1 MiB for an entry, are enforced by the node
-//! before it proposes a command.
+//! another applies. Limits that an operator can change are either [replicated](crate::ClusterLimits), or, like that of
+//! 1 MiB for an entry, enforced by the node before it proposes a command.
 
 /// Bytes of a stream, group or consumer name. Names are part of keys and of every command, so they must be small.
 pub const NAME_BYTES_MAX: usize = 1024;
@@ -45,7 +45,7 @@ pub const IDEMPOTENCY_KEYS_MAX: u32 = 10_000;
 pub const IDEMPOTENCY_KEYS_DEFAULT: u32 = 100;
 /// Idempotency keys in one row.
 pub const IDEMPOTENCY_PAGE_KEYS: u64 = 128;
-/// Operations in one batch.
+/// Operations in one batch, unless it is a [transaction](crate::BatchMode::Transaction), which only its size limits.
 pub const BATCH_OPERATIONS_MAX: usize = 10_000;
 /// Guards in one batch.
 pub const BATCH_GUARDS_MAX: usize = 1_000;
@@ -59,6 +59,8 @@ pub const WORK_MAX: u64 = 100_000;
 pub const PIPELINE_LARGE_WORK: u64 = 1_000;
 /// A pipeline ends when it has flushed this many bytes of values or copied as many of streams: 16 MiB. A checkpoint can then free them.
 pub const PIPELINE_UNCOUNTED_BYTES_MAX: u64 = 16 << 20;
+/// After the upgrade, a pipeline ends when its commands have examined this many elements of values. That takes some milliseconds.
+pub const PIPELINE_ELEMENTS_MAX: u64 = 20_000;
 /// Streams in one enforcement of retention.
 pub const RETENTION_STREAMS_MAX: usize = 1_000;
 /// Entries that one enforcement of retention deletes from all its streams together: limits the time for which it blocks
@@ -136,7 +138,7 @@ pub const USER_COMMANDS_BYTES_MAX: usize = 16 * 1024;
 /// Patterns of the streams that a user may access, and patterns of its channels. Each access may compare all of them.
 pub const USER_PATTERNS_MAX: usize = 1_000;
 
-/// Bytes of a published message: 8 MiB.
+/// Bytes of a published message before the upgrade: 8 MiB.
 pub const MESSAGE_BYTES_MAX: usize = 8 << 20;
 /// Channels and patterns in one report of the subscribers of a node.
 pub const SUBSCRIBER_COUNTS_MAX: usize = 1_000;
@@ -160,15 +162,19 @@ const _: () = assert!(SESSION_WINDOW.is_multiple_of(SESSION_PAGE_REPLIES), "a wi
 
 /// Databases that clients can select.
 pub const DATABASES: u8 = 16;
-/// Bytes of a string: 8 MiB. A change of a string copies it.
+/// Bytes of a string before the [upgrade](crate::State::is_upgraded): 8 MiB.
 pub const STRING_BYTES_MAX: usize = 8 << 20;
 /// The memory of all values other than streams, until an operator sets another limit: 1 GiB.
 pub const VALUE_MEMORY_BYTES_DEFAULT: u64 = 1 << 30;
-/// A transaction or a script that has begun below that limit may add this many bytes in spite of it: 256 MiB.
+/// A transaction or a script that has begun below that limit may add this many bytes in spite of it, before the upgrade: 256 MiB.
 pub const VALUE_GROWTH_BYTES_MAX: u64 = 256 << 20;
-/// Bytes of the result of one command on values: 16 MiB. A session may keep it, and it must fit into one message between nodes.
+/// Bytes of the result of one command on values before the upgrade: 16 MiB.
 pub const REPLY_BYTES_MAX: u64 = 16 << 20;
-/// What each item counts in that limit besides its bytes.
+/// Bytes of an encoded outcome that a session records after the upgrade: more than any outcome had before it.
+pub const RECORDED_BYTES_MAX: usize = 24 << 20;
+/// The same for a request with scripts, whose outcome is also written to the log.
+pub const SCRIPT_RECORDED_BYTES_MAX: usize = 10 << 20;
+/// What each item counts in the limit of a reply besides its bytes.
 pub const REPLY_ITEM_BYTES: u64 = 8;
 /// Items of a page of a collection. A lookup examines a page item by item, and a change copies it.
 pub const PAGE_ITEMS_MAX: usize = 64;

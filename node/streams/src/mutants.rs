@@ -234,8 +234,12 @@ table! {
     OutdatedScriptsCommitted: "outcomes are the model's", ["scripts_after_late_commits"];
     /// The outcome of a script is not recorded, so a repeated request runs it again.
     ScriptOutcomeNotRecorded: "transfers are atomic; keys are linearizable", ["pops_and_scripts_without_answer"];
-    /// The leader keeps the values that a script has changed in its trial.
-    TrialNotUndone: "all apply the same; replicas are the same", ["leaders_fail_under_values"];
+    /// A script that is stopped keeps its writes so far.
+    StoppedScriptKept: "transfers are atomic", ["large_scripts_while_leaders_fail"];
+    /// A checkpoint covers the first parts of a large command, so a restart does not apply that command.
+    CheckpointWithinParts: "all apply the same; replicas are the same", ["large_scripts_while_leaders_fail"];
+    /// The copy of a large collection is stored in the rows of its source.
+    CopySharesRows: "replicas are the same", ["large_scripts_while_leaders_fail"];
     /// A read finds no key if the key has expired by the clock of the reading node.
     ReadsExpireLocally: "keys are linearizable", ["keys_expire_while_clocks_differ"];
     /// WATCH takes a key for missing if it has expired by the clock of the client's node.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use millstream_streams::*;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng};
-use support::{Store, redis_command};
+use support::{Store, redis_command, upgrade};
 
 /// The bounds in the documentation of [`State::checkpoint_bytes`].
 const FACTOR: u64 = 4;
@@ -53,11 +53,10 @@ impl Replica {
     }
 
     fn try_and_undo(&mut self, commands: &[Command]) {
-        let trial = self.state.begin_trial(self.now_ms.max(self.state.clock_ms()), 0);
+        let mut trial = self.state.trial(self.now_ms, 0);
         for command in commands {
-            self.state.try_operation(&trial, command, &self.store).unwrap();
+            drop(trial.replay(command, &self.store).unwrap());
         }
-        self.state.end_trial(trial);
     }
 
     /// Writes a checkpoint, and compares its size with the estimate. Returns the size.
@@ -94,6 +93,7 @@ fn words(numbers: impl Iterator<Item = usize>, word: impl Fn(usize) -> String) -
 /// A state with much of every kind, all of it stored.
 fn large_state() -> Replica {
     let mut replica = Replica::default();
+    replica.apply(None, upgrade()).unwrap();
     replica.run("SETRANGE string 500000 x");
     replica.run(&format!("RPUSH list {}", words(0..2_000, |n| format!("{n}{}", text(200)))));
     replica.run(&format!("HSET hash {}", words(0..5_000, |n| format!("{n} {}", text(60)))));
@@ -182,35 +182,6 @@ fn repeated_changes_of_a_large_value_count_once() {
         }
         replica.checkpoint(&requests.join(", "));
     }
-}
-
-#[test]
-fn a_trial_counts_once_however_often_it_is_repeated() {
-    let mut replica = large_state();
-    let of_values =
-        ["APPEND string x", "COPY list other", "HSET hash 1 y", "RENAME sorted moved", "DEL list", "FLUSHALL"];
-    replica.try_and_undo(&of_values.map(|request| redis_command(0, request)));
-    assert_eq!(replica.state.dirty_bytes(), 0);
-
-    let of_streams = [
-        "COPY stream other",
-        "XADD new * f v",
-        "XDEL stream 1 2 4 5",
-        "XREADGROUP GROUP retried new COUNT 500 STREAMS stream >",
-        "XGROUP DELCONSUMER stream plain ada",
-        "XGROUP DESTROY stream retried",
-        "XTRIM stream MAXLEN 5",
-        "XSCHEDULE ADD later DELAY 5 f v",
-        "XCFGSET keyed IDMP-MAXSIZE 5",
-        "DEL stream",
-    ];
-    let of_streams = of_streams.map(|request| redis_command(0, request));
-    replica.try_and_undo(&of_streams);
-    let once = replica.state.dirty_bytes();
-    (0..10).for_each(|_| replica.try_and_undo(&of_streams));
-    assert_eq!(replica.state.dirty_bytes(), once);
-    replica.operations += of_streams.len() as u64;
-    replica.checkpoint("trials");
 }
 
 #[test]
@@ -319,5 +290,5 @@ fn random_commands() {
         kinds.append(&mut replica.kinds);
     }
     // All kinds except those of nodes, users and garbage collection.
-    assert_eq!(kinds, BTreeSet::from([1, 3, 4, 5, 6, 7, 8, 9, 10, 11, 14, 15, 16, 17, 240]));
+    assert_eq!(kinds, BTreeSet::from([1, 3, 4, 5, 6, 7, 8, 9, 10, 11, 14, 15, 16, 17, 21, 22, 23, 240]));
 }

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use millstream_streams::rows::Garbage;
 use millstream_streams::*;
 use minicbor::Decoder;
-use support::{Store, redis_command};
+use support::{Store, redis_command, upgrade};
 
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Fixture {
@@ -283,6 +283,49 @@ fn version_10_with_steps_of_time_stays_readable() {
     assert_eq!(fixture, now());
     let state = fixture.store().restore();
     assert_eq!((state.time_offset(), state.set_back_ms()), (TimeOffset(-500), 7_500));
+}
+
+#[test]
+fn values_of_version_10_stay_readable() {
+    let now = || Fixture::stored(&story_of_large_values(), 3);
+    let fixture = fixture("version-10-values", now);
+    check(&fixture, &story_of_large_values());
+    let state = fixture.store().restore();
+    assert_eq!((state.key_count(0), state.key_count(1), state.limits().get(ClusterLimit::String)), (5, 1, 1 << 20));
+    let kinds: BTreeSet<_> = fixture.rows.iter().map(|(key, _)| key[0]).collect();
+    assert!(kinds.is_superset(&[17, 21, 22, 23].into()), "{kinds:?}");
+    let last = decode_outcome(fixture.outcomes.last().unwrap()).unwrap();
+    assert_eq!(last, Err(Refusal::LimitReached { limit: ClusterLimit::String, value: 1 << 20 }));
+}
+
+/// Values from before and after the upgrade, whose rows do not contain the name of their key.
+fn story_of_large_values() -> Vec<Proposal> {
+    let items =
+        |start: &str, item: &str| (0..150).fold(start.to_owned(), |all, n| all + &item.replace('#', &n.to_string()));
+    let limits = WriteValues::internal(Vec::new(), values::KeyWrite::SetLimits(vec![(ClusterLimit::String, 1 << 20)]));
+    let mut commands = vec![redis_command(0, &items("RPUSH old", " an-element-of-a-list-#")), upgrade(), limits.into()];
+    commands.push(redis_command(1, &items("SADD flushed", " a-member-of-a-set-#")));
+    for request in [
+        &items("HSET hash", " field-# value-#"),
+        &items("ZADD sorted", " # member-#"),
+        "SETRANGE string 20000 x",
+        "APPEND string y",
+        "RENAME old list",
+        "COPY hash copy",
+        "HSET hash field-1 changed",
+        "ZADD sorted 0.5 new",
+    ] {
+        commands.push(redis_command(0, request));
+    }
+    commands.extend([
+        redis_command(1, "FLUSHDB"),
+        redis_command(1, "SET new 1"),
+        redis_command(0, "SETRANGE string 1048576 x"),
+    ]);
+    commands
+        .into_iter()
+        .map(|command| Proposal { at_ms: 1_000, request: None, command, bytes_max: 0, users_at: 0 })
+        .collect()
 }
 
 fn story_of_time_steps() -> Vec<Proposal> {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use millstream_streams::*;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng};
-use support::{Store, redis_command};
+use support::{Store, redis_command, upgrade};
 
 #[derive(Default)]
 struct Replica {
@@ -18,6 +18,12 @@ struct Replica {
 }
 
 impl Replica {
+    fn upgraded() -> Self {
+        let mut replica = Self::default();
+        replica.apply(0, upgrade()).unwrap();
+        replica
+    }
+
     fn apply(&mut self, at_ms: u64, command: Command) -> Outcome {
         let proposal = Proposal { at_ms, request: None, command, bytes_max: 0, users_at: 0 }.encode();
         self.state.apply(self.state.applied_index() + 1, &proposal, &self.store, false).unwrap().outcome
@@ -85,6 +91,7 @@ impl Random {
             16 => format!("XREADGROUP GROUP {other} consumer STREAMS {key} >"),
             17 => format!("SET {key} {} PX {ms}", self.name()),
             18 => format!("APPEND {key} {}", self.name()),
+            19 if ms < 150 => format!("SETRANGE {key} {} {}", 200 * self.below(400), self.name()),
             19 => format!("LTRIM {key} {} -2", self.below(100)),
             20 => format!("LMOVE {key} {other} LEFT RIGHT"),
             21 => format!("SPOP {key} {}", 1 + self.below(100)),
@@ -116,6 +123,8 @@ fn trials_rollbacks_checkpoints_and_restarts_change_nothing() {
             let due = plain.state.timers().filter(|(ms, _)| *ms <= at_ms).map(|(_, timer)| timer.clone());
             let fire = FireTimers { timers: due.collect() };
             let command = match random.below(10) {
+                // Before, in the middle of, and long after the first commands.
+                _ if at_ms == 600 * u64::from(seed) => upgrade(),
                 0 if !fire.timers.is_empty() => fire.into(),
                 1 => {
                     let operations = (0..4).map(|_| random.command()).filter(Command::is_operation).collect();
@@ -124,11 +133,10 @@ fn trials_rollbacks_checkpoints_and_restarts_change_nothing() {
                 _ => random.command(),
             };
             if random.below(3) == 0 {
-                let trial = leader.state.begin_trial(at_ms + 100, 0);
+                let mut trial = leader.state.trial(at_ms + 100, 0);
                 for _ in 0..5 {
-                    leader.state.try_operation(&trial, &random.command(), &leader.store).unwrap();
+                    drop(trial.replay(&random.command(), &leader.store).unwrap());
                 }
-                leader.state.end_trial(trial);
             }
             let outcome = plain.apply(at_ms, command.clone());
             assert_eq!(leader.apply(at_ms, command.clone()), outcome, "seed {seed} at {at_ms}");
@@ -146,7 +154,10 @@ fn trials_rollbacks_checkpoints_and_restarts_change_nothing() {
                 let (.., bodies) = leader.store.write_frozen(frozen);
                 drop(leader.state.thaw(&bodies));
                 let stored = leader.store.restore().all_rows(&leader.store).unwrap();
-                assert!(Some(stored) == frozen_rows.take(), "seed {seed} at {at_ms}: the checkpoint differs");
+                let expected = frozen_rows.take().unwrap();
+                let difference =
+                    stored.iter().zip(&expected).find(|(stored, expected)| stored != expected).map(|(row, _)| &row.0);
+                assert!(stored == expected, "seed {seed} at {at_ms}: the checkpoint differs: {difference:?}");
             }
         }
         restarted.store.checkpoint(&mut restarted.state);
@@ -160,7 +171,7 @@ fn trials_rollbacks_checkpoints_and_restarts_change_nothing() {
 
 #[test]
 fn a_large_list_equals_a_deque() {
-    let (random, mut replica, mut expected) = (&mut Random::new(1), Replica::default(), VecDeque::new());
+    let (random, mut replica, mut expected) = (&mut Random::new(1), Replica::upgraded(), VecDeque::new());
     for step in 0..1_500 {
         let (name, rank) = (random.name(), random.below(expected.len() + 1));
         match random.below(10) {
@@ -182,8 +193,32 @@ fn a_large_list_equals_a_deque() {
 }
 
 #[test]
+fn a_large_string_equals_a_vector() {
+    let (random, mut replica, mut expected) = (&mut Random::new(4), Replica::upgraded(), String::new());
+    for step in 0..600 {
+        let (name, offset) = (random.name(), random.below(expected.len() + 9_000));
+        if random.below(2) == 0 {
+            replica.run(&format!("APPEND s {name}"));
+            expected += &name;
+        } else {
+            replica.run(&format!("SETRANGE s {offset} {name}"));
+            expected += &"\0".repeat((offset + name.len()).saturating_sub(expected.len()));
+            expected.replace_range(offset..offset + name.len(), &name);
+        }
+        let start = random.below(expected.len());
+        let end = expected.len().min(start + 1 + random.below(20_000));
+        assert!(replica.texts(&format!("GETRANGE s {start} {}", end - 1)) == [&expected[start..end]], "step {step}");
+        if step % 100 == 99 {
+            replica.restart();
+            assert!(replica.texts("GET s") == [expected.as_str()], "step {step}");
+        }
+    }
+    assert!(60_000 < expected.len());
+}
+
+#[test]
 fn a_large_sorted_set_equals_a_sorted_map() {
-    let (random, mut replica, mut scores) = (&mut Random::new(2), Replica::default(), BTreeMap::new());
+    let (random, mut replica, mut scores) = (&mut Random::new(2), Replica::upgraded(), BTreeMap::new());
     for step in 0..1_500 {
         let (name, score) = (random.name(), random.below(60));
         match random.below(10) {
@@ -210,7 +245,7 @@ fn a_large_sorted_set_equals_a_sorted_map() {
 #[test]
 fn a_scan_returns_every_name_that_stays() {
     for (add, remove, scan) in [("SADD s {}", "SREM s {}", "SSCAN s"), ("SET {} 1", "GETDEL {}", "SCAN")] {
-        let (random, mut replica) = (&mut Random::new(3), Replica::default());
+        let (random, mut replica) = (&mut Random::new(3), Replica::upgraded());
         let mut missing: BTreeSet<_> = (0..500).map(|number| format!("n{number}")).collect();
         missing.iter().for_each(|name| drop(replica.run(&add.replace("{}", name))));
         let (mut cursor, mut calls) = ("0".to_owned(), 0);
@@ -230,7 +265,7 @@ fn a_scan_returns_every_name_that_stays() {
 
 #[test]
 fn a_checkpoint_writes_only_the_changed_pages() {
-    let mut replica = Replica::default();
+    let mut replica = Replica::upgraded();
     (0..10_000).for_each(|number| drop(replica.run(&format!("HSET h field{number} value"))));
     assert!(150 < replica.store.checkpoint(&mut replica.state).0);
     replica.run("HSET h field5 other");
@@ -240,7 +275,7 @@ fn a_checkpoint_writes_only_the_changed_pages() {
 
 #[test]
 fn the_limit_on_memory_refuses_only_commands_that_add_values() {
-    let mut replica = Replica::default();
+    let mut replica = Replica::upgraded();
     replica.run(&format!("RPUSH l a {}", "x".repeat(2_000)));
     replica.apply(0, WriteValues::internal(Vec::new(), values::KeyWrite::SetMemoryLimit(1_000)).into()).unwrap();
     replica.restart();

@@ -740,7 +740,14 @@ async fn an_error_with_invalid_details_is_returned() {
 async fn a_command_without_a_connection_was_not_sent() {
     let free = format!("127.0.0.1:{}", free_port());
     let command = &millstream_streams::OpenSession::default().into();
-    let call = Execute { request: None, command, users_at: 0, wait: Duration::ZERO, queue_timeout: None };
+    let call = Execute {
+        request: None,
+        command,
+        users_at: 0,
+        wait: Duration::ZERO,
+        queue_timeout: None,
+        is_first_attempt: true,
+    };
     let sent = peers(Me::new(1)).execute(2, &free, &call, Duration::from_secs(2)).await;
     assert!(matches!(sent, Err(PeerError::NotSent(_))), "{sent:?}");
 }

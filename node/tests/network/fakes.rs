@@ -72,6 +72,7 @@ impl Me {
             silent_members: Vec::new(),
             clocks: None,
             no_readers: false,
+            busy: false,
             cluster_feature_level: 0,
             feature_level: 0,
         }

@@ -121,7 +121,6 @@ fn long_ranges_are_answered_whole_or_refused() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
         config.limits.response_bytes_max = 10_000;
-        config.resp.reply_bytes_max = 250_000;
     });
     run(async {
         let mut client = Redis::connect(&cluster, 1);
@@ -135,14 +134,11 @@ fn long_ranges_are_answered_whole_or_refused() {
         assert_eq!(ids(&client.ask("XRANGE s - + COUNT 1234").await), 1_234);
         let reversed = client.ask("XREVRANGE s + - COUNT 1100").await;
         assert!(reversed.starts_with(r#"[["1500-0""#) && ids(&reversed) == 1_100);
-        let lines: Vec<String> = (1_501..=2_500).map(|n| format!("XADD s {n} a {value}")).collect();
-        for lines in lines.chunks(250) {
-            client.ask_all(&lines.iter().map(String::as_str).collect::<Vec<_>>()).await;
-        }
-        assert_eq!(client.ask("XRANGE s - +").await, "-ERR the reply would have more than 250000 bytes; use COUNT");
-        // A transaction does not read in pages; a result that is too large is an error.
+        let large = format!("XADD s * a {}", "x".repeat(500_000));
+        client.ask_all(&[&large, &large, "CONFIG SET reply-max-bytes 1mb"]).await;
+        assert!(client.ask("XRANGE s - +").await.ends_with("CONFIG SET reply-max-bytes"));
         let replies = client.ask_all(&["MULTI", "XRANGE s - + COUNT 5", "XRANGE s - +", "EXEC"]).await;
-        assert!(replies[3].starts_with("-EXECABORT") && replies[3].ends_with("use a smaller COUNT"));
+        assert!(replies[3].starts_with("-EXECABORT") && replies[3].ends_with("CONFIG SET reply-max-bytes"));
         assert_eq!(ids(&client.ask_all(&["MULTI", "XRANGE s - + COUNT 5", "EXEC"]).await[2]), 5);
     });
 }
@@ -453,9 +449,8 @@ fn requests_above_the_limits_of_one_command_are_completed() {
         ] {
             assert_eq!(entries(&client.ask(line).await), (count, last.to_owned()), "{line}");
         }
-        // In a transaction, a result above the limit is an error.
         let replies = client.ask_all(&["MULTI", "XREAD STREAMS s 0", "XREAD COUNT 5 STREAMS s 0", "EXEC"]).await;
-        assert!(replies[3].starts_with("-EXECABORT"), "{}", &replies[3][..80]);
+        assert_eq!(entries(&replies[3]), (ALL + 5, "5-0".into()));
         let replies = client.ask_all(&["MULTI", "XREAD COUNT 5 STREAMS s 0", "EXEC"]).await;
         assert_eq!(entries(&replies[2]), (5, "5-0".into()));
         for (line, rows, last) in [
@@ -469,7 +464,7 @@ fn requests_above_the_limits_of_one_command_are_completed() {
             assert!(reply.rfind("[\"").is_some_and(|row| reply[row..].starts_with(last)), "{line}");
         }
         let replies = client.ask_all(&["MULTI", "XPENDING s g - + 20000", "XPENDING s g - + 10", "EXEC"]).await;
-        assert!(replies[3].starts_with("-EXECABORT"), "{}", &replies[3][..80]);
+        assert_eq!(replies[3].matches(r#""c""#).count(), ALL + 10);
         let replies = client.ask_all(&["MULTI", "XPENDING s g - + 10", "EXEC"]).await;
         assert_eq!(replies[2].matches(r#""c""#).count(), 10);
 

@@ -135,20 +135,19 @@ fn a_request_that_is_too_large_is_answered_and_the_next_ones_are_done() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
         config.limits.entry_bytes_max = 100_000;
-        config.resp.argument_bytes_max = 200_000;
         // It is not stored either.
         config.resp.clients_bytes_max = 1_000_000;
     });
     run(async {
         let mut client = Redis::connect(&cluster, 1);
+        assert_eq!(client.ask("CONFIG SET proto-max-bulk-len 1mb").await, "OK");
         let large = "x".repeat(3_000_000);
         let xadd = |id: &str, value: &str| request(&["XADD", "s", id, "a", value]);
         client.send(&[xadd("1", "b"), xadd("2", &large), xadd("3", "b"), request(&["ECHO", &large])].concat()).await;
         assert_eq!(client.reply().await, "\"1-0\"");
         assert_eq!(client.reply().await, "-ERR an entry may have 100000 bytes at most");
         assert_eq!(client.reply().await, "\"3-0\"");
-        let expected = "-ERR the arguments of a request may have 200000 bytes together in Millstream";
-        assert_eq!(client.reply().await, expected);
+        assert!(client.reply().await.ends_with("CONFIG SET proto-max-bulk-len"));
         assert_eq!(client.ask("XLEN s").await, ":2");
         // In a transaction it makes EXEC fail.
         client.send(&[request(&["MULTI"]), xadd("4", "b"), xadd("5", &large), request(&["EXEC"])].concat()).await;

@@ -109,43 +109,23 @@ fn a_command_that_cannot_be_queued_aborts_the_transaction() {
 }
 
 #[test]
-fn a_transaction_with_too_many_commands_is_refused_when_they_are_queued() {
+fn a_transaction_that_is_too_large_is_refused_when_its_commands_are_queued() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
-        let mut lines = vec!["MULTI"];
-        lines.extend(["XLEN s"; 10_002]);
-        lines.extend(["PING", "EXEC"]);
-        let replies = client.ask_all(&lines).await;
-        let is_error = |reply: &&String| reply.starts_with('-');
-        let errors: Vec<&String> = replies.iter().filter(is_error).collect();
-        let refusal = "-ERR a transaction may have 10000 commands on keys at most in Millstream";
-        assert_eq!(replies[10_001], refusal);
-        assert_eq!(errors, [refusal, "-EXECABORT Transaction discarded because of previous errors."]);
-        // The number in the error is the number of executed commands.
-        let mut lines = vec!["MULTI"];
-        lines.extend(["XLEN s"; 10_000]);
-        lines.extend(["PING", "EXEC"]);
-        assert!(client.ask_all(&lines).await[10_002].ends_with(":0 PONG]"));
+        client.ask("CONFIG SET transaction-max-bytes 1mb").await;
+        let set = format!("SET k {}", "v".repeat(400_000));
+        let replies = client.ask_all(&["MULTI", &set, &set, &set, &set, "EXEC", "EXISTS k"]).await;
+        assert!(replies[3].contains("limit of 1048576 bytes") && replies[3].ends_with("transaction-max-bytes"));
+        assert_eq!(replies[4..], ["QUEUED", "-EXECABORT Transaction discarded because of previous errors.", ":0"]);
     });
 }
 
 #[test]
-fn exceeding_the_limits_of_a_transaction_is_an_error() {
+fn the_number_of_watched_keys_has_a_limit() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
-        // More entries than one query may return.
-        let lines: Vec<String> = (1..=10_100).map(|n| format!("XADD s {n} a b")).collect();
-        for lines in lines.chunks(1_000) {
-            client.ask_all(&lines.iter().map(String::as_str).collect::<Vec<_>>()).await;
-        }
-        let cut = "-EXECABORT Transaction discarded because of: it returns or examines too many entries for Millstream; \
-                   use a smaller COUNT";
-        let replies = client.ask_all(&["MULTI", "XRANGE s - +", "EXEC"]).await;
-        assert_eq!(replies[2], cut);
-        let replies = client.ask_all(&["MULTI", "XRANGE s - + COUNT 10050", "XRANGE s - + COUNT 2", "EXEC"]).await;
-        assert_eq!(replies[3], cut);
         let names = vec!["k"; 1_001].join(" ");
         assert_eq!(client.ask(&format!("WATCH {names}")).await, "-ERR at most 1000 keys can be watched in Millstream");
     });

@@ -161,8 +161,9 @@ fn transactions_and_scripts_publish_once_after_their_commit() {
         assert_eq!(replies[4], "nil[]");
         let reply = client.ask(&format!("EVAL_RO {publish} 0 no")).await;
         assert!(reply.starts_with("-ERR Write commands are not allowed from read-only scripts"), "{reply}");
+        client.ask("CONFIG SET script-max-time-ms 50").await;
         client.send(&request(&["EVAL", &format!("{publish} while true do end"), "0", "no"])).await;
-        assert!(client.reply().await.contains("stopped without effect"));
+        assert!(client.reply().await.contains("had no effect"));
         assert_eq!(listener.ask("PING").await, PONG);
 
         // A subscription in a transaction gets its messages, and does not outlast a failed one.

@@ -170,14 +170,11 @@ fn a_blocked_client_that_disconnects_is_cleaned_up() {
 
 #[test]
 fn the_disconnect_of_a_blocked_client_with_much_unread_input_is_detected() {
-    let cluster = Cluster::start(1, |config| {
-        with_resp(config);
-        config.resp.argument_bytes_max = 900_000;
-    });
+    let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
-        client.ask("XGROUP CREATE s g $ MKSTREAM").await;
-        let ahead = "x".repeat(460_000);
+        client.ask_all(&["XGROUP CREATE s g $ MKSTREAM", "CONFIG SET proto-max-bulk-len 1mb"]).await;
+        let ahead = "x".repeat(570_000);
         let mut gone = Redis::connect(&cluster, 1);
         gone.send_lines(&["XREADGROUP GROUP g gone BLOCK 0 STREAMS s >", &format!("ECHO {ahead}")]).await;
         blocked(&mut client, 1).await;

@@ -539,13 +539,15 @@ fn commands_whose_checkpoint_would_not_fit_are_refused() {
     until_reply(&cluster, 1, &["MULTI", "COPY list other", "DEL other", "EXEC"], "-OOM");
     let script = "EVAL return(redis.call('COPY','list','other')) 0";
     let chain = ["MULTI", "COPY string a", "COPY a b", "COPY b c", "EXEC"];
-    for lines in [&["COPY list other"][..], &["RENAME list other"], &["MOVE list 1"], &[script], &chain] {
+    for lines in [&["COPY list other"][..], &[script], &chain] {
         until_reply(&cluster, 1, lines, "-OOM");
     }
     until_reply(&cluster, 1, &["DBSIZE"], ":2");
+    // The rows of a large value do not contain its name.
+    until_reply(&cluster, 1, &["RENAME list renamed"], "OK");
     until_reply(&cluster, 1, &["COPY string a"], ":1");
     disk.set_free(PLENTY);
-    until_reply(&cluster, 1, &["RENAME list other"], "OK");
+    until_reply(&cluster, 1, &["COPY renamed other"], ":1");
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn a_script_over_a_limit_has_no_effect_and_readers_never_see_its_writes() {
             assert_eq!(reader.ask("GET k").await, "nil");
         }
         assert!(client.reply().await.contains("exceeds the limit of 1500 ms"));
-        let greedy = "redis.call('SET', 'k', 'v') return #string.rep('x', 2^28)";
+        let greedy = "redis.call('SET', 'k', 'v') return #string.rep('x', 2^30)";
         assert!(eval(&mut client, greedy).await.starts_with("-ERR"));
         assert_eq!(reader.ask("EXISTS k").await, ":0");
         // As in Redis, an error of the script itself keeps the earlier writes.
@@ -102,10 +102,10 @@ fn a_script_cannot_hide_its_memory_by_flushing_it() {
         let mut client = Redis::connect(&cluster, 1);
         // The copies share their bytes, so the test needs little memory and time.
         assert_eq!(client.ask("SETRANGE a 8388607 x").await, ":8388608");
-        let script = "for i = 1, 40 do redis.call('SELECT', 0) redis.call('COPY', 'a', 'b', 'DB', 1) \
+        let script = "for i = 1, 60 do redis.call('SELECT', 0) redis.call('COPY', 'a', 'b', 'DB', 1) \
                       redis.call('SELECT', 1) redis.call('FLUSHDB') end";
         let reply = eval(&mut client, script).await;
-        assert!(reply.contains("adds more than 268435456 bytes"), "{reply}");
+        assert!(reply.ends_with("CONFIG SET transaction-max-bytes"), "{reply}");
     });
 }
 

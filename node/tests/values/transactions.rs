@@ -77,7 +77,7 @@ fn errors_that_redis_has_too_stay_within_the_reply() {
             assert!(reply.starts_with(&format!("[OK {error}")), "{reply}");
             assert_eq!(client.ask("DEL before after").await, ":2");
         }
-        assert_always_refused(&mut client, "SETRANGE a 8388608 x", "string exceeds").await;
+        assert_always_refused(&mut client, "SETRANGE a 67108864 x", "string exceeds").await;
     });
     cluster.converged();
 }
@@ -110,9 +110,7 @@ fn the_limits_of_arguments_refuse_a_transaction() {
         }
         let keys = |count: usize| line(&format!("DEL{}", " k".repeat(count)));
         assert_refused(&mut client, &[keys(10_001)], "at most 10000 keys").await;
-        assert_refused(&mut client, &[keys(6_000), keys(6_000)], "operations exceeds").await;
         assert_refused(&mut client, &[line(&format!("XADD s *{}", " f v".repeat(16_385)))], "16384 fields").await;
-        assert_refused(&mut client, &[line(&format!("XACK s g{}", " 1".repeat(100_001)))], "ids exceeds").await;
         assert_refused(&mut client, &[line(&format!("SUBSCRIBE {name}"))], "a channel or a pattern").await;
     });
 }
@@ -122,7 +120,8 @@ fn the_limits_of_values_refuse_a_transaction() {
     let cluster = patient_node();
     run(async {
         let mut client = Redis::connect(&cluster, 1);
-        assert_eq!(client.ask("SETRANGE a 8388607 x").await, ":8388608");
+        let limits = "CONFIG SET proto-max-bulk-len 8mb reply-max-bytes 16mb transaction-max-bytes 256mb";
+        assert_eq!(client.ask_all(&[limits, "SETRANGE a 8388607 x"]).await, ["OK", ":8388608"]);
         assert_always_refused(&mut client, "APPEND a x", "string exceeds").await;
         assert_always_refused(&mut client, "MGET a a a", "reply is too large").await;
         assert_refused(&mut client, &[line("GETDEL a"), line("SETRANGE b 8388607 x"), line("GET b")], "too large")
@@ -136,7 +135,7 @@ fn the_limits_of_values_refuse_a_transaction() {
         copies.push(eval("return 1"));
         assert_refused(&mut client, &copies, "OOM").await;
         let copy = eval("for n = 1, 40 do pcall(redis.call, 'COPY', 'a', 'copy' .. n) end");
-        assert_refused(&mut client, &[copy], "adds more than").await;
+        assert_refused(&mut client, &[copy], "transaction-max-bytes").await;
         assert_eq!(client.ask("DBSIZE").await, ":1");
 
         let add = format!("XADD s * f {}", "v".repeat(1_000_000));
@@ -148,38 +147,17 @@ fn the_limits_of_values_refuse_a_transaction() {
 }
 
 #[test]
-fn a_read_that_would_be_incomplete_refuses_a_transaction() {
+fn commands_on_streams_do_not_share_their_limits_in_a_transaction() {
     let cluster = patient_node();
     run(async {
         let mut client = Redis::connect(&cluster, 1);
-        let limit = "too many entries";
-        client.ask_all(&["XGROUP CREATE long g 0 MKSTREAM", "XGROUP CREATE large g 0 MKSTREAM"]).await;
-        for _ in 0..11 {
-            client.ask_all(&["XADD long * f v"; 1_000]).await;
-        }
-        for n in 1..=3 {
-            client.ask(&format!("XADD large {n} f {}", "v".repeat(1_000_000))).await;
-        }
-        for stream in ["long", "large"] {
-            assert_always_refused(&mut client, &format!("XRANGE {stream} - +"), limit).await;
-            assert_always_refused(&mut client, &format!("XREAD STREAMS {stream} 0"), limit).await;
-            let read = format!("XREADGROUP GROUP g c COUNT 11000 STREAMS {stream} >");
-            assert_always_refused(&mut client, &read, limit).await;
-            assert!(client.ask(&format!("XPENDING {stream} g")).await.starts_with("[:0"));
-            client.ask(&read).await;
-        }
-        assert_always_refused(&mut client, "XPENDING long g - + 11000", limit).await;
-        assert_always_refused(&mut client, "XCLAIM large g other 0 1 2 3", limit).await;
-        assert_always_refused(&mut client, "XAUTOCLAIM large g other 0 0", limit).await;
-        assert_eq!(client.ask("XPENDING large g - + 3 other").await, "[]");
-
-        // Each of these skips 10,000 pending entries.
-        let trims = vec![line("XTRIM long MAXLEN 0 ACKED"); 11];
-        assert_refused(&mut client, &trims, limit).await;
-        assert!(exec(&mut client, &trims[..10]).await.starts_with("[OK :0"));
-        let page = [line("XRANGE long - + COUNT 10000"), eval("return #redis.call('XINFO', 'GROUPS', 'long')")];
-        assert!(exec(&mut client, &page[..1]).await.starts_with("[OK [["));
-        assert!(exec(&mut client, &page).await.contains("]]] :1 "));
+        client.send(&request(&eval("for n = 1, 10001 do redis.call('XADD', 'long', n, 'f', 'v') end"))).await;
+        client.reply().await;
+        client.ask("XGROUP CREATE long g 0").await;
+        // Each of these skips 10,000 entries that the group has not read.
+        let reply = exec(&mut client, &vec![line("XTRIM long MAXLEN 0 ACKED"); 11]).await;
+        assert!(reply.starts_with(&format!("[OK{}", " :0".repeat(11))), "{reply}");
+        assert_eq!(client.ask("XLEN after").await, ":1");
     });
 }
 
@@ -189,14 +167,13 @@ fn the_limits_of_scripts_refuse_a_transaction() {
     run(async {
         let mut client = Redis::connect(&cluster, 1);
         let nested = "local t = {} for i = 1, 300 do t = {t} end";
-        let deletions = eval("for i = 1, 20 do pcall(redis.call, 'DEL', unpack(KEYS)) end");
-        let deletions = [&deletions[..2], &line(&format!("1000{}", " k".repeat(1_000)))].concat();
+        let limits = "CONFIG SET reply-max-bytes 8mb transaction-max-bytes 12mb script-max-memory 128mb";
+        assert_eq!(client.ask(limits).await, "OK");
         for (script, count, limit) in [
-            (deletions, 3, "50000 writes"),
-            (eval("pcall(redis.call, 'SET', 'k', string.rep('x', 5e6))"), 3, "12582912 bytes"),
-            (eval("return string.rep('x', 9e6)"), 1, "reply limit"),
-            (eval("return string.rep('x', 4e6)"), 3, "reply is too large"),
-            (eval("pcall(string.rep, 'x', 2^28)"), 1, "memory limit"),
+            (eval("pcall(redis.call, 'SET', 'k', string.rep('x', 5e6))"), 3, "transaction-max-bytes"),
+            (eval("return string.rep('x', 9e6)"), 1, "reply-max-bytes"),
+            (eval("return string.rep('x', 4e6)"), 3, "reply-max-bytes"),
+            (eval("pcall(string.rep, 'x', 2^28)"), 1, "script-max-memory"),
             (eval(&" ".repeat((1 << 20) + 1)), 1, "code is longer"),
             (eval("loadstring(string.rep(' ', 2^20 + 1))"), 1, "code is longer"),
             (eval(&format!("{nested} return t")), 1, "200 levels"),
@@ -228,14 +205,15 @@ fn other_requests_of_a_round_do_not_count_for_a_limit_and_are_not_undone() {
     let cluster = patient_node();
     run(async {
         let mut client = Redis::connect(&cluster, 1);
-        assert_eq!(client.ask("SETRANGE a 4999999 x").await, ":5000000");
+        let limits = "CONFIG SET reply-max-bytes 10100000 transaction-max-bytes 12mb";
+        assert_eq!(client.ask_all(&[limits, "SETRANGE a 4999999 x"]).await, ["OK", ":5000000"]);
         // The requests of a pipeline share a round, as those of concurrent clients do.
         let neighbour = request(&eval("redis.call('APPEND', 'n', string.rep('x', 5e5)) return string.rep('x', 5e5)"));
         for (requests, is_applied) in [
             (vec![eval("redis.call('SET', 'k', string.rep('x', 4.1e6))"); 3], true),
-            (vec![eval("return string.rep('x', 4.6e6)"); 2], true),
+            (vec![eval("return string.rep('x', 5e6)"); 2], true),
             (vec![line("GET a"); 2], true),
-            (vec![eval("return string.rep('x', 9e6)")], false),
+            (vec![eval("return string.rep('x', 11e6)")], false),
         ] {
             client.send(&[neighbour.clone(), transaction(&requests)].concat()).await;
             assert_eq!(client.reply().await.len(), 500_002);

@@ -41,6 +41,9 @@ pub struct Envelope {
     /// The sender's clocks. Versions before 0.4.0 do not send them.
     #[prost(message, optional, tag = "20")]
     pub clocks: ::core::option::Option<Clocks>,
+    /// The sender leads, and commands wait there for a long script or a large command.
+    #[prost(bool, tag = "21")]
+    pub busy: bool,
 }
 /// The clocks of a node when it sent a message, in microseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -647,6 +650,9 @@ pub struct ExecuteRequest {
     /// leader decides.
     #[prost(uint64, tag = "3")]
     pub queue_timeout_ms: u64,
+    /// No earlier attempt of this request can have an effect. Versions before 0.4.0 never set it.
+    #[prost(bool, tag = "4")]
+    pub is_first_attempt: bool,
 }
 /// Response of Execute.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

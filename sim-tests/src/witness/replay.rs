@@ -84,7 +84,7 @@ pub(super) fn commands(log: &Committed) -> Commands {
     let Some((&last_scripts, _)) = last_scripts else { return commands };
     let mut state = State::new();
     for (index, replayed) in commands.range_mut(..=last_scripts) {
-        replayed.effects = effects(&mut state, &replayed.command);
+        replayed.effects = effects(&state, &replayed.command);
         // The replay reports an entry that cannot be applied.
         if log.entry(*index).is_none_or(|entry| state.apply(*index, &entry.proposal, &NoBlocks, false).is_err()) {
             break;
@@ -94,16 +94,13 @@ pub(super) fn commands(log: &Committed) -> Commands {
 }
 
 /// The outcomes that the effects of scripts have in a state. Empty if the scripts ran on another state.
-fn effects(state: &mut State, command: &Command) -> Vec<Outcome> {
+fn effects(state: &State, command: &Command) -> Vec<Outcome> {
     let commit = match command {
         Command::CommitScripts(commit) if commit.after == state.applied_index() => commit,
         _ => return Vec::new(),
     };
-    let trial = state.begin_trial(commit.now_ms, commit.bytes_max);
-    let tried = commit.effects.iter().map_while(|effect| state.try_operation(&trial, effect, &NoBlocks).ok());
-    let outcomes = tried.map(|tried| tried.outcome).collect();
-    state.end_trial(trial);
-    outcomes
+    let mut trial = state.trial(commit.now_ms, commit.bytes_max);
+    commit.effects.iter().map_while(|effect| trial.replay(effect, &NoBlocks).ok()).collect()
 }
 
 pub(super) fn replay(log: &Committed, states: &States, mut audit: Option<&mut Audit>, ask: &mut Ask<'_>) -> Replay {

@@ -1,5 +1,7 @@
 //! EVAL, EVALSHA, FCALL and their read-only forms.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use millstream_streams::parse_integer;
 use millstream_streams::redis::Resp;
@@ -25,7 +27,11 @@ pub(super) fn eval(
     let (keys, arguments) = split_keys(key_count, rest, NOT_AN_INTEGER)?;
     let sha = sha1(body, || host.poll())?;
     let script = cache.script(&sha, body, host)?;
-    Store(host).add_evaluated_script(&sha, body)?;
+    if Store(host).has_script(&sha)? {
+        script.is_used.store(true, Ordering::Relaxed);
+    } else {
+        Store(host).add_evaluated_script(&sha, body, |other| cache.scripts.take_use(other))?;
+    }
     let flags = call_flags(script.flags, read_only, host)?;
     cache.engine()?.run_script(&script.chunk, &Invocation { name: &sha, keys, arguments, flags }, host)
 }
@@ -46,6 +52,7 @@ pub(super) fn evalsha(
         Some(script) => Store(host).has_script(&sha)?.then_some(script).ok_or_else(missing)?,
         None => cache.script(&sha, &Store(host).script(&sha)?.ok_or_else(missing)?, host)?,
     };
+    script.is_used.store(true, Ordering::Relaxed);
     let flags = call_flags(script.flags, read_only, host)?;
     cache.engine()?.run_script(&script.chunk, &Invocation { name: &sha, keys, arguments, flags }, host)
 }

@@ -3,47 +3,38 @@
 //! An abort is recorded here, outside Lua. From then on every call, return and loop iteration raises an error, so a
 //! script that catches one of them cannot continue.
 
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
+use millstream_streams::ClusterLimit;
 use mlua::{Error, Function, Result};
 use parking_lot::Mutex;
 
+use super::alarm::Due;
 use crate::host::Abort;
 
-/// The time between polls of the host. A count of steps alone is no bound, because one step can copy megabytes.
-const POLL_INTERVAL: Duration = Duration::from_micros(100);
-/// The steps between polls if the clock is coarse or simulated.
-const POLL_STEPS: u32 = 1000;
-
+#[derive(Default)]
 pub(super) struct Control {
-    pub(super) memory_bytes_max: usize,
+    /// Set when the host must be polled, and after an abort.
+    pub(super) due: Arc<Due>,
+    memory_bytes_max: AtomicUsize,
     run: Mutex<Run>,
     /// The first error that a script has got for a limit that Redis does not have, if that error does not abort it.
     limit: Mutex<Option<String>>,
 }
 
+#[derive(Default)]
 struct Run {
     /// The function that polls the host.
     poll: Option<Function>,
     abort: Option<Abort>,
-    polled_at: Instant,
-    steps: u32,
-}
-
-impl Run {
-    fn new(poll: Option<Function>) -> Self {
-        Self { poll, abort: None, polled_at: Instant::now(), steps: 0 }
-    }
 }
 
 impl Control {
-    pub(super) fn new(memory_bytes_max: usize) -> Self {
-        Self { memory_bytes_max, run: Mutex::new(Run::new(None)), limit: Mutex::new(None) }
-    }
-
     /// Starts a run. `poll` must not belong to the script's Lua state, where a call fails while the stack is full.
-    pub(super) fn start(&self, poll: Function) {
-        *self.run.lock() = Run::new(Some(poll));
+    pub(super) fn start(&self, poll: Function, memory_bytes_max: usize) {
+        self.memory_bytes_max.store(memory_bytes_max, Ordering::Relaxed);
+        *self.run.lock() = Run { poll: Some(poll), abort: None };
     }
 
     /// Ends a run, and returns its abort if it has one.
@@ -63,19 +54,16 @@ impl Control {
         self.limit.lock().take()
     }
 
-    /// Counts a small amount of work, and polls the host if that is due. Fails if the script is aborted.
+    /// Polls the host if that is due. Fails if the script is aborted.
     pub(super) fn step(&self) -> Result<()> {
-        let mut run = self.run.lock();
+        if !self.due.get() {
+            return Ok(());
+        }
+        let run = self.run.lock();
         if run.abort.is_some() {
             return Err(aborted());
         }
-        run.steps += 1;
-        let now = Instant::now();
-        if run.steps < POLL_STEPS && now.duration_since(run.polled_at) < POLL_INTERVAL {
-            return Ok(());
-        }
-        run.steps = 0;
-        run.polled_at = now;
+        self.due.set(false);
         let poll = run.poll.clone();
         drop(run);
         poll.map_or(Ok(()), |poll| poll.call(())).map_err(|error| self.abort(self.abort_for(&error)))
@@ -83,17 +71,23 @@ impl Control {
 
     /// Aborts the script if a buffer outside Lua's heap exceeds the memory limit.
     pub(super) fn check_size(&self, bytes: usize) -> Result<()> {
-        if bytes > self.memory_bytes_max { Err(self.abort(self.out_of_memory())) } else { Ok(()) }
+        if bytes > self.memory_bytes_max.load(Ordering::Relaxed) {
+            Err(self.abort(self.out_of_memory()))
+        } else {
+            Ok(())
+        }
     }
 
     /// Records the first abort of a run, and returns an error to raise in Lua.
     pub(super) fn abort(&self, abort: Abort) -> Error {
         self.run.lock().abort.get_or_insert(abort);
+        self.due.set(true);
         aborted()
     }
 
     pub(super) fn out_of_memory(&self) -> Abort {
-        Abort(format!("ERR Script exceeded the memory limit of {} bytes and had no effect", self.memory_bytes_max))
+        let bytes_max = self.memory_bytes_max.load(Ordering::Relaxed);
+        Abort(format!("ERR {}", ClusterLimit::ScriptMemory.describe(bytes_max as u64)))
     }
 
     /// Returns the abort for an error that the script must not handle.

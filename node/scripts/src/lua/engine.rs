@@ -7,6 +7,7 @@ use bytes::Bytes;
 use millstream_streams::redis::{Resp, Version};
 use mlua::{Error, Function, IntoLuaMulti, Lua, LuaOptions, StdLib, Table, Value, VmState};
 
+use super::alarm::Alarm;
 use super::bridge::Bridge;
 use super::control::{Control, message};
 use super::libraries::{self, Context};
@@ -18,6 +19,8 @@ use crate::host::{Abort, CallFlags, Host};
 
 /// The longest message of an error that a script raises, in bytes. The rest is left out.
 const ERROR_BYTES_MAX: usize = 64 << 10;
+/// The garbage that may stay in memory between scripts, in bytes.
+const GARBAGE_BYTES_MAX: usize = 32 << 20;
 
 #[derive(Clone, Copy)]
 pub(crate) enum Kind {
@@ -42,6 +45,7 @@ pub(crate) struct Engine {
     /// An empty state for the function that polls the host. The interrupt outlives a request, so it reaches the
     /// borrowed host only through a scoped function. In `lua`, that call would fail while a script's stack is full.
     poll_lua: Lua,
+    alarm: Alarm,
     context: Arc<Context>,
     sandbox: Sandbox,
     /// The size of Lua's heap after the last complete collection.
@@ -68,8 +72,8 @@ enum Ending {
 }
 
 impl Engine {
-    pub(crate) fn new(memory_bytes_max: usize) -> Result<Self, Abort> {
-        let context = Arc::new(Context::new(Control::new(memory_bytes_max)));
+    pub(crate) fn new() -> Result<Self, Abort> {
+        let context = Arc::new(Context::new(Control::default()));
         Self::create(context.clone()).map_err(|error| context.control.abort_for(&error))
     }
 
@@ -87,8 +91,9 @@ impl Engine {
         };
         let interrupted = context.clone();
         lua.set_interrupt(move |_| interrupted.control.step().map(|()| VmState::Continue));
+        let alarm = Alarm::new(&lua, context.control.due.clone())?;
         let poll_lua = Lua::new_with(StdLib::NONE, LuaOptions::new())?;
-        Ok(Self { live_bytes: lua.used_memory(), lua, poll_lua, context, sandbox })
+        Ok(Self { live_bytes: lua.used_memory(), lua, poll_lua, alarm, context, sandbox })
     }
 
     pub(crate) fn compile(&mut self, kind: Kind, source: &[u8], host: &mut dyn Host) -> Outcome<Chunk> {
@@ -102,7 +107,7 @@ impl Engine {
         let bytecode = compiler::compile(name, source, || host.poll())?
             .map_err(|message| Failure::err(format!("Error compiling {subject}: {message}")))?;
         let function = bytecode.load(&self.lua, name, globals.clone());
-        self.collect_garbage(host);
+        self.collect_garbage(host.memory_bytes_max());
         Ok(Chunk(function.map_err(|error| self.context.control.abort_for(&error))?))
     }
 
@@ -140,7 +145,7 @@ impl Engine {
             Ok(Ending::Raised { message, .. }) => Err(failed(message)),
             Err(abort) => Err(abort.into()),
         };
-        self.collect_garbage(host);
+        self.collect_garbage(host.memory_bytes_max());
         functions
     }
 
@@ -154,16 +159,17 @@ impl Engine {
     ) -> Result<Ending, Abort> {
         let lua = &self.lua;
         let control = &self.context.control;
+        let memory_bytes_max = host.memory_bytes_max();
         let bridge = RefCell::new(Bridge { host, control, flags, version: Version::Two });
         let borrow_bridge = || bridge.try_borrow_mut().map_err(|_| Error::RecursiveMutCallback);
         self.context.reset();
         let results = self.poll_lua.scope(|poll_scope| {
-            control.start(poll_scope.create_function(|_, ()| borrow_bridge()?.poll())?);
+            control.start(poll_scope.create_function(|_, ()| borrow_bridge()?.poll())?, memory_bytes_max);
             lua.scope(|scope| {
                 let function =
                     scope.create_function(|lua, (operation, values)| borrow_bridge()?.serve(lua, operation, values))?;
-                lua.set_memory_limit(lua.used_memory().saturating_add(control.memory_bytes_max))?;
-                entry.call::<(bool, Value, Option<String>)>((function, arguments()?))
+                lua.set_memory_limit(lua.used_memory().saturating_add(memory_bytes_max))?;
+                self.alarm.during(|| entry.call::<(bool, Value, Option<String>)>((function, arguments()?)))
             })
         });
         let unlimited = lua.set_memory_limit(0);
@@ -194,7 +200,7 @@ impl Engine {
                 Err(Failure::Reply(format!("{message} script: {}, on @{position}.", call.name.escape_ascii())))
             }
         });
-        self.collect_garbage(host);
+        self.collect_garbage(host.memory_bytes_max());
         reply
     }
 
@@ -218,18 +224,11 @@ impl Engine {
     }
 
     /// Frees the garbage of a large script, because the limit of the next one is added to the size of the heap.
-    fn collect_garbage(&mut self, host: &mut dyn Host) {
-        let slack = self.live_bytes.max(self.context.control.memory_bytes_max / 4);
-        if self.lua.used_memory() <= self.live_bytes.saturating_add(slack) {
-            return;
+    fn collect_garbage(&mut self, memory_bytes_max: usize) {
+        let slack = self.live_bytes.max(GARBAGE_BYTES_MAX.min(memory_bytes_max / 4));
+        // A collection that fails is repeated after the next script.
+        if self.live_bytes.saturating_add(slack) < self.lua.used_memory() && self.lua.gc_collect().is_ok() {
+            self.live_bytes = self.lua.used_memory();
         }
-        // The first cycle may have marked objects while the script was running.
-        for _ in 0..2 {
-            while let Ok(false) = self.lua.gc_step() {
-                // The poll lets other work continue. The script has ended, so its time limit no longer applies.
-                host.poll().ok();
-            }
-        }
-        self.live_bytes = self.lua.used_memory();
     }
 }

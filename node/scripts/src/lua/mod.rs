@@ -8,6 +8,7 @@
 //! - `registration`: the functions of a library.
 //! - `libraries`: cjson, cmsgpack, bit, struct and other functions that are written in Rust.
 
+mod alarm;
 mod bridge;
 mod compiler;
 mod control;

@@ -8,7 +8,7 @@ use super::control::Control;
 use super::value::{bytes, number};
 use crate::failure::{Failure, Outcome};
 use crate::host::{Abort, Host};
-use crate::limits::{DEPTH_MAX, REPLY_BYTES_MAX};
+use crate::limits::DEPTH_MAX;
 
 /// The size of a value without its text.
 const VALUE_BYTES: usize = 16;
@@ -108,11 +108,7 @@ impl ToResp<'_> {
     fn count(&mut self, bytes: usize) -> Result<(), Abort> {
         let is_poll_due = self.size % POLL_BYTES + bytes >= POLL_BYTES;
         self.size += bytes;
-        if self.size > REPLY_BYTES_MAX {
-            return Err(Abort(format!(
-                "ERR Script exceeded the reply limit of {REPLY_BYTES_MAX} bytes and had no effect"
-            )));
-        }
+        self.host.check_reply(self.size)?;
         if is_poll_due { self.host.poll() } else { Ok(()) }
     }
 }

@@ -37,9 +37,9 @@ fn the_time_limit_cannot_be_caught() {
         "local function r() pcall(r) pcall(r) end r()",
         "local t = {} for i = 1, 40 do t = {t, t} end cjson.encode(t)",
         "local t = {} for i = 1, 40 do t = {t, t, t, t, t} end cmsgpack.pack(t)",
-        "cjson.decode('[' .. ('1,'):rep(1e5) .. '1]')",
+        "cjson.decode('[' .. ('1,'):rep(4e5) .. '1]') while true do end",
     ] {
-        assert_aborts(&mut server, work, Some(20), "time limit");
+        assert_aborts(&mut server, work, Some(1), "time limit");
     }
 }
 
@@ -48,7 +48,7 @@ fn the_time_limit_applies_while_the_stack_is_full() {
     let mut server = Server::new();
     // Luau allows 20,000 nested calls, and 200 through C. The loop runs at the greatest depth that does not overflow.
     for (depth, recursion) in [(20_000, "r(n - 1)"), (200, "string.gsub('a', 'a', function() r(n - 1) end)")] {
-        server.host.polls_left = Some(3000);
+        server.host.polls_left = Some(40);
         let reply = server.eval(&format!(
             "local function r(n) while n == 0 do end {recursion} end for n = {depth}, 0, -1 do pcall(r, n) end"
         ));
@@ -71,14 +71,14 @@ fn the_memory_limit_cannot_be_caught() {
         "local s = ('x'):rep(6e6) cmsgpack.pack({s, s, s, s})",
         "local s = ('x'):rep(6e6) struct.pack('sssss', s, s, s, s, s)",
     ] {
-        assert_aborts(&mut server, work, None, "Script exceeded the memory limit");
+        assert_aborts(&mut server, work, None, "the script needs too much memory");
     }
 }
 
 #[test]
 fn a_large_reply_aborts() {
     let reply = Server::new().eval("local t = ('x'):rep(1e4) for i = 1, 60 do t = {t, t} end return t");
-    assert!(reply.starts_with("aborted: ERR Script exceeded the reply limit"), "{reply}");
+    assert!(reply.starts_with("aborted: ERR reply limit"), "{reply}");
 }
 
 #[test]

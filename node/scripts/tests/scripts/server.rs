@@ -15,7 +15,7 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) fn new() -> Self {
-        Self { interpreter: Interpreter::new(MEMORY_BYTES_MAX), host: MemoryHost::default() }
+        Self { interpreter: Interpreter::default(), host: MemoryHost::default() }
     }
 
     pub(crate) fn execute(&mut self, request: &[impl AsRef<[u8]>]) -> Result<Resp, Abort> {
@@ -75,6 +75,14 @@ impl Host for MemoryHost {
         self.is_out_of_memory
     }
 
+    fn memory_bytes_max(&self) -> usize {
+        MEMORY_BYTES_MAX
+    }
+
+    fn check_reply(&self, bytes: usize) -> Result<(), Abort> {
+        if bytes <= 8 << 20 { Ok(()) } else { Err(Abort("ERR reply limit".into())) }
+    }
+
     fn poll(&mut self) -> Result<(), Abort> {
         let is_over = self.polls_left == Some(0);
         self.polls_left = self.polls_left.and_then(|left| left.checked_sub(1));
@@ -115,6 +123,7 @@ impl Database {
                 list.extend(items.iter().cloned());
                 count(list.len())
             }
+            (b"LLEN", [_]) => count(list.len()),
             (b"LPOP", [_]) => list.pop_front().map_or(Resp::Null, Resp::Bulk),
             (b"LREM", [_, _, item]) => {
                 count(list.iter().position(|it| it == item).and_then(|index| list.remove(index)).is_some().into())

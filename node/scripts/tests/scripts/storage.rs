@@ -60,6 +60,18 @@ fn the_oldest_script_of_eval_is_removed_unless_it_was_loaded() {
 }
 
 #[test]
+fn a_script_of_eval_stays_while_it_is_in_use() {
+    let mut server = Server::new();
+    server.eval("return 1");
+    for number in 0..3 * EVALUATED_SCRIPTS_MAX {
+        server.eval(&format!("return -{number}"));
+        if number % 400 == 0 {
+            assert_eq!(server.send(&["EVALSHA", SHA, "0"]), ":1", "after {number} other scripts");
+        }
+    }
+}
+
+#[test]
 fn restore_checks_the_payload_and_follows_its_policy() {
     let mut server = Server::new();
     load(&mut server, "a", "f", 1);

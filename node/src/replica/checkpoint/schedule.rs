@@ -108,7 +108,7 @@ fn is_due(shared: &Subsystems, is_urgent: bool) -> bool {
     let covered = shared.checkpoint_index();
     let (applied, dirty) = {
         let machine = shared.machine();
-        (machine.applied_index(), machine.state.dirty_bytes())
+        (machine.complete_index(), machine.state.dirty_bytes() + machine.state.flushed_bytes())
     };
     if applied <= covered {
         return false;

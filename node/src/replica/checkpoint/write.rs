@@ -99,7 +99,7 @@ impl Checkpoints {
         let bytes = state.dirty_bytes();
         self.backpressure.set_dirty(bytes);
         self.free_space.set_dirty(state.checkpoint_bytes());
-        if self.dirty_bytes_due() <= bytes {
+        if self.dirty_bytes_due() <= bytes + state.flushed_bytes() {
             self.due.notify_one();
         }
     }
@@ -227,14 +227,14 @@ impl Checkpoints {
     fn begin(&self, taken: Option<LogId>) -> Option<SnapshotMeta> {
         let shared = &self.shared;
         let mut machine = shared.machine_mut();
-        if machine.last_applied == taken {
+        if machine.last_complete == taken {
             return None;
         }
         self.backpressure.frozen(machine.state.dirty_bytes());
         self.free_space.frozen(machine.state.checkpoint_bytes());
-        shared.world.probe.checkpoint(machine.applied_index(), &machine.state, &Uncached(&shared.blocks));
+        shared.world.probe.checkpoint(machine.complete_index(), &machine.state, &Uncached(&shared.blocks));
         machine.state.begin_freeze();
-        Some(SnapshotMeta { last_log_id: machine.last_applied, last_membership: machine.membership.clone() })
+        Some(SnapshotMeta { last_log_id: machine.last_complete, last_membership: machine.membership.clone() })
     }
 
     /// All rows that the store does not have yet. `None`: it covers everything that is applied.

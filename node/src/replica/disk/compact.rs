@@ -89,7 +89,7 @@ async fn compact(shared: &Subsystems) -> Result<Compacted, StoreError> {
         return Ok(Compacted::Nothing);
     }
     // What was deleted since the last checkpoint is still in the store.
-    let applied = shared.machine().last_applied;
+    let applied = shared.machine().last_complete;
     let written = shared.checkpoints.write().await;
     if written.is_err() || shared.checkpoint().and_then(|meta| meta.last_log_id) < applied {
         return Ok(Compacted::Nothing);

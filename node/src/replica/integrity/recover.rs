@@ -154,7 +154,7 @@ async fn rebuild(
 /// Restores the state machine and the coverage of its checkpoint.
 fn restore(store: &dyn StateStore) -> Result<(Machine, Option<SnapshotMeta>), StartError> {
     let Some(coverage) = store.get(rows::COVERAGE)? else {
-        let machine = Machine { state: State::new(), last_applied: None, membership: StoredMembership::default() };
+        let machine = Machine::new(State::new(), None, StoredMembership::default());
         return Ok((machine, None));
     };
     let (mut last_applied, membership) = rows::decode_coverage(&coverage).map_err(StartError::Undecodable)?;
@@ -163,7 +163,7 @@ fn restore(store: &dyn StateStore) -> Result<(Machine, Option<SnapshotMeta>), St
     if let Some(last) = last_applied.as_mut().filter(|_| millstream_streams::mutant!(AppliesTwice)) {
         last.index -= 1;
     }
-    Ok((Machine { state, last_applied, membership }, Some(meta)))
+    Ok((Machine::new(state, last_applied, membership), Some(meta)))
 }
 
 /// A row that does not verify is damage, which a rebuild repairs. Rows that verify but do not decode or contradict each

@@ -31,6 +31,7 @@ impl PeerContext for Identity {
             cluster_feature_level: self.0.feature_levels.cluster(),
             silent_members: self.0.contact.silent_members(),
             clocks: Some(self.0.clock.clocks_for(to)),
+            busy: self.0.busy.is_busy(),
         }
     }
 
@@ -103,6 +104,9 @@ impl PeerContext for Identity {
                 self.0.free_space.note(envelope.from, envelope.no_room);
                 self.0.contact.note(envelope.from, envelope.lost_quorum);
                 self.0.contact.note_silent_members(envelope.from, &envelope.silent_members);
+                if envelope.busy {
+                    self.0.busy.note_leader();
+                }
                 self.0.feature_levels.note(envelope.from, envelope.feature_level);
                 self.0.feature_levels.note_cluster(envelope.cluster_feature_level);
                 if let Some(clocks) = &envelope.clocks {

@@ -1,6 +1,7 @@
 //! Decides which commands the members of the cluster support, from their [feature levels](super::feature_levels).
 
-use millstream_streams::levels::{FEATURE_LEVEL, FIRST_RELEASE};
+use millstream_streams::levels::{FEATURE_LEVEL, FIRST_RELEASE, VERSION_0_4};
+use millstream_streams::limits::COMMAND_BYTES_MAX;
 use millstream_streams::{Command, Refusal, State};
 use openraft::async_runtime::WatchReceiver;
 
@@ -14,9 +15,13 @@ impl Replica {
         check_level(command, || self.feature_level())
     }
 
-    /// Refuses to send a command to a leader that could not decode it.
+    /// Refuses to send a command to a leader that could not decode or receive it.
     pub(crate) fn check_leader_can_read(&self, leader: NodeId, command: &Command) -> Result<(), Refusal> {
-        check_level(command, || self.inner.shared.feature_levels.lowest([leader].into_iter()))
+        let level = self.inner.shared.feature_levels.lowest([leader].into_iter());
+        if level < VERSION_0_4 && COMMAND_BYTES_MAX < command.byte_len() {
+            return Err(Refusal::unsupported(VERSION_0_4));
+        }
+        check_level(command, || level)
     }
 
     /// The feature level of the cluster, as known to the leader.

@@ -1,4 +1,4 @@
-//! Gives the services access to the state: after a read barrier, with stored blocks, or in a sandbox for scripts.
+//! Gives the services access to the state: after a read barrier, or with stored blocks.
 
 use std::io;
 use std::time::Duration;
@@ -6,13 +6,11 @@ use std::time::Duration;
 use millstream_streams::{BlockKey, Blocks, State};
 
 use super::barrier;
-use crate::access::Users;
 use crate::config::Config;
 use crate::replica::checkpoint::blocks::Cached;
 use crate::replica::handle::Replica;
 use crate::replica::integrity::scrub;
 use crate::replica::outcome::{Freshness, Leadership, Unavailable};
-use crate::replica::write::sandbox::Sandbox;
 
 impl Replica {
     /// Waits until this node's state is as fresh as asked.
@@ -57,16 +55,6 @@ impl Replica {
             Ok(read(&replica, &*replica.inner.shared.blocks))
         };
         self.inner.shared.world.blocking(job).await
-    }
-
-    /// Runs `work` in a sandbox with the current users, on a thread that may wait. Fails if it panics.
-    pub(crate) async fn in_sandbox<R: Send + 'static>(
-        &self,
-        work: impl FnOnce(Sandbox<'_>, &Users) -> R + Send + 'static,
-    ) -> io::Result<R> {
-        let shared = self.inner.shared.data.clone();
-        let now_ms = self.stamp_ms();
-        self.inner.shared.world.blocking(move || Ok(work(Sandbox::new(&shared, now_ms), &shared.users()))).await
     }
 
     /// Reports a block that the state names and the store repeatedly did not have. Stops this node if the store is

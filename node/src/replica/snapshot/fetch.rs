@@ -147,6 +147,7 @@ impl PeerContext for Stateless {
             lost_quorum: false,
             silent_members: Vec::new(),
             clocks: None,
+            busy: false,
             no_readers: false,
             cluster_feature_level: 0,
             feature_level: FEATURE_LEVEL,

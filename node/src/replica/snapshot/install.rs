@@ -85,12 +85,12 @@ pub(crate) async fn install(
     let store = shared.world.blocking(move || state_dir.switch_to(next).map_err(io::Error::other)).await?;
     let replaced = shared.blocks.replace(store);
     digests.clear();
-    let machine = Machine { state, last_applied: meta.last_log_id, membership: meta.last_membership.clone() };
+    let machine = Machine::new(state, meta.last_log_id, meta.last_membership.clone());
     let index = meta.last_log_id.map_or(0, |id| id.index);
     let before = {
         let mut current = shared.machine_mut();
         let before = std::mem::replace(&mut *current, machine);
-        shared.refresh_users(&current.state);
+        shared.refresh_settings(&current.state);
         shared.world.probe.restored(index, &current.state, &Uncached(&shared.blocks));
         before
     };

@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::StreamExt;
-use millstream_streams::{FrozenRows, State};
+use millstream_streams::{FrozenRows, Part, Parts, State};
 use openraft::RaftLogReader;
 
 use super::install::{restore_state, why_not_restored};
@@ -69,6 +69,7 @@ pub(crate) async fn replay_to_file(
     let blocks = StoredBlocks::new(store.clone());
     let committed = log.committed();
     let mut unconfirmed = 0;
+    let mut parts = Parts::default();
     let mut entries = pin!(log.entries_stream(next..end).await);
     while let Some(entry) = entries.next().await {
         let entry = entry?;
@@ -76,8 +77,14 @@ pub(crate) async fn replay_to_file(
         match entry.payload {
             LogPayload::Blank => {}
             LogPayload::Normal(proposal) => {
+                let proposal = match Part::decode(&proposal.0).map(|part| parts.add(index, part)) {
+                    None => proposal.0,
+                    Some(Some(all)) => all.concat().into(),
+                    // The backup does not cover the parts of a command that the log does not complete.
+                    Some(None) => continue,
+                };
                 let failed = |error| io::Error::other(format!("log entry {index} cannot be applied: {error}"));
-                state.apply(index, &proposal.0, &blocks, false).map_err(failed)?;
+                state.apply(index, &proposal, &blocks, false).map_err(failed)?;
                 unconfirmed += u64::from(committed < Some(entry.log_id));
             }
             LogPayload::Membership(membership) => {

@@ -213,7 +213,7 @@ impl Outgoing {
     /// A copy of a checkpoint that covers everything that is applied now. Writes and copies a checkpoint if there is
     /// none.
     pub(crate) async fn copy_applied(&self, shared: &Shared) -> io::Result<Arc<CheckpointCopy>> {
-        let least = shared.machine().applied_index();
+        let least = shared.machine().complete_index();
         self.checkpoints.write().await?;
         self.progress.fetch_add(1, Ordering::Relaxed);
         let copy = self.copy_newest(shared).await?;

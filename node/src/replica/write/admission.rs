@@ -146,12 +146,13 @@ impl Admission {
     }
 
     fn enter(&self, bytes: usize) -> Result<(Place<'_>, Entered), Unavailable> {
+        // A very large command must leave room for others.
+        let bytes = bytes.min(self.bytes_max / 2);
         let mut queue = self.queue();
         if self.calls_max <= queue.calls {
             return Err(Unavailable::Overloaded { limit: self.calls_max as u64 });
         }
-        // A command that is larger than the limit is admitted if it is the only one.
-        if UNIT < bytes && 0 < queue.bytes && self.bytes_max < queue.bytes.saturating_add(bytes) {
+        if UNIT < bytes && self.bytes_max < queue.bytes.saturating_add(bytes) {
             return Err(Unavailable::Overloaded { limit: self.bytes_max as u64 });
         }
         let units = units(bytes);
@@ -384,10 +385,11 @@ mod tests {
     async fn calls_and_bytes_are_bounded() {
         let admission = admission(3, 1 << 20);
         let larger_than_all = admission.admit(2 << 20, LONG).await.unwrap();
+        let second = admission.enter(1 << 20).unwrap();
         assert_eq!(admission.enter(UNIT + 1).err(), Some(Unavailable::Overloaded { limit: 1 << 20 }));
-        let small = [admission.enter(UNIT).unwrap(), admission.enter(1).unwrap()];
+        let small = admission.enter(UNIT).unwrap();
         assert_eq!(admission.enter(1).err(), Some(Unavailable::Overloaded { limit: 3 }));
-        drop((small, larger_than_all));
+        drop((small, second, larger_than_all));
         assert!(admission.admit(2 << 20, LONG).await.is_ok());
     }
 

@@ -1,8 +1,10 @@
 //! The way of a command into the log: [`propose`] takes it through [`admission`] to the [`proposer`], which passes it
-//! to openraft. [`sandbox`] tries commands before they are proposed, and [`timers`] proposes the timers that are due.
+//! to openraft. [`sandbox`] tries commands before they are proposed, [`timers`] proposes the timers that are due,
+//! and [`upgrade`] the switch to the rules of this version.
 
 pub(super) mod admission;
 pub(super) mod propose;
 pub(super) mod proposer;
 pub(super) mod sandbox;
 pub(super) mod timers;
+mod upgrade;

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use millstream_streams::limits::COMMAND_BYTES_MAX;
-use millstream_streams::{Applied, Command, Refusal, RequestId, encode_proposal};
+use millstream_streams::{Applied, Command, Part, Refusal, RequestId, encode_proposal};
 use openraft::errors::RaftError;
 use tokio::sync::RwLockWriteGuard;
 
@@ -102,15 +103,16 @@ impl Replica {
             return Ok(Committed::refused(refusal));
         }
         let older = without_newer_fields(command, || self.feature_level());
-        let proposal =
-            Proposal(encode_proposal(at_ms, request, older.as_ref().unwrap_or(command), bytes_max, users_at));
-        if COMMAND_BYTES_MAX < proposal.0.len() {
-            let limit = COMMAND_BYTES_MAX as u64;
-            return Ok(Committed::refused(Refusal::LimitExceeded { field: "command".to_owned(), limit }));
-        }
-        let written = inner.proposer.propose(proposal);
+        let proposal = encode_proposal(at_ms, request, older.as_ref().unwrap_or(command), bytes_max, users_at);
+        let (earlier_parts, last) = match self.log_entries(command, proposal) {
+            Ok(entries) => entries,
+            Err(refusal) => return Ok(Committed::refused(refusal)),
+        };
+        let is_large = !earlier_parts.is_empty();
+        let written = inner.proposer.propose(earlier_parts, last);
         on_queued();
-        let response = match written.await {
+        let written = if is_large { Box::pin(inner.shared.busy.during(written)).await } else { written.await };
+        let response = match written {
             Ok(Ok(response)) => response,
             // The node stops cleanly.
             Ok(Err(RaftError::Fatal(_))) if !self.is_ready() => {
@@ -135,6 +137,23 @@ impl Replica {
         }
     }
 
+    /// The log entries for the encoded proposal of a command: the earlier [parts](Part) if it is large, and the last one.
+    fn log_entries(&self, command: &Command, proposal: Bytes) -> Result<(Vec<Proposal>, Proposal), Refusal> {
+        let shared = &self.inner.shared;
+        let part_bytes = shared.config.log.part_bytes;
+        if part_bytes < proposal.len() && shared.limits().is_some() && command.may_have_parts() {
+            shared.world.probe.mark("command_in_parts");
+            let mut parts: Vec<_> = Part::split(&proposal, part_bytes).map(Proposal).collect();
+            if let Some(last) = parts.pop() {
+                return Ok((parts, last));
+            }
+        }
+        if COMMAND_BYTES_MAX < proposal.len() {
+            return Err(Refusal::LimitExceeded { field: "command".to_owned(), limit: COMMAND_BYTES_MAX as u64 });
+        }
+        Ok((Vec::new(), Proposal(proposal)))
+    }
+
     /// Waits at most `timeout` until there is memory for the effects of a command, and room in the log.
     async fn wait_for_admission(&self, bytes: usize, mut timeout: Duration) -> Result<Admitted<'_>, Unavailable> {
         let shared = &self.inner.shared;
@@ -150,12 +169,17 @@ impl Replica {
         shared.admission.admit(bytes, timeout).await
     }
 
-    /// Whether this node leads and has committed something recently: then commands in progress will probably be
+    /// Whether this node leads and has committed something recently, or is busy: then commands in progress will probably be
     /// committed.
     pub(crate) fn makes_progress(&self) -> bool {
         let silence_max = if is_alone(&self.inner.raft) { SILENCE_MAX_ALONE } else { SILENCE_MAX };
         matches!(self.leadership(), Leadership::Leader { .. })
-            && self.inner.shared.admission.since_commit() < silence_max
+            && (self.inner.shared.admission.since_commit() < silence_max || self.inner.shared.busy.is_busy())
+    }
+
+    /// Whether the leader has recently said that commands wait for a long script or a large command.
+    pub(crate) fn is_leader_busy(&self) -> bool {
+        self.inner.shared.busy.is_leader_busy()
     }
 }
 

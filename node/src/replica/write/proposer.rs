@@ -31,7 +31,8 @@ const IDLE_YIELDS: u32 = 3;
 /// The log id and the outcome of a proposal, or why openraft has none.
 pub(crate) type Written = Result<WriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
 
-type Queued = (Proposal, oneshot::Sender<Written>);
+/// The earlier parts of a large proposal, its last or only log entry, and its caller.
+type Queued = (Vec<Proposal>, Proposal, oneshot::Sender<Written>);
 type Queue = mpsc::UnboundedReceiver<Queued>;
 /// The results of the proposals of one round, in their order.
 type Results = BoxStream<'static, Result<WriteResult<TypeConfig>, Fatal<TypeConfig>>>;
@@ -48,11 +49,11 @@ impl Proposer {
     }
 
     /// Proposals enter the log in the order of these calls. The result fails if the proposal was not committed in time; it may
-    /// still be.
-    pub(crate) fn propose(&self, proposal: Proposal) -> oneshot::Receiver<Written> {
+    /// still be. `earlier_parts` enter the log directly before the proposal.
+    pub(crate) fn propose(&self, earlier_parts: Vec<Proposal>, proposal: Proposal) -> oneshot::Receiver<Written> {
         let (caller, written) = oneshot::channel();
         // Without the task, `caller` is dropped.
-        let _ = self.0.send((proposal, caller));
+        let _ = self.0.send((earlier_parts, proposal, caller));
         written
     }
 }
@@ -105,7 +106,10 @@ struct Proposals {
 }
 
 impl Proposals {
-    fn push(&mut self, (proposal, caller): Queued) {
+    fn push(&mut self, (earlier_parts, proposal, caller): Queued) {
+        for part in earlier_parts {
+            self.push((Vec::new(), part, oneshot::channel().0));
+        }
         self.due.get_or_insert_with(|| Instant::now() + DELAY_MAX);
         self.bytes += proposal.0.len();
         self.proposals.push(proposal);
@@ -190,7 +194,7 @@ mod tests {
         };
         tokio::spawn(run(write, queue, TIMEOUT));
         let proposer = Proposer(sender);
-        (move |bytes| proposer.propose(Proposal(vec![0; bytes].into())), passed)
+        (move |bytes| proposer.propose(Vec::new(), Proposal(vec![0; bytes].into())), passed)
     }
 
     #[tokio::test(start_paused = true)]

@@ -55,7 +55,7 @@ impl Connection {
         };
         self.server.statistics.count_call(found, time.unwrap_or_default(), reply.as_ref().is_some_and(Resp::is_error));
         if let Some(reply) = reply {
-            self.send(&reply).await?;
+            self.send(reply).await?;
         }
         self.end_request();
         Ok(())

@@ -10,10 +10,12 @@
 //! - [`parts`]: requests that need several commands of the state machine.
 //! - [`subscriptions`] and [`messages`]: pub/sub, with the data in [`subscription_state`].
 //! - [`own_subscribers`]: the numbers of subscribers in cluster mode.
+//! - [`large_replies`]: how a connection waits for memory and for its client.
 //! - [`deadline`]: how long the requests of a pipeline wait for the cluster.
 
 mod deadline;
 mod execute;
+mod large_replies;
 mod messages;
 mod own_subscribers;
 mod parts;
@@ -35,7 +37,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::{Resp, Version};
-use millstream_streams::{DEFAULT_DB, Guard};
+use millstream_streams::{ClusterLimit, DEFAULT_DB, Guard};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -48,12 +50,15 @@ use crate::resp::errors;
 use crate::resp::protocol::request::Bounds;
 use crate::resp::protocol::wire::Wire;
 use crate::resp::server::Server;
-use crate::resp::server::clients::{Client, Connected};
+use crate::resp::server::clients::{Client, Connected, LARGE_REPLY_BYTES};
 use crate::service;
 use crate::world::BoxedIo;
 
 /// Memory of an argument beside its bytes.
 const ARGUMENT_BYTES: usize = 32;
+
+/// An error that names a limit is shorter than this.
+const LIMIT_ERROR_BYTES_MAX: usize = 512;
 
 /// Bytes of a request before the client has authenticated, if it must.
 const UNAUTHENTICATED_BYTES_MAX: usize = 64 << 10;
@@ -78,8 +83,6 @@ pub(crate) enum Replies {
 pub(crate) struct Multi {
     pub(crate) queued: Vec<(&'static CommandSpec, Vec<Bytes>)>,
     pub(crate) bytes: usize,
-    /// The number of commands on streams among them.
-    pub(crate) operations: usize,
     /// A command could not be queued, so EXEC will refuse the transaction.
     pub(crate) is_broken: bool,
 }
@@ -128,7 +131,8 @@ pub(crate) struct Connection {
 pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Receiver<bool>) {
     let options = &server.options;
     let connected = server.clients.connect(io.peer(), io.local(), options.connections_max);
-    let mut wire = Wire::new(io, bounds(options, false), options.write_time_max, server.statistics.traffic.clone());
+    let mut wire =
+        Wire::new(io, unauthenticated_bounds(options), options.write_time_max, server.statistics.traffic.clone());
     let Some(connected) = connected else {
         server.count(&server.statistics.refused_connections);
         wire.put(&Resp::Error("ERR max number of clients reached".into()), Version::Two);
@@ -183,17 +187,11 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
     }
 }
 
-/// The limits of requests. Clients that have not authenticated share the memory of the others, and need less.
-fn bounds(options: &RespOptions, may_do_something: bool) -> Bounds {
-    let RespOptions { arguments_max, argument_bytes_max, .. } = *options;
-    match may_do_something {
-        true => Bounds { arguments_max, argument_bytes_max, request_bytes_max: argument_bytes_max },
-        false => {
-            let arguments_max = UNAUTHENTICATED_ARGUMENTS_MAX.min(arguments_max);
-            let bytes_max = UNAUTHENTICATED_BYTES_MAX;
-            Bounds { arguments_max, argument_bytes_max: bytes_max, request_bytes_max: bytes_max }
-        }
-    }
+/// The limits of the requests of a client that has not authenticated. It shares the memory of the others, and needs little.
+fn unauthenticated_bounds(options: &RespOptions) -> Bounds {
+    let arguments_max = UNAUTHENTICATED_ARGUMENTS_MAX.min(options.arguments_max);
+    let bytes_max = UNAUTHENTICATED_BYTES_MAX;
+    Bounds { arguments_max, argument_bytes_max: bytes_max, request_bytes_max: bytes_max }
 }
 
 async fn close(wire: Wire, time: Duration, stop: &mut watch::Receiver<bool>) {
@@ -279,7 +277,7 @@ impl Connection {
         let loading = self.loading_instead_of(reply);
         let reply = loading.as_ref().unwrap_or(reply);
         if reply.is_error() {
-            self.server.statistics.count_error(reply);
+            self.count_error(reply);
         }
         match self.replies {
             Replies::On => {
@@ -291,8 +289,36 @@ impl Connection {
         }
     }
 
+    /// Counts an error reply, and reports it to the operator if it names a limit of the cluster.
+    fn count_error(&self, reply: &Resp) {
+        self.server.statistics.count_error(reply);
+        let text = match reply {
+            Resp::Error(text) => text.as_bytes(),
+            Resp::Encoded(bytes) => bytes.get(1..).unwrap_or_default(),
+            _ => return,
+        };
+        let text = String::from_utf8_lossy(text.get(..LIMIT_ERROR_BYTES_MAX).unwrap_or(text));
+        if let Some(limit) = ClusterLimit::named_by(&text) {
+            let user = self.caller.as_ref().map_or("", Caller::name);
+            self.server.service.note_refusal(limit, user, text.trim_end());
+        }
+    }
+
+    /// The error for a request or a reply that exceeds a limit of the cluster.
+    fn limit_error(&self, limit: ClusterLimit) -> String {
+        format!("ERR {}", self.server.service.replica.cluster_limits().refusal(limit))
+    }
+
+    /// The current value of a limit of the cluster.
+    fn limit(&self, limit: ClusterLimit) -> usize {
+        usize::try_from(self.server.service.replica.cluster_limits().get(limit)).unwrap_or(usize::MAX)
+    }
+
     /// Updates the bytes that this connection holds: input and replies that wait, queued commands, current requests.
     pub(crate) fn report_memory(&self) {
+        if LARGE_REPLY_BYTES <= self.wire.unsent() {
+            self.client.note_sent(self.wire.total_sent());
+        }
         self.server.clients.hold(&self.client, self.held());
     }
 
@@ -301,9 +327,14 @@ impl Connection {
     }
 
     /// Replies after the waiting messages, and sends the replies if they have many bytes.
-    async fn send(&mut self, reply: &Resp) -> io::Result<()> {
+    async fn send(&mut self, reply: Resp) -> io::Result<()> {
         self.deliver_messages().await;
-        self.reply(reply);
-        self.wire.send_much().await
+        self.reply(&reply);
+        // Only its encoding is counted, so only that may stay in memory while the client reads.
+        drop(reply);
+        if self.wire.send_much().await? {
+            Box::pin(self.wait_while_client_reads()).await?;
+        }
+        Ok(())
     }
 }

@@ -3,6 +3,7 @@
 //! A node of a Redis Cluster counts only its own subscribers, and cluster clients add up the replies of all nodes. In the other
 //! modes a client talks to one node, so the state machine counts the subscribers of all.
 
+use millstream_streams::ClusterLimit;
 use millstream_streams::commands::values::{ChannelRead, ValueRead};
 use millstream_streams::redis::call::Call;
 use millstream_streams::redis::{Resp, encode, glob};
@@ -43,9 +44,8 @@ impl Connection {
             ChannelRead::Names(kind, pattern) => {
                 let mut names = channels.list(*kind);
                 names.retain(|name| pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, name)));
-                let bytes_max = self.server.options.reply_bytes_max;
-                if bytes_max < names.iter().map(|name| name.len()).sum() {
-                    return Resp::Error(format!("ERR the reply would have more than {bytes_max} bytes; use a pattern"));
+                if self.limit(ClusterLimit::Reply) < names.iter().map(|name| name.len()).sum() {
+                    return Resp::Error(self.limit_error(ClusterLimit::Reply));
                 }
                 Resp::Array(names.iter().map(|name| Resp::Bulk(name.into())).collect())
             }

@@ -10,12 +10,13 @@ use std::ops::ControlFlow;
 
 use millstream_streams::limits::{COUNT_MAX, GROUP_READ_STREAMS_MAX};
 use millstream_streams::redis::call::{Executed, Operation};
+use millstream_streams::redis::complete::rest_of_claim;
 use millstream_streams::redis::encode;
 use millstream_streams::redis::streams::reads;
 use millstream_streams::redis::{Resp, Written};
 use millstream_streams::{
-    Answer, Claim, Claimed, Command, Delivered, Delivery, Entry, EntryId, Found, GroupRead, GroupReadFrom, RangeQuery,
-    ReadGroup, ReadStreams, Refusal, Reply, State, StreamRead,
+    Answer, Command, Delivered, Delivery, Entry, EntryId, Found, GroupRead, GroupReadFrom, RangeQuery, ReadGroup,
+    ReadStreams, Refusal, Reply, State, StreamRead,
 };
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -243,14 +244,6 @@ pub(super) fn failed_group_read(read: &ReadGroup, error: &Error) -> Resp {
         }
         error => errors::failed(error),
     }
-}
-
-/// Returns a claim of the remaining ids if the reply has reached its limit.
-fn rest_of_claim(claim: &Claim, claimed: &Claimed) -> Option<Claim> {
-    let last = claimed.ids.last().filter(|_| claimed.more)?;
-    let position = claim.ids.iter().rposition(|id| id == last)?;
-    let ids = claim.ids.get(position + 1..).filter(|ids| !ids.is_empty())?.to_vec();
-    Some(Claim { ids, ..claim.clone() })
 }
 
 /// Delivers entries of a group, from any number of streams. See [`Service::read_group`](crate::service::Service::read_group).

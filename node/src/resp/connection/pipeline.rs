@@ -160,7 +160,7 @@ impl Connection {
             self.finish(pipeline).await?;
         }
         if pipeline.is_empty() {
-            return self.send(&reply).await;
+            return self.send(reply).await;
         }
         pipeline.bytes += bytes;
         pipeline.queue.push_back(Queued::Reply(reply));
@@ -179,7 +179,7 @@ impl Connection {
                 continue;
             }
             match pipeline.queue.pop_front() {
-                Some(Queued::Reply(reply)) => self.send(&reply).await?,
+                Some(Queued::Reply(reply)) => self.send(reply).await?,
                 Some(Queued::Request(request)) => {
                     count_max = count_max.saturating_add(usize::from(request.access() == Access::Write));
                     self.execute_alone(request).await?;
@@ -212,7 +212,7 @@ impl Connection {
                     let found = request.found;
                     let reply = self.reply_to_shared(request, committed).await;
                     self.server.statistics.count_call(found, share, reply.is_error());
-                    self.send(&reply).await?;
+                    self.send(reply).await?;
                 }
                 self.end_request();
                 Ok(count_max)
@@ -227,7 +227,7 @@ impl Connection {
                         Some(read) if read.access() == Access::Read => self.execute_alone(read).await?,
                         Some(write) => {
                             self.server.statistics.count_call(write.found, share, true);
-                            self.send(&errors::failed(&error)).await?;
+                            self.send(errors::failed(&error)).await?;
                         }
                         None => break,
                     }
@@ -241,7 +241,7 @@ impl Connection {
     async fn next_request(&mut self, pipeline: &mut Pipeline) -> io::Result<Option<Request>> {
         loop {
             match pipeline.queue.pop_front() {
-                Some(Queued::Reply(reply)) => self.send(&reply).await?,
+                Some(Queued::Reply(reply)) => self.send(reply).await?,
                 Some(Queued::Request(request)) => return Ok(Some(request)),
                 None => return Ok(None),
             }

@@ -8,11 +8,14 @@ use std::ops::ControlFlow;
 use millstream_streams::redis::call::{self, Executed, Operation};
 use millstream_streams::redis::{Resp, Written, to_resp};
 use millstream_streams::redis::{encode, pages};
-use millstream_streams::{Answer, Blob, Command, Datum, Entry, Query, RangeQuery, ReadStreams, Reply, State};
+use millstream_streams::{
+    Answer, Blob, ClusterLimit, Command, Datum, Entry, Query, RangeQuery, ReadStreams, Reply, State,
+};
 
 use super::{Barrier, Connection};
 use crate::replica::Freshness;
 use crate::resp::errors;
+use crate::resp::server::clients::LARGE_REPLY_BYTES;
 use crate::service::{self, Answered, Error};
 
 /// Keys that KEYS examines under one lock of the state.
@@ -93,7 +96,7 @@ impl Connection {
         if let Err(error) = self.barrier().await {
             return errors::failed(&error);
         }
-        let bytes_max = self.server.options.reply_bytes_max;
+        let bytes_max = self.limit(ClusterLimit::Reply);
         let mut bytes = 0;
         let mut names = Vec::new();
         let mut cursor = 0;
@@ -107,7 +110,7 @@ impl Connection {
             let [Datum::Bytes(next), Datum::Array(found)] = &step[..] else { return encode::mismatched() };
             names.extend(found.iter().map(to_resp).inspect(|name| bytes += name.bytes()));
             if bytes_max < bytes {
-                return Resp::Error(format!("ERR the reply would have more than {bytes_max} bytes; use SCAN"));
+                return Resp::Error(self.limit_error(ClusterLimit::Reply));
             }
             match millstream_streams::parse_integer(next) {
                 Some(next @ 1..) => cursor = next.cast_unsigned(),
@@ -156,7 +159,13 @@ impl Connection {
         }
         // These queries have one page and read no block.
         if let [Command::Query(query @ (Query::Values(_) | Query::Length(_)))] = &operation.commands[..] {
-            return match executed(self.server.service.look_up_cached(query, self.server.options.reply_bytes_max)) {
+            let mut answered = self.server.service.look_up_cached(query, 0);
+            if self.server.clients.is_crowded() && answered.as_ref().is_ok_and(is_large) {
+                drop(answered);
+                let _turn = Box::pin(self.wait_for_memory()).await;
+                answered = self.server.service.look_up_cached(query, 0);
+            }
+            return match executed(answered) {
                 Ok(result) => operation.reply_to_command(result),
                 Err(error) => errors::failed(&error),
             };
@@ -179,7 +188,7 @@ impl Connection {
     /// Answers a query with all its rows, page by page. The error is the reply.
     async fn all_pages(&mut self, query: &Query) -> Result<Executed, Resp> {
         let mut result = self.page(&pages::first(query.clone())).await.map_err(|error| errors::failed(&error))?;
-        let bytes_max = self.server.options.reply_bytes_max;
+        let bytes_max = self.limit(ClusterLimit::Reply);
         let Ok(Reply::Answer(all)) = &mut result.0 else { return Ok(result) };
         let mut left = pages::rest(query, all);
         let mut bytes = 0;
@@ -192,7 +201,7 @@ impl Connection {
             left = pages::rest(&query, &next);
             bytes += pages::extend(all, next);
             if bytes_max < bytes {
-                return Err(Resp::Error(format!("ERR the reply would have more than {bytes_max} bytes; use COUNT")));
+                return Err(Resp::Error(self.limit_error(ClusterLimit::Reply)));
             }
         }
         Ok(result)
@@ -203,7 +212,21 @@ impl Connection {
     }
 
     async fn scan_range(&mut self, query: RangeQuery, count: Option<u64>) -> Resp {
-        let bytes_max = self.server.options.reply_bytes_max;
+        if let Some(reply) = self.try_scan_range(query.clone(), count, LARGE_REPLY_BYTES).await {
+            return reply;
+        }
+        let _turn = Box::pin(self.wait_for_memory()).await;
+        Box::pin(self.try_scan_range(query, count, usize::MAX)).await.unwrap_or_else(encode::mismatched)
+    }
+
+    /// Returns `None` if the reply exceeds `crowded_bytes_max` while the clients hold much memory.
+    async fn try_scan_range(
+        &mut self,
+        query: RangeQuery,
+        count: Option<u64>,
+        crowded_bytes_max: usize,
+    ) -> Option<Resp> {
+        let bytes_max = self.limit(ClusterLimit::Reply);
         let server = &self.server;
         let client = &self.client;
         let held = self.held();
@@ -211,17 +234,24 @@ impl Connection {
         let take = |entries: &[Entry]| {
             written.reserve(entries.iter().map(|entry| ENTRY_BYTES + entry.fields.packed_len()).sum());
             entries.iter().for_each(|entry| encode::push_entry(&mut written, entry));
-            server.clients.hold(client, held + written.held());
-            if bytes_max < written.len() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            if bytes_max < written.len() || crowded_bytes_max < written.len() && server.clients.is_crowded() {
+                return ControlFlow::Break(());
+            }
+            server.clients.hold(client, held + written.len());
+            ControlFlow::Continue(())
         };
         match server.service.scan(query, count, take).await {
-            Ok(ControlFlow::Continue(())) => Resp::Written(written),
+            Ok(ControlFlow::Continue(())) => Some(Resp::Written(written)),
             Ok(ControlFlow::Break(())) => {
-                Resp::Error(format!("ERR the reply would have more than {bytes_max} bytes; use COUNT"))
+                (bytes_max < written.len()).then(|| Resp::Error(self.limit_error(ClusterLimit::Reply)))
             }
-            Err(error) => errors::failed(&error),
+            Err(error) => Some(errors::failed(&error)),
         }
     }
+}
+
+fn is_large(answered: &Answered) -> bool {
+    matches!(&answered.answer, Answer::Values(result) if LARGE_REPLY_BYTES as u64 <= result.size().1)
 }
 
 /// The result of a query in the form that a command has.

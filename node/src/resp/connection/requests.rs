@@ -3,20 +3,23 @@
 use std::io;
 
 use bytes::Bytes;
-use millstream_streams::Command;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::arguments::{ErrorReply, is_word};
 use millstream_streams::redis::call::Call;
 use millstream_streams::redis::dispatch;
 use millstream_streams::redis::local::Local;
 use millstream_streams::redis::{Resp, Version};
+use millstream_streams::{ClusterLimit, Command};
 use tokio::time::Instant;
 
 use super::pipeline::{Pipeline, Request, Work};
-use super::{Connection, bounds};
+use super::{Connection, unauthenticated_bounds};
 use crate::resp::errors;
-use crate::resp::protocol::request::ProtocolError;
+use crate::resp::protocol::request::{Bounds, ProtocolError};
 use crate::service::SCRIPTS_DISABLED;
+
+/// The bytes that a request may have beside the largest value: its name, its key and its options.
+const OTHER_ARGUMENTS_BYTES: usize = 64 << 10;
 
 /// What remains to be done for a request.
 enum Next {
@@ -33,7 +36,7 @@ impl Connection {
         let mut again = None;
         while !self.closing {
             let next = match again.take() {
-                None => self.wire.next(bounds(&self.server.options, self.caller.is_ok())).inspect(|request| {
+                None => self.wire.next(self.bounds()).inspect(|request| {
                     if request.is_some() {
                         self.server.count(&self.server.statistics.requests);
                     }
@@ -82,6 +85,17 @@ impl Connection {
         !self.server.clients.is_stopping() && self.wire.read_now().await.unwrap_or(false)
     }
 
+    /// The limits of the next request. It has room for the largest value or entry.
+    pub(super) fn bounds(&self) -> Bounds {
+        let options = &self.server.options;
+        if self.caller.is_err() {
+            return unauthenticated_bounds(options);
+        }
+        let argument_bytes_max = self.limit(ClusterLimit::String).max(self.server.service.limits.entry_bytes_max);
+        let request_bytes_max = argument_bytes_max + OTHER_ARGUMENTS_BYTES;
+        Bounds { arguments_max: options.arguments_max, argument_bytes_max, request_bytes_max }
+    }
+
     /// The error for a request whose arguments are too large.
     fn too_large(&self, name: &[u8]) -> String {
         if let Err(why) = &self.caller {
@@ -89,10 +103,7 @@ impl Connection {
         }
         match is_word(name, "XADD") {
             true => format!("ERR an entry may have {} bytes at most", self.server.service.limits.entry_bytes_max),
-            false => {
-                let bytes_max = self.server.options.argument_bytes_max;
-                format!("ERR the arguments of a request may have {bytes_max} bytes together in Millstream")
-            }
+            false => self.limit_error(ClusterLimit::String),
         }
     }
 
@@ -153,9 +164,13 @@ impl Connection {
         Next::Reply(Resp::Error(self.reject_request(request, error)))
     }
 
-    /// Parses a request with keys in the database `db`, and adds to its commands what they need of this node and this connection.
+    /// Parses a request with keys in the database `db`.
     pub(super) fn parse(&self, found: &'static CommandSpec, request: &[Bytes], db: u8) -> Result<Call, ErrorReply> {
-        let mut call = dispatch::parse(found, request, db)?;
+        self.complete(dispatch::parse(found, request, db)?)
+    }
+
+    /// Adds to the commands of a call what they need of this node and this connection.
+    pub(super) fn complete(&self, mut call: Call) -> Result<Call, ErrorReply> {
         let limits = &self.server.service.limits;
         call.check_entry_size(limits.entry_bytes_max)?;
         self.count_own_subscribers(&mut call);
@@ -165,7 +180,7 @@ impl Connection {
             settings.copy_into(command);
             command.set_seed(|| self.server.world.random.next_u64());
             if let Command::RunScript(run) = command {
-                if !limits.allows_scripts {
+                if !limits.allows_scripts && !run.is_call() {
                     return Err(ErrorReply(SCRIPTS_DISABLED.to_owned()));
                 }
                 run.user = self.caller.as_ref().map_err(|why| ErrorReply(errors::denied(why)))?.name().to_owned();

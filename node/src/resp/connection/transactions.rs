@@ -1,16 +1,19 @@
-//! MULTI, EXEC, DISCARD, WATCH, UNWATCH: the queued commands become one log entry, which is applied only if the watched
+//! MULTI, EXEC, DISCARD, WATCH, UNWATCH: the queued commands become one command of the log, which is applied only if the watched
 //! keys have not changed.
 //!
 //! Commands that the node answers by itself, such as PING, are not part of the entry; their replies keep their places
 //! among the others.
 //!
 //! An error that Redis has too is one of the replies within EXEC. A limit that Redis does not have refuses EXEC itself.
+//!
+//! The commands on streams in a log entry share its limits on entries and work. If they exceed those, the leader executes them like the
+//! calls of a script, where each has the result that it would have alone.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_streams::commands::values::KeyWrite;
-use millstream_streams::limits::{BATCH_GUARDS_MAX, BATCH_OPERATIONS_MAX};
+use millstream_streams::limits::BATCH_GUARDS_MAX;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed, is_word};
@@ -18,16 +21,14 @@ use millstream_streams::redis::call::{self, Access, Call, Executed, Operation};
 use millstream_streams::redis::encode;
 use millstream_streams::redis::keys;
 use millstream_streams::redis::local::Local;
-use millstream_streams::redis::{Execution, Flag, dispatch};
-use millstream_streams::{Command, Guard, Key, Refusal, Reply, State, SubscriptionKind, WriteValues};
+use millstream_streams::redis::{Flag, dispatch, scripts};
+use millstream_streams::{ClusterLimit, Command, Guard, Key, Refusal, Reply, State, SubscriptionKind, WriteValues};
 
 use super::{ARGUMENT_BYTES, Connection, Multi};
 use crate::access::RefusedIn;
 use crate::resp::errors;
 use crate::service::{self, SCRIPTS_DISABLED};
 
-/// The maximum size of the queued commands, in bytes.
-const QUEUED_BYTES_MAX: usize = 8 << 20;
 /// Memory of a queued command beside its arguments, in bytes.
 const QUEUED_BYTES: usize = 128;
 /// Smaller arguments are copied: otherwise each would keep the whole buffer of its request in memory.
@@ -36,7 +37,8 @@ const SHARED_BYTES_MIN: usize = 64 << 10;
 /// A queued command.
 enum Slot {
     Ready(Resp),
-    Execute(Operation),
+    /// With the request and its database, if the limits of a log entry can cut it short.
+    Execute(Operation, Option<(Vec<Bytes>, u8)>),
     Local(Local, &'static CommandSpec, Vec<Bytes>),
 }
 
@@ -73,7 +75,7 @@ fn describe_limit(limit: Refusal) -> String {
 impl Transaction {
     fn operations(&self) -> impl Iterator<Item = &Operation> {
         self.slots.iter().filter_map(|slot| match slot {
-            Slot::Execute(operation) => Some(operation),
+            Slot::Execute(operation, _) => Some(operation),
             Slot::Ready(_) | Slot::Local(..) => None,
         })
     }
@@ -105,6 +107,7 @@ impl Connection {
 
     /// Queues a command. Its arguments are parsed by EXEC.
     pub(crate) fn queue(&mut self, found: &'static CommandSpec, request: Vec<Bytes>) -> Resp {
+        let limits = self.server.service.replica.cluster_limits();
         let Some(multi) = &mut self.multi else { return Resp::OK };
         if multi.is_broken {
             // EXEC will refuse the transaction. Further commands get no error, because clients process errors much more
@@ -117,20 +120,11 @@ impl Connection {
             return encode::refused(&Refusal::OutOfMemory);
         }
         let bytes = QUEUED_BYTES + request.iter().map(|argument| argument.len() + ARGUMENT_BYTES).sum::<usize>();
-        // Each command on keys is at least one operation of the batch.
-        let operations = multi.operations + usize::from(matches!(found.execution, Execution::Parse(..)));
-        if BATCH_OPERATIONS_MAX < operations {
-            multi.is_broken = true;
-            let text =
-                format!("ERR a transaction may have {BATCH_OPERATIONS_MAX} commands on keys at most in Millstream");
-            return Resp::Error(text);
-        }
-        if QUEUED_BYTES_MAX < multi.bytes + bytes {
-            multi.is_broken = true;
-            return Resp::Error(format!("ERR a transaction may have {QUEUED_BYTES_MAX} bytes at most"));
+        if limits.get(ClusterLimit::Transaction) < (multi.bytes + bytes) as u64 {
+            *multi = Multi { is_broken: true, ..Multi::default() };
+            return Resp::Error(self.limit_error(ClusterLimit::Transaction));
         }
         multi.bytes += bytes;
-        multi.operations = operations;
         let own = |argument: Bytes| match argument.len() {
             ..SHARED_BYTES_MIN => Bytes::copy_from_slice(&argument),
             _ => argument,
@@ -262,7 +256,16 @@ impl Connection {
     }
 
     /// The reply to EXEC, from the outcome of the transaction's batch.
-    pub(super) async fn reply_to_transaction(&mut self, transaction: Transaction, executed: Executed) -> Resp {
+    pub(super) async fn reply_to_transaction(&mut self, mut transaction: Transaction, mut executed: Executed) -> Resp {
+        // A shared entry has ended with such a transaction, so no later request has overtaken it.
+        if matches!(&executed.0, Err(Refusal::OperationRefused { refusal, .. }) if **refusal == Refusal::incomplete()) {
+            self.replace_by_calls(&mut transaction);
+            match Box::pin(self.write(&transaction.to_command())).await {
+                Ok((Err(refusal), _)) if refusal.is_unsupported() => {}
+                Ok(again) => executed = again,
+                Err(error) => return errors::failed(&error),
+            }
+        }
         match executed {
             (Ok(Reply::Batched(batched)), entries) => {
                 let results = call::split_batch(transaction.commands(), batched.results, entries);
@@ -276,6 +279,17 @@ impl Connection {
         }
     }
 
+    /// Replaces the commands that the limits of a log entry can cut short by calls that the leader executes completely.
+    fn replace_by_calls(&self, transaction: &mut Transaction) {
+        for slot in &mut transaction.slots {
+            if let Slot::Execute(_, Some((request, db))) = slot
+                && let Ok(Call::Execute(call)) = self.complete(scripts::as_call(request, *db))
+            {
+                *slot = Slot::Execute(call, None);
+            }
+        }
+    }
+
     /// Executes the commands that the node answers by itself, and returns all replies in order.
     async fn reply_to_slots(&mut self, transaction: Transaction, results: Vec<Executed>) -> Resp {
         let Transaction { slots, specs, .. } = transaction;
@@ -286,7 +300,7 @@ impl Connection {
         for slot in slots {
             replies.push(match slot {
                 Slot::Ready(reply) => reply,
-                Slot::Execute(operation) => {
+                Slot::Execute(operation, _) => {
                     let executed = results.by_ref().take(operation.commands.len()).collect();
                     operation.reply_in_transaction(executed)
                 }
@@ -306,7 +320,7 @@ impl Connection {
             // The statistics count the time of the whole transaction for EXEC.
             self.server.statistics.count_call(found, Duration::ZERO, reply.is_error());
             if reply.is_error() {
-                self.server.statistics.count_error(reply);
+                self.count_error(reply);
             }
         }
         Resp::Array(replies)
@@ -325,7 +339,10 @@ impl Connection {
             Ok(Call::Reply(reply)) => Slot::Ready(reply),
             Ok(Call::Execute(operation)) => match operation.deferred_error() {
                 Some(error) if error.is_limit() => return Err(error),
-                _ => Slot::Execute(operation),
+                _ if operation.may_be_cut() && found.group == "stream" => {
+                    Slot::Execute(operation, Some((request, *db)))
+                }
+                _ => Slot::Execute(operation, None),
             },
             Ok(Call::Local(local)) => {
                 if local == Local::Select {

@@ -178,7 +178,7 @@ impl Connection {
     pub(crate) async fn while_there<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
         let client = self.client.clone();
         let is_blocked = || client.with_info(|info| info.blocked);
-        let ahead_max = self.server.options.argument_bytes_max;
+        let ahead_max = self.bounds().request_bytes_max;
         let mut work = std::pin::pin!(work);
         let mut input_ended = false;
         loop {

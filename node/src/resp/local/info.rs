@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use millstream_streams::ClusterLimit;
 use millstream_streams::redis::arguments::is_word;
 
 use millstream_streams::{State, SubscriptionKind};
@@ -99,6 +100,7 @@ fn memory(server: &Server) -> String {
         ("used_memory_dataset", of_values.to_string()),
         ("maxmemory", limit.to_string()),
         ("maxmemory_policy", "noeviction".into()),
+        ("proto_max_bulk_len", server.service.replica.cluster_limits().get(ClusterLimit::String).to_string()),
     ])
 }
 

@@ -4,6 +4,7 @@ mod acl;
 mod client;
 mod cluster;
 mod info;
+mod limits;
 mod role;
 mod sentinel;
 
@@ -11,26 +12,21 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
-use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::redis::CommandSpec;
-use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed, is_word};
+use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed};
 use millstream_streams::redis::describe;
 use millstream_streams::redis::dispatch;
 use millstream_streams::redis::encode;
 use millstream_streams::redis::glob;
 use millstream_streams::redis::local::{self, ConfigCommand, Local};
 use millstream_streams::redis::{Resp, Version};
-use millstream_streams::{DEFAULT_DB, State, WriteValues};
+use millstream_streams::{DEFAULT_DB, WriteValues};
 use tokio::time::Instant;
 
 use self::client::client_name;
 use crate::resp::connection::{Connection, Replies};
 use crate::resp::errors;
 use crate::resp::server::clients::Blocked;
-use crate::resp::server::settings;
-
-/// The only parameter that belongs to the cluster.
-const MAX_MEMORY: &str = "maxmemory";
 
 /// The shortest and the longest pause between two checks of WAIT.
 const CHECK_PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -238,44 +234,30 @@ impl Connection {
 
     fn config_get(&self, patterns: &[Bytes]) -> Resp {
         let mut found = self.server.settings.get(patterns.iter().map(|pattern| &**pattern));
-        if patterns.iter().any(|pattern| glob::matches(&pattern.to_ascii_lowercase(), MAX_MEMORY.as_bytes())) {
-            found.push((
-                MAX_MEMORY.to_owned(),
-                self.server.service.replica.with_state(State::value_memory).1.to_string(),
-            ));
-            found.sort_unstable();
+        let service = &self.server.service;
+        for (name, value) in service.replica.with_state(|state| limits::values(state, &service.limits)) {
+            if patterns.iter().any(|pattern| glob::matches(&pattern.to_ascii_lowercase(), name.as_bytes())) {
+                found.push((name.to_owned(), value.to_string()));
+            }
         }
+        found.sort_unstable();
         Resp::Map(found.into_iter().map(|(name, value)| (Resp::text(name), Resp::text(value))).collect())
     }
 
     async fn config_set(&mut self, found: &'static CommandSpec, arguments: &[Bytes]) -> Parsed<Resp> {
         let (pairs, []) = arguments.as_chunks::<2>() else { return Err(ErrorReply::arity(found.name)) };
-        let (limits, others): (Vec<_>, Vec<_>) =
-            pairs.iter().map(|[name, value]| (&**name, &**value)).partition(|(name, _)| is_word(name, MAX_MEMORY));
-        let invalid = || {
-            ErrorReply::err(
-                "CONFIG SET failed (possibly related to argument 'maxmemory') - argument must be a memory value",
-            )
-        };
-        let limit = limits
-            .last()
-            .map(|(_, value)| settings::memory(&String::from_utf8_lossy(value)).ok_or_else(invalid))
-            .transpose()?;
+        let (writes, others) = limits::parse(pairs.iter().map(|[name, value]| (&**name, &**value)))?;
         self.server.settings.set(&others).map_err(ErrorReply::err)?;
-        let Some(limit) = limit else { return Ok(Resp::OK) };
-        let set = WriteValues {
-            name: found.name.into(),
-            ..WriteValues::internal(Vec::new(), KeyWrite::SetMemoryLimit(limit))
-        };
-        Ok(match self.write(&set.into()).await {
-            Ok((Err(refusal), _)) => encode::refused(&refusal),
-            Ok(_) => {
+        for write in writes {
+            let set = WriteValues { name: found.name.into(), ..WriteValues::internal(Vec::new(), write) };
+            match self.write(&set.into()).await {
+                Ok((Err(refusal), _)) => return Ok(encode::refused(&refusal)),
                 // CONFIG GET reads the state of this node. The change is done even if this fails.
-                let _ = self.barrier().await;
-                Resp::OK
+                Ok(_) => drop(self.barrier().await),
+                Err(error) => return Ok(errors::failed(&error)),
             }
-            Err(error) => errors::failed(&error),
-        })
+        }
+        Ok(Resp::OK)
     }
 }
 

@@ -35,8 +35,6 @@ const AHEAD_MAX: usize = 64 << 10;
 /// With more bytes of replies than this, the next request waits if the client reads its replies: they need not be buffered
 /// then.
 const UNSENT_MAX: usize = 1 << 20;
-/// A client that has read nothing for so long will read later, so its requests are executed.
-const STALL: Duration = Duration::from_millis(100);
 
 /// The bytes of all connections, without those of TLS.
 #[derive(Debug, Default)]
@@ -63,6 +61,7 @@ pub(crate) struct Wire {
     sent: usize,
     /// Bytes of all replies that have not been sent.
     unsent: usize,
+    total_sent: u64,
     due: Option<Due>,
     /// The client has not read any reply for a while.
     is_stalled: bool,
@@ -75,6 +74,11 @@ struct Due {
     at: Instant,
     /// Their bytes that have not been sent.
     bytes: usize,
+}
+
+/// The memory of a buffer. A large one grows by doubling, and its unused pages take none.
+fn resident(buffer: &BytesMut) -> usize {
+    buffer.capacity().min(buffer.len() + UNSENT_MAX)
 }
 
 impl Wire {
@@ -91,6 +95,7 @@ impl Wire {
             output: BytesMut::new(),
             sent: 0,
             unsent: 0,
+            total_sent: 0,
             due: None,
             is_stalled: false,
             write_time_max,
@@ -200,8 +205,8 @@ impl Wire {
     /// Bytes in all buffers.
     pub(crate) fn held(&self) -> usize {
         // An empty buffer is released before the next read.
-        let input = if self.input.is_empty() { 0 } else { self.input.capacity() };
-        input + self.parser.held() + self.waiting_held + self.output.capacity()
+        let input = if self.input.is_empty() { 0 } else { resident(&self.input) };
+        input + self.parser.held() + self.waiting_held + resident(&self.output)
     }
 
     /// Adds a reply to the output.
@@ -220,24 +225,33 @@ impl Wire {
     }
 
     fn begin_piece(&mut self) {
-        self.waiting_held += self.output.capacity();
+        self.waiting_held += resident(&self.output);
         self.waiting.push_back(std::mem::take(&mut self.output));
     }
 
-    /// Sends the replies if they have many bytes. Waits for the client only while it reads.
-    pub(crate) async fn send_much(&mut self) -> io::Result<()> {
+    /// Sends the replies if they have many bytes, without waiting. Returns [`must_send`](Self::must_send).
+    pub(crate) async fn send_much(&mut self) -> io::Result<bool> {
         if self.output.len() < WRITE {
-            return Ok(());
+            return Ok(false);
         }
         self.begin_piece();
         self.send_some().await?;
-        while UNSENT_MAX < self.unsent && !self.is_stalled {
-            match timeout(STALL, self.exchange(false)).await {
-                Ok(sent) => _ = sent?,
-                Err(_) => self.is_stalled = true,
-            }
-        }
-        Ok(())
+        Ok(self.must_send())
+    }
+
+    /// Returns true if many replies wait, and the client reads them.
+    pub(crate) fn must_send(&self) -> bool {
+        UNSENT_MAX < self.unsent && !self.is_stalled
+    }
+
+    /// Notes that the client does not read, until it does again.
+    pub(crate) fn note_stall(&mut self) {
+        self.is_stalled = true;
+    }
+
+    /// The bytes that have been sent on this connection.
+    pub(crate) fn total_sent(&self) -> u64 {
+        self.total_sent
     }
 
     /// Sends as many replies as the socket accepts at once.
@@ -311,13 +325,14 @@ impl Wire {
             self.traffic.sent.fetch_add(sent as u64, Ordering::Relaxed);
             self.unsent -= sent;
             self.sent += sent;
+            self.total_sent += sent as u64;
             self.is_stalled = false;
             self.due =
                 self.due.map(|due| Due { bytes: due.bytes.saturating_sub(sent), ..due }).filter(|due| 0 < due.bytes);
             if is_whole {
                 self.sent = 0;
                 match self.waiting.pop_front() {
-                    Some(piece) => self.waiting_held -= piece.capacity(),
+                    Some(piece) => self.waiting_held -= resident(&piece),
                     None if READ_MIN < self.output.capacity() => self.output = BytesMut::new(),
                     None => self.output.clear(),
                 }

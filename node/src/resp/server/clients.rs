@@ -6,15 +6,23 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::task::Context;
+use std::time::Duration;
 
 use futures::task::AtomicWaker;
 use millstream_streams::redis::Version;
 use millstream_streams::{ByKind, DEFAULT_USER};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::time::Instant;
 
 use crate::access::{Caller, Users};
+
+/// Replies of this many bytes wait for each other while the clients hold much memory.
+pub(crate) const LARGE_REPLY_BYTES: usize = 256 << 10;
+/// A client counts as reading for this long after it has last read a part of a large reply.
+pub(crate) const READ_PAUSE_MAX: Duration = Duration::from_secs(2);
+/// How often the first waiting reply checks whether there is memory for it.
+const MEMORY_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// All connections of a node.
 #[derive(Debug, Default)]
@@ -27,6 +35,8 @@ pub(crate) struct Clients {
     /// Bytes that all connections hold, and may hold.
     held: AtomicUsize,
     held_max: usize,
+    /// The queue of the large replies that wait for memory.
+    large_replies: Arc<tokio::sync::Mutex<()>>,
     is_stopping: AtomicBool,
 }
 
@@ -46,6 +56,8 @@ pub(crate) struct Client {
     pub(crate) unblocked: Notify,
     /// Bytes of its requests and replies.
     held: AtomicUsize,
+    /// The bytes that it had been sent, and the time, when it last read a part of a large reply.
+    last_read: Mutex<Option<(u64, Instant)>>,
 }
 
 /// What CLIENT LIST shows of a connection.
@@ -128,6 +140,7 @@ impl Clients {
             task: AtomicWaker::new(),
             unblocked: Notify::new(),
             held: AtomicUsize::new(0),
+            last_read: Mutex::default(),
         });
         here.insert(id, client.clone());
         Some(Connected { clients: self.clone(), client })
@@ -176,7 +189,7 @@ impl Clients {
     }
 
     /// Updates the bytes that a connection holds. If all connections hold too much, the largest are closed, as with Redis's
-    /// `maxmemory-clients`.
+    /// `maxmemory-clients`, but those that read their replies come last.
     pub(crate) fn hold(&self, client: &Client, bytes: usize) {
         let before = client.held.swap(bytes, Ordering::Relaxed);
         if bytes <= before {
@@ -191,12 +204,31 @@ impl Clients {
         self.held.load(Ordering::Relaxed)
     }
 
+    /// Returns true if all connections hold more than half of what they may.
+    pub(crate) fn is_crowded(&self) -> bool {
+        self.held_max / 2 < self.held()
+    }
+
+    /// Waits, in the order of the calls, until the clients hold little, or until waiting is useless because no other one reads.
+    pub(crate) async fn turn_for_large_reply(&self, client: &Client) -> OwnedMutexGuard<()> {
+        let turn = self.large_replies.clone().lock_owned().await;
+        let frees_memory = |other: &Arc<Client>| {
+            other.id != client.id && LARGE_REPLY_BYTES <= other.held.load(Ordering::Relaxed) && other.is_reading()
+        };
+        while self.is_crowded() && self.here().values().any(frees_memory) {
+            tokio::time::sleep(MEMORY_CHECK_INTERVAL).await;
+        }
+        turn
+    }
+
     fn make_room(&self) {
         let mut clients: Vec<_> = self.all();
         let held = |client: &Arc<Client>| client.held.load(Ordering::Relaxed);
         // The bytes of connections that are being closed will soon be free.
         let mut all: usize = clients.iter().map(held).sum();
-        clients.sort_by_cached_key(|client| (client.with_info(|info| info.no_evict), Reverse(held(client))));
+        clients.sort_by_cached_key(|client| {
+            (client.with_info(|info| info.no_evict), client.is_reading(), Reverse(held(client)))
+        });
         for client in clients {
             if all <= self.held_max {
                 break;
@@ -216,6 +248,18 @@ impl Client {
     /// Reads or changes the info.
     pub(crate) fn with_info<R>(&self, f: impl FnOnce(&mut ClientInfo) -> R) -> R {
         f(&mut self.info.lock())
+    }
+
+    /// Notes how many bytes the client has been sent, while a large reply waits for it.
+    pub(crate) fn note_sent(&self, total_sent: u64) {
+        let mut last_read = self.last_read.lock();
+        if last_read.is_none_or(|(sent, _)| sent != total_sent) {
+            *last_read = Some((total_sent, Instant::now()));
+        }
+    }
+
+    fn is_reading(&self) -> bool {
+        self.last_read.lock().is_some_and(|(_, at)| at.elapsed() < READ_PAUSE_MAX)
     }
 
     pub(crate) fn kill(&self) {

@@ -59,9 +59,7 @@ impl Server {
         let clients = Arc::new(Clients::of(service.replica.position().node_id, options.clients_bytes_max));
         follow_users(&service, clients.clone());
         Arc::new(Self {
-            settings: Settings::new(&options, world.logging.clone())
-                .with("tcp-keepalive", keepalive.to_string())
-                .with_limits(&service.limits),
+            settings: Settings::new(&options, world.logging.clone()).with("tcp-keepalive", keepalive.to_string()),
             clients,
             subscriber_reports: SubscriberReports::new(
                 service.clone(),

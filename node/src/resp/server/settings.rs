@@ -17,7 +17,7 @@ use millstream_streams::{NodeSize, StreamDefaults};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::stream_settings::StreamSettings;
-use crate::config::{Limits, RespMode, RespOptions};
+use crate::config::{RespMode, RespOptions};
 use crate::watch::UNREAD_BYTES_MAX;
 use crate::world::{LOG_FILTER, Logging};
 
@@ -46,14 +46,11 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("zset-max-ziplist-value", "64"),
 ];
 
-/// The two names of the time that a script may take, in milliseconds.
-const SCRIPT_TIME: [&str; 2] = ["busy-reply-threshold", "lua-time-limit"];
-
 /// Parameters that promise a behaviour that a node does not have, with what it does instead. CONFIG SET accepts them, because
 /// frameworks set them at their start, and logs a warning. CONFIG GET still returns the value that describes the node.
 const IGNORED: [(&str, &str); 5] = [
-    (SCRIPT_TIME[0], "--script-time-ms limits the time of a script"),
-    (SCRIPT_TIME[1], "--script-time-ms limits the time of a script"),
+    ("busy-reply-threshold", "script-max-time-ms limits the time of a script"),
+    ("lua-time-limit", "script-max-time-ms limits the time of a script"),
     ("maxmemory-policy", "keys are never evicted; at maxmemory, commands that add values are refused"),
     ("notify-keyspace-events", "no keyspace notifications are sent"),
     ("save", "no RDB files are written; every write is in the log, and `millstream backup` writes a backup"),
@@ -99,7 +96,6 @@ impl Settings {
             ("client-output-buffer-limit", format!("normal 0 0 0 slave 0 0 0 pubsub {UNREAD_BYTES_MAX} 0 0")),
             ("maxclients", options.connections_max.to_string()),
             ("maxmemory-clients", options.clients_bytes_max.to_string()),
-            ("proto-max-bulk-len", options.argument_bytes_max.to_string()),
             (IDMP_DURATION, IDEMPOTENCY_DURATION_S_DEFAULT.to_string()),
             (IDMP_KEYS, IDEMPOTENCY_KEYS_DEFAULT.to_string()),
             (SLOW_US, SLOW_US_DEFAULT.to_string()),
@@ -128,14 +124,6 @@ impl Settings {
             latency_ms: AtomicU64::new(0),
             logging,
         }
-        .with_limits(&Limits::default())
-    }
-
-    /// Describes these limits of the node.
-    pub(crate) fn with_limits(self, limits: &Limits) -> Self {
-        let script_ms = limits.script_time_max.as_millis();
-        self.settings().extend(SCRIPT_TIME.map(|name| (name, script_ms.to_string())));
-        self
     }
 
     /// Adds a parameter that cannot be changed.
@@ -330,8 +318,6 @@ mod tests {
             ("maxmemory-policy", "allkeys-lru", "noeviction"),
             ("notify-keyspace-events", "Ex", ""),
             ("save", "60 1", ""),
-            ("lua-time-limit", "60000", "1000"),
-            ("busy-reply-threshold", "0", "1000"),
         ] {
             let pair = (name.as_bytes(), value.as_bytes());
             assert_eq!(settings.set(&[pair]), Ok(()));

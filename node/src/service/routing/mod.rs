@@ -36,7 +36,11 @@ impl Service {
         command: &Command,
     ) -> Result<Committed> {
         let measured = self.measure(command.name());
-        measured.end(self.execute_permitted(request, caller, command).await)
+        let result = self.execute_permitted(request, caller, command).await;
+        if let Err(Error::Refused(refusal @ Refusal::LimitReached { limit, .. })) = &result {
+            self.note_refusal(*limit, caller.name(), &refusal.to_string());
+        }
+        measured.end(result)
     }
 
     /// Executes a command like [`Service::execute`], but does not count it in the metrics.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use millstream_streams::{Command, Refusal, RequestId};
 use tokio::time::Instant;
 
-use crate::network::{Committed, Execute, PeerError};
+use crate::network::{Committed, Execute, NetworkOptions, PeerError};
 use crate::replica::{Leadership, Unavailable};
 use crate::service::{Error, Result, Service, remote_calls_max};
 
@@ -104,8 +104,7 @@ impl Service {
         }
     }
 
-    /// Makes one attempt. It ends at `answer_by`, or later if the command was proposed on this node and the node still
-    /// commits commands: then the outcome will be known.
+    /// Makes one attempt. It ends at `answer_by`, or later while the outcome will probably become known.
     async fn attempt(
         &self,
         routed: &mut Routed<'_>,
@@ -117,6 +116,7 @@ impl Service {
         routed.execute.wait = until.saturating_duration_since(now);
         let leadership = self.replica.leadership();
         let is_here = matches!(leadership, Leadership::Leader { .. });
+        routed.execute.is_first_attempt = routed.outcome_unknown.is_none();
         // The rest of the time is for the commit, of which another leader needs more.
         let time = answer_by.saturating_duration_since(now);
         let queue_timeout = if is_here { time / 4 * 3 } else { time / 2 };
@@ -129,17 +129,29 @@ impl Service {
         let before = routed.outcome_unknown.replace("the call was cancelled".into());
         let mut end = answer_by;
         let result = {
-            let mut attempt = pin!(self.send_to_leader(routed.execute, leadership, &on_blocked));
+            let mut attempt = pin!(self.send_to_leader(routed.execute, leadership.clone(), &on_blocked));
             loop {
                 match tokio::time::timeout_at(end, &mut attempt).await {
                     Ok(result) => break result,
-                    Err(_) if is_here && self.replica.makes_progress() => end = Instant::now() + PROGRESS_INTERVAL,
+                    Err(_) if self.may_be_answered(routed.execute.command, &leadership, answer_by) => {
+                        end = Instant::now() + PROGRESS_INTERVAL;
+                    }
                     Err(_) => break Err(Failed::OutcomeUnknown("no answer in time".into())),
                 }
             }
         };
         routed.outcome_unknown = before;
         result
+    }
+
+    /// Returns true if a command that was sent under this leadership, and is late since `answer_by`, will probably still be answered.
+    fn may_be_answered(&self, command: &Command, leadership: &Leadership, answer_by: Instant) -> bool {
+        if matches!(leadership, Leadership::Leader { .. }) {
+            return self.replica.makes_progress();
+        }
+        let transfer_time = NetworkOptions::time_for(command.byte_len());
+        self.replica.leadership() == *leadership
+            && (self.replica.is_leader_busy() || answer_by.elapsed() < transfer_time)
     }
 
     /// Executes the command here if this node leads, or else sends it to the leader.

@@ -1,55 +1,41 @@
 //! Executes the calls of one script.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use millstream_scripts::{Abort, CallFlags, Host};
-use millstream_streams::limits::VALUE_GROWTH_BYTES_MAX;
 use millstream_streams::redis::arguments::{ErrorReply, Parsed};
-use millstream_streams::redis::call::{self, Call, Operation};
+use millstream_streams::redis::call::{Call, Executed, Operation};
 use millstream_streams::redis::local::{self, Local};
 use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, encode};
-use millstream_streams::{Command, Refusal, SCRIPTS_DB, TransactionMemory};
+use millstream_streams::{BlockError, Calls, ClusterLimit, Command, Refusal, SCRIPTS_DB};
 
+use super::stopwatch::Stopwatch;
 use crate::access::{Access, Account, Denied, RefusedIn};
 use crate::config::Limits;
-use crate::replica::{Interrupted, Sandbox};
+use crate::replica::Sandbox;
 
-/// The effects of a request, beyond which a script is stopped. They limit the time for which the entry blocks the log.
-const EFFECTS_MAX: usize = 50_000;
-const EFFECT_BYTES_MAX: usize = 12 << 20;
+/// The bytes of a reply before the upgrade, when it must fit into one log entry beside the effects.
+const LOGGED_REPLY_BYTES_MAX: u64 = 8 << 20;
 
-/// The limits of a request, and the memory at its start. All scripts of a transaction share them.
-#[derive(Clone, Copy)]
-pub(super) struct Start {
-    /// By the clock of [`Sandbox::poll_request`].
-    pub(super) deadline: Duration,
-    /// The number and the bytes of the effects that earlier requests of the round have had. They count for no limit.
-    pub(super) effects: usize,
-    pub(super) effect_bytes: usize,
-    /// The bytes of their results.
-    pub(super) result_bytes: usize,
-    /// In a transaction, a script cannot handle the error for a limit that Redis does not have.
-    pub(super) is_transaction: bool,
-    pub(super) is_out_of_memory: bool,
-    pub(super) memory: TransactionMemory,
-}
-
-pub(super) struct ScriptHost<'a, 's> {
-    sandbox: &'a mut Sandbox<'s>,
-    account: &'a Account,
-    access: &'a Access,
-    limits: &'a Limits,
+pub(super) struct ScriptHost<'h, 'r, 'a, 'c> {
+    calls: &'h mut Calls<'a, 'c>,
+    sandbox: &'r Sandbox<'r>,
+    stopwatch: &'h mut Stopwatch<'r>,
+    account: &'h Account,
+    access: &'h Access,
+    limits: &'h Limits,
     /// SELECT changes it until the script ends.
     db: u8,
-    start: Start,
     /// As in Redis, the limit on memory refuses only the first write of a script, so that no script ends halfway.
     has_written: bool,
     /// For commands that choose at random.
     seed: u64,
     /// The reply to TIME, once the script has called it.
     time_us: Option<u64>,
-    interrupted: Option<Interrupted>,
+    failure: Option<BlockError>,
+}
+
+fn aborted(refusal: &Refusal) -> Abort {
+    Abort(format!("ERR {refusal}"))
 }
 
 fn find(request: &[Bytes]) -> Parsed<&'static CommandSpec> {
@@ -63,27 +49,35 @@ fn not_allowed() -> ErrorReply {
     ErrorReply::err("This Redis command is not allowed from script")
 }
 
-impl<'a, 's> ScriptHost<'a, 's> {
+impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
     pub(super) fn new(
-        sandbox: &'a mut Sandbox<'s>,
-        account: &'a Account,
-        access: &'a Access,
-        limits: &'a Limits,
+        calls: &'h mut Calls<'a, 'c>,
+        sandbox: &'r Sandbox<'r>,
+        stopwatch: &'h mut Stopwatch<'r>,
+        account: &'h Account,
+        access: &'h Access,
+        limits: &'h Limits,
         db: u8,
-        start: Start,
     ) -> Self {
-        let seed = start.deadline.as_nanos() as u64;
-        Self { sandbox, account, access, limits, db, start, has_written: false, seed, time_us: None, interrupted: None }
+        let seed = stopwatch.next_check.as_nanos() as u64;
+        Self {
+            calls,
+            sandbox,
+            stopwatch,
+            account,
+            access,
+            limits,
+            db,
+            has_written: false,
+            seed,
+            time_us: None,
+            failure: None,
+        }
     }
 
-    /// Fails if the round must end.
-    pub(super) fn finish(self) -> Result<(), Interrupted> {
-        self.interrupted.map_or(Ok(()), Err)
-    }
-
-    fn interrupt(&mut self, why: Interrupted) -> Abort {
-        self.interrupted = Some(why);
-        Abort("ERR the script was interrupted".to_owned())
+    /// Fails if the store could not be read.
+    pub(super) fn finish(self) -> Result<(), BlockError> {
+        self.failure.map_or(Ok(()), Err)
     }
 
     /// As in Redis, the time stands still during a script, and differs between scripts: rate limiters name requests by it.
@@ -125,43 +119,37 @@ impl<'a, 's> ScriptHost<'a, 's> {
         Ok(Call::Reply(reply))
     }
 
-    /// Stops a script that has added too much memory. A short command such as SETRANGE can add megabytes.
-    fn check_growth(&mut self) -> Result<(), Abort> {
-        let memory = self.start.memory;
-        if !self.sandbox.state().map(|state| memory.has_grown_too_much(state)).map_err(|why| self.interrupt(why))? {
-            return Ok(());
-        }
-        Err(Abort(format!(
-            "ERR the script was stopped without effect, because it adds more than {VALUE_GROWTH_BYTES_MAX} bytes of values"
-        )))
-    }
-
     fn execute(&mut self, mut operation: Operation) -> Result<Resp, Abort> {
         if let Some(error) = operation.deferred_error().filter(ErrorReply::is_limit) {
             self.limit_reached(&error.0)?;
         }
-        let wants_more = operation.wants_more();
-        let mut executed = Vec::with_capacity(operation.commands.len());
         for command in &mut operation.commands {
-            self.seed = self.seed.rotate_left(17).wrapping_add(self.sandbox.now_ms());
+            self.seed = self.seed.rotate_left(17).wrapping_add(self.calls.state().clock_ms());
             command.set_seed(|| self.seed);
-            let first_page = matches!(command, Command::Query(_)).then(|| call::first_page(command));
-            let tried =
-                self.sandbox.execute(first_page.as_ref().unwrap_or(command)).map_err(|why| self.interrupt(why))?;
-            if let Some(limit) = command.reached_limit(&tried.outcome, tried.is_cut, wants_more) {
-                self.limit_reached(&limit.to_string())?;
-            }
-            executed.push((tried.outcome, tried.entries));
         }
-        let (effects, bytes) = self.sandbox.size();
-        if self.start.effects + EFFECTS_MAX < effects || self.start.effect_bytes + EFFECT_BYTES_MAX < bytes {
-            let limits = format!("{EFFECTS_MAX} writes or {EFFECT_BYTES_MAX} bytes");
-            return Err(Abort(format!(
-                "ERR the script was stopped without effect, because it exceeds the limit of {limits}"
-            )));
+        let mut entry_bytes = 0;
+        operation.execute_completely(&mut |command| self.execute_command(command, &mut entry_bytes))
+    }
+
+    /// Adds the size of the returned entries to `entry_bytes`, and stops a script that has reached a limit.
+    fn execute_command(&mut self, command: &Command, entry_bytes: &mut u64) -> Result<Executed, Abort> {
+        let (outcome, entries) = self.calls.execute(command).map_err(|error| {
+            self.failure = Some(error);
+            Abort("ERR the store cannot be read".to_owned())
+        })?;
+        match command.reached_limit(&outcome, false, false) {
+            Some(limit @ Refusal::LimitReached { .. }) => return Err(aborted(&limit)),
+            Some(limit) => self.limit_reached(&limit.to_string())?,
+            None => {}
         }
+        *entry_bytes += entries.iter().flatten().map(|entry| entry.fields.packed_len() as u64).sum::<u64>();
+        let limits = self.calls.state().limits();
+        if limits.get(ClusterLimit::Reply) < *entry_bytes {
+            return Err(aborted(&limits.refusal(ClusterLimit::Reply)));
+        }
+        self.calls.check_size().map_err(|limit| aborted(&limit))?;
         self.poll()?;
-        Ok(operation.reply_in_transaction(executed))
+        Ok((outcome, entries))
     }
 }
 
@@ -173,7 +161,7 @@ fn permission_error(denied: &Denied) -> String {
     }
 }
 
-impl Host for ScriptHost<'_, '_> {
+impl Host for ScriptHost<'_, '_, '_, '_> {
     fn call(&mut self, request: &[Bytes], flags: CallFlags) -> Result<Resp, Abort> {
         let operation = match self.prepare(request, flags) {
             Ok(Call::Execute(operation)) => operation,
@@ -185,9 +173,6 @@ impl Host for ScriptHost<'_, '_> {
         let may_grow = operation.commands.first().is_some_and(Command::may_add_values);
         if may_grow && !self.has_written && !flags.allow_oom && self.is_out_of_memory() {
             return Ok(encode::refused(&Refusal::OutOfMemory));
-        }
-        if may_grow {
-            self.check_growth()?;
         }
         let publishes = matches!(operation.commands.first(), Some(Command::Publish(_)));
         self.has_written |= !operation.is_read_only() && !publishes;
@@ -212,19 +197,35 @@ impl Host for ScriptHost<'_, '_> {
     }
 
     fn is_out_of_memory(&mut self) -> bool {
-        self.start.is_out_of_memory
+        self.calls.is_out_of_memory()
+    }
+
+    fn memory_bytes_max(&self) -> usize {
+        usize::try_from(self.calls.state().limits().get(ClusterLimit::ScriptMemory)).unwrap_or(usize::MAX)
+    }
+
+    fn check_reply(&self, bytes: usize) -> Result<(), Abort> {
+        let state = self.calls.state();
+        let value = if state.is_upgraded() { state.limits().get(ClusterLimit::Reply) } else { LOGGED_REPLY_BYTES_MAX };
+        if bytes as u64 <= value.min(self.calls.reply_bytes_max()) {
+            return Ok(());
+        }
+        Err(aborted(&Refusal::LimitReached { limit: ClusterLimit::Reply, value }))
     }
 
     fn limit_reached(&mut self, error: &str) -> Result<(), Abort> {
-        if self.start.is_transaction { Err(Abort(error.to_owned())) } else { Ok(()) }
+        // In a transaction, a script cannot handle the error for a limit that Redis does not have.
+        if self.calls.is_in_transaction() { Err(Abort(error.to_owned())) } else { Ok(()) }
     }
 
     fn poll(&mut self) -> Result<(), Abort> {
-        if self.sandbox.poll_request() < self.start.deadline {
+        if !self.stopwatch.has_reached_limit() {
             return Ok(());
         }
-        let ms = self.limits.script_time_max.as_millis();
-        Err(Abort(format!("ERR the script was stopped without effect, because it exceeds the limit of {ms} ms")))
+        Err(aborted(&Refusal::LimitReached {
+            limit: ClusterLimit::ScriptTime,
+            value: self.stopwatch.limit.as_millis() as u64,
+        }))
     }
 
     fn log(&mut self, level: u8, message: &str) {

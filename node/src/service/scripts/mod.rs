@@ -1,37 +1,49 @@
 //! Runs scripts on the leader, and commits their effects.
 //!
 //! Requests with scripts wait in a queue. A *round* stops other proposals, waits until the earlier ones are applied, runs the
-//! waiting requests in a [`Sandbox`](crate::replica::Sandbox), and proposes their effects and outcomes as one log entry. Other
-//! proposals follow that entry at once. Clients get their replies after its commit, which also proves that the round has seen
-//! the newest state.
+//! waiting requests in a [`Sandbox`](crate::replica::Sandbox), and proposes their effects and outcomes as one command. Other
+//! proposals follow it at once. Clients get their replies after its commit, which also proves that the round has seen the newest
+//! state. A round without effects needs only a read barrier for that.
 
 mod host;
 mod round;
+mod stopwatch;
 
 use std::sync::Arc;
 
-use millstream_streams::{Command, Refusal, RequestId, Tried};
+use millstream_streams::{Refusal, Tried};
 use tokio::sync::oneshot;
 
 use self::round::Round;
 pub(crate) use self::round::SCRIPTS_DISABLED;
 use super::script_queue::{ScriptRequest, Waiting};
 use super::{Error, Result, Service};
+use crate::network::Execute;
 use crate::replica::{Committed, Interrupted, Turn, Unavailable};
 use crate::world::spawn;
 
+/// The results of the first requests of a round. The others have had no effect, and need another round.
+#[derive(Default)]
+struct Ran {
+    results: Vec<Result<Committed>>,
+    /// The results are not in the log, and valid only if this node still leads in this term.
+    unconfirmed_term: Option<u64>,
+}
+
+impl Ran {
+    fn each(result: Result<Committed>, count: usize) -> Self {
+        Self { results: vec![result; count], unconfirmed_term: None }
+    }
+}
+
 impl Service {
     /// Executes a script, or a batch or pipeline with scripts, if this node leads.
-    pub(super) async fn run_scripts(
-        &self,
-        id: Option<RequestId>,
-        command: &Command,
-        users_at: u64,
-    ) -> Result<Committed> {
+    pub(super) async fn run_scripts(&self, call: Execute<'_>) -> Result<Committed> {
+        let Execute { request: id, command, users_at, is_first_attempt, .. } = call;
         self.require_leader()?;
         self.replica.check_supported(command)?;
         let (result, done) = oneshot::channel();
-        let request = Arc::new(ScriptRequest { id, command: command.clone(), users_at });
+        let request = Arc::new(ScriptRequest { id, command: command.clone(), users_at, is_first_attempt });
         {
             let mut queue = self.scripts.queue.lock();
             if self.limits.proposals_max <= queue.waiting.len() {
@@ -47,13 +59,17 @@ impl Service {
 
     async fn run_rounds(self) {
         while self.scripts.continue_or_stop() {
+            // A script can remove the elements of any key.
+            self.serve_waiters(None).await;
             let turn = self.replica.stop_proposals().await;
             let mut waiting = std::mem::take(&mut self.scripts.queue.lock().waiting);
             let requests = waiting.iter().map(|waiting| waiting.request.clone()).collect();
-            let results = self.run_round(turn, requests).await;
-            for (result, waiting) in results.iter().zip(waiting.drain(..results.len().min(waiting.len()))) {
-                // Fails if the caller was cancelled.
-                let _ = waiting.result.send(result.clone());
+            let Ran { results, unconfirmed_term } = self.run_round(turn, requests).await;
+            let callers = waiting.drain(..results.len().min(waiting.len())).map(|waiting| waiting.result).collect();
+            match unconfirmed_term {
+                // The next round need not wait for that.
+                Some(term) => drop(spawn(self.clone().confirm_and_answer(term, callers, results))),
+                None => answer(callers, results),
             }
             let mut queue = self.scripts.queue.lock();
             waiting.append(&mut queue.waiting);
@@ -61,41 +77,60 @@ impl Service {
         }
     }
 
-    /// Returns the results of the first requests. The others have had no effect, and need another round.
-    async fn run_round(&self, turn: Turn<'_>, requests: Vec<Arc<ScriptRequest>>) -> Vec<Result<Committed>> {
+    async fn confirm_and_answer(self, term: u64, callers: Vec<Answer>, mut results: Vec<Result<Committed>>) {
+        match self.replica.confirm_newest(term).await {
+            Ok(()) => self.replica.mark("scripts_only_read"),
+            Err(unavailable) => results.fill(Err(unavailable.into())),
+        }
+        answer(callers, results);
+    }
+
+    async fn run_round(&self, turn: Turn<'_>, requests: Vec<Arc<ScriptRequest>>) -> Ran {
         let count = requests.len();
         if let Err(error) = self.require_leader() {
-            return vec![Err(error); count];
+            return Ran::each(Err(error), count);
         }
         if let Err(unavailable) = self.replica.synchronize_time().await {
-            return vec![Err(unavailable.into()); count];
+            return Ran::each(Err(unavailable.into()), count);
         }
         let scripts = self.scripts.clone();
         let access = self.access.clone();
         let limits = self.limits.clone();
-        let ran = self.replica.in_sandbox(move |mut sandbox, users| {
+        let ran = self.replica.in_sandbox(move |sandbox, mut trial| {
             let interpreter = &mut *scripts.interpreter.lock();
-            let results = Round::new(&mut sandbox, interpreter, users, &access, &limits).run(&requests)?;
-            Ok((results, sandbox.finish()))
+            let results = Round::new(sandbox, interpreter, &access, &limits).execute(&mut trial, &requests)?;
+            // An earlier attempt may still arrive, and have an effect. Only a recorded outcome prevents that.
+            let only_reads =
+                trial.effects().is_empty() && requests.iter().take(results.len()).all(|it| it.is_first_attempt);
+            Ok((results, trial.finish(), sandbox.newest_in_term.filter(|_| only_reads)))
         });
-        let (results, commit) = match ran.await {
-            Ok(Ok(ran)) => ran,
-            Ok(Err(Interrupted::Outdated)) => return Vec::new(),
-            Ok(Err(Interrupted::Storage(error))) => return vec![Err(error.into()); count],
-            Err(_) => return vec![Err(Error::Internal("a script panicked")); count],
+        let (results, commit, unconfirmed_term) = match ran.await {
+            Ok(ran) => ran,
+            Err(Interrupted::Outdated) => return Ran::default(),
+            Err(Interrupted::Storage(error)) => return Ran::each(Err(error.into()), count),
+            Err(Interrupted::Panicked) => return Ran::each(Err(Error::Internal("a script panicked")), count),
         };
-        match self.replica.propose_in_turn(turn, &commit.into()).await {
-            Ok(Committed { outcome: Ok(_), log_index, term, .. }) => {
-                let committed =
-                    |tried: Tried| Committed { log_index, term, outcome: tried.outcome, entries: tried.entries };
-                results.into_iter().map(committed).map(Ok).collect()
-            }
-            Ok(Committed { outcome: Err(Refusal::Outdated), .. }) => {
-                self.replica.mark("scripts_outdated");
-                Vec::new()
-            }
-            Ok(refused) => vec![Ok(refused); results.len()],
-            Err(unavailable) => vec![Err(unavailable.into()); results.len()],
-        }
+        let (log_index, term) = match unconfirmed_term {
+            Some(_) => (0, 0),
+            None => match self.replica.propose_in_turn(turn, &commit.into()).await {
+                Ok(Committed { outcome: Ok(_), log_index, term, .. }) => (log_index, term),
+                Ok(Committed { outcome: Err(Refusal::Outdated), .. }) => {
+                    self.replica.mark("scripts_outdated");
+                    return Ran::default();
+                }
+                failed => return Ran::each(failed.map_err(Error::from), results.len()),
+            },
+        };
+        let committed = |Tried { outcome, entries }| Ok(Committed { log_index, term, outcome, entries });
+        Ran { results: results.into_iter().map(committed).collect(), unconfirmed_term }
+    }
+}
+
+type Answer = oneshot::Sender<Result<Committed>>;
+
+fn answer(callers: Vec<Answer>, results: Vec<Result<Committed>>) {
+    for (caller, result) in callers.into_iter().zip(results) {
+        // Fails if the caller was cancelled.
+        let _ = caller.send(result);
     }
 }

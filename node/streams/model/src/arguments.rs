@@ -104,7 +104,8 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
         }
         Command::Batch(Batch { operations, guards, mode }) => {
             require(!operations.is_empty(), invalid());
-            require(operations.len() <= BATCH_OPERATIONS_MAX, too_large(BATCH_OPERATIONS_MAX as u64));
+            let is_transaction = matches!(mode, BatchMode::Transaction { .. });
+            require(is_transaction || operations.len() <= BATCH_OPERATIONS_MAX, too_large(BATCH_OPERATIONS_MAX as u64));
             require(guards.len() <= BATCH_GUARDS_MAX, too_large(BATCH_GUARDS_MAX as u64));
             require(operations.iter().all(may_be_in_batch), invalid());
             // With `ContinueOnError`, an invalid operation is refused on its own; otherwise it refuses the batch before

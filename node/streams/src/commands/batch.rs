@@ -21,7 +21,7 @@ pub struct Batch {
     /// on streams and groups, and queries, but no batches and no commands on sessions, nodes or the cluster. Together
     /// they contain at most [`BATCH_IDS_MAX`](crate::limits::BATCH_IDS_MAX) ids and examine at most
     /// [`WORK_MAX`](crate::limits::WORK_MAX) entries, groups and consumers; after that, operations return, deliver
-    /// and trim nothing more.
+    /// and trim nothing more. A [transaction](BatchMode::Transaction) may have any number of operations and ids.
     pub operations: Vec<Command>,
     /// 0 to [`BATCH_GUARDS_MAX`](crate::limits::BATCH_GUARDS_MAX) conditions. If one does not hold, no operation is
     /// applied.
@@ -132,7 +132,10 @@ impl Apply for Batch {
         if self.operations.is_empty() {
             return Err(Refusal::invalid("operations", "at least one operation is needed"));
         }
-        Refusal::check_limit("operations", self.operations.len() as u64, BATCH_OPERATIONS_MAX as u64)?;
+        let has_counts = !matches!(self.mode, BatchMode::Transaction { .. });
+        if has_counts {
+            Refusal::check_limit("operations", self.operations.len() as u64, BATCH_OPERATIONS_MAX as u64)?;
+        }
         Refusal::check_limit("guards", self.guards.len() as u64, BATCH_GUARDS_MAX as u64)?;
         for (operation, n) in self.operations.iter().zip(0..) {
             if !operation.is_operation() {
@@ -145,7 +148,7 @@ impl Apply for Batch {
                 operation.check().map_err(|refusal| refusal.of_operation(n))?;
             }
         }
-        Refusal::check_limit("operations.ids", self.ids(), BATCH_IDS_MAX)
+        if has_counts { Refusal::check_limit("operations.ids", self.ids(), BATCH_IDS_MAX) } else { Ok(()) }
     }
 
     fn ids(&self) -> u64 {
@@ -161,9 +164,13 @@ impl Apply for Batch {
     fn apply(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
         context.state.check_guards(&self.guards, context.now_ms)?;
         match &self.mode {
-            BatchMode::AllOrNothing => undone_if_refused(context, |context| self.all_or_nothing(context)),
+            BatchMode::AllOrNothing => context.undone_if_refused(|context| self.all_or_nothing(context)),
             BatchMode::Transaction { wants_more } => {
-                undone_if_refused(context, |context| self.transaction(wants_more, context))
+                context.undone_if_refused(|context| self.transaction(wants_more, context))
+            }
+            // A node of 0.3.0 sends its transactions in this mode. The effects of a trial must not depend on a shared budget.
+            BatchMode::ContinueOnError if context.scripts.is_some() => {
+                context.undone_if_refused(|context| self.transaction(&[], context))
             }
             BatchMode::ContinueOnError => self.continue_on_error(context),
         }
@@ -188,6 +195,11 @@ impl Command {
 }
 
 impl Batch {
+    /// Returns true if only a [transaction](BatchMode::Transaction) may have so many operations or ids.
+    pub(crate) fn exceeds_counts(operations: &[Command]) -> bool {
+        BATCH_OPERATIONS_MAX < operations.len() || BATCH_IDS_MAX < operations.iter().map(Command::ids).sum()
+    }
+
     /// As in Redis, the limit on the memory of values refuses the whole batch if it is exceeded at the start.
     fn continue_on_error(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
         let ignored_before = context.ignores_memory_limit;
@@ -216,6 +228,7 @@ impl Batch {
         context.ignores_memory_limit = true;
         context.budget.add_spare_work();
         let batched = self.within_limits(wants_more, context);
+        context.transaction = None;
         context.budget.spend_work(1);
         context.ignores_memory_limit = ignored_before;
         if batched.is_ok() {
@@ -226,10 +239,11 @@ impl Batch {
 
     /// Applies the operations until one reaches a limit.
     fn within_limits(&self, wants_more: &[u32], context: &mut Context<'_>) -> Result<Batched, Stop> {
-        let memory = TransactionMemory::begin(context.state);
+        let start = context.start();
+        context.transaction = Some(start);
         let mut results = Vec::with_capacity(self.operations.len());
         for (each, operation) in self.operations.iter().zip(0..) {
-            if each.may_add_values() && memory.is_exhausted(context.state) {
+            if each.may_add_values() && start.memory.is_exhausted(context.state) {
                 return Err(Refusal::OutOfMemory.of_operation(operation).into());
             }
             let outcome = each.run(context)?;
@@ -237,6 +251,7 @@ impl Batch {
             if let Some(limit) = each.reached_limit(&outcome, context.budget.is_exhausted(), wants_more) {
                 return Err(limit.of_operation(operation).into());
             }
+            context.check_effects(&start).map_err(|limit| limit.of_operation(operation))?;
             results.push(outcome);
         }
         Ok(Batched { results })
@@ -249,30 +264,6 @@ impl Batch {
         }
         Ok(Batched { results })
     }
-}
-
-/// Calls `apply`, and undoes its changes if it ends with a refusal.
-fn undone_if_refused(
-    context: &mut Context<'_>,
-    apply: impl FnOnce(&mut Context<'_>) -> Result<Batched, Stop>,
-) -> Result<Batched, Stop> {
-    let changes = context.changes.len();
-    let payloads = context.payloads.as_ref().map_or(0, |payloads| payloads.len());
-    let command_bytes = context.state.command_bytes;
-    let saved = context.state.keyspace.clone();
-    let batched = apply(context);
-    if !matches!(batched, Err(Stop::Refused(_))) {
-        return batched;
-    }
-    if !crate::mutant!(RefusedBatchKept) {
-        context.state.keyspace.rollback(saved);
-    }
-    context.state.command_bytes = command_bytes;
-    context.changes.truncate(changes);
-    if let Some(collected) = &mut context.payloads {
-        collected.truncate(payloads);
-    }
-    batched
 }
 
 impl State {

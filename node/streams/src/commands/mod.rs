@@ -53,28 +53,31 @@ mod set_policy;
 mod set_time_offset;
 mod settle;
 mod subscribers;
+mod trial;
 mod trim;
 pub mod values;
 
 pub use append::NewId;
 pub use batch::{BatchMode, Guard};
 pub use claim::DeliveryTime;
+pub use common::apply::{Calls, Effects, Scripts, Stopped};
 pub use common::command::*;
 pub use common::log::{Applied, ApplyError, Decoded};
+pub use common::parts::{Part, Parts};
 pub use common::proposal::{
     Proposal, decode_applied, decode_outcome, describe_proposal, encode_applied, encode_outcome, encode_proposal,
 };
 pub use common::read_ahead::ReadAhead;
-pub use common::transaction_memory::TransactionMemory;
 pub use create_group::GroupPosition;
 pub use fire_timers::DeliveriesFired;
 pub use nack::NackMode;
 pub use query::{Found, QueryPlan, ReadFrom, ReadStreams, StreamRead};
 pub use read_group::{Delivery, GroupRead, GroupReadFrom, Redelivery};
 pub use schedule::Due;
-pub use scripts::{ScriptOutcome, Trial, Tried};
+pub use scripts::ScriptOutcome;
 pub use settle::{SettleAction, Settlement};
 pub use subscribers::SubscriberCount;
+pub use trial::{Trial, Tried};
 pub use values::ReadValues;
 
 macro_rules! command_table {

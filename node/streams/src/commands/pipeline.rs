@@ -5,7 +5,10 @@ use super::common::apply::{Apply, Context, Stop};
 use super::common::nesting::{decode_request_results, decode_requests};
 use super::{Command, batch};
 use crate::encoding::digest::Summary;
-use crate::limits::{BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, PIPELINE_LARGE_WORK, PIPELINE_UNCOUNTED_BYTES_MAX, WORK_MAX};
+use crate::limits::{
+    BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, PIPELINE_ELEMENTS_MAX, PIPELINE_LARGE_WORK, PIPELINE_UNCOUNTED_BYTES_MAX,
+    WORK_MAX,
+};
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
@@ -18,7 +21,8 @@ use crate::types::refusal::Refusal;
 /// caller can complete it before the next request is applied: before that request if it is a query and not the first,
 /// and otherwise after it. A request is large if it reaches the limit in bytes, or examines
 /// [`PIPELINE_LARGE_WORK`](crate::limits::PIPELINE_LARGE_WORK) objects. Finally, it ends at
-/// [`PIPELINE_UNCOUNTED_BYTES_MAX`](crate::limits::PIPELINE_UNCOUNTED_BYTES_MAX).
+/// [`PIPELINE_UNCOUNTED_BYTES_MAX`](crate::limits::PIPELINE_UNCOUNTED_BYTES_MAX) and at
+/// [`PIPELINE_ELEMENTS_MAX`](crate::limits::PIPELINE_ELEMENTS_MAX).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Pipeline {
     /// At least one request: a batch, or an operation that may stand in a batch. Together they have at most as many
@@ -75,6 +79,7 @@ impl Apply for Pipeline {
         let uncounted_before = context.state.uncounted_bytes;
         let mut work = 0;
         let mut bytes = 0;
+        let mut elements = 0;
         let mut results = Vec::with_capacity(self.requests.len());
         for request in &self.requests {
             let payloads = context.payloads.as_ref().map_or(0, |payloads| payloads.len());
@@ -92,6 +97,15 @@ impl Apply for Pipeline {
             work += used.work;
             bytes += used.bytes;
             if is_large || WORK_MAX <= work || full_budget.bytes_left().is_some_and(|bytes_max| bytes_max <= bytes) {
+                break;
+            }
+            elements += used.elements;
+            if PIPELINE_ELEMENTS_MAX <= elements && context.state.is_upgraded() {
+                break;
+            }
+            if let (Some(scripts), Some(effects)) = (&mut context.scripts, &context.effects)
+                && scripts.is_full(effects, context.changes)
+            {
                 break;
             }
             if PIPELINE_UNCOUNTED_BYTES_MAX <= context.state.uncounted_bytes.wrapping_sub(uncounted_before) {

@@ -10,6 +10,7 @@ use crate::limits::{MESSAGE_BYTES_MAX, NAME_BYTES_MAX};
 use crate::types::blob::Blob;
 use crate::types::change::Change;
 use crate::types::channel::{Message, SubscriptionKind};
+use crate::types::cluster_limits::ClusterLimit;
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
 
@@ -22,7 +23,7 @@ pub struct Publish {
     pub channel: Blob,
     #[n(1)]
     pub is_sharded: bool,
-    /// At most [`MESSAGE_BYTES_MAX`] bytes.
+    /// It has the limit of a string.
     #[n(2)]
     pub payload: Blob,
 }
@@ -46,8 +47,7 @@ impl Apply for Publish {
     }
 
     fn check(&self) -> Result<(), Refusal> {
-        Refusal::check_limit("channel", self.channel.len() as u64, NAME_BYTES_MAX as u64)?;
-        Refusal::check_limit("message", self.payload.len() as u64, MESSAGE_BYTES_MAX as u64)
+        Refusal::check_limit("channel", self.channel.len() as u64, NAME_BYTES_MAX as u64)
     }
 
     fn summarize(&self, reply: &Published, summary: &mut Summary) {
@@ -55,6 +55,10 @@ impl Apply for Publish {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Published, Stop> {
+        match context.state.is_upgraded() {
+            true => context.state.limits().check(ClusterLimit::String, self.payload.len() as u64)?,
+            false => Refusal::check_limit("message", self.payload.len() as u64, MESSAGE_BYTES_MAX as u64)?,
+        }
         let Publish { channel, is_sharded, payload } = self.clone();
         let of_kind = |kind| subscribers::counts(context.state, kind);
         let mut receivers = of_kind(SubscriptionKind::of_channel(is_sharded)).of_name(&channel);

@@ -17,11 +17,12 @@ use crate::queries::{
 };
 use crate::state::State;
 use crate::types::budget::Budget;
+use crate::types::cluster_limits::{ClusterLimit, ClusterLimits};
 use crate::types::datum::Datum;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
-use crate::types::refusal::Refusal;
+use crate::types::refusal::{Refusal, ValueError};
 
 macro_rules! queries {
     (
@@ -268,7 +269,8 @@ pub struct QueryPlan {
     answer: Answer,
     /// Where these entries are, in the order of the answer.
     entries: Vec<EntryPlan>,
-    values: Option<ValuePlan>,
+    /// With the limits of the cluster.
+    values: Option<(ValuePlan, ClusterLimits)>,
     limits: Limits,
 }
 
@@ -282,11 +284,12 @@ struct Limits {
 impl QueryPlan {
     /// Computes the answer to a query on values. Call it before [`QueryPlan::run`].
     pub fn read_values(&mut self) -> Result<(), Refusal> {
-        self.read_values_within(&mut Budget::shared(0))
+        let Some(&(_, limits)) = self.values.as_ref() else { return Ok(()) };
+        self.read_values_within(&mut Budget::for_command(0, &limits)).map_err(|refusal| with_limit(refusal, &limits))
     }
 
     fn read_values_within(&mut self, budget: &mut Budget) -> Result<(), Refusal> {
-        if let Some(values) = self.values.take() {
+        if let Some((values, _)) = self.values.take() {
             self.answer = Answer::Values(values.run(budget)?);
         }
         Ok(())
@@ -358,6 +361,11 @@ impl Limits {
     }
 }
 
+/// Adds the limit to the refusal of a reply that is too large.
+fn with_limit(refusal: Refusal, limits: &ClusterLimits) -> Refusal {
+    if refusal == ValueError::ReplyTooLarge.into() { limits.refusal(ClusterLimit::Reply) } else { refusal }
+}
+
 /// Returns the first `count` rows within the budget, and whether there are more. `rows` contains one row more than
 /// `count`, if it exists; the budget is not charged for it.
 fn page<T>(mut rows: Vec<T>, count: u32, budget: &mut Budget, name: impl Fn(&T) -> &str) -> (Vec<T>, bool) {
@@ -377,7 +385,8 @@ impl State {
     /// [`WORK_MAX`](crate::limits::WORK_MAX) of them are examined. Refuses with `StreamNotFound` and `GroupNotFound`.
     /// Does not check the arguments: see [`Command::check`](crate::Command::check).
     pub fn plan_query(&self, query: &Query, now_ms: u64, bytes_max: u64) -> Result<QueryPlan, Refusal> {
-        self.plan_query_within(query, now_ms, &mut Budget::shared(bytes_max))
+        let planned = self.plan_query_within(query, now_ms, &mut Budget::for_command(bytes_max, self.limits()));
+        planned.map_err(|refusal| with_limit(refusal, self.limits()))
     }
 
     fn plan_query_within(&self, query: &Query, now_ms: u64, budget: &mut Budget) -> Result<QueryPlan, Refusal> {
@@ -396,7 +405,7 @@ impl State {
                 return Ok(QueryPlan {
                     answer: Answer::Values(result),
                     entries: Vec::new(),
-                    values,
+                    values: values.map(|values| (values, *self.limits())),
                     limits: Limits::default(),
                 });
             }

@@ -6,6 +6,8 @@ use super::common::apply::{Apply, Context, Stop, check_ids};
 use crate::encoding::digest::Summary;
 use crate::levels;
 use crate::limits::SCHEDULE_MS_MAX;
+use crate::stream::schedule;
+use crate::types::cluster_limits::ClusterLimit;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
@@ -62,6 +64,8 @@ impl Apply for ScheduleEntry {
             Due::AtMs(due_ms) => due_ms,
         };
         Refusal::check_limit("delay_ms", due_ms.saturating_sub(context.unix_ms()), SCHEDULE_MS_MAX)?;
+        let total_bytes = context.state.keyspace.scheduled_bytes() + schedule::size(&self.fields);
+        context.state.limits_in_log().check(ClusterLimit::Scheduled, total_bytes)?;
         let counters_start = context.state.counters_start();
         // The schedule of a new stream has space for any entry, so a refusal leaves no empty stream.
         let mut stream = context.state.keyspace.stream_or_create(&self.stream, None);

@@ -1,36 +1,28 @@
 //! Scripts. The log contains their effects, so replicas never depend on an interpreter.
 //!
-//! A client's node sends [`RunScript`] to the leader. With all earlier proposals applied, the leader runs it in a [`Trial`], undoes
-//! that, and proposes the commands that it has executed as [`CommitScripts`]. This is valid only directly after the state on
+//! A client's node sends [`RunScript`] to the leader. With all earlier proposals applied, the leader runs it in a
+//! [`Trial`](super::Trial), and proposes the writes that it has executed as [`CommitScripts`]. This is valid only directly after the state on
 //! which the scripts ran.
 
 use minicbor::{Decode, Encode};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::common::apply::{Apply, Context, Stop};
+use super::Command;
+use super::common::apply::{Apply, Calls, Context, Stop, Stopped};
 use super::common::nesting::decode_operations;
-use super::common::proposal::decode_outcome;
 use super::values::encoded_len;
-use super::{Command, Outcome};
 use crate::cluster::sessions::{Admission, RequestId};
-use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::codec;
 use crate::encoding::digest::Summary;
-use crate::keyspace::Keyspace;
 use crate::levels;
-use crate::limits::PIPELINE_LARGE_WORK;
-use crate::state::State;
-use crate::state::meta::Meta;
 use crate::types::blob::Blob;
-use crate::types::budget::Budget;
-use crate::types::entry::Entry;
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
 
 /// EVAL, FCALL, and the other commands on scripts and functions. It is never in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RunScript {
-    /// The words of the client's request.
+    /// The words of the client's request. See also [`RunScript::is_call`].
     #[n(0)]
     pub request: Vec<Blob>,
     /// The client's database.
@@ -51,6 +43,13 @@ pub struct ScriptRun {
     pub reply: Blob,
 }
 
+impl RunScript {
+    /// Returns true if the request is no script but a command on streams, which the leader executes like the call of one.
+    pub fn is_call(&self) -> bool {
+        self.request.first().and_then(|name| name.first()).is_some_and(|letter| letter.eq_ignore_ascii_case(&b'x'))
+    }
+}
+
 impl Apply for RunScript {
     type Reply = ScriptRun;
 
@@ -62,15 +61,36 @@ impl Apply for RunScript {
         self.request.iter().map(|word| word.len()).sum()
     }
 
-    fn apply(&self, _: &mut Context<'_>) -> Result<ScriptRun, Stop> {
-        Err(Refusal::invalid("command", "only the leader runs scripts").into())
+    /// A script that is stopped has no effect. In a transaction its outcome is a refusal, and otherwise an error reply.
+    fn apply(&self, context: &mut Context<'_>) -> Result<ScriptRun, Stop> {
+        let scripts =
+            context.scripts.take().ok_or_else(|| Refusal::invalid("command", "only the leader runs scripts"))?;
+        let start = context.transaction.unwrap_or_else(|| context.start());
+        let replied = context.undone_if_refused(|context| match scripts.run(self, &mut Calls { context, start }) {
+            Ok(reply) => Ok(reply),
+            Err(Stopped::Aborted(text)) => Err(Refusal::invalid("script", text).into()),
+            Err(Stopped::Failed(error)) => Err(error.into()),
+        });
+        context.scripts = Some(scripts);
+        let reply = match (replied, &mut context.transaction) {
+            (replied, Some(transaction)) => {
+                transaction.has_run_script = true;
+                replied?
+            }
+            (Err(Stop::Refused(Refusal::InvalidArgument { problem, .. })), None) => {
+                format!("-{}\r\n", problem.replace(['\r', '\n'], " ")).as_str().into()
+            }
+            (replied, None) => replied?,
+        };
+        context.budget.spend_on_values(reply.len() as u64);
+        Ok(ScriptRun { reply })
     }
 }
 
 /// Applies what scripts have done on the leader, and records the outcomes of their requests.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct CommitScripts {
-    /// The [`State::applied_index`] at which the scripts ran. At any other, the command is refused with `Outdated`.
+    /// The [`State::applied_index`](crate::State::applied_index) at which the scripts ran. At any other, the command is refused with `Outdated`.
     #[n(0)]
     pub after: u64,
     /// The time of the state's clock that the scripts saw, in milliseconds.
@@ -137,19 +157,8 @@ impl Apply for CommitScripts {
         state.meta.clock_ms = state.meta.clock_ms.max(self.now_ms);
         let mut summary = Summary::new();
         for effect in &self.effects {
-            let index = *index;
-            let now_ms = self.now_ms;
-            let budget = Budget::shared(self.bytes_max);
-            let context = &mut Context {
-                state,
-                index,
-                now_ms,
-                blocks: *blocks,
-                changes,
-                budget,
-                payloads: None,
-                ignores_memory_limit: true,
-            };
+            let context = Context::new(state, *index, self.now_ms, *blocks, changes, self.bytes_max);
+            let context = &mut Context { ignores_memory_limit: true, ..context };
             effect.summarize_outcome(&effect.run(context)?, &mut summary);
         }
         for ScriptOutcome { request, fingerprint, outcome } in &self.outcomes {
@@ -163,7 +172,7 @@ impl Apply for CommitScripts {
 }
 
 impl Command {
-    /// Returns true if the leader must run the command in a [`Trial`] instead of proposing it.
+    /// Returns true if the leader must run the command in a [`Trial`](super::Trial) instead of proposing it.
     pub fn has_scripts(&self) -> bool {
         self.operations().any(|operation| matches!(operation, Command::RunScript(_)))
     }
@@ -171,112 +180,5 @@ impl Command {
     /// A hash that distinguishes a retry from another command with the same request id.
     pub fn fingerprint(&self) -> u64 {
         xxh3_64(&codec::encode_body(Vec::new(), self))
-    }
-}
-
-/// Changes of the state that [`State::end_trial`] undoes. No other code may see the state meanwhile.
-#[must_use = "a trial must be ended"]
-pub struct Trial {
-    meta: Meta,
-    keyspace: Keyspace,
-    command_bytes: u64,
-    uncounted_bytes: u64,
-    bytes_max: u64,
-}
-
-/// The result of a command in a trial.
-pub struct Tried {
-    pub outcome: Outcome,
-    /// See [`Applied::entries`](crate::Applied::entries).
-    pub entries: Vec<Option<Entry>>,
-    /// The command would end a [`Pipeline`](crate::Pipeline), because its reply may be incomplete.
-    pub is_large: bool,
-    /// The command has used up the bytes or the work units of its budget.
-    pub is_cut: bool,
-}
-
-impl Tried {
-    /// A result that is complete.
-    pub fn new(outcome: Outcome, entries: Vec<Option<Entry>>) -> Tried {
-        Tried { outcome, entries, is_large: false, is_cut: false }
-    }
-}
-
-impl State {
-    /// Starts a trial at the time `now_ms`, which must not be before the state's clock. `bytes_max` limits the entries of each
-    /// command.
-    pub fn begin_trial(&mut self, now_ms: u64, bytes_max: u64) -> Trial {
-        let command_bytes = self.command_bytes;
-        let uncounted_bytes = self.uncounted_bytes;
-        let trial = Trial {
-            meta: self.meta.clone(),
-            keyspace: self.keyspace.clone(),
-            command_bytes,
-            uncounted_bytes,
-            bytes_max,
-        };
-        self.meta.clock_ms = now_ms;
-        trial
-    }
-
-    /// Applies an operation as [`CommitScripts`] would. The caller enforces the limit on memory.
-    pub fn try_operation(
-        &mut self,
-        trial: &Trial,
-        operation: &Command,
-        blocks: &dyn Blocks,
-    ) -> Result<Tried, BlockError> {
-        let mut entries = Vec::new();
-        let budget = Budget::shared(trial.bytes_max);
-        let index = self.meta.applied + 1;
-        let now_ms = self.meta.clock_ms;
-        let payloads = Some(&mut entries);
-        let changes = &mut Vec::new();
-        let mut context =
-            Context { state: self, index, now_ms, blocks, changes, budget, payloads, ignores_memory_limit: true };
-        let outcome = match operation.is_operation() {
-            true => operation.run(&mut context)?,
-            false => Err(Refusal::invalid("operations", format!("{} cannot stand in a batch", operation.name()))),
-        };
-        let used = context.budget.used_of(&budget);
-        let is_large = used.has_reached_bytes_max || PIPELINE_LARGE_WORK <= used.work;
-        let is_cut = context.budget.is_exhausted();
-        Ok(Tried { outcome, entries, is_large, is_cut })
-    }
-
-    pub fn end_trial(&mut self, trial: Trial) {
-        if !crate::mutant!(TrialNotUndone) {
-            self.keyspace.rollback(trial.keyspace);
-        }
-        self.meta = trial.meta;
-        self.command_bytes = trial.command_bytes;
-        self.uncounted_bytes = trial.uncounted_bytes;
-    }
-
-    /// The outcome that a request gets without being executed: the recorded one, or the refusal of its session. `None`: the
-    /// request is new.
-    pub fn known_outcome(&self, request: RequestId, fingerprint: u64) -> Option<Outcome> {
-        match self.sessions.peek(request, fingerprint) {
-            Admission::New => None,
-            // An outcome that this version cannot decode is not that of this command.
-            Admission::Repeated(outcome) => {
-                Some(decode_outcome(&outcome).unwrap_or(Err(Refusal::SequenceReused { sequence: request.sequence })))
-            }
-            Admission::Refused(refusal) => Some(Err(refusal)),
-        }
-    }
-
-    /// The current payloads of the ids in a recorded reply. See [`Applied::entries`](crate::Applied::entries).
-    pub fn payloads(
-        &self,
-        command: &Command,
-        outcome: &Outcome,
-        blocks: &dyn Blocks,
-    ) -> Result<Vec<Option<Entry>>, BlockError> {
-        let mut entries = Vec::new();
-        if let Ok(reply) = outcome {
-            command.collect_payloads(reply, self, blocks, &mut entries)?;
-        }
-        Ok(entries)
     }
 }

@@ -118,16 +118,7 @@ mod tests {
                 max_deleted_id: max_deleted_id.map(id),
             };
             let mut changes = Vec::new();
-            let mut context = Context {
-                state: &mut state,
-                index: 7,
-                ignores_memory_limit: false,
-                now_ms: 0,
-                blocks: &NoBlocks,
-                changes: &mut changes,
-                budget: crate::types::budget::Budget::shared(0),
-                payloads: None,
-            };
+            let mut context = Context::new(&mut state, 7, 0, &NoBlocks, &mut changes, 0);
             let outcome = match command.apply(&mut context) {
                 Ok(LastIdSet {}) => Ok(()),
                 Err(Stop::Refused(refusal)) => Err(refusal),

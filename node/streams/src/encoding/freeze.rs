@@ -223,13 +223,18 @@ impl Rows {
     }
 
     pub(crate) fn put<K: RowKind<Value: Encode<()>>>(&mut self, key: &K, value: &K::Value) {
+        self.put_at(key.encode(), value);
+    }
+
+    /// Adds a row whose value is the same for several kinds of keys.
+    pub(crate) fn put_at(&mut self, key: RowKey, value: &impl Encode<()>) {
         self.encoded.clear();
         self.encoded = codec::encode_into(std::mem::take(&mut self.encoded), value);
         if self.values.capacity() < self.encoded.len() {
             self.values = BytesMut::with_capacity(VALUES_BYTES);
         }
         self.values.extend_from_slice(&self.encoded);
-        self.rows.push((key.encode(), Some(self.values.split().freeze())));
+        self.rows.push((key, Some(self.values.split().freeze())));
     }
 
     pub(crate) fn delete(&mut self, key: RowKey) {

@@ -107,7 +107,7 @@ macro_rules! row_kind {
 pub(crate) use row_kind;
 
 row_kind! {
-    /// Marks a deleted stream or group, of which rows may be left. Garbage collection deletes these rows later, so the
+    /// Marks a deleted stream, group, collection or database, of which rows may be left. Garbage collection deletes these rows later, so the
     /// deletion itself is fast.
     11 "Deleted" DeletedKey { incarnation: u64 } => DeletedRow, []
 }

@@ -22,6 +22,10 @@ pub(super) struct Changes {
     pub(super) dirty_bytes: u64,
     /// The dirty bytes that the objects had which were deleted since the last freeze. They take memory until the next one.
     pub(super) deleted_bytes: u64,
+    /// Grows with each change or deletion of a stream.
+    pub(super) count: u64,
+    /// The size of the scheduled entries of all streams.
+    pub(super) scheduled_bytes: u64,
     /// Objects whose timers must be updated at the end of the current log entry.
     pub(super) unscheduled: Vec<u64>,
 }
@@ -69,10 +73,12 @@ impl Changes {
 
     /// Must be called after the command at log index `index` has changed an object.
     pub(super) fn touch(&mut self, object: &mut Object, index: u64) {
+        self.count += 1;
         object.info.last_change_index = index;
         // The head contains the index.
         object.stream.mark_head();
-        self.count(object);
+        self.count_dirty(object);
+        self.count_scheduled(object);
         let incarnation = object.info.incarnation;
         if (object.timer_ms.is_some() || object.may_have_deadline()) && self.unscheduled.last() != Some(&incarnation) {
             self.unscheduled.push(incarnation);
@@ -80,10 +86,17 @@ impl Changes {
     }
 
     /// Updates what an object adds to the dirty bytes.
-    fn count(&mut self, object: &mut Object) {
+    fn count_dirty(&mut self, object: &mut Object) {
         if object.dirty_for == Some(self.freeze) {
             let bytes = OBJECT_DIRTY_BYTES + object.info.key.as_bytes().len() as u64 + object.stream.dirty_bytes();
             self.dirty_bytes = self.dirty_bytes + bytes - std::mem::replace(&mut object.counted_bytes, bytes);
+        }
+    }
+
+    pub(super) fn count_scheduled(&mut self, object: &mut Object) {
+        if let Some(schedule) = &object.stream.schedule {
+            let before = std::mem::replace(&mut object.scheduled_bytes, schedule.bytes());
+            self.scheduled_bytes = self.scheduled_bytes + schedule.bytes() - before;
         }
     }
 
@@ -91,7 +104,9 @@ impl Changes {
         let counted = if object.dirty_for == Some(self.freeze) { object.counted_bytes } else { 0 };
         let deletion = object.info.key.as_bytes().len() as u64 + object.stream.deletion_bytes();
         self.dirty_bytes = self.dirty_bytes + deletion - counted;
+        self.count += 1;
         self.deleted_bytes += counted;
+        self.scheduled_bytes -= object.scheduled_bytes;
     }
 
     /// Returns true if the current freeze has not taken the changes of an object yet.

@@ -19,9 +19,9 @@ impl Keyspace {
         self.changes.dirty_bytes + self.values.dirty_bytes() + self.deleted_memory_bytes()
     }
 
-    /// The memory of deleted data that the next checkpoint frees, and does not write.
+    /// The memory of deleted and replaced data that the next checkpoint frees, and does not write.
     pub(crate) fn deleted_memory_bytes(&self) -> u64 {
-        self.changes.deleted_bytes + self.values.flushed_memory_bytes()
+        self.changes.deleted_bytes + self.values.obsolete_bytes()
     }
 
     /// See [`crate::State::begin_freeze`].

@@ -69,6 +69,17 @@ impl Keyspace {
         self.counts.get(usize::from(db)).copied().unwrap_or_default()
     }
 
+    /// A number that grows with each change of a key. It is not stored.
+    #[inline]
+    pub(crate) fn change_count(&self) -> u64 {
+        self.changes.count + self.values.changes()
+    }
+
+    /// The size of the scheduled entries of all streams.
+    pub(crate) fn scheduled_bytes(&self) -> u64 {
+        self.changes.scheduled_bytes
+    }
+
     #[inline]
     fn incarnation(&self, key: &Key) -> Option<u64> {
         self.names.get(key).copied()

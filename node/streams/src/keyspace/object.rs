@@ -17,6 +17,8 @@ pub(crate) struct Object {
     pub(super) dirty_for: Option<u64>,
     /// What it adds to the dirty bytes of the key space until that freeze.
     pub(super) counted_bytes: u64,
+    /// What it adds to the size of all scheduled entries.
+    pub(super) scheduled_bytes: u64,
     /// The deadline of its timer; `None`: it has none.
     pub(super) timer_ms: Option<u64>,
     /// How often its timer has fired without effect since the last change.
@@ -47,6 +49,7 @@ impl Object {
             stream,
             dirty_for: None,
             counted_bytes: 0,
+            scheduled_bytes: 0,
             timer_ms: None,
             idle_firings: 0,
             renamed: None,

@@ -18,9 +18,10 @@ use crate::stream::producers::{Producers, ProducersKey};
 use crate::stream::rows::StreamKey;
 use crate::stream::schedule::ScheduledKey;
 use crate::timers::Timers;
-use crate::types::names::{GroupName, Key};
+use crate::types::names::GroupName;
 use crate::types::time_offset::TimeOffset;
-use crate::value::rows::{ValueBuilder, ValueKey};
+use crate::value::restore::ValuesBuilder;
+use crate::value::rows::FIRST_INCARNATION;
 
 /// A key space that is being restored.
 #[derive(Default)]
@@ -34,7 +35,7 @@ pub(crate) struct KeyspaceBuilder {
     orphans: BTreeMap<u64, &'static str>,
     /// Incarnations that are marked as deleted, for the kinds of rows that come after those marks.
     deleted: BTreeSet<u64>,
-    value: ValueBuilder,
+    pub(crate) values: ValuesBuilder,
 }
 
 impl KeyspaceBuilder {
@@ -129,18 +130,12 @@ impl KeyspaceBuilder {
         Ok(())
     }
 
-    pub(crate) fn add_value(&mut self, row_key: &ValueKey, row: &[u8]) -> Result<(), RowError> {
-        let Some(record) = self.value.add(row_key, row)? else { return Ok(()) };
-        let key = Key::from_bytes(row_key.db, &row_key.name).map_err(|error| error.to_string())?;
-        if self.keyspace.get(&key).is_some() {
-            return Err(format!("the key {key:?} has a stream and another value").into());
-        }
-        self.keyspace.values.restore(&key, record);
-        Ok(())
-    }
-
     /// Notes that the rows of a stream or group are garbage.
     pub(crate) fn add_deleted(&mut self, DeletedKey { incarnation }: DeletedKey) -> Result<(), RowError> {
+        if FIRST_INCARNATION <= incarnation {
+            self.values.add_deleted(incarnation);
+            return Ok(());
+        }
         if let Some(object) = self.keyspace.objects.get(&incarnation) {
             return Err(format!("stream {:?} exists although it is marked as deleted", object.info.key).into());
         }
@@ -163,9 +158,13 @@ impl KeyspaceBuilder {
         for incarnation in self.keyspace.objects.keys().copied().collect::<Vec<_>>() {
             let Some(object) = object_mut(&mut self.keyspace.objects, incarnation) else { continue };
             object.stream.entries.finish_restore().map_err(|error| in_stream(object, &error))?;
+            self.keyspace.changes.count_scheduled(object);
             object.schedule(timers, now_ms, offset, &mut Vec::new());
         }
-        self.value.finish().map_err(|error| error.to_string())?;
+        self.keyspace.values = self.values.finish().map_err(|error| error.to_string())?;
+        if let Some(key) = self.keyspace.names.keys().find(|key| self.keyspace.values.get(key).is_some()) {
+            return Err(format!("the key {key:?} has a stream and another value"));
+        }
         self.keyspace.values.update_timer(timers, now_ms);
         Ok(self.keyspace)
     }

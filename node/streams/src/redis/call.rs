@@ -20,6 +20,9 @@ use crate::types::entry::Entry;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
+/// Version 0.3.0 accepted no larger transaction. A larger one may need several log entries.
+const LARGE_TRANSACTION_BYTES: usize = 8 << 20;
+
 /// Parses the arguments after the name of a command, and of its subcommand. The encoder is that of the same row of the table.
 pub type Parser = fn(&mut Arguments<'_>, Encoder) -> Parsed<Call>;
 
@@ -246,6 +249,19 @@ impl Operation {
         }
     }
 
+    /// For a read that may continue: how many entries of each stream the client wants, or `Some(None)` for all.
+    pub(super) fn wanted_entries(&self) -> Option<Option<u64>> {
+        if let Encode::Entries(_, count) = self.encode { Some(count) } else { None }
+    }
+
+    /// Returns true if the limits that the commands of a transaction share can cut this request on streams short.
+    pub fn may_be_cut(&self) -> bool {
+        let is_on_values = |command: &Command| {
+            matches!(command, Command::WriteValues(_) | Command::Query(Query::Values(_)) | Command::RunScript(_))
+        };
+        self.commands.iter().any(|command| !is_on_values(command) && command.may_reach_limit())
+    }
+
     /// Returns the error of invalid arguments, which becomes the reply only if the keys exist.
     pub fn deferred_error(&self) -> Option<ErrorReply> {
         match &self.encode {
@@ -376,11 +392,17 @@ pub fn transaction<'a>(requests: impl Iterator<Item = &'a Operation>, guards: Ve
         operations.extend(request.commands.iter().map(first_page));
     }
     // Both modes have the same effect if no limit can be reached, and `ContinueOnError` is faster.
-    let mode = match operations.iter().any(Command::may_reach_limit) {
+    let mode = match is_large(&operations) || operations.iter().any(Command::may_reach_limit) {
         true => BatchMode::Transaction { wants_more },
         false => BatchMode::ContinueOnError,
     };
     Batch { operations, guards, mode }.into()
+}
+
+/// Returns true if only a batch in the mode `Transaction` can have these operations.
+fn is_large(operations: &[Command]) -> bool {
+    Batch::exceeds_counts(operations)
+        || LARGE_TRANSACTION_BYTES < operations.iter().map(Command::byte_len_in_batch).sum()
 }
 
 /// The commands as one. A command that is refused does not affect the others.

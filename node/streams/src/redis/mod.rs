@@ -12,6 +12,7 @@
 
 pub mod arguments;
 pub mod call;
+pub mod complete;
 pub mod describe;
 pub mod dispatch;
 pub mod encode;
@@ -21,7 +22,7 @@ pub mod pages;
 pub mod permissions;
 pub mod pubsub;
 mod resp;
-mod scripts;
+pub mod scripts;
 mod spec;
 pub mod streams;
 mod syntax;

@@ -1,5 +1,7 @@
 //! The commands on scripts and functions. The leader parses their arguments when it runs them; see [`RunScript`].
 
+use bytes::Bytes;
+
 use super::arguments::{Arguments, Parsed};
 use super::call::{Call, Encoder};
 use super::encode::{self, Payloads};
@@ -67,6 +69,13 @@ pub(super) const ROWS: &[CommandSpec] = &[
     spec("script|load", 3, "noscript stale @scripting", RUN)
         .docs("scripting", "2.6.0", "Stores a script.", "script"),
 ];
+
+/// A request on streams as the only call of a script, so that the leader executes it [completely](super::complete). The node adds
+/// the user and the version of the protocol.
+pub fn as_call(request: &[Bytes], db: u8) -> Call {
+    let request = request.iter().map(Into::into).collect();
+    Call::command(RunScript { request, db, user: String::new(), is_resp3: false }, reply)
+}
 
 /// The node adds the user and the version of the protocol.
 fn run(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {

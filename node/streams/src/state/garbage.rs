@@ -1,6 +1,6 @@
 //! Garbage: the rows that a deletion leaves behind, so that the deletion itself is fast.
 //!
-//! It consists of the rows of deleted streams and groups, and of the bodies that rows of obsolete blocks list. It is not part of
+//! It consists of the rows of deleted streams, groups, collections and databases, and of the bodies that rows of obsolete blocks list. It is not part of
 //! the state: a restart ignores it, and the node's garbage collection deletes it.
 
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use crate::stream::group::queue::{NoteKey, PolicyKey};
 use crate::stream::group::{ConsumerKey, GroupKey};
 use crate::stream::producers::ProducersKey;
 use crate::stream::schedule::ScheduledKey;
+use crate::value::rows::{FIRST_INCARNATION, HeadKey, PartKey, ValueKey};
 
 /// The kinds whose keys start with the incarnation of a stream or of a group.
 const OWNED_KINDS: [u8; 9] = [
@@ -64,7 +65,13 @@ impl Garbage {
                     incarnation.checked_add(1).map_or(encode_key(kind + 1, &[]), |next| encode_key(kind, &[&next]));
                 (encode_key(kind, &[&incarnation]), end)
             };
-            return Ok(Some(Garbage::Ranges(OWNED_KINDS.map(range).to_vec())));
+            return Ok(Some(Garbage::Ranges(match incarnation.checked_sub(FIRST_INCARNATION).map(u8::try_from) {
+                None => OWNED_KINDS.map(range).to_vec(),
+                Some(Ok(db)) => {
+                    vec![(encode_key(ValueKey::NUMBER, &[&db]), encode_key(ValueKey::NUMBER, &[&db.saturating_add(1)]))]
+                }
+                Some(Err(_)) => [HeadKey::NUMBER, PartKey::NUMBER].map(range).to_vec(),
+            })));
         }
         if ObsoleteBlocksKey::decode(key).is_none() {
             return Ok(None);

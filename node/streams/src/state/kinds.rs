@@ -24,7 +24,7 @@ use crate::stream::group::{ConsumerKey, GroupKey};
 use crate::stream::producers::ProducersKey;
 use crate::stream::rows::StreamKey;
 use crate::stream::schedule::ScheduledKey;
-use crate::value::rows::ValueKey;
+use crate::value::rows::{HeadKey, PartKey, ValueKey, ValuesKey};
 
 /// A state that is being restored, after its meta row.
 #[derive(Default)]
@@ -84,11 +84,14 @@ kinds! {
     PolicyKey => |builder, key, row| builder.keyspace.add_policy(key, &row);
     NoteKey => |builder, key, row| builder.keyspace.add_note(key, &row);
     ScheduledKey => |builder, key, row| builder.keyspace.add_scheduled(key, &row);
-    ValueKey => |builder, key, row| builder.keyspace.add_value(&key, &row);
+    ValueKey => |builder, key, row| Ok(builder.keyspace.values.add_value(key, &row)?);
     OriginKey => |builder, _, row| {
         builder.state.origin = Some(OriginKey::decode_value(&row)?);
         Ok(())
     };
+    ValuesKey => |builder, _, row| Ok(builder.keyspace.values.add_settings(&row)?);
+    HeadKey => |builder, key, row| Ok(builder.keyspace.values.add_head(key, &row)?);
+    PartKey => |builder, key, row| Ok(builder.keyspace.values.add_part(key, &row)?);
     BodyKey => |_, _, _| Ok(());
 }
 

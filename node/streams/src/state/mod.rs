@@ -24,6 +24,7 @@ use crate::encoding::row::RowKey;
 use crate::keyspace::Keyspace;
 use crate::levels;
 use crate::timers::{Timer, Timers};
+use crate::types::cluster_limits::ClusterLimits;
 use crate::types::time_offset::TimeOffset;
 
 /// The key space, the sessions, and the records of the cluster, its nodes and its users.
@@ -79,6 +80,24 @@ impl State {
     /// Records that the log contains a command of this level.
     pub(crate) fn require_level(&mut self, level: u32) {
         self.meta.feature_level = self.meta.feature_level.max(Some(level));
+    }
+
+    /// Returns true once the log has set the [`ClusterLimits`]. Until then, commands on values follow the rules of 0.3.0.
+    #[inline]
+    pub fn is_upgraded(&self) -> bool {
+        self.keyspace.values.limits().is_some()
+    }
+
+    /// The limits that an operator has set, and the defaults of the others.
+    #[inline]
+    pub fn limits(&self) -> &ClusterLimits {
+        self.keyspace.values.limits().unwrap_or(&ClusterLimits::DEFAULT)
+    }
+
+    /// The limits for commands in the log.
+    #[inline]
+    pub fn limits_in_log(&self) -> &ClusterLimits {
+        self.keyspace.values.limits().unwrap_or(&ClusterLimits::BEFORE_UPGRADE)
     }
 
     /// The timers with their deadlines by the state's clock, the earliest first.
@@ -145,6 +164,11 @@ impl State {
     /// that the next checkpoint frees.
     pub fn dirty_bytes(&self) -> u64 {
         self.command_bytes + self.keyspace.dirty_bytes() + self.sessions.dirty_bytes()
+    }
+
+    /// The memory of flushed values in bytes, which only the next checkpoint frees.
+    pub fn flushed_bytes(&self) -> u64 {
+        self.keyspace.values.flushed_memory_bytes()
     }
 
     /// Size of all entries of all streams in bytes, as in [`StreamInfo::bytes`](crate::StreamInfo::bytes). Visits each

@@ -30,7 +30,8 @@ impl RowValue for Fields {
     }
 }
 
-fn size(fields: &Fields) -> u64 {
+/// What an entry adds to the size of a schedule.
+pub(crate) fn size(fields: &Fields) -> u64 {
     KEPT_ENTRY_BYTES + fields.packed_len() as u64
 }
 
@@ -41,6 +42,11 @@ impl Schedule {
 
     pub(crate) fn added(&self) -> u64 {
         self.added
+    }
+
+    /// The sum of the [`size`] of the entries.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     pub(crate) fn len(&self) -> u64 {

@@ -4,7 +4,8 @@
 //! The arguments of a command do not determine its cost: with a count of one, it may have to skip 100,000 entries. So
 //! the actual work is counted, in the same way on every replica.
 
-use crate::limits::{REPLY_BYTES_MAX, WORK_MAX};
+use crate::limits::WORK_MAX;
+use crate::types::cluster_limits::{ClusterLimit, ClusterLimits};
 use crate::types::refusal::{Refusal, ValueError};
 
 /// Bytes of a row in an answer besides its name: approximately its size in a response.
@@ -25,6 +26,8 @@ pub(crate) struct Budget {
     work_left: u64,
     /// The bytes that commands on values can still return. Such a command is refused instead of being cut.
     value_bytes_left: u64,
+    /// The elements of values that were examined. They only end a pipeline: a command on values is never cut.
+    elements: u64,
     /// The limit in bytes or work was reached.
     is_cut: bool,
 }
@@ -33,6 +36,7 @@ pub(crate) struct Budget {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Used {
     pub(crate) work: u64,
+    pub(crate) elements: u64,
     /// 0 if there is no limit.
     pub(crate) bytes: u64,
     /// An entry or a row did not fit.
@@ -72,9 +76,16 @@ impl Budget {
             shared: Level::new(bytes_max),
             entries_left: None,
             work_left: WORK_MAX,
-            value_bytes_left: REPLY_BYTES_MAX,
+            value_bytes_left: u64::MAX,
+            elements: 0,
             is_cut: false,
         }
+    }
+
+    /// For a command that may return values: [`Budget::shared`] with the limit of a reply.
+    #[inline]
+    pub(crate) fn for_command(bytes_max: u64, limits: &ClusterLimits) -> Budget {
+        Budget { value_bytes_left: limits.get(ClusterLimit::Reply), ..Budget::shared(bytes_max) }
     }
 
     /// For entries that are read outside the log: at most `bytes_max` bytes (0: no limit), and unlimited work.
@@ -94,13 +105,19 @@ impl Budget {
         self.shared = spent.shared;
         self.work_left = spent.work_left;
         self.value_bytes_left = spent.value_bytes_left;
+        self.elements = spent.elements;
     }
 
     /// What was used since this budget was `full`.
     pub(crate) fn used_of(&self, full: &Budget) -> Used {
         let bytes = full.bytes_left().unwrap_or(0).saturating_sub(self.bytes_left().unwrap_or(0));
         let bytes = bytes + full.value_bytes_left.saturating_sub(self.value_bytes_left);
-        Used { work: full.work_left.saturating_sub(self.work_left), bytes, has_reached_bytes_max: self.shared.full }
+        Used {
+            work: full.work_left.saturating_sub(self.work_left),
+            elements: self.elements - full.elements,
+            bytes,
+            has_reached_bytes_max: self.shared.full,
+        }
     }
 
     /// The bytes that a command or a whole batch can still return; `None`: no limit.
@@ -114,6 +131,10 @@ impl Budget {
 
     pub(crate) fn spend_on_values(&mut self, bytes: u64) {
         self.value_bytes_left = self.value_bytes_left.saturating_sub(bytes);
+    }
+
+    pub(crate) fn count_elements(&mut self, elements: u64) {
+        self.elements = self.elements.saturating_add(elements);
     }
 
     /// Halves the bytes for values if a command was refused for the size of its reply. That reply was built up to the limit, and

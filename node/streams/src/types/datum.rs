@@ -87,7 +87,7 @@ impl Datum {
     }
 
     /// The number of its items, and its size as [`REPLY_BYTES_MAX`](crate::limits::REPLY_BYTES_MAX) counts it.
-    pub(crate) fn size(&self) -> (u64, u64) {
+    pub fn size(&self) -> (u64, u64) {
         let total = |sizes: &mut dyn Iterator<Item = usize>| {
             sizes.fold((0, 0), |(items, bytes), size| (items + 1, bytes + REPLY_ITEM_BYTES + size as u64))
         };

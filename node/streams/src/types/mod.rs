@@ -4,6 +4,7 @@ pub(crate) mod blob;
 pub(crate) mod budget;
 pub(crate) mod change;
 pub(crate) mod channel;
+pub(crate) mod cluster_limits;
 pub(crate) mod cow_map;
 pub(crate) mod datum;
 pub(crate) mod entry;

@@ -293,6 +293,11 @@ impl GroupName {
         GroupName(Name::Plain(SmolStr::new_static(kind.name())))
     }
 
+    /// Returns true for the [name](Self::of_type) of a type whose elements a client can wait for.
+    pub fn is_of_type(&self) -> bool {
+        [ValueType::List, ValueType::SortedSet].iter().any(|kind| *self == Self::of_type(*kind))
+    }
+
     pub fn from_bytes(name: &[u8]) -> Result<GroupName, NameError> {
         Name::from_bytes(DEFAULT_DB, name, false).map(GroupName)
     }

@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Decoder, Encode};
 
+use super::cluster_limits::{ClusterLimit, ClusterLimits};
 use super::entry_id::EntryId;
 use super::names::{GroupName, StreamName};
 use super::value_type::ValueType;
@@ -181,6 +182,31 @@ pub enum Refusal {
     #[n(22)]
     #[error("the state has changed since the command was prepared")]
     Outdated,
+    /// The command exceeds a limit that an operator can raise.
+    #[n(23)]
+    #[error("{}", limit.describe(*value))]
+    LimitReached {
+        #[n(0)]
+        limit: ClusterLimit,
+        /// The value of the limit, in its unit.
+        #[n(1)]
+        value: u64,
+    },
+    /// A retried request has had its effect, but its session could not record the reply. Only the reply is missing.
+    #[n(24)]
+    #[error("it was done, but its reply was lost, and was too large to keep")]
+    ReplyNotKept,
+}
+
+impl ClusterLimits {
+    /// The refusal of a command that exceeds a limit.
+    pub fn refusal(&self, limit: ClusterLimit) -> Refusal {
+        Refusal::LimitReached { limit, value: self.get(limit) }
+    }
+
+    pub(crate) fn check(&self, limit: ClusterLimit, value: u64) -> Result<(), Refusal> {
+        if value <= self.get(limit) { Ok(()) } else { Err(self.refusal(limit)) }
+    }
 }
 
 /// Why a command cannot work on the value that it has found. The texts are those of Redis.

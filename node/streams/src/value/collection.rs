@@ -2,6 +2,7 @@
 //!
 //! | type | `items` | `index` |
 //! |---|---|---|
+//! | long string | its chunks | |
 //! | list | the elements in their order | |
 //! | hash, set | the fields or members: in the order of their insertion, or by their hashes | |
 //! | sorted set | the members by their scores | nothing, or the members by their hashes |
@@ -10,10 +11,9 @@
 
 use std::sync::Weak;
 
-use xxhash_rust::xxh3::xxh3_64;
-
+pub(crate) use super::pages::cursor_of;
 use super::pages::{DirtyPages, Item, Pages, Position};
-use crate::limits::{CURSOR_BITS, LINEAR_ITEMS_MAX};
+use crate::limits::LINEAR_ITEMS_MAX;
 use crate::types::value_type::ValueType;
 
 #[derive(Debug, Clone)]
@@ -23,6 +23,8 @@ pub(crate) struct Collection {
     pub(crate) items: Pages,
     pub(super) index: Pages,
     pub(super) is_hashed: bool,
+    /// Identifies its [rows](super::rows). `None`: they are identified by its key, or it has none.
+    pub(super) incarnation: Option<u64>,
     /// `None` until it is edited. It belongs to this version, so a rollback restores it and a new key keeps it.
     pub(super) edits: Option<Edits>,
 }
@@ -35,11 +37,6 @@ pub(super) struct Edits {
     /// Only identifies that version.
     pub(super) base: Weak<Collection>,
     pub(super) dirty: DirtyPages,
-}
-
-/// The position of a name in a scan. It determines the order of stored items, so it must never change.
-pub(crate) fn cursor_of(name: &[u8]) -> u64 {
-    xxh3_64(name) >> (64 - CURSOR_BITS)
 }
 
 /// The position of a name among hashed items, and its value if it is there.
@@ -56,7 +53,14 @@ pub(super) fn hashed<'a>(items: impl Iterator<Item = Item<'a>>) -> Pages {
 
 impl Collection {
     pub(crate) fn new(kind: ValueType) -> Collection {
-        Collection { kind, items: Pages::default(), index: Pages::default(), is_hashed: false, edits: None }
+        Collection {
+            kind,
+            items: Pages::default(),
+            index: Pages::default(),
+            is_hashed: false,
+            incarnation: None,
+            edits: None,
+        }
     }
 
     /// A set of distinct members.
@@ -72,7 +76,7 @@ impl Collection {
     }
 
     /// The pages in which names are looked up.
-    fn by_name(&self) -> &Pages {
+    pub(super) fn by_name(&self) -> &Pages {
         if self.is_hashed && self.kind == ValueType::SortedSet { &self.index } else { &self.items }
     }
 
@@ -113,16 +117,22 @@ impl Collection {
         true
     }
 
-    /// About `count` items from a cursor on, and the next cursor, which is 0 at the end. As in Redis, a small collection
-    /// returns all its items.
-    pub(crate) fn scan(&self, cursor: u64, count: usize) -> (Vec<Item<'_>>, u64) {
-        if !self.is_hashed {
-            return (self.items.iter().collect(), 0);
-        }
+    /// About `count` items from a cursor on, and the next cursor, which is 0 at the end. As in Redis, a collection with few items
+    /// returns all of them, unless one is longer than `short_bytes_max`.
+    pub(crate) fn scan(&self, cursor: u64, count: usize, short_bytes_max: usize) -> (Vec<Item<'_>>, u64) {
         let pages = self.by_name();
+        let items: Box<dyn Iterator<Item = Item<'_>>> = if self.is_hashed {
+            Box::new(pages.iter_from(pages.partition_point(|(name, _)| cursor_of(name) < cursor)))
+        } else if pages.iter().all(|(name, value)| name.len().max(value.len()) <= short_bytes_max) {
+            return (pages.iter().collect(), 0);
+        } else {
+            let mut items: Vec<_> = pages.iter().filter(|(name, _)| cursor <= cursor_of(name)).collect();
+            items.sort_by_cached_key(|(name, _)| cursor_of(name));
+            Box::new(items.into_iter())
+        };
         let mut found = Vec::new();
         let mut last = None;
-        for item in pages.iter_from(pages.partition_point(|(name, _)| cursor_of(name) < cursor)) {
+        for item in items {
             let next = cursor_of(item.0);
             // A cursor cannot point between two names with the same hash.
             if count <= found.len() && last != Some(next) {
@@ -134,17 +144,30 @@ impl Collection {
         (found, 0)
     }
 
-    /// The approximate memory of its pages in bytes.
+    /// The approximate memory of its pages in bytes. It is equal on all replicas.
     pub(super) fn memory_bytes(&self) -> u64 {
-        self.items.memory_bytes() + self.index.memory_bytes()
+        match self.is_hashed && self.incarnation.is_some() {
+            // A restart divides these items into other pages.
+            true => self.items.usual_memory_bytes() + self.index.usual_memory_bytes(),
+            false => self.items.memory_bytes() + self.index.memory_bytes(),
+        }
     }
 
     pub(super) fn page_count(&self) -> u64 {
-        (self.items.pages().len() + self.index.pages().len()) as u64
+        (self.items.page_count() + self.index.page_count()) as u64
+    }
+
+    /// The approximate number of its [parts](super::rows), if it has an incarnation.
+    pub(super) fn part_count(&self) -> usize {
+        if self.is_hashed { self.len() } else { self.items.page_count() }
     }
 
     /// See [`Pages::take_dirty`].
     pub(super) fn take_dirty(&mut self) -> Option<DirtyPages> {
-        [self.items.take_dirty(), self.index.take_dirty()].into_iter().flatten().reduce(|a, b| a + b)
+        match (self.items.take_dirty(), self.index.take_dirty()) {
+            // Only the items of the index have rows.
+            (Some(items), Some(index)) => Some(DirtyPages { item_bytes: 0, ..items } + index),
+            (items, index) => items.or(index),
+        }
     }
 }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::collection::{Collection, cursor_of};
 use super::record::{Record, Value};
-use super::rows::{Changed, ValueKey};
-use super::sizes::{deletion_bytes, written_bytes};
-use crate::encoding::freeze::{Deferred, Deleted, Piece, Rows};
-use crate::encoding::row::RowKind;
+use super::rows::{ChangedCollections, FIRST_INCARNATION, Place};
+use super::sizes::{DirtySize, deletion_bytes, dirty_size};
+use crate::encoding::freeze::Rows;
+use crate::encoding::row::{DeletedKey, DeletedRow};
 use crate::types::blob::Blob;
 use crate::types::cow_map::{CowMap, CowSet};
 
@@ -29,8 +29,8 @@ impl Name {
 struct DirtyKey {
     /// The large collection whose pages are stored under the key.
     stored: Option<Arc<Collection>>,
-    /// What the key adds to [`Database::dirty_bytes`].
-    bytes: u64,
+    /// What the key adds to [`Database::dirty_size`].
+    size: DirtySize,
 }
 
 type Dirty = CowMap<Name, DirtyKey>;
@@ -38,6 +38,10 @@ type Dirty = CowMap<Name, DirtyKey>;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Database {
     pub(super) number: u8,
+    /// Identifies its [rows](super::rows). `None`: its number does.
+    pub(super) incarnation: Option<u64>,
+    /// No freeze has taken place since it got its incarnation, so it has no rows.
+    pub(super) is_new: bool,
     pub(super) records: CowMap<Name, Record>,
     /// The keys that expire, by that time.
     pub(super) expiries: CowSet<(u64, Name)>,
@@ -45,11 +49,11 @@ pub(super) struct Database {
     pub(super) expiry_sum_ms: u128,
     /// The sum of [`Record::memory_bytes`].
     pub(super) memory_bytes: u64,
-    /// The approximate size of the rows that the next freeze takes.
-    pub(super) dirty_bytes: u64,
+    /// What the changed keys add to the next checkpoint.
+    pub(super) dirty_size: DirtySize,
     /// The approximate size of a checkpoint that deletes all current records, once they are stored.
     pub(super) deletion_bytes: u64,
-    /// The approximate size of the next checkpoint if the database is flushed now.
+    /// The approximate size of the next checkpoint if the database is flushed now, and its rows are deleted one by one.
     pub(super) flush_bytes: u64,
     dirty: Dirty,
 }
@@ -65,14 +69,17 @@ impl Database {
             return;
         }
         let value = self.records.get(name).map(|record| &record.value);
-        self.dirty.insert(name.clone(), DirtyKey { stored: value.and_then(Value::paged).cloned(), bytes: 0 });
+        self.dirty.insert(
+            name.clone(),
+            DirtyKey { stored: value.and_then(Value::paged).cloned(), size: DirtySize::default() },
+        );
         if value.is_none() {
             self.flush_bytes += deletion_bytes(&name.bytes, None);
         }
     }
 
-    /// Sets or removes a record, and returns the previous one.
-    pub(super) fn replace(&mut self, name: &Name, record: Option<Record>) -> Option<Record> {
+    /// Sets or removes a record, and returns the previous one. `freezes` is the number of freezes that have begun.
+    pub(super) fn replace(&mut self, name: &Name, record: Option<Record>, freezes: u64) -> Option<Record> {
         let expiry = |record: &Option<Record>| record.as_ref()?.expires_at_ms;
         let size = |record: &Option<Record>| record.as_ref().map_or(0, |record| record.memory_bytes(&name.bytes));
         let new_expiry = expiry(&record);
@@ -80,12 +87,14 @@ impl Database {
         let deleted =
             |record: &Option<Record>| record.as_ref().map_or(0, |it| deletion_bytes(&name.bytes, it.value.paged()));
         let new_deletion_bytes = deleted(&record);
-        if let Some(DirtyKey { stored, bytes }) = self.dirty.get_mut(name) {
-            let new_bytes = match &record {
-                Some(record) => written_bytes(&name.bytes, stored.as_ref(), &record.value),
-                None => deletion_bytes(&name.bytes, stored.as_ref()),
+        if let Some(DirtyKey { stored, size }) = self.dirty.get_mut(name) {
+            let new = match &record {
+                Some(record) => dirty_size(&name.bytes, stored.as_ref(), &record.value, freezes),
+                None => DirtySize { rows: deletion_bytes(&name.bytes, stored.as_ref()), replaced: 0 },
             };
-            self.dirty_bytes = self.dirty_bytes + new_bytes - std::mem::replace(bytes, new_bytes);
+            let old = std::mem::replace(size, new);
+            self.dirty_size.rows = self.dirty_size.rows + new.rows - old.rows;
+            self.dirty_size.replaced = self.dirty_size.replaced + new.replaced - old.replaced;
         }
         let old = match record {
             Some(record) => self.records.insert(name.clone(), record),
@@ -118,42 +127,56 @@ impl Database {
         Some(Record { value, expires_at_ms: record.expires_at_ms, last_change_index: record.last_change_index })
     }
 
-    /// Takes the changes since the last freeze, in constant time.
-    pub(super) fn freeze(&mut self, frozen: &mut Piece) {
-        if !self.dirty.is_empty() {
-            frozen.defer(self.clone());
-        }
+    /// Forgets the changes, after a freeze has taken a clone.
+    pub(super) fn mark_frozen(&mut self) {
         self.dirty = Dirty::default();
-        self.dirty_bytes = 0;
+        self.dirty_size = DirtySize::default();
         self.flush_bytes = self.deletion_bytes;
+        self.is_new = false;
     }
 
-    pub(super) fn all_rows(&self, frozen: &mut Piece) {
-        let mut all = self.clone();
-        all.dirty = Dirty::default();
-        self.records.keys().for_each(|name| drop(all.dirty.insert(name.clone(), DirtyKey { stored: None, bytes: 0 })));
-        all.freeze(frozen);
+    /// Marks every key as if none were stored.
+    pub(super) fn mark_all_dirty(&mut self) {
+        self.dirty = Dirty::default();
+        for name in self.records.keys() {
+            self.dirty.insert(name.clone(), DirtyKey { stored: None, size: DirtySize::default() });
+        }
     }
-}
 
-impl Deferred for Database {
-    const KIND: u8 = ValueKey::NUMBER;
+    fn place<'a>(&self, name: &'a Name) -> Place<'a> {
+        Place { db: self.number, incarnation: self.incarnation, name: &name.bytes }
+    }
 
-    fn write_rows(self, rows: &mut Rows) {
+    /// Writes the heads of the changed keys, and passes their collections to `collections`.
+    pub(super) fn write_rows<'a>(&'a self, collections: &mut ChangedCollections<'a>, rows: &mut Rows) {
         for (name, DirtyKey { stored, .. }) in &self.dirty {
             let record = self.records.get(name);
-            Changed { db: self.number, name: &name.bytes, stored: stored.as_ref(), record }.write_rows(rows);
+            self.place(name).write_rows(stored.as_ref(), record, rows);
+            collections.add(stored.as_ref(), record);
         }
     }
-}
 
-impl Deleted for Database {
-    fn delete_rows(self, rows: &mut Rows) {
-        let unchanged = self.records.iter().filter(|(name, _)| !self.dirty.contains_key(name));
+    /// Deletes the heads of a flushed database, and passes its collections to `collections`. With `as_garbage`, one row marks the
+    /// heads for garbage collection instead.
+    pub(super) fn delete_rows<'a>(
+        &'a self,
+        as_garbage: bool,
+        collections: &mut ChangedCollections<'a>,
+        rows: &mut Rows,
+    ) {
+        if as_garbage && !self.is_new {
+            let incarnation = self.incarnation.unwrap_or(FIRST_INCARNATION + u64::from(self.number));
+            rows.put(&DeletedKey { incarnation }, &DeletedRow {});
+        }
+        let candidates = self.records.iter().filter(|(_, record)| !as_garbage || record.value.has_incarnation());
+        let unchanged = candidates.filter(|(name, _)| !self.dirty.contains_key(name));
         let unchanged = unchanged.map(|(name, record)| (name, record.value.paged()));
         let changed = self.dirty.iter().map(|(name, dirty)| (name, dirty.stored.as_ref()));
         for (name, stored) in unchanged.chain(changed) {
-            Changed { db: self.number, name: &name.bytes, stored, record: None }.write_rows(rows);
+            if !as_garbage {
+                self.place(name).write_rows(stored, None, rows);
+            }
+            collections.add(stored, None);
         }
     }
 }

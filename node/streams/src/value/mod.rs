@@ -5,11 +5,14 @@
 
 pub(crate) mod collection;
 mod database;
+mod page_tree;
 pub(crate) mod pages;
 pub(crate) mod record;
+pub(crate) mod restore;
 pub(crate) mod rows;
 pub(crate) mod sizes;
 mod sorted_set;
 mod store;
+pub(crate) mod string;
 
 pub(crate) use store::Values;

@@ -1,12 +1,15 @@
 //! A sequence of items in immutable pages. All collections are made of it.
 //!
 //! An item is a name and a value, each with its length as a varint. The boundaries and the numbers of the pages depend only on the
-//! commands, so they are equal on all replicas.
+//! commands, so they are equal on all replicas, unless the pages were rebuilt from rows of single items.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::limits::{PAGE_BYTES_MAX, PAGE_ITEMS_MAX};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::page_tree::{Page, PageTree};
+use crate::limits::{CURSOR_BITS, PAGE_BYTES_MAX, PAGE_ITEMS_MAX};
 use crate::types::varint;
 
 /// A name and a value: a field of a hash with its value, a member with its score, or an element and nothing.
@@ -14,20 +17,17 @@ pub(crate) type Item<'a> = (&'a [u8], &'a [u8]);
 
 /// The memory of a page besides its items, in bytes.
 const PAGE_OVERHEAD_BYTES: u64 = 48;
+/// The size of the row of a single item besides the item, in bytes.
+const ITEM_ROW_BYTES: u64 = 24;
 
-#[derive(Debug, Clone)]
-pub(crate) struct Page {
-    /// Identifies the page's row.
-    pub(super) number: u64,
-    /// The number of items, at least 1.
-    pub(super) len: usize,
-    pub(super) bytes: Arc<[u8]>,
+/// The position of a name in a scan. It determines the order of stored items, so it must never change.
+pub(crate) fn cursor_of(name: &[u8]) -> u64 {
+    xxh3_64(name) >> (64 - CURSOR_BITS)
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Pages {
-    pages: Vec<Page>,
-    len: usize,
+    pages: PageTree,
     bytes: u64,
     /// The number of the next new page.
     next_number: u64,
@@ -40,13 +40,19 @@ pub(crate) struct Pages {
 pub(super) struct DirtyPages {
     pub(super) count: i64,
     pub(super) bytes: i64,
+    /// The size of the changed items as rows of their own. An item counts again at each change.
+    pub(super) item_bytes: u64,
 }
 
 impl std::ops::Add for DirtyPages {
     type Output = DirtyPages;
 
     fn add(self, other: DirtyPages) -> DirtyPages {
-        DirtyPages { count: self.count + other.count, bytes: self.bytes + other.bytes }
+        DirtyPages {
+            count: self.count + other.count,
+            bytes: self.bytes + other.bytes,
+            item_bytes: self.item_bytes + other.item_bytes,
+        }
     }
 }
 
@@ -62,7 +68,7 @@ fn take_item<'a>(rest: &mut &'a [u8]) -> Option<Item<'a>> {
     Some((varint::take_bytes(rest)?, varint::take_bytes(rest)?))
 }
 
-fn put_item(out: &mut Vec<u8>, (name, value): Item<'_>) {
+pub(super) fn put_item(out: &mut Vec<u8>, (name, value): Item<'_>) {
     varint::put_bytes(out, name);
     varint::put_bytes(out, value);
 }
@@ -87,17 +93,17 @@ impl Page {
         Some(Page { number, len, bytes: bytes.into() })
     }
 
-    fn items(&self) -> impl Iterator<Item = Item<'_>> {
+    pub(super) fn items(&self) -> impl Iterator<Item = Item<'_>> {
         let mut rest = &*self.bytes;
         std::iter::from_fn(move || take_item(&mut rest))
     }
 }
 
 impl Pages {
-    pub(super) fn from_pages(pages: Vec<Page>, next_number: u64) -> Pages {
-        let len = pages.iter().map(|it| it.len).sum();
-        let bytes = pages.iter().map(|it| it.bytes.len() as u64).sum();
-        Pages { pages, len, bytes, next_number, dirty: None }
+    pub(super) fn from_pages(pages: impl IntoIterator<Item = Page>, next_number: u64) -> Pages {
+        let mut bytes = 0;
+        let pages = PageTree::from_pages(pages.into_iter().inspect(|page| bytes += page.bytes.len() as u64));
+        Pages { pages, bytes, next_number, dirty: None }
     }
 
     /// Packs items in their order.
@@ -116,11 +122,21 @@ impl Pages {
         }
         let next_number = pages.len() as u64;
         let pages = Pages::from_pages(pages, next_number);
-        Pages { dirty: Some(DirtyPages { count: next_number as i64, bytes: pages.bytes as i64 }), ..pages }
+        Pages { dirty: Some(pages.all_dirty()), ..pages }
     }
 
-    pub(super) fn pages(&self) -> &[Page] {
-        &self.pages
+    /// What these pages add to a checkpoint if none of them is stored.
+    pub(super) fn all_dirty(&self) -> DirtyPages {
+        let item_bytes = self.bytes + ITEM_ROW_BYTES * self.len() as u64;
+        DirtyPages { count: self.pages.len() as i64, bytes: self.bytes as i64, item_bytes }
+    }
+
+    pub(super) fn pages(&self) -> impl Iterator<Item = &Page> {
+        self.pages.iter_from(0)
+    }
+
+    pub(super) fn page_count(&self) -> usize {
+        self.pages.len()
     }
 
     pub(super) fn next_number(&self) -> u64 {
@@ -128,12 +144,18 @@ impl Pages {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.len
+        self.pages.items()
     }
 
     /// The approximate memory in bytes.
     pub(super) fn memory_bytes(&self) -> u64 {
         self.bytes + PAGE_OVERHEAD_BYTES * self.pages.len() as u64
+    }
+
+    /// The approximate memory in bytes, whatever the boundaries of the pages are. Pages are about two thirds full.
+    pub(super) fn usual_memory_bytes(&self) -> u64 {
+        let pages = (self.len() / PAGE_ITEMS_MAX).max(self.bytes as usize / PAGE_BYTES_MAX) * 3 / 2;
+        self.bytes + PAGE_OVERHEAD_BYTES * (1 + pages).min(self.len()) as u64
     }
 
     /// The size of all items in bytes.
@@ -148,34 +170,18 @@ impl Pages {
 
     /// The position of the item that has `rank` items before it, or the end.
     pub(crate) fn position(&self, rank: usize) -> Position {
-        if rank < self.len / 2 {
-            let mut index = rank;
-            for (page, found) in self.pages.iter().enumerate() {
-                match index.checked_sub(found.len) {
-                    Some(rest) => index = rest,
-                    None => return Position { page, index },
-                }
-            }
-        }
-        let mut first = self.len;
-        let rank = rank.min(self.len);
-        for (page, found) in self.pages.iter().enumerate().rev() {
-            first -= found.len;
-            if first <= rank {
-                return Position { page, index: rank - first };
-            }
-        }
-        Position::default()
+        let (page, index) = self.pages.locate(rank);
+        Position { page, index }
     }
 
     /// The number of items before a position.
     pub(crate) fn rank(&self, at: Position) -> usize {
-        self.pages.iter().take(at.page).map(|page| page.len).sum::<usize>() + at.index
+        self.pages.items_before(at.page) + at.index
     }
 
     /// The items from a position on.
     pub(crate) fn iter_from(&self, at: Position) -> impl Iterator<Item = Item<'_>> {
-        self.pages.iter().skip(at.page).flat_map(Page::items).skip(at.index)
+        self.pages.iter_from(at.page).flat_map(Page::items).skip(at.index)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = Item<'_>> {
@@ -184,12 +190,12 @@ impl Pages {
 
     /// The items with these ranks, from the last to the first if `reverse` is set.
     pub(crate) fn range(&self, ranks: Range<usize>, reverse: bool) -> Box<dyn Iterator<Item = Item<'_>> + '_> {
-        let count = ranks.end.min(self.len).saturating_sub(ranks.start);
+        let count = ranks.end.min(self.len()).saturating_sub(ranks.start);
         if !reverse {
             return Box::new(self.iter_from(self.position(ranks.start)).take(count));
         }
         let end = self.position(ranks.end);
-        let pages = self.pages.iter().take(end.page + 1).enumerate().rev();
+        let pages = (0..=end.page).rev().filter_map(|page| Some((page, self.pages.get(page)?)));
         let backwards = pages.flat_map(move |(page, found)| {
             let items = found.items().take(if page == end.page { end.index } else { found.len });
             items.collect::<Vec<_>>().into_iter().rev()
@@ -203,7 +209,7 @@ impl Pages {
 
     /// The first item that `is_wanted` accepts.
     pub(crate) fn find(&self, is_wanted: impl Fn(Item<'_>) -> bool) -> Option<(Position, Item<'_>)> {
-        self.pages.iter().enumerate().find_map(|(page, found)| {
+        self.pages().enumerate().find_map(|(page, found)| {
             let (index, item) = found.items().enumerate().find(|(_, item)| is_wanted(*item))?;
             Some((Position { page, index }, item))
         })
@@ -211,33 +217,67 @@ impl Pages {
 
     /// The position of the first item that `is_before` rejects. It must accept all items up to some point, and no later one.
     pub(crate) fn partition_point(&self, is_before: impl Fn(Item<'_>) -> bool) -> Position {
-        let after = self.pages.partition_point(|page| page.items().next().is_some_and(&is_before));
-        let Some((page, found)) = after.checked_sub(1).and_then(|page| Some((page, self.pages.get(page)?))) else {
+        let Some((page, found)) = self.pages.last_before(&|page| page.items().next().is_some_and(&is_before)) else {
             return Position::default();
         };
-        self.normalized(page, found.items().take_while(|item| is_before(*item)).count())
+        self.normalized(page, found, found.items().take_while(|item| is_before(*item)).count())
     }
 
     /// The position of a name, or where it would be added, and its value. `is_after` must accept exactly the names that follow it.
     /// It is called for few of them if the name is there.
     pub(crate) fn search(&self, name: &[u8], is_after: impl Fn(&[u8]) -> bool) -> (Position, Option<&[u8]>) {
-        let after = self.pages.partition_point(|page| page.items().next().is_some_and(|(first, _)| !is_after(first)));
-        let Some((page, found)) = after.checked_sub(1).and_then(|page| Some((page, self.pages.get(page)?))) else {
+        let is_before = |page: &Page| page.items().next().is_some_and(|(first, _)| !is_after(first));
+        let Some((page, found)) = self.pages.last_before(&is_before) else {
             return (Position::default(), None);
         };
         // Names often differ only at their end.
         let is_wanted = |other: &[u8]| other.last() == name.last() && other == name;
         match found.items().enumerate().find(|(_, (other, _))| is_wanted(other)) {
             Some((index, (_, value))) => (Position { page, index }, Some(value)),
-            None => (self.normalized(page, found.items().take_while(|(other, _)| !is_after(other)).count()), None),
+            None => {
+                (self.normalized(page, found, found.items().take_while(|(other, _)| !is_after(other)).count()), None)
+            }
         }
     }
 
     /// The end of a page is the start of the next one, if there is one.
-    fn normalized(&self, page: usize, index: usize) -> Position {
-        match self.pages.get(page..page + 2) {
-            Some([found, _]) if found.len == index => Position { page: page + 1, index: 0 },
-            _ => Position { page, index },
+    fn normalized(&self, page: usize, found: &Page, index: usize) -> Position {
+        let is_end = found.len == index && page + 1 < self.pages.len();
+        if is_end { Position { page: page + 1, index: 0 } } else { Position { page, index } }
+    }
+
+    /// Calls `differs` with the name of each item that only one of two versions has in this form. Both must be ordered by
+    /// [`cursor_of`], and so are the names. Pages that the versions share are not read.
+    pub(super) fn for_each_difference(&self, other: &Pages, mut differs: impl FnMut(&[u8])) {
+        let mut pages = [self, other].map(|version| version.pages().peekable());
+        let mut rest: [&[u8]; 2] = [&[], &[]];
+        loop {
+            let [ours, theirs] = &mut pages;
+            while rest.iter().all(|rest| rest.is_empty())
+                && ours.peek().zip(theirs.peek()).is_some_and(|(a, b)| Arc::ptr_eq(&a.bytes, &b.bytes))
+            {
+                ours.next();
+                theirs.next();
+            }
+            for (rest, pages) in rest.iter_mut().zip(&mut pages).filter(|(rest, _)| rest.is_empty()) {
+                *rest = pages.next().map_or(&[], |page| &page.bytes);
+            }
+            let mut after = rest;
+            let side = match after.each_mut().map(take_item) {
+                [None, None] => return,
+                [Some(a), Some(b)] if a.0 == b.0 => {
+                    if a.1 != b.1 && !crate::mutant!(ChangedPageNotStored) {
+                        differs(a.0);
+                    }
+                    rest = after;
+                    continue;
+                }
+                [Some(a), Some(b)] => usize::from((cursor_of(b.0), b.0) < (cursor_of(a.0), a.0)),
+                [a, _] => usize::from(a.is_none()),
+            };
+            if let Some((name, _)) = take_item(&mut rest[side]) {
+                differs(name);
+            }
         }
     }
 
@@ -254,13 +294,16 @@ impl Pages {
 
     /// Changes a value without copying its page. Returns `None` if another version shares the page, or if more would change.
     fn overwrite(&mut self, at: Position, (name, value): Item<'_>) -> Option<()> {
-        let bytes = Arc::get_mut(&mut self.pages.get_mut(at.page)?.bytes)?;
-        let mut rest = skip(bytes, at.index);
-        take_item(&mut rest).filter(|old| old.0 == name && old.1.len() == value.len())?;
-        let end = bytes.len() - rest.len();
-        bytes.get_mut(end - value.len()..end)?.copy_from_slice(value);
+        self.pages.get(at.page)?;
+        self.pages.update(at.page, |page| {
+            let bytes = Arc::get_mut(&mut page.bytes)?;
+            let mut rest = skip(bytes, at.index);
+            take_item(&mut rest).filter(|old| old.0 == name && old.1.len() == value.len())?;
+            let end = bytes.len() - rest.len();
+            bytes.get_mut(end - value.len()..end).map(|old| old.copy_from_slice(value))
+        })?;
         // The page has been counted; see `set_pages`.
-        self.dirty.get_or_insert_default();
+        self.dirty.get_or_insert_default().item_bytes += ITEM_ROW_BYTES + (name.len() + value.len()) as u64;
         Some(())
     }
 
@@ -272,7 +315,7 @@ impl Pages {
 
     /// Removes the items with these ranks. It does not examine the pages between the first and the last one.
     pub(crate) fn remove_range(&mut self, ranks: Range<usize>) {
-        if ranks.end.min(self.len) <= ranks.start {
+        if ranks.end.min(self.len()) <= ranks.start {
             return;
         }
         let first = self.position(ranks.start);
@@ -296,6 +339,7 @@ impl Pages {
             return;
         }
         let added_bytes = added.map_or(0, |(name, value)| name.len() + value.len() + 8);
+        self.dirty.get_or_insert_default().item_bytes += ITEM_ROW_BYTES + added_bytes as u64;
         // At the edge of a full page, a new page begins. So the pages of a queue are full, and a large item is not copied.
         let is_new_page = old.is_none()
             || removed == 0
@@ -338,7 +382,7 @@ impl Pages {
     /// Joins a page with its neighbour if both together fill at most half a page.
     fn merge_near(&mut self, page: usize) {
         let first = page.saturating_sub(1);
-        if let Some([a, b]) = self.pages.get(first..first + 2)
+        if let Some((a, b)) = self.pages.get(first).zip(self.pages.get(first + 1))
             && fits(2 * (a.len + b.len), 2 * (a.bytes.len() + b.bytes.len()))
         {
             let joined = Page { number: a.number, len: a.len + b.len, bytes: [&*a.bytes, &*b.bytes].concat().into() };
@@ -346,20 +390,31 @@ impl Pages {
         }
     }
 
-    fn set_pages(&mut self, range: Range<usize>, pages: Vec<Page>) {
-        let added_bytes: u64 = pages.iter().map(|page| page.bytes.len() as u64).sum();
-        self.len += pages.iter().map(|page| page.len).sum::<usize>();
+    /// Replaces the pages with these indexes.
+    fn set_pages(&mut self, mut range: Range<usize>, pages: Vec<Page>) {
         let dirty = self.dirty.get_or_insert_default();
-        *dirty = *dirty + DirtyPages { count: pages.len() as i64, bytes: added_bytes as i64 };
-        for old in self.pages.splice(range, pages) {
-            self.len -= old.len;
-            self.bytes -= old.bytes.len() as u64;
+        let mut count = |page: &Page, sign: i64| {
+            let bytes = sign * page.bytes.len() as i64;
+            self.bytes = self.bytes.saturating_add_signed(bytes);
             // A page that no other version shares was written since the last checkpoint, and has been counted.
-            if Arc::strong_count(&old.bytes) == 1 {
-                *dirty = *dirty + DirtyPages { count: -1, bytes: -(old.bytes.len() as i64) };
+            if 0 < sign || Arc::strong_count(&page.bytes) == 1 {
+                dirty.count += sign;
+                dirty.bytes += bytes;
             }
+        };
+        for page in pages {
+            count(&page, 1);
+            if range.is_empty() {
+                self.pages.insert(range.start, page);
+                range.end += 1;
+            } else {
+                count(&self.pages.update(range.start, |old| std::mem::replace(old, page)), -1);
+            }
+            range.start += 1;
         }
-        self.bytes += added_bytes;
+        for at in range.rev() {
+            count(&self.pages.remove(at), -1);
+        }
     }
 }
 
@@ -406,10 +461,10 @@ mod tests {
                 prop_assert!(pages.iter().map(|item| item.0).eq(expected.iter().map(|name| &name[..])));
                 prop_assert!(pages.range(rank..end, true).map(|it| it.0).eq(expected[rank..end].iter().rev().map(|it| &it[..])));
             }
-            let mut numbers: Vec<_> = pages.pages.iter().map(|page| page.number).collect();
+            let mut numbers: Vec<_> = pages.pages().map(|page| page.number).collect();
             numbers.sort_unstable();
             prop_assert!(numbers.is_sorted_by(|a, b| a < b));
-            prop_assert_eq!(pages.bytes, pages.pages.iter().map(|page| page.bytes.len() as u64).sum::<u64>());
+            prop_assert_eq!(pages.bytes, pages.pages().map(|page| page.bytes.len() as u64).sum::<u64>());
         }
     }
 }

@@ -5,7 +5,8 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use super::collection::Collection;
-use super::pages::{Page, Pages};
+use super::page_tree::Page;
+use super::pages::Pages;
 use crate::types::blob::Blob;
 use crate::types::key_info::Properties;
 use crate::types::value_type::ValueType;
@@ -54,13 +55,11 @@ impl Value {
     /// Returns `None` if the collection is empty.
     pub(crate) fn from_collection(mut collection: Collection) -> Option<Value> {
         collection.take_dirty();
-        match collection.items.pages() {
-            [] => None,
-            [page] if !collection.is_hashed => {
-                Some(Value::Small { kind: collection.kind, len: page.len as u16, page: page.bytes.clone() })
-            }
-            _ => Some(Value::Large(Arc::new(collection))),
+        let first = collection.items.pages().next()?;
+        if collection.items.page_count() == 1 && !collection.is_hashed && collection.kind != ValueType::String {
+            return Some(Value::Small { kind: collection.kind, len: first.len as u16, page: first.bytes.clone() });
         }
+        Some(Value::Large(Arc::new(collection)))
     }
 
     pub(crate) fn kind(&self) -> ValueType {
@@ -71,23 +70,38 @@ impl Value {
         }
     }
 
-    /// Returns `None` for a string.
+    /// Returns `None` for a string in one piece.
     pub(crate) fn collection(&self) -> Option<Cow<'_, Collection>> {
         match self {
             Value::String(_) => None,
             Value::Small { kind, len, page } => {
-                let items = Pages::from_pages(vec![Page { number: 0, len: (*len).into(), bytes: page.clone() }], 1);
+                let items = Pages::from_pages([Page { number: 0, len: (*len).into(), bytes: page.clone() }], 1);
                 Some(Cow::Owned(Collection { items, ..Collection::new(*kind) }))
             }
             Value::Large(collection) => Some(Cow::Borrowed(collection)),
         }
     }
 
-    /// Returns `None` for a string. It copies the list of pages if another version shares it.
+    /// Returns `None` for a string in one piece.
     pub(super) fn into_collection(self) -> Option<Collection> {
         match self {
             Value::Large(collection) => Some(Arc::unwrap_or_clone(collection)),
             small => small.collection().map(Cow::into_owned),
+        }
+    }
+
+    /// Returns true if a checkpoint writes no more than its head when it gets another key.
+    pub(crate) fn has_incarnation(&self) -> bool {
+        matches!(self, Value::Large(collection) if collection.incarnation.is_some())
+    }
+
+    /// The same value for another key that exists beside this one.
+    pub(crate) fn copied(self) -> Value {
+        match self {
+            Value::Large(it) if it.incarnation.is_some() => {
+                Value::Large(Arc::new(Collection { incarnation: None, ..Arc::unwrap_or_clone(it) }))
+            }
+            value => value,
         }
     }
 

@@ -22,7 +22,21 @@ impl Collection {
         let items = || encoded.iter().map(|(member, score)| -> Item<'_> { (member, score) });
         let is_hashed = LINEAR_ITEMS_MAX < members.len();
         let index = if is_hashed { hashed(items()) } else { Pages::default() };
-        Collection { kind: ValueType::SortedSet, items: Pages::from_items(items()), index, is_hashed, edits: None }
+        Collection { items: Pages::from_items(items()), index, is_hashed, ..Collection::new(ValueType::SortedSet) }
+    }
+
+    /// A hashed collection from its items in the order of their hashes. `None`: the type cannot be hashed.
+    pub(super) fn from_hashed(kind: ValueType, by_name: Pages) -> Option<Collection> {
+        let (items, index) = match kind {
+            ValueType::Hash | ValueType::Set => (by_name, Pages::default()),
+            ValueType::SortedSet => {
+                let mut items: Vec<_> = by_name.iter().collect();
+                items.sort_unstable_by_key(|(member, value)| (Score::of(value), *member));
+                (Pages::from_items(items), by_name)
+            }
+            _ => return None,
+        };
+        Some(Collection { items, index, is_hashed: true, ..Collection::new(kind) })
     }
 
     pub(crate) fn score(&self, member: &[u8]) -> Option<Score> {

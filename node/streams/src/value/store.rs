@@ -1,4 +1,11 @@
 //! The values of all databases, with their expiry and checkpoints.
+//!
+//! # The upgrade
+//!
+//! Version 0.4.0 has higher limits and other [rows](super::rows) than 0.3.0, and some of its commands choose other elements. A log
+//! must be applied as it was written, so the values follow the rules of 0.3.0 until a command sets the [`ClusterLimits`]. The
+//! leader proposes it when all members can apply it. From then on, a large collection gets an incarnation when it is stored under
+//! a key, or when it is changed and is small enough to be written again.
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -9,13 +16,21 @@ use super::collection::{Collection, Edits};
 use super::database::{Database, Name};
 use super::pages::DirtyPages;
 use super::record::{Record, Value};
-use crate::encoding::freeze::Piece;
+use super::rows::{ChangedCollections, FIRST_INCARNATION, ValueKey, ValuesKey, ValuesRow};
+use crate::encoding::freeze::{Deferred, Piece, Rows};
+use crate::encoding::row::RowKind;
 use crate::limits::{EXPIRY_INTERVAL_MS, VALUE_MEMORY_BYTES_DEFAULT};
 use crate::timers::{Timer, Timers, updated_tick};
 use crate::types::blob::Blob;
+use crate::types::cluster_limits::{ClusterLimit, ClusterLimits};
 use crate::types::cow_map::CowMap;
 use crate::types::names::{ALL_DATABASES, Key, SUBSCRIBERS_DB};
 use crate::types::value_type::ValueType;
+
+/// A larger collection of 0.3.0 keeps its rows when it is changed, because writing it again would delay all writes.
+const CONVERTED_BYTES_MAX: u64 = 16 << 20;
+/// The approximate size of the rows that mark a flushed database as garbage.
+const GARBAGE_BYTES: u64 = 32;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Values {
@@ -23,14 +38,24 @@ pub(crate) struct Values {
     databases: EcoVec<Database>,
     /// See [`Values::memory_bytes_max`]. `None`: the default.
     pub(crate) configured_bytes_max: Option<u64>,
-    /// The databases that were flushed since the last freeze.
-    flushed: CowMap<usize, Database>,
+    /// `None` before the upgrade.
+    limits: Option<ClusterLimits>,
+    /// How many incarnations were given.
+    incarnations: u64,
+    /// The row of the limits and incarnations has changed since the last freeze.
+    is_row_dirty: bool,
+    /// The databases that were flushed since the last freeze, and whether garbage collection deletes their rows.
+    flushed: CowMap<usize, (Database, bool)>,
     /// The number of freezes that have begun.
     freezes: u64,
     /// The approximate size of the rows that delete the databases in `flushed`.
     flush_bytes: u64,
     /// The memory of those databases.
     flushed_memory_bytes: u64,
+    /// The part of that memory which counts as dirty.
+    flushed_dirty_bytes: u64,
+    /// Grows with each change of a value. Only its growth within one command is equal on all replicas.
+    changes: u64,
     /// No key expires earlier. It may be too early while a log entry is applied.
     first_expiry_ms: Option<u64>,
     /// The first expiry may have changed since the timer was set.
@@ -88,8 +113,50 @@ impl Values {
         self.configured_bytes_max.unwrap_or(VALUE_MEMORY_BYTES_DEFAULT)
     }
 
-    /// Sets or removes a record, and returns the previous one.
-    pub(crate) fn set(&mut self, key: &Key, record: Option<Record>) -> Option<Record> {
+    /// `None` before the upgrade.
+    #[inline]
+    pub(crate) fn limits(&self) -> Option<&ClusterLimits> {
+        self.limits.as_ref()
+    }
+
+    /// Changes limits. The first call is the upgrade, and gives the other limits their defaults.
+    pub(crate) fn set_limits(&mut self, changes: &[(ClusterLimit, u64)]) {
+        self.limits = Some(self.limits.unwrap_or(ClusterLimits::DEFAULT).with(changes));
+        self.is_row_dirty = true;
+        self.changes += 1;
+    }
+
+    /// A number that grows with each change of a value.
+    pub(crate) fn changes(&self) -> u64 {
+        self.changes
+    }
+
+    fn next_incarnation(&mut self) -> u64 {
+        self.is_row_dirty = true;
+        self.incarnations += 1;
+        FIRST_INCARNATION + u64::from(u8::MAX) + self.incarnations
+    }
+
+    /// Gives a large collection an incarnation if it has none, unless that is before the upgrade.
+    fn convert(&mut self, value: &mut Value) {
+        if let Value::Large(collection) = value
+            && collection.incarnation.is_none()
+            && self.limits.is_some()
+        {
+            let collection = Arc::make_mut(collection);
+            collection.incarnation = Some(self.next_incarnation());
+            let dirty = collection.items.all_dirty() + DirtyPages { item_bytes: 0, ..collection.index.all_dirty() };
+            collection.take_dirty();
+            collection.edits = Some(Edits { freeze: self.freezes, base: Default::default(), dirty });
+        }
+    }
+
+    /// Sets or removes a record, and returns the previous one. A collection must be [copied](Value::copied) if another key keeps it.
+    pub(crate) fn set(&mut self, key: &Key, mut record: Option<Record>) -> Option<Record> {
+        if let Some(record) = &mut record {
+            self.convert(&mut record.value);
+        }
+        self.changes += 1;
         let name = Name::new(key.as_bytes());
         self.database_mut(key.db()).mark_dirty(&name);
         self.replace(key.db(), &name, record)
@@ -100,6 +167,7 @@ impl Values {
         let Some(value) = self.get(key).map(|record| record.value.clone()) else { return };
         let name = Name::new(key.as_bytes());
         let expires_at_ms = at_ms.and_then(NonZeroU64::new);
+        self.changes += 1;
         self.database_mut(key.db()).mark_dirty(&name);
         self.replace(key.db(), &name, Some(Record { value, expires_at_ms, last_change_index: index }));
     }
@@ -120,6 +188,7 @@ impl Values {
             Some(Record { value, expires_at_ms, last_change_index }) => (Some(value), expires_at_ms, last_change_index),
             None => (None, None, index),
         };
+        let was_large = old.as_ref().and_then(Value::paged).is_some();
         let base = old.as_ref().and_then(Value::paged).map(Arc::downgrade).unwrap_or_default();
         let mut collection = old.and_then(Value::into_collection).unwrap_or_else(|| Collection::new(kind));
         let earlier = collection.edits.take().filter(|edits| edits.freeze == self.freezes);
@@ -129,14 +198,23 @@ impl Values {
         edits.dirty = edits.dirty + dirty.unwrap_or_default();
         collection.edits = Some(edits);
         let last_change_index = if dirty.is_some() { index } else { last_change_index };
-        let record = Value::from_collection(collection).map(|value| Record { value, expires_at_ms, last_change_index });
-        self.replace(db, &name, record);
+        let mut value = Value::from_collection(collection);
+        if dirty.is_some() {
+            self.changes += 1;
+            if let Some(value) =
+                value.as_mut().filter(|value| !was_large || value.memory_bytes() <= CONVERTED_BYTES_MAX)
+            {
+                self.convert(value);
+            }
+        }
+        self.replace(db, &name, value.map(|value| Record { value, expires_at_ms, last_change_index }));
         result
     }
 
     fn replace(&mut self, db: u8, name: &Name, record: Option<Record>) -> Option<Record> {
         let expires_at_ms = record.as_ref().and_then(|record| record.expires_at_ms);
-        let old = self.database_mut(db).replace(name, record);
+        let freezes = self.freezes;
+        let old = self.database_mut(db).replace(name, record, freezes);
         if expires_at_ms != old.as_ref().and_then(|record| record.expires_at_ms) {
             self.first_expiry_ms = self.first_expiry_ms.into_iter().chain(expires_at_ms.map(u64::from)).min();
             self.is_timer_outdated = true;
@@ -146,15 +224,29 @@ impl Values {
 
     /// Deletes all values of a database, and returns their number. The next checkpoint frees them.
     pub(crate) fn flush(&mut self, db: u8) -> usize {
-        let Some(database) = self.databases.make_mut().get_mut(usize::from(db)).filter(|it| !it.records.is_empty())
-        else {
+        let count = self.count(db);
+        if count == 0 {
             return 0;
-        };
-        let count = database.records.len();
-        self.flush_bytes += database.flush_bytes;
+        }
+        let as_garbage = self.limits.is_some();
+        let mut empty = Database::new(db);
+        if as_garbage {
+            empty.incarnation = Some(self.next_incarnation());
+            empty.is_new = true;
+        }
+        let database = std::mem::replace(self.database_mut(db), empty);
         self.flushed_memory_bytes += database.memory_bytes;
-        self.flushed.push(std::mem::replace(database, Database::new(db)));
+        if as_garbage {
+            // Values that were stored took their memory before, so only the others must slow down further writes.
+            self.flush_bytes += GARBAGE_BYTES;
+            self.flushed_dirty_bytes += database.dirty_size.rows + database.dirty_size.replaced;
+        } else {
+            self.flush_bytes += database.flush_bytes;
+            self.flushed_dirty_bytes += database.memory_bytes;
+        }
+        self.flushed.push((database, as_garbage));
         self.is_timer_outdated = true;
+        self.changes += 1;
         count
     }
 
@@ -191,7 +283,12 @@ impl Values {
 
     /// The approximate size of the rows that the next freeze takes.
     pub(crate) fn dirty_bytes(&self) -> u64 {
-        self.flush_bytes + self.databases.iter().map(|it| it.dirty_bytes).sum::<u64>()
+        self.flush_bytes + self.databases.iter().map(|it| it.dirty_size.rows).sum::<u64>()
+    }
+
+    /// The memory of flushed values and replaced pages that counts as dirty, although the next checkpoint does not write it.
+    pub(crate) fn obsolete_bytes(&self) -> u64 {
+        self.flushed_dirty_bytes + self.databases.iter().map(|it| it.dirty_size.replaced).sum::<u64>()
     }
 
     /// The memory of flushed values, which the next checkpoint frees.
@@ -209,18 +306,76 @@ impl Values {
         self.freezes += 1;
         self.flush_bytes = 0;
         self.flushed_memory_bytes = 0;
-        std::mem::take(&mut self.flushed).values().for_each(|database| frozen.delete(database.clone()));
-        self.databases.make_mut().iter_mut().for_each(|database| database.freeze(frozen));
+        self.flushed_dirty_bytes = 0;
+        if std::mem::take(&mut self.is_row_dirty) {
+            self.put_row(frozen);
+        }
+        frozen.defer(FrozenValues { databases: self.databases.clone(), flushed: std::mem::take(&mut self.flushed) });
+        self.databases.make_mut().iter_mut().for_each(Database::mark_frozen);
     }
 
     pub(crate) fn all_rows(&self, frozen: &mut Piece) {
-        self.databases.iter().for_each(|database| database.all_rows(frozen));
+        self.put_row(frozen);
+        let mut databases = self.databases.clone();
+        databases.make_mut().iter_mut().for_each(Database::mark_all_dirty);
+        frozen.defer(FrozenValues { databases, flushed: CowMap::default() });
+    }
+
+    fn put_row(&self, frozen: &mut Piece) {
+        let Some(limits) = self.limits else { return };
+        let databases = self.databases.iter().filter_map(|it| Some((it.number, it.incarnation?))).collect();
+        frozen.put(ValuesKey {}, ValuesRow { limits: limits.to_vec(), incarnations: self.incarnations, databases });
+    }
+
+    /// Restores what [`Values::put_row`] has written. The error describes a contradiction.
+    pub(super) fn restore_settings(&mut self, row: ValuesRow) -> Result<(), String> {
+        self.limits = Some(ClusterLimits::DEFAULT.with(&row.limits));
+        self.incarnations = row.incarnations;
+        for (db, incarnation) in row.databases {
+            if ALL_DATABASES <= usize::from(db) || !self.has_given(incarnation) || 0 < self.count(db) {
+                return Err(format!("the database {db} cannot have the incarnation {incarnation}"));
+            }
+            self.database_mut(db).incarnation = Some(incarnation);
+        }
+        Ok(())
+    }
+
+    /// Returns true if [`Values::next_incarnation`] has returned this number.
+    pub(super) fn has_given(&self, incarnation: u64) -> bool {
+        let number = incarnation.checked_sub(FIRST_INCARNATION + u64::from(u8::MAX));
+        number.is_some_and(|number| (1..=self.incarnations).contains(&number))
+    }
+
+    /// The number of the database with this incarnation.
+    pub(super) fn database_with(&self, incarnation: u64) -> Option<u8> {
+        self.databases.iter().find(|it| it.incarnation == Some(incarnation)).map(|it| it.number)
     }
 
     /// Adds a record from its rows.
-    pub(crate) fn restore(&mut self, key: &Key, record: Record) {
+    pub(super) fn restore(&mut self, key: &Key, record: Record) {
         self.replace(key.db(), &Name::new(key.as_bytes()), Some(record));
         let database = self.database_mut(key.db());
         database.flush_bytes = database.deletion_bytes;
+    }
+}
+
+/// The values as a freeze has taken them. All databases are written together, because MOVE takes a collection to another one.
+struct FrozenValues {
+    databases: EcoVec<Database>,
+    flushed: CowMap<usize, (Database, bool)>,
+}
+
+impl Deferred for FrozenValues {
+    const KIND: u8 = ValueKey::NUMBER;
+
+    fn write_rows(self, rows: &mut Rows) {
+        let mut collections = ChangedCollections::default();
+        for (database, as_garbage) in self.flushed.values() {
+            database.delete_rows(*as_garbage, &mut collections, rows);
+        }
+        for database in &self.databases {
+            database.write_rows(&mut collections, rows);
+        }
+        collections.write_rows(rows);
     }
 }

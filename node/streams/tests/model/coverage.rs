@@ -146,6 +146,8 @@ fn kind(refusal: &Refusal) -> &'static str {
         | Refusal::OutOfMemory
         | Refusal::Value(_)
         | Refusal::Outdated
+        | Refusal::LimitReached { .. }
+        | Refusal::ReplyNotKept
         | Refusal::UsersChanged { .. } => "not of the model",
     }
 }

@@ -6,9 +6,12 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::redis::dispatch;
 use millstream_streams::rows::{Garbage, garbage_range};
-use millstream_streams::{Block, BlockError, BlockKey, Blocks, Command, Frozen, FrozenBody, RowKey, State};
+use millstream_streams::{
+    Block, BlockError, BlockKey, Blocks, Command, Frozen, FrozenBody, RowKey, State, WriteValues,
+};
 
 /// The command of a Redis request whose words are separated by spaces. It does not wait.
 pub(crate) fn redis_command(db: u8, request: &str) -> Command {
@@ -16,6 +19,11 @@ pub(crate) fn redis_command(db: u8, request: &str) -> Command {
     let call =
         dispatch::find(&words).and_then(|it| Ok(dispatch::without_waiting(it, dispatch::parse(it, &words, db)?)));
     call.ok().and_then(|call| call.to_command()).unwrap_or_else(|| panic!("no command: {request}"))
+}
+
+/// The command that switches a state to the rules of 0.4.0 for values.
+pub(crate) fn upgrade() -> Command {
+    WriteValues::internal(Vec::new(), KeyWrite::SetLimits(Vec::new())).into()
 }
 
 #[derive(Debug, Clone, Default)]

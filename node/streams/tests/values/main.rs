@@ -71,6 +71,10 @@ impl Machine {
         }
     }
 
+    fn upgrade(&mut self) {
+        assert!(self.apply(WriteValues::internal(Vec::new(), KeyWrite::SetLimits(Vec::new())).into()).0.is_ok());
+    }
+
     fn limit_memory(&mut self, bytes: u64) {
         assert!(self.apply(WriteValues::internal(Vec::new(), KeyWrite::SetMemoryLimit(bytes)).into()).0.is_ok());
     }
@@ -84,8 +88,11 @@ fn cases(file: &str) -> impl Iterator<Item = (&str, &str)> {
 #[test]
 fn commands_reply_as_in_redis() {
     let mut differences = String::new();
-    for file in FILES {
+    for (file, is_upgraded) in FILES.into_iter().flat_map(|file| [(file, false), (file, true)]) {
         let mut machine = Machine::new();
+        if is_upgraded {
+            machine.upgrade();
+        }
         for (request, expected) in cases(file) {
             let reply = machine.ask(request);
             if reply != expected {
@@ -223,6 +230,18 @@ fn a_pipeline_ends_when_only_a_checkpoint_can_free_its_memory() {
         let requests = lines.repeat(5).into_iter().map(|line| parse(line).expect("valid").to_command()).collect();
         let Ok(Reply::Pipelined(pipelined)) = machine.apply(Pipeline { requests }.into()).0 else { panic!("refused") };
         assert_eq!(pipelined.results.len(), applied, "{lines:?}");
+    }
+}
+
+#[test]
+fn a_pipeline_ends_after_much_work_on_values() {
+    let mut machine = Machine::new();
+    machine.upgrade();
+    machine.ask(&(0..9_000).fold("SADD s".to_owned(), |request, member| format!("{request} {member}")));
+    for (line, applied) in [("SUNIONSTORE t s", 2), ("SISMEMBER s 1", 50)] {
+        let requests = vec![parse(line).expect("valid").to_command(); 50];
+        let Ok(Reply::Pipelined(pipelined)) = machine.apply(Pipeline { requests }.into()).0 else { panic!("refused") };
+        assert_eq!(pipelined.results.len(), applied, "{line}");
     }
 }
 

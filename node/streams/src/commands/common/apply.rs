@@ -1,11 +1,15 @@
 //! What a command implements, and the environment in which it runs.
 
+use super::transaction_memory::TransactionMemory;
+use crate::commands::{Command, Outcome, RunScript};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
 use crate::limits::IDS_MAX;
 use crate::state::State;
+use crate::types::blob::Blob;
 use crate::types::budget::Budget;
 use crate::types::change::Change;
+use crate::types::cluster_limits::ClusterLimit;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
@@ -63,12 +67,198 @@ pub(crate) struct Context<'a> {
     pub(crate) payloads: Option<&'a mut Vec<Option<Entry>>>,
     /// Set for the effects of a script, which must not fail halfway because of that limit.
     pub(crate) ignores_memory_limit: bool,
+    /// Only in a [`Trial`](crate::Trial).
+    pub(crate) effects: Option<&'a mut Effects>,
+    /// Only in a trial, and not within a script.
+    pub(crate) scripts: Option<&'a mut dyn Scripts>,
+    /// The start of the current transaction.
+    pub(crate) transaction: Option<Start>,
 }
 
-impl Context<'_> {
+impl<'a> Context<'a> {
+    /// The environment of a command in the log. `bytes_max` limits the entries that it returns.
+    #[inline]
+    pub(crate) fn new(
+        state: &'a mut State,
+        index: u64,
+        now_ms: u64,
+        blocks: &'a dyn Blocks,
+        changes: &'a mut Vec<Change>,
+        bytes_max: u64,
+    ) -> Self {
+        let budget = Budget::for_command(bytes_max, state.limits_in_log());
+        Context {
+            state,
+            index,
+            now_ms,
+            blocks,
+            changes,
+            budget,
+            payloads: None,
+            ignores_memory_limit: false,
+            effects: None,
+            scripts: None,
+            transaction: None,
+        }
+    }
+
+    /// Calls `apply`, and undoes its changes if it ends with a refusal.
+    pub(crate) fn undone_if_refused<R>(&mut self, apply: impl FnOnce(&mut Self) -> Result<R, Stop>) -> Result<R, Stop> {
+        let changes = self.changes.len();
+        let payloads = self.payloads.as_ref().map_or(0, |payloads| payloads.len());
+        let effects = self.effects.as_ref().map_or((0, 0), |effects| (effects.commands.len(), effects.bytes));
+        let saved = self.state.keyspace.clone();
+        let applied = apply(self);
+        if !matches!(applied, Err(Stop::Refused(_))) {
+            return applied;
+        }
+        if !crate::mutant!(RefusedBatchKept) {
+            self.state.keyspace.rollback(saved);
+        }
+        self.changes.truncate(changes);
+        if let Some(collected) = &mut self.payloads {
+            collected.truncate(payloads);
+        }
+        if let Some(collected) = self.effects.as_mut().filter(|_| !crate::mutant!(StoppedScriptKept)) {
+            collected.commands.truncate(effects.0);
+            collected.bytes = effects.1;
+        }
+        applied
+    }
+
+    /// The start of a transaction or a script, from which its limits count.
+    pub(crate) fn start(&self) -> Start {
+        Start {
+            memory: TransactionMemory::begin(self.state),
+            is_out_of_memory: self.state.is_out_of_memory(),
+            effect_bytes: self.effects.as_ref().map_or(0, |effects| effects.bytes),
+            bytes_max: self.budget.bytes_left().unwrap_or(0),
+            has_run_script: false,
+        }
+    }
+
+    /// Refuses a transaction or a script whose effects since `start` are too large.
+    pub(crate) fn check_effects(&self, start: &Start) -> Result<(), Refusal> {
+        let bytes = self.effects.as_ref().map_or(0, |effects| effects.bytes - start.effect_bytes);
+        self.state.limits_in_log().check(ClusterLimit::Transaction, bytes as u64)
+    }
+
     /// The time of the command in milliseconds since the Unix epoch, for ids and tickets.
     pub(crate) fn unix_ms(&self) -> u64 {
         self.state.time_offset().to_unix(self.now_ms)
+    }
+}
+
+/// The writes that have changed something in a trial, in their order.
+#[derive(Debug, Default)]
+pub struct Effects {
+    pub(crate) commands: Vec<Command>,
+    bytes: usize,
+}
+
+impl Effects {
+    pub(crate) fn push(&mut self, effect: Command) {
+        self.bytes += effect.byte_len_in_batch();
+        self.commands.push(effect);
+    }
+
+    pub fn len(&self) -> usize {
+        self.commands.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.commands.is_empty()
+    }
+
+    /// Their approximate size in the log.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
+/// The interpreter of a [`Trial`](crate::Trial).
+pub trait Scripts {
+    /// Runs a script, and returns its encoded reply.
+    fn run(&mut self, script: &RunScript, calls: &mut Calls<'_, '_>) -> Result<Blob, Stopped>;
+
+    /// Returns true if a pipeline must end after the requests so far, so that other commands get their turn.
+    fn is_full(&mut self, effects: &Effects, changes: &[Change]) -> bool;
+}
+
+/// Why a script has no effect.
+#[derive(Debug)]
+pub enum Stopped {
+    /// The text is the error reply.
+    Aborted(String),
+    Failed(BlockError),
+}
+
+/// What a transaction, or a script outside of one, has found at its start.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Start {
+    pub(crate) memory: TransactionMemory,
+    is_out_of_memory: bool,
+    effect_bytes: usize,
+    /// The limit on the entries of each call.
+    bytes_max: u64,
+    pub(crate) has_run_script: bool,
+}
+
+/// Executes the calls of one script.
+pub struct Calls<'a, 'c> {
+    pub(crate) context: &'a mut Context<'c>,
+    pub(crate) start: Start,
+}
+
+impl Calls<'_, '_> {
+    /// The state with the changes so far. Its clock is the time of the script.
+    pub fn state(&self) -> &State {
+        self.context.state
+    }
+
+    pub fn is_in_transaction(&self) -> bool {
+        self.context.transaction.is_some()
+    }
+
+    /// Returns true if an earlier script of the same transaction has run. They share their limits.
+    pub fn follows_script(&self) -> bool {
+        self.start.has_run_script
+    }
+
+    /// Returns true if the values had reached their limit on memory at the start. As in Redis, only that matters.
+    pub fn is_out_of_memory(&self) -> bool {
+        self.start.is_out_of_memory
+    }
+
+    /// The bytes that the reply of the script may have.
+    pub fn reply_bytes_max(&self) -> u64 {
+        self.context.budget.value_bytes_left()
+    }
+
+    /// Refuses a script that has written too much. A short command such as SETRANGE can add megabytes.
+    pub fn check_size(&self) -> Result<(), Refusal> {
+        if self.start.memory.has_grown_too_much(self.state()) {
+            return Err(self.state().limits_in_log().refusal(ClusterLimit::Transaction));
+        }
+        self.context.check_effects(&self.start)
+    }
+
+    /// Executes an operation with the limits that it has alone, and in [`CommitScripts`](crate::CommitScripts). The caller enforces
+    /// the limit on memory.
+    pub fn execute(&mut self, operation: &Command) -> Result<(Outcome, Vec<Option<Entry>>), BlockError> {
+        let mut entries = Vec::new();
+        let Context { state, index, now_ms, blocks, changes, effects, .. } = &mut *self.context;
+        let mut context = Context {
+            payloads: Some(&mut entries),
+            effects: effects.as_deref_mut(),
+            ignores_memory_limit: true,
+            ..Context::new(state, *index, *now_ms, *blocks, changes, self.start.bytes_max)
+        };
+        let outcome = match operation.is_operation() {
+            true => operation.run(&mut context)?,
+            false => Err(Refusal::invalid("command", format!("{} cannot run in a script", operation.name()))),
+        };
+        Ok((outcome, entries))
     }
 }
 

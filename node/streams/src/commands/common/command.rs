@@ -4,13 +4,14 @@ use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
 use crate::commands::command_table;
-use crate::commands::values::ReadValues;
+use crate::commands::values::{KeyWrite, ReadValues, ValueWrite};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
 use crate::levels;
 use crate::limits::IDS_MAX;
 use crate::state::State;
 use crate::timers::Timer;
+use crate::types::cluster_limits::ClusterLimit;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
@@ -157,7 +158,8 @@ macro_rules! commands {
 command_table!(commands);
 
 impl Command {
-    /// Checks and applies the command, and collects the payloads of its reply.
+    /// Checks and applies the command, and collects the payloads of its reply. Every command takes this way, whether it is alone
+    /// or in a pipeline, a transaction or a script.
     pub(crate) fn run(&self, context: &mut Context<'_>) -> Result<Outcome, BlockError> {
         if let Err(refusal) = self.check() {
             return Ok(Err(refusal));
@@ -165,14 +167,24 @@ impl Command {
         if let Err(refusal) = self.prepare_keys(context) {
             return Ok(Err(refusal));
         }
+        let changes = context.state.keyspace.change_count();
         let reply = match self.apply(context) {
             Ok(reply) => reply,
             Err(Stop::Refused(refusal)) => {
                 context.budget.note_refusal(&refusal);
-                return Ok(Err(refusal));
+                return Ok(Err(self.naming_limit(refusal, context.state)));
             }
             Err(Stop::Failed(error)) => return Err(error),
         };
+        if let Some(effects) = &mut context.effects {
+            let has_changed = changes < context.state.keyspace.change_count();
+            match self {
+                Command::Query(_) | Command::RunScript(_) | Command::Batch(_) | Command::Pipeline(_) => {}
+                // Workers poll empty queues with such writes.
+                Command::WriteValues(_) | Command::DeleteStream(_) if !has_changed => {}
+                effect => effects.push(effect.clone()),
+            }
+        }
         // The payloads of a batch were collected after each operation, since the next one could delete the entries.
         if let Some(payloads) = &mut context.payloads
             && !matches!(self, Command::Batch(_) | Command::Pipeline(_))
@@ -188,7 +200,12 @@ impl Command {
         let keyspace = &mut context.state.keyspace;
         if keyspace.may_have_expired(context.now_ms) {
             for key in self.keys() {
-                keyspace.delete_if_expired(key, context.now_ms, context.changes);
+                if keyspace.delete_if_expired(key, context.now_ms, context.changes)
+                    && let Some(effects) = &mut context.effects
+                {
+                    // The command may be no effect itself, and later reads must not find the key again.
+                    effects.push(WriteValues::internal(vec![key.clone()], KeyWrite::Nothing).into());
+                }
             }
         }
         // A query checks the type itself, because a node also answers it without the log.
@@ -296,10 +313,35 @@ impl Command {
             Command::Query(query) => query.feature_level(),
             Command::FireTimers(fire) => fire.timers.iter().map(Timer::feature_level).max().unwrap_or_default(),
             Command::ChangeUsers(change) if change.set.iter().any(|it| it.channels.is_some()) => levels::WITH_VALUES,
+            Command::WriteValues(WriteValues { operation: ValueWrite::Key(KeyWrite::SetLimits(_)), .. }) => {
+                levels::VERSION_0_4
+            }
+            Command::RunScript(run) if run.is_call() => levels::VERSION_0_4,
             operation => operation.level_in_table(),
         };
+        if matches!(self, Command::Batch(batch) if Batch::exceeds_counts(&batch.operations)) {
+            return levels::VERSION_0_4;
+        }
         let level = self.operations().map(of_operation).fold(self.level_in_table(), u32::max);
         if self.has_extended_names() { level.max(levels::WITH_VALUES) } else { level }
+    }
+
+    /// Returns true if the [upgrade](State::is_upgraded) changes what the command does, or how large it may be.
+    pub fn depends_on_upgrade(&self) -> bool {
+        let is_transaction = self.has_transaction_mode();
+        let is_large = |bytes| !ClusterLimit::String.always_allows(bytes);
+        let depends = |operation: &Command| match operation {
+            Command::WriteValues(_) | Command::RunScript(_) | Command::ScheduleEntry(_) => true,
+            Command::Query(Query::Values(_)) => is_transaction,
+            Command::Publish(publish) => is_large(publish.payload.len()),
+            _ => false,
+        };
+        self.operations().any(depends) || is_transaction && is_large(self.byte_len())
+    }
+
+    /// Returns true if a large proposal with the command may be written in [parts](crate::Part), after the upgrade.
+    pub fn may_have_parts(&self) -> bool {
+        matches!(self, Command::CommitScripts(_)) || self.depends_on_upgrade()
     }
 
     /// Returns true if a user needs a permission for the command.

@@ -9,8 +9,8 @@ use crate::commands::{Command, Outcome, Reply};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::digest::{self, Summary};
+use crate::limits::RECORDED_BYTES_MAX;
 use crate::state::State;
-use crate::types::budget::Budget;
 use crate::types::change::Change;
 use crate::types::entry::Entry;
 use crate::types::refusal::Refusal;
@@ -90,6 +90,18 @@ impl State {
         self.apply_decoded(index, Decoded::new(proposal)?, blocks, serve)
     }
 
+    /// An outcome as a session records it. After the upgrade, one of more than `bytes_max` bytes is replaced by a refusal.
+    #[inline]
+    pub(crate) fn recorded(&self, outcome: &Outcome, bytes_max: usize) -> Bytes {
+        let is_too_large = |bytes: usize| bytes_max < bytes && self.is_upgraded();
+        let encoded = match outcome {
+            // Encoding would copy it twice.
+            Ok(Reply::ScriptRun(run)) if is_too_large(run.reply.len()) => None,
+            _ => Some(encode_outcome(outcome)).filter(|encoded| !is_too_large(encoded.len())),
+        };
+        encoded.unwrap_or_else(|| encode_outcome(&Err(Refusal::ReplyNotKept)))
+    }
+
     /// Applies a proposal that is decoded already. See [`State::apply`].
     pub fn apply_decoded(
         &mut self,
@@ -120,20 +132,10 @@ impl State {
                 (Err(Refusal::UsersChanged { changed_at: self.users.changed_at() }), false)
             }
             Admission::New => {
-                let payloads = serve.then_some(&mut entries);
                 let now_ms = self.meta.clock_ms;
-                let budget = Budget::shared(bytes_max);
                 let changes = &mut changes;
-                let mut context = Context {
-                    state: self,
-                    index,
-                    now_ms,
-                    blocks,
-                    changes,
-                    budget,
-                    payloads,
-                    ignores_memory_limit: false,
-                };
+                let mut context = Context::new(self, index, now_ms, blocks, changes, bytes_max);
+                context.payloads = serve.then_some(&mut entries);
                 let outcome = command.run(&mut context)?;
                 let offset = self.time_offset();
                 self.keyspace.update_timers(&mut self.timers, now_ms, offset, changes);
@@ -144,7 +146,8 @@ impl State {
                 if let Some(request) = request
                     && !is_recorded_later(&command, &outcome)
                 {
-                    self.sessions.record(request, fingerprint, encode_outcome(&outcome));
+                    let recorded = self.recorded(&outcome, RECORDED_BYTES_MAX);
+                    self.sessions.record(request, fingerprint, recorded);
                 }
                 (outcome, false)
             }

@@ -1,7 +1,7 @@
 //! What all commands have in common: their encoding, and how the state applies them.
 //!
 //! - [`apply`]: the trait that a command implements. [`command`]: the enums of all commands and replies.
-//! - [`proposal`], [`nesting`] and [`earlier_versions`]: the encoding of commands in the log.
+//! - [`proposal`], [`parts`], [`nesting`] and [`earlier_versions`]: the encoding of commands in the log.
 //! - [`log`] applies a log entry, and [`read_ahead`] finds the blocks that it will need.
 //! - [`transaction_limits`] and [`transaction_memory`]: the limits that the commands of a transaction share.
 
@@ -10,7 +10,9 @@ pub(super) mod command;
 mod earlier_versions;
 pub(super) mod log;
 pub(super) mod nesting;
+pub(super) mod parts;
 pub(super) mod proposal;
 pub(super) mod read_ahead;
+mod removal;
 mod transaction_limits;
 pub(super) mod transaction_memory;

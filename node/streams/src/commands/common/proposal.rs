@@ -11,6 +11,7 @@ use bytes::Bytes;
 use minicbor::{Decoder, Encode, Encoder, encode};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::parts::Part;
 use crate::cluster::sessions::RequestId;
 use crate::commands::{Command, Outcome, Reply};
 use crate::encoding::codec::{self, DecodeError, at_end, body, decode, definite_array, encode_into};
@@ -142,6 +143,9 @@ pub fn decode_applied(bytes: &[u8]) -> Result<(Outcome, Vec<Option<Entry>>), Dec
 
 /// Describes a proposal in one line.
 pub fn describe_proposal(proposal: &Bytes) -> Result<String, DecodeError> {
+    if let Some(Part { number, count, bytes }) = Part::decode(proposal) {
+        return Ok(format!("part {} of {count} of a command, {} bytes", u64::from(number) + 1, bytes.len()));
+    }
     let Proposal { at_ms, request, command, bytes_max, users_at } = Proposal::decode(proposal)?;
     let mut text = format!("at_ms={at_ms}");
     if let Some(request) = request {

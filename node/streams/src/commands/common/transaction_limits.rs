@@ -5,8 +5,10 @@
 
 use crate::commands::values::{HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StringWrite, ValueWrite};
 use crate::commands::{Answer, Command, Outcome, Query, Reply, WriteValues};
-use crate::limits::{COUNT_MAX, STRING_BYTES_MAX};
+use crate::limits::COUNT_MAX;
+use crate::state::State;
 use crate::stream::references::References;
+use crate::types::cluster_limits::ClusterLimit;
 use crate::types::refusal::{Refusal, ValueError};
 
 /// The longest string that Redis accepts by default: 512 MiB.
@@ -30,14 +32,29 @@ impl Command {
     /// work of its budget. `wants_more`: its client has asked for more than [`COUNT_MAX`] entries or rows.
     pub fn reached_limit(&self, outcome: &Outcome, is_cut: bool, wants_more: bool) -> Option<Refusal> {
         match outcome {
+            Err(stopped) if matches!(self, Command::RunScript(_)) => Some(stopped.clone()),
             Err(Refusal::Value(ValueError::StringTooLong)) if self.exceeds_string_limit_of_redis() => None,
             Err(
                 refusal @ (Refusal::LimitExceeded { .. }
+                | Refusal::LimitReached { .. }
                 | Refusal::OutOfMemory
                 | Refusal::Value(ValueError::StringTooLong | ValueError::ReplyTooLarge)),
             ) => Some(refusal.clone()),
             Err(_) => None,
             Ok(reply) => (is_cut || wants_more && may_continue(reply)).then(Refusal::incomplete),
+        }
+    }
+
+    /// Replaces a refusal of 0.3.0 by one that names its limit, unless the state follows the rules of that version.
+    #[cold]
+    pub(super) fn naming_limit(&self, refusal: Refusal, state: &State) -> Refusal {
+        match refusal {
+            _ if !state.is_upgraded() => refusal,
+            Refusal::Value(ValueError::ReplyTooLarge) => state.limits().refusal(ClusterLimit::Reply),
+            Refusal::Value(ValueError::StringTooLong) if !self.exceeds_string_limit_of_redis() => {
+                state.limits().refusal(ClusterLimit::String)
+            }
+            _ => refusal,
         }
     }
 
@@ -52,10 +69,13 @@ impl Command {
     pub(crate) fn may_reach_limit(&self) -> bool {
         let is_bounded = match self {
             Command::Append(append) => append.trim.is_none_or(|trim| trim.references != References::Acked),
-            Command::Ack(_) | Command::DeleteEntries(_) | Command::DeleteStream(_) | Command::Publish(_) => true,
+            Command::Ack(_) | Command::DeleteEntries(_) | Command::DeleteStream(_) => true,
+            Command::Publish(publish) => ClusterLimit::String.always_allows(publish.payload.len()),
             Command::Query(Query::Length(_)) => true,
             Command::WriteValues(write) => match &write.operation {
-                ValueWrite::String(StringWrite::Set { value, get: false, .. }) => value.len() <= STRING_BYTES_MAX,
+                ValueWrite::String(StringWrite::Set { value, get: false, .. }) => {
+                    ClusterLimit::String.always_allows(value.len())
+                }
                 ValueWrite::String(StringWrite::Increment(_))
                 | ValueWrite::Key(KeyWrite::Expire(..) | KeyWrite::Persist)
                 | ValueWrite::Hash(HashWrite::Set(_) | HashWrite::Delete(_) | HashWrite::Increment(..))

@@ -6,16 +6,17 @@
 
 use crate::limits::VALUE_GROWTH_BYTES_MAX;
 use crate::state::State;
+use crate::types::cluster_limits::ClusterLimit;
 
 /// The memory at the start of a transaction or a script.
 #[derive(Debug, Clone, Copy)]
-pub struct TransactionMemory {
+pub(crate) struct TransactionMemory {
     used_bytes: u64,
     uncounted_bytes: u64,
 }
 
 impl TransactionMemory {
-    pub fn begin(state: &State) -> Self {
+    pub(crate) fn begin(state: &State) -> Self {
         Self { used_bytes: state.value_memory().0, uncounted_bytes: state.uncounted_bytes }
     }
 
@@ -23,13 +24,15 @@ impl TransactionMemory {
         state.value_memory().0.saturating_add(state.uncounted_bytes.wrapping_sub(self.uncounted_bytes))
     }
 
-    /// Returns true if the transaction has added more than [`VALUE_GROWTH_BYTES_MAX`].
-    pub fn has_grown_too_much(&self, state: &State) -> bool {
-        self.used_bytes + VALUE_GROWTH_BYTES_MAX < self.used_now(state)
+    /// Returns true if the transaction has added more than its limit.
+    pub(crate) fn has_grown_too_much(&self, state: &State) -> bool {
+        let bytes_max =
+            if state.is_upgraded() { state.limits().get(ClusterLimit::Transaction) } else { VALUE_GROWTH_BYTES_MAX };
+        self.used_bytes + bytes_max < self.used_now(state)
     }
 
     /// Returns true if it has also exceeded the limit on memory. Its further commands that add values are refused.
-    pub fn is_exhausted(&self, state: &State) -> bool {
+    pub(crate) fn is_exhausted(&self, state: &State) -> bool {
         let (_, limit) = state.value_memory();
         self.has_grown_too_much(state) && 0 < limit && limit < self.used_now(state)
     }

@@ -22,9 +22,15 @@ use crate::types::value_type::ValueType;
 use crate::value::collection::Collection;
 use crate::value::pages::Item;
 use crate::value::record::{Record, Value};
+use crate::value::string::Text;
 
-/// To find an item by its rank, all pages before it are counted. For more random items than this, one pass is faster.
+/// Before the upgrade, more distinct random items than this are chosen in one pass over the collection.
 const SINGLE_CHOICES_MAX: usize = 256;
+
+/// Redis scans a collection in one step while none of its few items is longer than this.
+const SHORT_ITEM_BYTES_MAX: usize = 64;
+/// Copying this many bytes counts as much as examining one element.
+const ELEMENT_BYTES: u64 = 1_024;
 
 pub(super) type Checked<T> = Result<T, Refusal>;
 
@@ -75,10 +81,13 @@ impl Scan {
     pub(super) fn of(
         &self,
         collection: &Collection,
-        limit: &mut Limit,
+        reader: &mut Reader<'_>,
         show: fn(&[u8]) -> Option<Blob>,
     ) -> Checked<Datum> {
-        let (items, next) = collection.scan(self.cursor, self.count as usize);
+        let short_bytes_max = if reader.random.is_upgraded { SHORT_ITEM_BYTES_MAX } else { usize::MAX };
+        let (items, next) = collection.scan(self.cursor, self.count as usize, short_bytes_max);
+        reader.elements += items.len() as u64;
+        let limit = &mut reader.limit;
         let mut found = Vec::new();
         for (name, value) in items.into_iter().filter(|(name, _)| self.matches(name)) {
             limit.count(value.len())?;
@@ -109,12 +118,17 @@ impl Found {
         Refusal::WrongType { found: if let Found::Value(value) = self { value.kind() } else { ValueType::Stream } }
     }
 
-    pub(super) fn string(&self) -> Checked<Option<&Blob>> {
+    pub(super) fn string(&self) -> Checked<Option<Text<'_>>> {
         match self {
             Found::Nothing => Ok(None),
-            Found::Value(Value::String(bytes)) => Ok(Some(bytes)),
+            Found::Value(value) if value.kind() == ValueType::String => Ok(value.text()),
             other => Err(other.wrong_type()),
         }
+    }
+
+    /// The number of items of a collection.
+    pub(super) fn len(&self) -> u64 {
+        if let Found::Value(value) = self { value.len() as u64 } else { 0 }
     }
 
     /// The collection of one of these types. That of a missing key is empty.
@@ -145,9 +159,9 @@ impl Limit {
         bytes.map_or(Ok(Datum::Null), |bytes| self.take(bytes).map(Datum::Bytes))
     }
 
-    /// Counts a string without copying it.
-    pub(super) fn string(&mut self, string: Option<&Blob>) -> Checked<Datum> {
-        string.map_or(Ok(Datum::Null), |string| self.count(string.len()).map(|()| Datum::Bytes(string.clone())))
+    /// Counts a string before it is copied.
+    pub(super) fn string(&mut self, string: Option<Text<'_>>) -> Checked<Datum> {
+        string.map_or(Ok(Datum::Null), |it| self.count(it.len()).map(|()| Datum::Bytes(it.range(0..it.len()))))
     }
 
     pub(super) fn array<'a>(&mut self, items: impl Iterator<Item = &'a [u8]>) -> Checked<Datum> {
@@ -156,12 +170,16 @@ impl Limit {
 }
 
 /// Pseudo-random numbers from a seed.
-pub(super) struct Random(u64);
+pub(super) struct Random {
+    seed: u64,
+    /// See [`State::is_upgraded`].
+    is_upgraded: bool,
+}
 
 impl Random {
     pub(super) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(1);
-        xxh3_64_with_seed(b"", self.0)
+        self.seed = self.seed.wrapping_add(1);
+        xxh3_64_with_seed(b"", self.seed)
     }
 
     fn below(&mut self, end: usize) -> usize {
@@ -176,14 +194,14 @@ impl Random {
     ) -> Box<dyn Iterator<Item = Item<'a>> + 'a> {
         let len = from.len();
         let wanted = count.unsigned_abs() as usize;
-        if count < 0 && SINGLE_CHOICES_MAX < wanted {
+        if count < 0 && len < wanted {
             let items: Vec<_> = from.items.iter().collect();
             return Box::new((0..wanted).map_while(move |_| items.get(self.below(len)).copied()));
         }
         if count < 0 {
             return Box::new((0..wanted).map_while(move |_| from.items.get(self.below(len))));
         }
-        if SINGLE_CHOICES_MAX < wanted || len < 64 * wanted {
+        if SINGLE_CHOICES_MAX < wanted && !self.is_upgraded || len < wanted.saturating_mul(64) {
             // Selection sampling: one pass, in which each item has the same chance.
             let mut missing = wanted.min(len);
             let is_chosen = move |(left, _): &(usize, Item<'_>)| {
@@ -208,17 +226,32 @@ pub(super) fn ranks(start: i64, stop: i64, len: usize) -> Range<usize> {
     absolute(start).clamp(0, end) as usize..end as usize
 }
 
+/// Charges a budget for a result.
+pub(super) fn spend_on(result: &Datum, budget: &mut Budget) {
+    let (items, bytes) = result.size();
+    budget.spend_on_values(bytes);
+    budget.count_elements(items);
+}
+
 /// The environment of a read.
 pub(super) struct Reader<'a> {
     /// What each key of the command holds.
     pub(super) found: &'a [Found],
     pub(super) limit: Limit,
     pub(super) random: Random,
+    /// The elements that it has examined besides those in its result.
+    pub(super) elements: u64,
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(found: &'a [Found], seed: u64, budget: &Budget) -> Self {
-        Reader { found, limit: Limit(budget.value_bytes_left()), random: Random(seed) }
+    pub(super) fn new(found: &'a [Found], seed: u64, is_upgraded: bool, budget: &Budget) -> Self {
+        Reader { found, limit: Limit(budget.value_bytes_left()), random: Random { seed, is_upgraded }, elements: 0 }
+    }
+
+    /// Charges the budget for a result, and for the elements that were examined.
+    pub(super) fn settle(&self, result: &Datum, budget: &mut Budget) {
+        budget.count_elements(self.elements);
+        spend_on(result, budget);
     }
 
     pub(super) fn first(&self) -> &'a Found {
@@ -242,14 +275,21 @@ impl<'a, 'c> Writer<'a, 'c> {
         self.keys.get(position).ok_or_else(|| Refusal::invalid("keys", "the operation needs more keys"))
     }
 
-    /// What a key holds. Drop it before the key is edited; otherwise the edit copies the list of pages.
+    /// What a key holds. Drop it before the key is edited; otherwise the edit copies nodes that it shares.
     pub(super) fn find(&self, key: &Key) -> Found {
         Found::of(self.context.state, key)
     }
 
-    /// What the keys from this position on hold.
-    pub(super) fn find_from(&self, position: usize) -> Vec<Found> {
-        self.keys.iter().skip(position).map(|key| self.find(key)).collect()
+    /// What the keys from this position on hold, for a command that examines all their elements.
+    pub(super) fn find_from(&mut self, position: usize) -> Vec<Found> {
+        let found: Vec<_> = self.keys.iter().skip(position).map(|key| self.find(key)).collect();
+        self.context.budget.count_elements(found.iter().map(Found::len).sum());
+        found
+    }
+
+    /// Counts the work of copying bytes.
+    pub(super) fn count_bytes(&mut self, bytes: usize) {
+        self.context.budget.count_elements(bytes as u64 / ELEMENT_BYTES);
     }
 
     /// The number of items of a collection; 0 for a missing key.
@@ -269,7 +309,7 @@ impl<'a, 'c> Writer<'a, 'c> {
     /// Random numbers that are equal on all replicas, and in a script's run on the leader.
     pub(super) fn random(&self, key: &Key, len: usize) -> Random {
         let seed = self.context.state.digest() as u64 ^ self.context.now_ms.rotate_left(32) ^ len as u64;
-        Random(xxh3_64_with_seed(key.as_bytes(), seed))
+        Random { seed: xxh3_64_with_seed(key.as_bytes(), seed), is_upgraded: self.context.state.is_upgraded() }
     }
 
     /// Changes a collection. A missing one starts empty, and an empty one is deleted. `edit` must refuse before it changes anything.
@@ -284,6 +324,7 @@ impl<'a, 'c> Writer<'a, 'c> {
         let values = &mut self.context.state.keyspace.values;
         let limit = &mut self.limit;
         let (result, after) = values.edit(key, kind, self.context.index, |it| (edit(it, limit), it.len()));
+        self.context.budget.count_elements(after.abs_diff(before) as u64);
         self.note_added(key, kind, after.saturating_sub(before));
         result
     }
@@ -308,6 +349,7 @@ impl<'a, 'c> Writer<'a, 'c> {
     /// Stores a collection under the first key, and returns its length.
     pub(super) fn store(&mut self, collection: Collection) -> Checked<Datum> {
         let len = collection.len();
+        self.context.budget.count_elements(len as u64);
         self.put(self.key(0)?, Value::from_collection(collection), None);
         Ok(Datum::count(len))
     }

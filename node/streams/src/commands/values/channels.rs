@@ -35,7 +35,7 @@ impl ChannelRead {
                 let mut items = Vec::with_capacity(2 * names.len());
                 for name in names {
                     limit.count(0)?;
-                    items.extend([limit.string(Some(name))?, Datum::Integer(counts.of_name(name).cast_signed())]);
+                    items.extend([Datum::Bytes(limit.take(name)?), Datum::Integer(counts.of_name(name).cast_signed())]);
                 }
                 Ok(Datum::Array(items))
             }

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use super::{KeyWrite, SetWrite, SortedSetWrite, StringWrite, ValueWrite, WriteValues};
 use crate::commands::Command;
-use crate::limits::{COPIED_STREAM_BYTES_MAX, STRING_BYTES_MAX};
+use crate::limits::COPIED_STREAM_BYTES_MAX;
 use crate::state::State;
+use crate::types::cluster_limits::ClusterLimit;
 use crate::types::names::Key;
 use crate::value::record::Value;
-use crate::value::sizes::written_bytes;
+use crate::value::sizes::whole_bytes;
+use crate::value::string::Text;
 
 impl State {
     /// The approximate size of the next checkpoint in bytes: [`State::dirty_bytes`] without the deleted data that only takes
@@ -56,7 +58,8 @@ impl<'a> Rewrites<'a> {
                 self.put(to, self.size(first, to).max(entry_bytes));
             }
             (ValueWrite::Key(KeyWrite::Rename { replace }), [to]) if first != to => {
-                let bytes = self.size(first, to);
+                let keeps_rows = self.state.keyspace.values.get(first).is_some_and(|it| it.value.has_incarnation());
+                let bytes = if keeps_rows { self.bytes.get(first).copied().unwrap_or(0) } else { self.size(first, to) };
                 if *replace {
                     self.bytes.remove(first);
                 }
@@ -72,7 +75,10 @@ impl<'a> Rewrites<'a> {
                 self.put(first, bytes.min(self.state.value_memory().0));
             }
             (ValueWrite::String(StringWrite::SetRange { offset, .. }), _) => {
-                self.put(first, self.string_size(first).max(*offset).min(STRING_BYTES_MAX as u64));
+                let text = self.state.keyspace.values.get(first).and_then(|record| record.value.text());
+                let gap = offset.saturating_sub(text.map_or(0, Text::len) as u64);
+                let bytes_max = self.state.limits_in_log().get(ClusterLimit::String);
+                self.put(first, self.string_size(first).saturating_add(gap).min(bytes_max));
             }
             (
                 ValueWrite::String(StringWrite::Append(_) | StringWrite::GetAndExpire(_))
@@ -92,10 +98,11 @@ impl<'a> Rewrites<'a> {
 
     /// The size of the value of `key` if it is stored under the key `to`. Each of its rows contains that name.
     fn size(&self, key: &Key, to: &Key) -> u64 {
-        let current = self.state.keyspace.values.get(key).map_or(0, |it| written_bytes(to.as_bytes(), None, &it.value));
+        let current = self.state.keyspace.values.get(key).map_or(0, |it| whole_bytes(to.as_bytes(), &it.value));
         current.max(self.bytes.get(key).copied().unwrap_or(0))
     }
 
+    /// The length of a string that is written as a whole.
     fn string_size(&self, key: &Key) -> u64 {
         match self.state.keyspace.values.get(key).map(|record| &record.value) {
             Some(Value::String(bytes)) => bytes.len() as u64,

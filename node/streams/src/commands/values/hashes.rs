@@ -116,8 +116,8 @@ impl HashRead {
                 pairs(random.choose(&hash, *count), limit).map(Datum::Fields)
             }
             HashRead::Random { count: Some(count), .. } => limit.array(random.choose(&hash, *count).map(|it| it.0)),
-            HashRead::Scan { scan, with_values: true } => scan.of(&hash, limit, |value| Some(value.into())),
-            HashRead::Scan { scan, with_values: false } => scan.of(&hash, limit, |_| None),
+            HashRead::Scan { scan, with_values: true } => scan.of(&hash, reader, |value| Some(value.into())),
+            HashRead::Scan { scan, with_values: false } => scan.of(&hash, reader, |_| None),
         }
     }
 }

@@ -5,13 +5,15 @@ use minicbor::{Decode, Encode};
 use super::access::{Checked, Expiry, Found, Reader, Scan, Writer};
 use super::copy_stream::StreamCopy;
 use crate::commands::common::apply::Stop;
+use crate::levels;
 use crate::limits::{INTEGER_SET_MEMBERS_MAX, WORK_MAX};
 use crate::state::State;
 use crate::types::change::Change;
+use crate::types::cluster_limits::ClusterLimit;
 use crate::types::datum::Datum;
 use crate::types::names::Key;
 use crate::types::number::parse_integer;
-use crate::types::refusal::ValueError;
+use crate::types::refusal::{Refusal, ValueError};
 use crate::types::value_type::ValueType;
 use crate::value::record::Value;
 
@@ -42,6 +44,9 @@ pub enum KeyWrite {
     /// Sets the limit on the memory of values, in bytes. 0: no limit.
     #[n(5)]
     SetMemoryLimit(#[n(0)] u64),
+    /// Changes limits of the cluster. The first such command is the [upgrade](State::is_upgraded), even if it changes none.
+    #[n(6)]
+    SetLimits(#[n(0)] Vec<(ClusterLimit, u64)>),
 }
 
 /// The options NX, XX, GT and LT of EXPIRE. All that are set must hold.
@@ -99,6 +104,14 @@ impl KeyWrite {
                 writer.context.state.keyspace.values.configured_bytes_max = Some(bytes);
                 return Ok(Datum::Ok);
             }
+            KeyWrite::SetLimits(ref changes) => {
+                if let Some((limit, _)) = changes.iter().find(|(limit, value)| !limit.range().contains(value)) {
+                    return Err(Refusal::invalid(limit.name(), "the value is out of range").into());
+                }
+                writer.context.state.keyspace.values.set_limits(changes);
+                writer.context.state.require_level(levels::VERSION_0_4);
+                return Ok(Datum::Ok);
+            }
             KeyWrite::Expire(expiry, ExpireIf { has_none, has_one, is_later, is_earlier }) => {
                 let key = writer.key(0)?;
                 let at_ms = expiry.resolve(writer.context)?;
@@ -141,7 +154,8 @@ impl KeyWrite {
 fn transfer(from: &Key, to: &Key, keeps_source: bool, writer: &mut Writer<'_, '_>) -> Result<(), Stop> {
     let expires_at_ms = writer.expiry(from);
     if let Found::Value(value) = writer.find(from) {
-        writer.put(to, Some(value), expires_at_ms);
+        let keeps_rows = !keeps_source || crate::mutant!(CopySharesRows);
+        writer.put(to, Some(if keeps_rows { value } else { value.copied() }), expires_at_ms);
         if !keeps_source {
             writer.put(from, None, None);
         }
@@ -163,7 +177,7 @@ fn transfer(from: &Key, to: &Key, keeps_source: bool, writer: &mut Writer<'_, '_
 
 /// Redis's names, by its default thresholds. Clients only show them.
 fn encoding(value: &Value) -> &'static str {
-    let Some(collection) = value.collection() else {
+    let Some(collection) = value.collection().filter(|it| it.kind != ValueType::String) else {
         return match value {
             Value::String(bytes) if parse_integer(bytes).is_some() => "int",
             Value::String(bytes) if bytes.len() <= 44 => "embstr",
@@ -240,6 +254,7 @@ impl KeyRead {
                         break;
                     }
                     last = Some(cursor);
+                    reader.elements += 1;
                     if let Some((name, found)) = key
                         && !found.has_expired(state.clock_ms())
                         && kinds.as_ref().is_none_or(|kinds| kinds.contains(&found.kind))

@@ -12,6 +12,9 @@ use crate::value::pages::Pages;
 /// To remove more elements than this, LREM copies the others.
 const SINGLE_REMOVALS_MAX: usize = 64;
 
+/// Comparing this many elements in a search counts as much as returning or changing one.
+const COMPARISONS_PER_ELEMENT: u64 = 16;
+
 /// An end of a list or of a sorted set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
@@ -146,6 +149,10 @@ fn remove(list: &mut Pages, count: i64, element: &[u8]) -> usize {
 impl ListWrite {
     pub(super) fn apply(&self, writer: &mut Writer<'_, '_>) -> Checked<Datum> {
         let key = writer.key(0)?;
+        if matches!(self, ListWrite::Remove(..) | ListWrite::Insert { .. }) {
+            let len = writer.find(key).len();
+            writer.context.budget.count_elements(len / COMPARISONS_PER_ELEMENT);
+        }
         match *self {
             ListWrite::PopFirst(end, count) => {
                 let Some(key) = writer.first_filled(List)? else { return Ok(Datum::NullArray) };
@@ -227,6 +234,9 @@ impl ListRead {
         let list = reader.first().collection(&[List])?;
         let len = list.len();
         let list = &list.items;
+        if matches!(self, ListRead::Positions { .. }) {
+            reader.elements += len as u64 / COMPARISONS_PER_ELEMENT;
+        }
         let limit = &mut reader.limit;
         match self {
             ListRead::Length => Ok(Datum::count(len)),

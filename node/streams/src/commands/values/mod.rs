@@ -17,7 +17,7 @@ mod strings;
 use minicbor::{Decode, Encode};
 
 pub use self::access::{Expiry, Scan};
-use self::access::{Found, Reader, Writer};
+use self::access::{Found, Reader, Writer, spend_on};
 pub use self::channels::ChannelRead;
 pub use self::hashes::{HashRead, HashWrite};
 pub use self::keys::{ExpireIf, KeyRead, KeyWrite};
@@ -172,7 +172,7 @@ impl Apply for WriteValues {
             ValueWrite::Set(operation) => operation.apply(writer)?,
             ValueWrite::SortedSet(operation) => operation.apply(writer)?,
         };
-        context.budget.spend_on_values(result.size().1);
+        spend_on(&result, &mut context.budget);
         context.state.require_level(levels::WITH_VALUES);
         Ok(ValuesWritten(result))
     }
@@ -186,6 +186,7 @@ pub(super) struct ValuePlan {
     /// Only for a read of channels.
     subscribers: Counts,
     seed: u64,
+    is_upgraded: bool,
 }
 
 impl ReadValues {
@@ -198,8 +199,9 @@ impl ReadValues {
     ) -> Result<(Datum, Option<ValuePlan>), Refusal> {
         let seed = self.seed.unwrap_or_default();
         if let ValueRead::Key(operation) = &self.operation {
-            let result = operation.answer(state, self.keys.first(), now_ms, &mut Reader::new(&[], seed, budget))?;
-            budget.spend_on_values(result.size().1);
+            let reader = &mut Reader::new(&[], seed, state.is_upgraded(), budget);
+            let result = operation.answer(state, self.keys.first(), now_ms, reader)?;
+            reader.settle(&result, budget);
             return Ok((result, None));
         }
         let found = self.keys.iter().map(|key| Found::of(state, key)).collect();
@@ -207,13 +209,22 @@ impl ReadValues {
             ValueRead::Channel(operation) => subscribers::counts(state, operation.kind()),
             _ => Counts::default(),
         };
-        Ok((Datum::Null, Some(ValuePlan { operation: self.operation.clone(), found, subscribers, seed })))
+        Ok((
+            Datum::Null,
+            Some(ValuePlan {
+                operation: self.operation.clone(),
+                found,
+                subscribers,
+                seed,
+                is_upgraded: state.is_upgraded(),
+            }),
+        ))
     }
 }
 
 impl ValuePlan {
     pub(super) fn run(&self, budget: &mut Budget) -> Result<Datum, Refusal> {
-        let reader = &mut Reader::new(&self.found, self.seed, budget);
+        let reader = &mut Reader::new(&self.found, self.seed, self.is_upgraded, budget);
         let result = match &self.operation {
             ValueRead::Key(_) => Datum::Null,
             ValueRead::String(operation) => operation.answer(reader)?,
@@ -223,7 +234,7 @@ impl ValuePlan {
             ValueRead::SortedSet(operation) => operation.answer(reader)?,
             ValueRead::Channel(operation) => operation.answer(&self.subscribers, &mut reader.limit)?,
         };
-        budget.spend_on_values(result.size().1);
+        reader.settle(&result, budget);
         Ok(result)
     }
 }

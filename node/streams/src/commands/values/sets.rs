@@ -150,6 +150,9 @@ impl SetRead {
     pub(super) fn answer(&self, reader: &mut Reader<'_>) -> Checked<Datum> {
         let sets = collections(reader.found, &[Set])?;
         let Some(set) = sets.first() else { return Ok(Datum::Null) };
+        if matches!(self, SetRead::Combine(_) | SetRead::IntersectionLength(_)) {
+            reader.elements += reader.found.iter().map(Found::len).sum::<u64>();
+        }
         let Reader { limit, random, .. } = reader;
         let contains = |member: &Blob| Datum::flag(set.get(member).is_some());
         match self {
@@ -160,7 +163,7 @@ impl SetRead {
             SetRead::IntersectionLength(at_most) => Ok(SetOperation::Intersection.count(&sets, *at_most)),
             SetRead::Random(None) => limit.optional(random.choose(set, -1).next().map(|(member, _)| member)),
             SetRead::Random(Some(count)) => limit.array(random.choose(set, *count).map(|(member, _)| member)),
-            SetRead::Scan(scan) => scan.of(set, limit, |_| None),
+            SetRead::Scan(scan) => scan.of(set, reader, |_| None),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::ops::{Bound, Range};
 
 use minicbor::{Decode, Encode};
 
-use super::access::{Checked, Limit, Reader, Scan, Writer, ranks};
+use super::access::{Checked, Found, Limit, Reader, Scan, Writer, ranks};
 use super::lists::End;
 use super::sets::{SetOperation, collections};
 use super::strings::SetIf;
@@ -344,6 +344,9 @@ impl SortedSetRead {
         let takes_sets = matches!(self, SortedSetRead::Combine(..) | SortedSetRead::IntersectionLength(_));
         let sets = collections(reader.found, if takes_sets { &[SortedSet, Set] } else { &[SortedSet] })?;
         let Some(set) = sets.first() else { return Ok(Datum::Null) };
+        if takes_sets {
+            reader.elements += reader.found.iter().map(Found::len).sum::<u64>();
+        }
         let Reader { limit, random, .. } = reader;
         let score = |member: &Blob| set.score(member).map_or(Datum::Null, Datum::Score);
         match self {
@@ -370,7 +373,7 @@ impl SortedSetRead {
             }
             SortedSetRead::IntersectionLength(at_most) => Ok(SetOperation::Intersection.count(&sets, *at_most)),
             SortedSetRead::Scan(scan) => {
-                scan.of(set, limit, |value| Some(format_float(Score::of(value).0).as_str().into()))
+                scan.of(set, reader, |value| Some(format_float(Score::of(value).0).as_str().into()))
             }
         }
     }

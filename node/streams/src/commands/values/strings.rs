@@ -3,13 +3,15 @@
 use minicbor::{Decode, Encode};
 
 use super::access::{Checked, Expiry, Reader, Writer};
-use crate::limits::STRING_BYTES_MAX;
 use crate::types::blob::Blob;
+use crate::types::cluster_limits::ClusterLimit;
 use crate::types::datum::Datum;
 use crate::types::names::Key;
 use crate::types::number::{add_floats, parse_float, parse_integer};
 use crate::types::refusal::ValueError;
+use crate::types::value_type::ValueType;
 use crate::value::record::Value;
+use crate::value::string::{EDITED_WHOLE_BYTES_MAX, Text, WHOLE_BYTES_MAX};
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum StringWrite {
@@ -98,8 +100,45 @@ impl NewExpiry {
     }
 }
 
-fn check_length(length: u64) -> Checked<()> {
-    if length <= STRING_BYTES_MAX as u64 { Ok(()) } else { Err(ValueError::StringTooLong.into()) }
+fn check_length(writer: &Writer<'_, '_>, length: u64) -> Checked<()> {
+    let bytes_max = writer.context.state.limits_in_log().get(ClusterLimit::String);
+    if length <= bytes_max { Ok(()) } else { Err(ValueError::StringTooLong.into()) }
+}
+
+/// A string in the form for its length. `whole_bytes_max` is the longest that stays in one piece.
+fn value_of(bytes: Blob, whole_bytes_max: usize, writer: &Writer<'_, '_>) -> Option<Value> {
+    let is_chunked = whole_bytes_max < bytes.len() && writer.context.state.is_upgraded();
+    Some(if is_chunked { Value::chunked(&bytes) } else { Value::String(bytes) })
+}
+
+/// APPEND if there is no offset, and otherwise SETRANGE. Returns the new length.
+fn write_part(offset: Option<u64>, part: &[u8], key: &Key, writer: &mut Writer<'_, '_>) -> Checked<Datum> {
+    let found = writer.find(key);
+    let old = found.string()?;
+    let old_len = old.map_or(0, Text::len);
+    if part.is_empty() && offset.is_some() {
+        return Ok(Datum::count(old_len));
+    }
+    let offset = offset.unwrap_or(old_len as u64);
+    check_length(writer, offset.saturating_add(part.len() as u64))?;
+    let range = offset as usize..offset as usize + part.len();
+    let len = old_len.max(range.end);
+    if let Some(Text::Chunks(_)) = old {
+        drop(found);
+        writer.count_bytes(len - old_len + part.len());
+        writer.edit(key, ValueType::String, |chunks, _| {
+            chunks.write_at(range.start, part);
+            Ok(())
+        })?;
+        return Ok(Datum::count(len));
+    }
+    let mut new = Vec::with_capacity(len);
+    new.extend_from_slice(&old.map_or(Blob::from(""), |old| old.range(0..old_len)));
+    new.resize(len, 0);
+    new[range].copy_from_slice(part);
+    writer.count_bytes(len);
+    writer.put(key, value_of(new[..].into(), EDITED_WHOLE_BYTES_MAX, writer), writer.expiry(key));
+    Ok(Datum::count(len))
 }
 
 impl StringWrite {
@@ -108,7 +147,7 @@ impl StringWrite {
         let exists = |key| writer.context.state.value_type(key).is_some();
         match self {
             StringWrite::Set { value, condition, expiry, get } => {
-                check_length(value.len() as u64)?;
+                check_length(writer, value.len() as u64)?;
                 let expires_at_ms = expiry.resolve(writer, key)?;
                 let holds = condition.is_none_or(|condition| exists(key) == (condition == SetIf::Present));
                 let result = match (get, holds) {
@@ -120,29 +159,35 @@ impl StringWrite {
                     (false, false) => Datum::Null,
                 };
                 if holds {
-                    writer.put(key, Some(Value::String(value.clone())), expires_at_ms);
+                    writer.put(key, value_of(value.clone(), WHOLE_BYTES_MAX, writer), expires_at_ms);
                 }
                 Ok(result)
             }
             StringWrite::SetMany { values, if_all_absent } => {
-                values.iter().try_for_each(|value| check_length(value.len() as u64))?;
+                values.iter().try_for_each(|value| check_length(writer, value.len() as u64))?;
                 if *if_all_absent && writer.keys.iter().any(exists) {
                     return Ok(Datum::flag(false));
                 }
                 for (key, value) in writer.keys.iter().zip(values) {
-                    writer.put(key, Some(Value::String(value.clone())), None);
+                    writer.put(key, value_of(value.clone(), WHOLE_BYTES_MAX, writer), None);
                 }
                 Ok(if *if_all_absent { Datum::flag(true) } else { Datum::Ok })
             }
+            StringWrite::Append(part) => write_part(None, part, key, writer),
+            StringWrite::SetRange { offset, bytes } => write_part(Some(*offset), bytes, key, writer),
             _ => self.change(writer.find(key).string()?, key, writer),
         }
     }
 
     /// Applies an operation that needs the current string.
-    fn change(&self, old: Option<&Blob>, key: &Key, writer: &mut Writer<'_, '_>) -> Checked<Datum> {
-        let bytes = old.map_or(&[][..], |old| old);
+    fn change(&self, old: Option<Text<'_>>, key: &Key, writer: &mut Writer<'_, '_>) -> Checked<Datum> {
+        // A string of chunks is too long for a number.
+        let number = old.map_or(&b"0"[..], |old| if let Text::Whole(bytes) = old { bytes } else { b"" });
         let (new, result) = match self {
-            StringWrite::Set { .. } | StringWrite::SetMany { .. } => return Ok(Datum::Null),
+            StringWrite::Set { .. }
+            | StringWrite::SetMany { .. }
+            | StringWrite::Append(_)
+            | StringWrite::SetRange { .. } => return Ok(Datum::Null),
             StringWrite::GetAndExpire(_) | StringWrite::GetAndDelete if old.is_none() => return Ok(Datum::Null),
             StringWrite::GetAndExpire(expiry) => {
                 let result = writer.limit.string(old)?;
@@ -154,28 +199,14 @@ impl StringWrite {
             }
             StringWrite::GetAndDelete => return writer.limit.string(old).inspect(|_| writer.put(key, None, None)),
             StringWrite::Increment(by) => {
-                let number = old.map_or(Some(0), |old| parse_integer(old)).ok_or(ValueError::NotAnInteger)?;
+                let number = parse_integer(number).ok_or(ValueError::NotAnInteger)?;
                 let sum = number.checked_add(*by).ok_or(ValueError::Overflow)?;
                 (itoa::Buffer::new().format(sum).into(), Datum::Integer(sum))
             }
             StringWrite::IncrementFloat(by) => {
-                let number = if old.is_some() { bytes } else { b"0" };
                 parse_float(number).and(parse_float(by)).ok_or(ValueError::NotAFloat)?;
                 let sum = Blob::from(add_floats(number, by).ok_or(ValueError::NotFinite)?.as_str());
                 (sum.clone(), Datum::Bytes(sum))
-            }
-            StringWrite::Append(added) => {
-                check_length((bytes.len() + added.len()) as u64)?;
-                (Blob::from(&[bytes, added].concat()[..]), Datum::count(bytes.len() + added.len()))
-            }
-            StringWrite::SetRange { bytes: part, .. } if part.is_empty() => return Ok(Datum::count(bytes.len())),
-            StringWrite::SetRange { offset, bytes: part } => {
-                check_length(offset.saturating_add(part.len() as u64))?;
-                let range = *offset as usize..*offset as usize + part.len();
-                let mut new = bytes.to_vec();
-                new.resize(new.len().max(range.end), 0);
-                new[range].copy_from_slice(part);
-                (Blob::from(&new[..]), Datum::count(new.len()))
             }
         };
         writer.put(key, Some(Value::String(new)), writer.expiry(key));
@@ -186,22 +217,22 @@ impl StringWrite {
 impl StringRead {
     pub(super) fn answer(&self, reader: &mut Reader<'_>) -> Checked<Datum> {
         let first = reader.first();
-        let bytes = || first.string().map(|string| string.map_or(&[][..], |bytes| bytes));
         match *self {
             StringRead::Get => reader.limit.string(first.string()?),
             StringRead::GetMany => {
                 let strings = reader.found.iter().map(|found| reader.limit.string(found.string().unwrap_or_default()));
                 strings.collect::<Checked<_>>().map(Datum::Array)
             }
-            StringRead::Length => Ok(Datum::count(bytes()?.len())),
+            StringRead::Length => Ok(Datum::count(first.string()?.map_or(0, Text::len))),
             StringRead::Range(start, stop) => {
-                let bytes = bytes()?;
+                let string = first.string()?;
+                let len = string.map_or(0, Text::len);
                 // Unlike LRANGE, an end before the first byte means the first byte.
-                let absolute =
-                    |index: i64| if index < 0 { (index + bytes.len() as i64).max(0) } else { index } as usize;
-                let range = absolute(start)..absolute(stop).saturating_add(1).min(bytes.len());
-                let part = bytes.get(range).filter(|_| !(stop < start && start < 0));
-                reader.limit.take(part.unwrap_or_default()).map(Datum::Bytes)
+                let absolute = |index: i64| if index < 0 { (index + len as i64).max(0) } else { index } as usize;
+                let range = absolute(start)..absolute(stop).saturating_add(1).min(len);
+                let string = string.filter(|_| !(range.is_empty() || stop < start && start < 0));
+                reader.limit.count(string.map_or(0, |_| range.len()))?;
+                Ok(Datum::Bytes(string.map_or(Blob::from(""), |string| string.range(range))))
             }
         }
     }
