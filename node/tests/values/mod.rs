@@ -1,7 +1,9 @@
 //! Keys, other types than streams, and scripts, in whole clusters.
 
+mod backlogs;
 mod clocks;
 mod keys;
+mod places;
 mod pops;
 mod scripts;
 mod transactions;

@@ -26,6 +26,40 @@ fn clients_of_all_nodes_get_one_element_each_in_the_order_of_their_waits() {
 }
 
 #[test]
+fn a_waiting_client_gets_an_element_before_the_next_command_removes_it() {
+    let (cluster, leader, [first, second]) = three_nodes();
+    let script = |call: &str| format!("EVAL redis.call({call}) 0");
+    let (push, delete) = (script("'RPUSH','l','a'"), script("'DEL','l'"));
+    run(async {
+        for (waits_at, writes_at) in [(leader, leader), (first, leader), (first, second)] {
+            let [mut waiting, mut observer] = [(); 2].map(|()| Redis::connect(&cluster, waits_at));
+            let mut producer = Redis::connect(&cluster, writes_at);
+            for [adds, removes] in [
+                ["RPUSH l a", "LTRIM l 1 0"],
+                ["RPUSH l a", "PEXPIRE l 1"],
+                ["RPUSH l a", "LPOP l"],
+                ["RPUSH l a", "FLUSHALL"],
+                ["RPUSH l a", &delete],
+                [&push, "DEL l"],
+                [&push, &delete],
+            ] {
+                for is_pipeline in [false, true] {
+                    waiting.send_lines(&["BLPOP l 0"]).await;
+                    blocked(&mut observer, 1).await;
+                    if is_pipeline {
+                        producer.ask_all(&[adds, removes]).await;
+                    } else {
+                        producer.ask(adds).await;
+                        producer.ask(removes).await;
+                    }
+                    assert_eq!(waiting.reply().await, r#"["l" "a"]"#, "{adds}, {removes}");
+                }
+            }
+        }
+    });
+}
+
+#[test]
 fn a_blocked_pop_continues_across_a_failover() {
     let (mut cluster, leader, [first, second]) = three_nodes();
     let mut client = Redis::connect(&cluster, first);
