@@ -97,6 +97,7 @@ pub(super) fn config(setup: &SetupPlan, node_id: u64, name: &str, names: &[Strin
         raft: RaftTimes { heartbeat_ms: setup.heartbeat_ms, ..RaftTimes::default() },
         log: LogOptions {
             segment_bytes: setup.segment_bytes,
+            part_bytes: setup.part_bytes as usize,
             tail_bytes_max: setup.tail_bytes_max as usize,
             entries_kept: setup.entries_kept,
             bytes_kept_for_transfer: setup.transfer_bytes_kept,

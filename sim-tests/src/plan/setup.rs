@@ -47,6 +47,14 @@ pub struct SetupPlan {
     /// Interval of the heartbeats, in milliseconds. Timeouts of elections do not depend on it.
     #[serde(default = "heartbeat_of_old_plans")]
     pub heartbeat_ms: u64,
+    /// Larger commands on values and effects of scripts are written in parts of this many bytes.
+    #[serde(default = "part_bytes_of_old_plans")]
+    pub part_bytes: u64,
+}
+
+/// The server's default, for plans without this field.
+fn part_bytes_of_old_plans() -> u64 {
+    LogOptions::default().part_bytes as u64
 }
 
 /// The server's default, for plans without this field.
@@ -96,6 +104,7 @@ impl Default for SetupPlan {
             restart_ms: 1_000,
             call_time_max_ms: call_time_of_old_plans(),
             heartbeat_ms: heartbeat_of_old_plans(),
+            part_bytes: part_bytes_of_old_plans(),
         }
     }
 }

@@ -93,6 +93,7 @@ pub const SCENARIOS: &[Scenario] = &[
     values::WITHOUT_ANSWER,
     values::CLOCKS_DIFFER,
     values::LATE_COMMITS,
+    values::LARGE_SCRIPTS,
     values::CHECKPOINT_TOO_LARGE,
     planted::VOTES_WAIT_FOR_SLOW_DISKS,
     planted::DAMAGED_LOG_DOES_NOT_VOTE,

@@ -18,6 +18,8 @@ pub(super) const CLOCKS_DIFFER: Scenario =
     Scenario { name: "keys_expire_while_clocks_differ", setup: values, run: clocks_differ };
 pub(super) const LATE_COMMITS: Scenario =
     Scenario { name: "scripts_after_late_commits", setup: short_calls, run: late_commits };
+pub(super) const LARGE_SCRIPTS: Scenario =
+    Scenario { name: "large_scripts_while_leaders_fail", setup: small_parts, run: large_scripts };
 pub(super) const CHECKPOINT_TOO_LARGE: Scenario =
     Scenario { name: "checkpoint_larger_than_the_free_space", setup: little_memory, run: checkpoint_too_large };
 
@@ -34,6 +36,13 @@ pub(super) fn values(setup: &mut Setup) {
 fn short_calls(setup: &mut Setup) {
     values(setup);
     setup.nodes.call_time_max_ms = 400;
+}
+
+/// The effects of a transfer take several log entries, and checkpoints are frequent.
+fn small_parts(setup: &mut Setup) {
+    values(setup);
+    setup.nodes.part_bytes = 100;
+    setup.nodes.checkpoint_entries = 40;
 }
 
 fn little_memory(setup: &mut Setup) {
@@ -78,6 +87,25 @@ fn leaders_fail(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster,
         &["lock_acquired", "element_popped", "pop_timed_out", "message_received", "watched_key_replaced"],
     )?;
+    repair_and_verify(cluster)
+}
+
+/// Leaders fail between the parts of a command, and nodes start from checkpoints that were due between them.
+fn large_scripts(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    for life in [Life::Dead, Life::PoweredOff, Life::Dead, Life::PoweredOff] {
+        cluster.run_for(secs(2))?;
+        let leader = a_leader(cluster)?;
+        cycle(cluster, &others(cluster, &[&leader])[..1], life, secs(1))?;
+        cluster.run_for(secs(1))?;
+        let leader = a_leader(cluster)?;
+        set(cluster, &[&leader], life)?;
+        other_leader(cluster, &leader)?;
+        set(cluster, &[&leader], Life::Runs)?;
+    }
+    require("commands in parts", 100 < marks(cluster, "command_in_parts"), cluster)?;
+    require("scripts without a log entry", 0 < marks(cluster, "scripts_only_read"), cluster)?;
+    require_marks(cluster, &["script_stopped"])?;
     repair_and_verify(cluster)
 }
 

@@ -115,6 +115,10 @@ impl Client {
             }
             Ok(Err(Outcome::NothingChanged { reason, text })) => match reason.as_str() {
                 "" | "NO_LEADER" | "OVERLOADED" | "NOT_READY" | "DISK_FULL" => ValueOutcome::NothingChanged,
+                _ if text.starts_with("EXECABORT") && text.contains("string exceeds") => {
+                    self.mark("script_stopped");
+                    ValueOutcome::NothingChanged
+                }
                 _ => ValueOutcome::Invalid(text),
             },
             _ => ValueOutcome::Unknown,

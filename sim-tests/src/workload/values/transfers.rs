@@ -15,7 +15,10 @@ const TRANSFER: &str = "
     redis.call('ZADD', 'amounts', amount, id)
     redis.call('SADD', 'some', id)
     if count % 3 == 0 then redis.call('SADD', 'others', redis.call('SPOP', 'some')) end
+    redis.call('HSET', 'notes', id, string.rep('x', 60))
+    if count % 16 == 0 then redis.call('COPY', 'notes', 'copy', 'REPLACE') redis.call('RENAME', 'copy', 'earlier') end
     redis.call('PUBLISH', 'news', id)
+    if ARGV[3] then redis.call('SETRANGE', 'large', 100000000, 'x') end
     return count";
 
 /// The reads of [`ValueAction::Audit`].
@@ -27,6 +30,8 @@ pub(super) async fn run(mut client: Client) {
         let id = client.unique();
         let transfer = eval(TRANSFER, &format!("0 {id} {}", amount(id)));
         let (action, requests) = match client.rng.below(10) {
+            // This script reaches a limit after all its writes.
+            0 if id % 3 == 0 => (ValueAction::Transfer(id), transaction([transfer.arg("stop")])),
             0..5 => (ValueAction::Transfer(id), vec![transfer]),
             5 => (ValueAction::Transfer(id), transaction([transfer])),
             6 => (ValueAction::Audit, transaction(AUDIT.map(Request::of))),
