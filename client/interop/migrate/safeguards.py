@@ -31,7 +31,7 @@ def the_way_back_keeps_what_was_never_copied(servers: Servers) -> None:
     redis, node = servers.redis(), servers.node()
     client, long_name = redis.client(), "n" * 1025
     client.pipeline([("SET", "kept", 1), ("SET", "finished", 1), ("SET", "cache:1", 1)])
-    client.pipeline([("ARSET", "array", 0, "a"), ("SET", long_name, 1), ("SETRANGE", "large string", 8 << 20, "x")])
+    client.pipeline([("ARSET", "array", 0, "a"), ("SET", long_name, 1), ("SETRANGE", "large string", 64 << 20, "x")])
     append(client, "large entry", 3)
     client("XADD", "large entry", "*", "a", b"x" * (1 << 20))
     too_large = {"array", long_name, "large string", "large entry"}

@@ -134,9 +134,9 @@ def copies_entries_and_elements_of_very_different_sizes(servers: Servers) -> Non
     append(client, "s", 300)
     append(client, "s", 12, first=301, value=b"x" * 1_000_000)
     append(client, "s", 300, first=400)
-    client("RPUSH", "list", *[b"x" * ((4 << 20) - 2048)] * 3, "small")
+    client("RPUSH", "list", *[b"x" * (9 << 20)] * 3, "small")
     client("HSET", "hash", *(word for number in range(3) for word in (number, b"x" * 3_000_000)))
-    client("SET", "string", b"x" * (8 << 20))
+    client("SET", "string", b"x" * (20 << 20))
     Migration(servers, source.url, node.url).end()
     assert_equal(client, node.client())
 
@@ -297,8 +297,9 @@ def reports_what_millstream_cannot_store(servers: Servers) -> None:
     client("XADD", "many fields", "1-1", *["a"] * 2 * 16_385)
     client("XGROUP", "CREATE", "long group", long_name, "0", "MKSTREAM")
     streams = {"large entry", "many fields", "long group"}
-    client.pipeline([("SET", long_name, 1), ("SETRANGE", "large string", 8 << 20, "x"), ("SET", "fine", 1)])
-    client("RPUSH", "large element", b"x" * (4 << 20))
+    node.client()("CONFIG", "SET", "proto-max-bulk-len", 4 << 20)
+    client.pipeline([("SET", long_name, 1), ("SETRANGE", "large string", 4 << 20, "x"), ("SET", "fine", 1)])
+    client("RPUSH", "large element", b"x" * (5 << 20))
     client.pipeline([("HSET", "field expiry", "a", 1), ("HEXPIRE", "field expiry", 5000, "FIELDS", 1, "a")])
     client.pipeline([("ARSET", "array", 0, "a"), ("FUNCTION", "LOAD", LIBRARY), ("SELECT", 17), ("SET", "k", 1)])
     expected = {*streams, long_name, "large string", "large element", "field expiry", "array", ""}

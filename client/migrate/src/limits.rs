@@ -8,7 +8,7 @@ use crate::error::{Error, Result};
 use crate::net::info::Info;
 use crate::net::reply::Items;
 
-/// Bytes of the arguments of a request that Millstream accepts with any configuration.
+/// Bytes of the arguments of a request that 0.3.0 accepts with any configuration.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// An entry of at most this encoded size cannot exceed the limits on the number of fields and on their names.
 const SMALL_ENTRY_BYTES: usize = 60 << 10;
@@ -17,6 +17,8 @@ const SMALL_ENTRY_BYTES: usize = 60 << 10;
 pub(crate) struct Limits {
     is_millstream: bool,
     entry_bytes_max: usize,
+    /// Bytes of a string, and of a request. Version 0.3.0 does not report it.
+    value_bytes_max: Option<usize>,
     /// Bytes for values other than streams that are not used yet. `None`: no limit.
     pub(crate) free_value_bytes: Option<u64>,
     /// Whether pending entries can be without a consumer.
@@ -31,7 +33,15 @@ impl Limits {
         let maximum = number("maxmemory").filter(|bytes| is_millstream && 0 < *bytes);
         let free_value_bytes = maximum.map(|bytes| bytes.saturating_sub(number("used_memory_dataset").unwrap_or(0)));
         let has = |version| is_millstream || version <= server.version();
-        Self { is_millstream, entry_bytes_max, free_value_bytes, has_xnack: has((8, 8)), has_xcfgset: has((8, 6)) }
+        let value_bytes_max = number("proto_max_bulk_len").and_then(|bytes| usize::try_from(bytes).ok());
+        Self {
+            is_millstream,
+            entry_bytes_max,
+            value_bytes_max,
+            free_value_bytes,
+            has_xnack: has((8, 8)),
+            has_xcfgset: has((8, 6)),
+        }
     }
 
     pub(crate) fn is_millstream(&self) -> bool {
@@ -49,12 +59,16 @@ impl Limits {
     }
 
     pub(crate) fn check_string(&self, bytes: usize) -> Result<()> {
-        self.check(|| "the string".to_owned(), bytes, STRING_BYTES_MAX)
+        self.check(|| "the string".to_owned(), bytes, self.value_bytes_max.unwrap_or(STRING_BYTES_MAX))
     }
 
     /// Checks an element of a collection, which must fit into a request with the command and the key.
     pub(crate) fn check_element(&self, bytes: usize) -> Result<()> {
-        self.check(|| "an element".to_owned(), bytes, REQUEST_BYTES_MAX - 2 * NAME_BYTES_MAX)
+        self.check(
+            || "an element".to_owned(),
+            bytes,
+            self.value_bytes_max.unwrap_or(REQUEST_BYTES_MAX - 2 * NAME_BYTES_MAX),
+        )
     }
 
     pub(crate) fn check_entry(&self, id: impl std::fmt::Display, fields: &Items<'_>) -> Result<()> {
