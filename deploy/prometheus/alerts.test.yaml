@@ -148,3 +148,13 @@ tests:
           - { labels: '{alertname="MillstreamClockOffset", instance="behind"}', value: 1 }
           - { labels: '{alertname="MillstreamClusterTimeOffset", namespace="ahead"}', value: 1 }
           - { labels: '{alertname="MillstreamClusterTimeOffset", namespace="behind"}', value: 1 }
+  # Only the limit at which requests were refused recently.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_limit_refusals_total{instance="a", limit="reply-max-bytes"}', values: "0 0 3x20" }
+      - { series: 'millstream_limit_refusals_total{instance="a", limit="script-max-memory"}', values: "0x22" }
+    promql_expr_test:
+      - expr: 'count by (alertname, limit) (ALERTS{alertstate="firing"})'
+        eval_time: 4m
+        exp_samples: [{ labels: '{alertname="MillstreamLimitReached", limit="reply-max-bytes"}', value: 1 }]
+      - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 20m, exp_samples: [{ value: 0 }] }

@@ -143,6 +143,12 @@ groups:
         annotations:
           summary: "The {{ $labels.kind }} of {{ $labels.instance }} expires within 3 days, or has expired"
           description: "After the expiry, new connections fail and the node does not start. Replace the files."
+      - alert: MillstreamLimitReached
+        expr: increase(millstream_limit_refusals_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests at the limit {{ $labels.limit }}"
+          description: "A worker may meet the same backlog at every attempt. Raise the limit with CONFIG SET; see docs/limits.md."
       - alert: MillstreamCorruption
         expr: increase(millstream_events_total{event=~"state_suspect|state_set_aside"}[1h]) > 0 or millstream_states_differ == 1
         labels: { severity: critical }
