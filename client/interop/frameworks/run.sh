@@ -27,27 +27,44 @@ catalogue=(
   streaq:python:streaq
   symfony:php:php-symfony-messenger
   prefect-redis:python:prefect-redis
+  laravel-backlog:php:php-illuminate-queue
+  huey-backlog:python:huey
+  bullmq-backlog:node:bullmq
+  saq-backlog:python:saq
+  rq-backlog-empty:python:rq
+  rq-backlog-bulk:python:rq
+  dramatiq-backlog:python:dramatiq
+  sidekiq-backlog:ruby:ruby-sidekiq
+  celery-backlog:python:celery
 )
 quick_programs=(bullmq socketio taskiq)
+declare -A debian_versions=([php-symfony-messenger]=5.4 [php-illuminate-queue]=8.83 [ruby-sidekiq]=6.4)
 
 usage() {
   cat <<TEXT
-Usage: client/interop/frameworks/run.sh [--quick] [--redis] [--no-build] [PROGRAM...]
+Usage: client/interop/frameworks/run.sh [--quick] [--backlogs] [--size N] [--redis] [--no-build] [PROGRAM...]
 
 Runs a program for each framework against three nodes. Each produces and consumes messages, retries where the framework
 can, and checks its counts. It is connected to a follower and runs twice: without a fault, and with a failover, for
 which it kills the leader while it handles its twelfth delivery. Prints a table at the end.
 
+A backlog case has "backlog" in its name. It gives its framework many jobs at once, checks the counts, and prints the
+size and the seconds that the framework took. It runs once, without a fault.
+
   PROGRAM     runs only these programs
   --quick     the part for .ci/run: only with a failover, and by default only ${quick_programs[*]}
+  --backlogs  runs only the backlog cases
+  --size N    the number of jobs in each backlog case; for Celery, the rows of 250 bytes in its result. By default each
+              has a size at which Millstream 0.3.0 failed
   --redis     runs against Redis 8.8 instead, without a fault. This verifies that the programs expect its behaviour
   --no-build  does not build the node
 
 Programs:
 $(printf '%s ' "${catalogue[@]%%:*}" | fold -s -w 110 | sed 's/^/  /; s/ $//')
 
-Needs Python 3.11 and cargo. If node 20 or newer and npm are missing, node is installed from PyPI. symfony needs
-Debian 12, whose PHP it unpacks into the cache; elsewhere it is skipped: the exit code is 77, or 1 if it was named.
+Needs Python 3.11 and cargo. If node 20 or newer and npm are missing, node is installed from PyPI. Symfony, Laravel
+and Sidekiq need Debian 12, whose PHP and Ruby are unpacked into the cache; elsewhere they are skipped: the exit code
+is 77, or 1 if one was named.
 --redis needs micromamba, unless SERVERS_REDIS names a redis-server.
 TEXT
 }
@@ -58,13 +75,28 @@ for entry in "${catalogue[@]}"; do
   language[$name]=$kind distribution[$name]=$main_package
 done
 
+is_backlog() { [[ $1 == *-backlog* ]]; }
+
 quick=false
+backlogs=false
+size=
 build=true
 servers=cluster
 named=()
-for argument; do
+while (($# > 0)); do
+  argument=$1
+  shift
   case $argument in
     --quick) quick=true ;;
+    --backlogs) backlogs=true ;;
+    --size)
+      if [[ ! ${1:-} =~ ^[1-9][0-9]*$ ]]; then
+        cluster_fail "--size needs a positive number" || usage >&2
+        exit 2
+      fi
+      size=$1
+      shift
+      ;;
     --redis) servers=redis ;;
     --no-build) build=false ;;
     -h | --help)
@@ -84,8 +116,17 @@ done
 programs=("${catalogue[@]%%:*}")
 parts=(plain failover)
 if $quick; then programs=("${quick_programs[@]}") parts=(failover); fi
+if $backlogs; then
+  programs=()
+  for name in "${catalogue[@]%%:*}"; do
+    if is_backlog "$name"; then programs+=("$name"); fi
+  done
+fi
 if ((${#named[@]} > 0)); then programs=("${named[@]}"); fi
 if [[ $servers == redis ]]; then parts=(plain); fi
+
+# Prints the parts that the program $1 runs.
+parts_of() { if is_backlog "$1"; then echo plain; else echo "${parts[*]}"; fi; }
 
 work=$(mktemp -d)
 program_pid=
@@ -118,8 +159,8 @@ find_redis() (
 version() {
   case ${language[$1]} in
     python) sed -n "s/^${distribution[$1]}==//p" "$(python_requirements "$1")" ;;
-    node) sed -nE "s|.*\"${distribution[$1]}\": \"(.*)\".*|\1|p" "$here/node/packages/$1/package.json" ;;
-    php) printf 5.4 ;;
+    node) sed -nE "s|.*\"${distribution[$1]}\": \"(.*)\".*|\1|p" "$here/node/packages/$(framework_of "$1")/package.json" ;;
+    php | ruby) printf '%s' "${debian_versions[${distribution[$1]}]}" ;;
   esac
 }
 
@@ -150,11 +191,13 @@ failures=0
 
 # Runs `command`, which is the program $1, for the part $2.
 run_program() {
-  local name=$1 part=$2 output=$work/output status=0 victim='' began=$SECONDS problem=''
+  local name=$1 part=$2 output=$work/output status=0 victim='' began=$SECONDS problem='' limit=90
+  if is_backlog "$name"; then limit=$((limit + ${size:-0} / 500)); fi
   choose_address
   [[ $part == plain ]] || victim=${CLUSTER_PIDS[leader]}
   cluster_say "--- $name, $part"
-  LEADER_PID=$victim timeout --kill-after=5 90 "${command[@]}" "${address%:*}" "${address##*:}" </dev/null >"$output" 2>&1 &
+  LEADER_PID=$victim BACKLOG_SIZE=$size timeout --kill-after=5 "$limit" "${command[@]}" "${address%:*}" "${address##*:}" \
+    </dev/null >"$output" 2>&1 &
   program_pid=$!
   while kill -0 "$program_pid" 2>/dev/null; do
     servers_tend >/dev/null
@@ -195,11 +238,11 @@ print_table() {
 runnable=()
 skipped=()
 for name in "${programs[@]}"; do
-  if [[ ${language[$name]} != php ]]; then
+  if [[ ${language[$name]} != php && ${language[$name]} != ruby ]]; then
     "prepare_${language[$name]}" "$name"
-  elif ! prepare_php "$name"; then
+  elif ! "prepare_${language[$name]}" "$name"; then
     skipped+=("$name: $missing")
-    for part in "${parts[@]}"; do outcome[$name,$part]=skipped; done
+    for part in $(parts_of "$name"); do outcome[$name,$part]=skipped; done
     ((${#named[@]} == 0)) || failures=$((failures + 1))
     continue
   fi
@@ -212,7 +255,7 @@ SECONDS=0
 servers_start
 for name in "${runnable[@]}"; do
   "prepare_${language[$name]}" "$name"
-  for part in "${parts[@]}"; do run_program "$name" "$part"; done
+  for part in $(parts_of "$name"); do run_program "$name" "$part"; done
 done
 
 print_table
