@@ -94,6 +94,7 @@ pub const EXPECTED: &[&str] = &[
     "scripts_only_read",
     "script_stopped",
     "command_in_parts",
+    "heavy_command_applied",
     "write_lost",
     "write_torn",
     "core_alone",

@@ -29,6 +29,10 @@ impl Probe for Counted {
         self.next.applied(index, term, proposal, outcome, repeated);
     }
 
+    fn applied_payload(&self, index: u64, term: u64, payload: &[u8]) {
+        self.next.applied_payload(index, term, payload);
+    }
+
     fn appended(&self, index: u64) {
         self.traces(|traces| traces.appended(index));
         self.next.appended(index);

@@ -18,6 +18,9 @@ use super::{PeerError, Peers};
 use crate::types::NodeId;
 use crate::world::{OnAnswer, OnRequest, RpcKind};
 
+/// A command or a result with more bytes is decoded on another thread, because heartbeats need this one.
+pub(super) const LARGE_BYTES: usize = 4 << 20;
+
 /// A command for the leader.
 #[derive(Debug, Clone, Copy)]
 pub struct Execute<'c> {
@@ -205,7 +208,13 @@ impl Peers {
                 client.execute(request).await
             })
             .await?;
-        Ok(executed_from_pb(answer.result))
+        match &answer.result {
+            Some(pb::ExecuteResult { result: Some(Kind::Executed(it)) }) if LARGE_BYTES < it.applied.len() => {
+                let decoding = self.world.blocking(move || Ok(executed_from_pb(answer.result)));
+                Ok(Box::pin(decoding).await.unwrap_or_else(|_| Err(unreadable())))
+            }
+            _ => Ok(executed_from_pb(answer.result)),
+        }
     }
 
     /// Forwards a group read that may wait. Calls `on_blocked` when the leader reports that it waits.

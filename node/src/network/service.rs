@@ -44,6 +44,8 @@ use crate::world::{World, spawn};
 
 /// Messages of a snapshot transfer that are prepared before the connection takes them.
 const SNAPSHOT_ANSWERS: usize = 2;
+/// A command that has taken longer may have a large result, which is therefore encoded on another thread.
+const LARGE_RESULT_TIME: std::time::Duration = std::time::Duration::from_millis(100);
 
 /// Executes on the leader what followers ask for. A call is dropped when the caller goes away.
 #[tonic::async_trait]
@@ -341,12 +343,22 @@ impl RaftService for RaftApi {
     async fn execute(&self, request: Request<pb::ExecuteRequest>) -> Result<Response<pb::ExecuteResponse>, Status> {
         let request = request.into_inner();
         let from = self.0.admit(request.envelope.as_ref(), None)?;
-        let proposal = decode_proposal(&request.proposal)?;
+        let world = &self.0.world;
+        let bytes = request.proposal;
+        let proposal = match commands::LARGE_BYTES < bytes.len() {
+            true => Box::pin(world.blocking(move || Ok(decode_proposal(&bytes)))).await??,
+            false => decode_proposal(&bytes)?,
+        };
         let call = Execute {
             is_first_attempt: request.is_first_attempt,
             ..Execute::from_proposal(&proposal, 0, request.queue_timeout_ms)
         };
-        let result = commands::executed_to_pb(self.0.commands.execute(from, call, &|| {}).await);
+        let began = tokio::time::Instant::now();
+        let executed = self.0.commands.execute(from, call, &|| {}).await;
+        let result = match LARGE_RESULT_TIME < began.elapsed() {
+            true => Box::pin(world.blocking(move || Ok(commands::executed_to_pb(executed)))).await?,
+            false => commands::executed_to_pb(executed),
+        };
         Ok(Response::new(pb::ExecuteResponse { envelope: self.0.sign(from), result: Some(result) }))
     }
 

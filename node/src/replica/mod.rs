@@ -22,6 +22,7 @@ mod leader;
 mod lifecycle;
 mod membership;
 mod outcome;
+mod prepare;
 mod read;
 mod remote;
 mod shared;

@@ -31,6 +31,8 @@ pub(crate) struct Shared {
     pub(crate) state_dir: Arc<StateDir>,
     /// Never held across an await.
     machine: RwLock<Machine>,
+    /// Held by a checkpoint while it changes the state, and while a heavy command is applied to a clone that will replace the state.
+    pub(super) state_changes: tokio::sync::Mutex<()>,
     pub(crate) blocks: Arc<StoredBlocks>,
     /// Coverage of the newest synced checkpoint.
     checkpoint: watch::Sender<Option<SnapshotMeta>>,
@@ -122,6 +124,7 @@ impl Shared {
             log,
             state_dir,
             machine: RwLock::new(machine),
+            state_changes: tokio::sync::Mutex::default(),
             blocks: Arc::new(blocks),
             checkpoint: watch::Sender::new(checkpoint),
             watch,
@@ -148,6 +151,12 @@ impl Shared {
 
     pub(crate) fn machine_mut(&self) -> RwLockWriteGuard<'_, Machine> {
         self.machine.write()
+    }
+
+    /// Changes the state between two log entries.
+    pub(crate) async fn change_state<R>(&self, change: impl FnOnce(&mut Machine) -> R) -> R {
+        let _changes = self.state_changes.lock().await;
+        change(&mut self.machine_mut())
     }
 
     /// Coverage of the newest synced checkpoint; `None` before the first.

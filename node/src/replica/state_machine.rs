@@ -3,19 +3,20 @@
 use std::io;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures::{Stream, StreamExt};
-use millstream_streams::{Applied, ApplyError, Change, Decoded, Part, Parts, Reply};
+use millstream_streams::{Applied, ApplyError, Change, Parts, Reply};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 
 use super::checkpoint::blocks::Cached;
 use super::integrity::digests;
+use super::prepare::Prepared;
 use super::shared::Machine;
 use super::snapshot::install::{self, CheckpointSnapshot, SnapshotData};
 use super::snapshot::send;
 use super::subsystems::Subsystems;
-use crate::types::{LogEntry, LogId, LogPayload, Proposal, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::types::{LogEntry, LogId, LogPayload, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::world::spawn;
 
 /// Entries applied under one hold of the state's lock: queries wait for at most this many.
 const APPLY_CHUNK: usize = 128;
@@ -29,44 +30,16 @@ pub(crate) struct StateMachine {
     parts: Parts,
 }
 
-/// What a log entry means for the state.
-enum Prepared {
-    /// It is blank, a membership, or a part of a command that can no longer be completed.
-    Nothing,
-    /// It is a part of a command, but not the last one.
-    Part,
-    /// It is a command, or completes one. The bytes are those of the whole proposal.
-    Command(Bytes, Result<Decoded, ApplyError>),
-}
-
 impl StateMachine {
     pub(crate) fn new(shared: Arc<Subsystems>) -> Self {
         Self { shared, parts: Parts::default() }
-    }
-
-    /// Decodes an entry before the state is locked. A command in parts is decoded on another thread.
-    async fn prepare(&mut self, entry: &LogEntry) -> io::Result<Prepared> {
-        let LogPayload::Normal(Proposal(bytes)) = &entry.payload else {
-            self.parts.clear();
-            return Ok(Prepared::Nothing);
-        };
-        let decode = |bytes: Bytes| Prepared::Command(bytes.clone(), Decoded::new(&bytes));
-        let Some(part) = Part::decode(bytes) else {
-            self.parts.clear();
-            return Ok(decode(bytes.clone()));
-        };
-        match self.parts.add(entry.log_id.index, part) {
-            Some(all) => Box::pin(self.shared.world.blocking(move || Ok(decode(all.concat().into())))).await,
-            None if self.parts.is_empty() => Ok(Prepared::Nothing),
-            None => Ok(Prepared::Part),
-        }
     }
 
     /// Loads the blocks that group reads and claims need on another thread, because connections and heartbeats need this one.
     async fn read_ahead(&self, entries: &[Prepared]) {
         let proposals = || {
             entries.iter().filter_map(|entry| match entry {
-                Prepared::Command(_, Ok(decoded)) => Some(decoded.proposal()),
+                Prepared::Command(_, decoded) => Some(decoded.proposal()),
                 _ => None,
             })
         };
@@ -103,15 +76,26 @@ impl StateMachine {
         }
         let applied = match prepared {
             Prepared::Command(proposal, decoded) => {
-                let applied = machine.state.apply_decoded(index, decoded?, &*self.shared.blocks, serve)?;
+                let applied = machine.state.apply_decoded(index, decoded, &*self.shared.blocks, serve)?;
                 probe.applied(index, term, &proposal, Some(&applied.outcome), applied.repeated);
                 Some(applied)
             }
+            Prepared::Applied(proposal, done) => {
+                let (clone, applied) = *done;
+                let previous = machine.state.replace(clone);
+                // Freeing what the command has replaced can take as long as the command.
+                spawn(self.shared.world.spawn.blocking(Box::new(move || drop(previous))));
+                probe.applied(index, term, &proposal, Some(&applied.outcome), applied.repeated);
+                Some(applied)
+            }
+            Prepared::Failed(error) => return Err(error),
             Prepared::Nothing | Prepared::Part => {
                 probe.applied(index, term, &[], None, false);
                 None
             }
         };
+        let payload = if let LogPayload::Normal(proposal) = &entry.payload { &proposal.0[..] } else { &[] };
+        probe.applied_payload(index, term, payload);
         if let LogPayload::Membership(membership) = entry.payload {
             machine.membership = StoredMembership::new(Some(entry.log_id), membership);
         }
@@ -120,6 +104,59 @@ impl StateMachine {
             self.shared.digests.record_state(&self.shared.data, machine);
         }
         Ok(applied)
+    }
+
+    /// The positions of the entries that must be applied on another thread, as far as the state before them tells.
+    fn heavy_positions(&self, entries: &[Prepared]) -> Vec<usize> {
+        let state = &self.shared.machine().state;
+        (0..).zip(entries).filter(|(_, entry)| entry.is_heavy(&self.shared, state)).map(|(at, _)| at).collect()
+    }
+
+    /// Applies entries under one hold of the state's lock, wakes waiting readers, and answers the clients.
+    fn apply_and_answer(&self, entries: Vec<(EntryResponder<TypeConfig>, Prepared)>) -> io::Result<()> {
+        if entries.is_empty() {
+            return Ok(());
+        }
+        let mut answers = Vec::with_capacity(entries.len());
+        let mut changes: Vec<Change> = Vec::new();
+        let mut identities_changed = false;
+        let applied_index = {
+            let mut machine = self.shared.machine_mut();
+            for ((entry, responder), prepared) in entries {
+                let mut applied = self
+                    .apply_entry(&mut machine, entry, prepared, responder.is_some())
+                    .inspect_err(|error| self.shared.failure.apply_failed(error))
+                    .map_err(|error| io::Error::other(format!("an entry could not be applied: {error}")))?;
+                if let Some(applied) = &mut applied {
+                    changes.append(&mut applied.changes);
+                    identities_changed |= changes_identities(applied);
+                }
+                if let Some(responder) = responder {
+                    answers.push((responder, applied));
+                }
+            }
+            self.shared.refresh_settings(&machine.state);
+            self.shared.checkpoints.set_dirty(&machine.state);
+            let first_ms = machine.state.timers().next().map(|(deadline_ms, _)| deadline_ms);
+            self.shared.first_deadline_ms.send_if_modified(|known| std::mem::replace(known, first_ms) != first_ms);
+            machine.applied_index()
+        };
+        if identities_changed {
+            self.shared.refresh_identities();
+        }
+        // Waiting readers are woken before producers get their answers: once a producer knows that its entry is
+        // appended, the readers are being served.
+        self.shared.watch.notify(&changes);
+        self.shared.applied.send_replace(applied_index);
+        if let [first, .., last] = &mut answers[..]
+            && millstream_streams::mutant!(AnswersExchanged)
+        {
+            std::mem::swap(&mut first.1, &mut last.1);
+        }
+        for (responder, applied) in answers {
+            responder.send(applied);
+        }
+        Ok(())
     }
 }
 
@@ -151,57 +188,36 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 // Heartbeats and answers must not wait for a long backlog.
                 tokio::task::yield_now().await;
             }
-            let mut answers = Vec::with_capacity(chunk.len());
-            let mut changes: Vec<Change> = Vec::new();
-            let mut identities_changed = false;
             // The proposals of this node have passed the throttle, and their clients wait.
             let has_proposals = chunk.iter().flatten().any(|(_, responder)| responder.is_some());
             if !has_proposals && self.shared.checkpoints.backpressure.is_full() {
                 self.shared.world.probe.mark("back_pressure");
-                self.shared.checkpoints.backpressure.wait().await;
+                let waiting = self.shared.checkpoints.backpressure.wait();
+                match self.shared.checkpoints.lacks_large_command() {
+                    true => Box::pin(self.shared.busy.during(waiting)).await,
+                    false => waiting.await,
+                }
             }
             let chunk = chunk.into_iter().collect::<io::Result<Vec<_>>>()?;
             let mut prepared = Vec::with_capacity(chunk.len());
             for (entry, _) in &chunk {
-                prepared.push(self.prepare(entry).await?);
+                prepared.push(Prepared::new(&self.shared, &mut self.parts, entry).await?);
             }
             self.read_ahead(&prepared).await;
-            let applied_index = {
-                let mut machine = self.shared.machine_mut();
-                for ((entry, responder), prepared) in chunk.into_iter().zip(prepared) {
-                    let mut applied = self
-                        .apply_entry(&mut machine, entry, prepared, responder.is_some())
-                        .inspect_err(|error| self.shared.failure.apply_failed(error))
-                        .map_err(|error| io::Error::other(format!("an entry could not be applied: {error}")))?;
-                    if let Some(applied) = &mut applied {
-                        changes.append(&mut applied.changes);
-                        identities_changed |= changes_identities(applied);
-                    }
-                    if let Some(responder) = responder {
-                        answers.push((responder, applied));
-                    }
+            let mut light = Vec::with_capacity(chunk.len());
+            let heavy = self.heavy_positions(&prepared);
+            for (at, ((entry, responder), prepared)) in chunk.into_iter().zip(prepared).enumerate() {
+                if !heavy.contains(&at) {
+                    light.push(((entry, responder), prepared));
+                    continue;
                 }
-                self.shared.refresh_settings(&machine.state);
-                self.shared.checkpoints.set_dirty(&machine.state);
-                let first_ms = machine.state.timers().next().map(|(deadline_ms, _)| deadline_ms);
-                self.shared.first_deadline_ms.send_if_modified(|known| std::mem::replace(known, first_ms) != first_ms);
-                machine.applied_index()
-            };
-            if identities_changed {
-                self.shared.refresh_identities();
+                self.apply_and_answer(std::mem::take(&mut light))?;
+                let _changes = self.shared.state_changes.lock().await;
+                let applying = prepared.applied_to_clone(&self.shared, entry.log_id.index, responder.is_some());
+                let applied = Box::pin(applying).await?;
+                self.apply_and_answer(vec![((entry, responder), applied)])?;
             }
-            // Waiting readers are woken before producers get their answers: once a producer knows that its entry is
-            // appended, the readers are being served.
-            self.shared.watch.notify(&changes);
-            self.shared.applied.send_replace(applied_index);
-            if let [first, .., last] = &mut answers[..]
-                && millstream_streams::mutant!(AnswersExchanged)
-            {
-                std::mem::swap(&mut first.1, &mut last.1);
-            }
-            for (responder, applied) in answers {
-                responder.send(applied);
-            }
+            self.apply_and_answer(light)?;
         }
         Ok(())
     }

@@ -233,7 +233,19 @@ impl Service {
     /// Waits until this node has applied a committed entry, as long as it would wait for a leader.
     pub(crate) async fn applied(&self, index: u64) -> Result<()> {
         let applied = self.replica.read_barrier(Freshness::Local { min_applied_index: index });
-        Ok(tokio::time::timeout(self.timeouts.leader, applied).await.unwrap_or(Err(Unavailable::NotReady))?)
+        let mut applied = std::pin::pin!(applied);
+        loop {
+            match tokio::time::timeout(self.timeouts.leader, &mut applied).await {
+                Ok(result) => return Ok(result?),
+                Err(_) if self.is_behind_for_heavy_command(self.timeouts.leader) => {}
+                Err(_) => return Err(Unavailable::NotReady.into()),
+            }
+        }
+    }
+
+    /// Returns true if a caller that waits at all, for `timeout`, must wait longer, because this node applies a heavy command.
+    fn is_behind_for_heavy_command(&self, timeout: Duration) -> bool {
+        !timeout.is_zero() && self.replica.is_busy()
     }
 
     /// Waits until the state of this node is as fresh as asked, and at most `timeout` for a leader.
@@ -251,7 +263,7 @@ impl Service {
                 Err(unavailable) => unavailable,
             };
             let pause = Instant::now() + BARRIER_PAUSE;
-            if end <= pause {
+            if end <= pause && !(unavailable == Unavailable::NotReady && self.is_behind_for_heavy_command(timeout)) {
                 return Err(unavailable.into());
             }
             tokio::select! {

@@ -9,10 +9,16 @@ use millstream_streams::{Blocks, Outcome, State};
 /// they must return soon and must not call the node.
 pub trait Probe: Send + Sync + 'static {
     /// The entry at `index` and `term` was applied to this node's state, for the first time or again after a restart.
-    /// `proposal`: its bytes, empty if it has no command (a blank entry or a membership); `outcome`: that of the
+    /// `proposal`: the bytes of the command that it has or completes, empty if there is none; `outcome`: that of the
     /// command. `repeated`: the session had the outcome already, and nothing was executed.
     fn applied(&self, index: u64, term: u64, proposal: &[u8], outcome: Option<&Outcome>, repeated: bool) {
         let _ = (index, term, proposal, outcome, repeated);
+    }
+
+    /// Follows [`applied`](Self::applied) with the bytes that the entry has in the log, which may be only a part of a command. They are
+    /// empty for a blank entry or a membership.
+    fn applied_payload(&self, index: u64, term: u64, payload: &[u8]) {
+        let _ = (index, term, payload);
     }
 
     /// The entry at `index` was passed to the log.
@@ -69,7 +75,7 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 44] = [
+pub const MARKS: [(&str, &str); 45] = [
     ("asked_again", "a command with an unknown outcome was sent again, and answered"),
     ("back_pressure", "apply waited for a checkpoint"),
     ("blocks_read_ahead", "blocks were loaded on another thread before a group read or a claim was applied"),
@@ -85,6 +91,7 @@ pub const MARKS: [(&str, &str); 44] = [
     ("entries_refused_full", "this node refused entries because its disk was full"),
     ("existing_cluster_found", "this node formed no cluster, as an initial member belongs to one"),
     ("forwarded", "a call was forwarded to the leader"),
+    ("heavy_command_applied", "a large or slow command was applied on another thread"),
     (
         "late_delivery_ruled_out",
         "a group read without a result made its number invalid, as a late attempt might still deliver",

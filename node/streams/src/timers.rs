@@ -71,7 +71,7 @@ impl Timer {
 }
 
 /// Timers by their deadlines, in milliseconds of the state's clock. The owner of a timer remembers its deadline.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Timers(BTreeSet<(u64, Timer)>);
 
 impl Timers {

@@ -29,6 +29,18 @@ impl Replica {
         self.state.apply(self.state.applied_index() + 1, &proposal, &self.store, false).unwrap().outcome
     }
 
+    /// Applies every other command as a node applies a heavy one.
+    fn apply_to_clone(&mut self, at_ms: u64, command: Command) -> Outcome {
+        if at_ms.is_multiple_of(2) {
+            return self.apply(at_ms, command);
+        }
+        let mut clone = Replica { state: self.state.clone(), store: std::mem::take(&mut self.store) };
+        let outcome = clone.apply(at_ms, command);
+        self.state.replace(clone.state);
+        self.store = clone.store;
+        outcome
+    }
+
     fn run(&mut self, request: &str) -> Datum {
         match self.apply(0, redis_command(0, request)) {
             Ok(Reply::ValuesWritten(ValuesWritten(result)) | Reply::Answer(Answer::Values(result))) => result,
@@ -139,7 +151,7 @@ fn trials_rollbacks_checkpoints_and_restarts_change_nothing() {
                 }
             }
             let outcome = plain.apply(at_ms, command.clone());
-            assert_eq!(leader.apply(at_ms, command.clone()), outcome, "seed {seed} at {at_ms}");
+            assert_eq!(leader.apply_to_clone(at_ms, command.clone()), outcome, "seed {seed} at {at_ms}");
             assert_eq!(restarted.apply(at_ms, command), outcome, "seed {seed} at {at_ms}");
             if random.below(8) == 0 {
                 restarted.restart();

@@ -275,8 +275,11 @@ struct Probes {
 
 impl Probe for Probes {
     fn applied(&self, index: u64, term: u64, proposal: &[u8], outcome: Option<&Outcome>, repeated: bool) {
-        self.events.applied(index, term, proposal, outcome, repeated);
         self.witness.applied(index, term, proposal, outcome, repeated);
+    }
+
+    fn applied_payload(&self, index: u64, term: u64, payload: &[u8]) {
+        self.events.applied_payload(index, term, payload);
     }
 
     fn committed(&self, index: u64, term: u64) {

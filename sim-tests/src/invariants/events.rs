@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use millstream_node::world::Probe;
-use millstream_streams::{Blocks, Outcome, State};
+use millstream_streams::{Blocks, State};
 use parking_lot::Mutex;
 
 use crate::trace::fingerprint;
@@ -60,8 +60,8 @@ pub struct Listener {
 }
 
 impl Probe for Listener {
-    fn applied(&self, index: u64, term: u64, proposal: &[u8], _: Option<&Outcome>, _: bool) {
-        self.events.push(self.node, EventKind::Applied { index, term, proposal: fingerprint(proposal) });
+    fn applied_payload(&self, index: u64, term: u64, payload: &[u8]) {
+        self.events.push(self.node, EventKind::Applied { index, term, proposal: fingerprint(payload) });
     }
 
     fn committed(&self, index: u64, term: u64) {

@@ -9,7 +9,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use millstream_streams::rows::Garbage;
@@ -23,7 +23,7 @@ use super::rows;
 use super::unwritten::Unwritten;
 use crate::config::Engine;
 use crate::replica::disk::space::{self, FreeSpace};
-use crate::replica::shared::Shared;
+use crate::replica::shared::{Machine, Shared};
 use crate::storage::{Batch, StoreError};
 use crate::types::{LogId, NodeId, SnapshotMeta};
 use crate::world::spawn;
@@ -51,6 +51,8 @@ pub(crate) struct Checkpoints {
     /// Wakes the schedule when a checkpoint is due by the bytes of changed state.
     pub(super) due: Notify,
     deletions_max: AtomicUsize,
+    /// The log index of the last command that was written in parts.
+    large_index: AtomicU64,
     pub(crate) pins: Arc<Pins>,
     /// Held by the task that changes the store (a checkpoint, an installed snapshot, garbage collection), from reading the
     /// state until the state knows that its rows are stored. Taken before a [`WriteTurn`](super::pins::WriteTurn),
@@ -70,10 +72,11 @@ impl Checkpoints {
         let backpressure = Backpressure::new(bytes_max);
         let deletions_max = AtomicUsize::new(deletions_max);
         let due = Notify::new();
+        let large_index = AtomicU64::new(0);
         let pins = Arc::default();
         let writer = Arc::default();
         let unwritten = parking_lot::Mutex::default();
-        Arc::new(Self { shared, free_space, backpressure, due, deletions_max, pins, writer, unwritten })
+        Arc::new(Self { shared, free_space, backpressure, due, deletions_max, large_index, pins, writer, unwritten })
     }
 
     /// Lifts the lower limits of a store without packs.
@@ -92,6 +95,16 @@ impl Checkpoints {
     /// otherwise.
     pub(super) fn dirty_bytes_due(&self) -> u64 {
         dirty_bytes_due(self.shared.config.checkpoint.dirty_bytes, self.backpressure.bytes_max(), self.shared.node_id())
+    }
+
+    /// Notes a command that may exceed the limit of changed state by itself.
+    pub(crate) fn note_large_command(&self, index: u64) {
+        self.large_index.store(index, Ordering::Relaxed);
+    }
+
+    /// Returns true if the store does not have such a command yet. Backpressure is then no sign of an overload.
+    pub(crate) fn lacks_large_command(&self) -> bool {
+        self.shared.checkpoint_index() < self.large_index.load(Ordering::Relaxed)
     }
 
     /// Records the bytes of changes in the state. Call it while the state is locked.
@@ -224,9 +237,8 @@ impl Checkpoints {
     }
 
     /// Begins to take the changes after `taken` from the state. `None`: there are none.
-    fn begin(&self, taken: Option<LogId>) -> Option<SnapshotMeta> {
+    fn begin(&self, machine: &mut Machine, taken: Option<LogId>) -> Option<SnapshotMeta> {
         let shared = &self.shared;
-        let mut machine = shared.machine_mut();
         if machine.last_complete == taken {
             return None;
         }
@@ -244,11 +256,11 @@ impl Checkpoints {
         // An installed snapshot has replaced the state from which older rows came.
         let earlier = self.unwritten.lock().take().filter(|earlier| earlier.after == covered);
         let taken = earlier.as_ref().map_or(covered, |earlier| earlier.meta.last_log_id);
-        let Some(meta) = self.begin(taken) else { return Ok(earlier) };
+        let Some(meta) = shared.change_state(|machine| self.begin(machine, taken)).await else { return Ok(earlier) };
         let frozen = loop {
             // Commands are applied in between.
             tokio::task::yield_now().await;
-            let taken = shared.machine_mut().state.continue_freeze(FREEZE_CHUNK);
+            let taken = shared.change_state(|machine| machine.state.continue_freeze(FREEZE_CHUNK)).await;
             if let Some(frozen) = taken {
                 break frozen;
             }
@@ -356,7 +368,7 @@ pub(in crate::replica) fn batch(
 async fn thaw(shared: &Arc<Shared>, bodies: Vec<FrozenBody>) -> io::Result<()> {
     let mut freed = Vec::new();
     for chunk in bodies.chunks(THAW_CHUNK) {
-        freed.append(&mut shared.machine_mut().state.thaw(chunk));
+        freed.append(&mut shared.change_state(|machine| machine.state.thaw(chunk)).await);
         tokio::task::yield_now().await;
     }
     shared

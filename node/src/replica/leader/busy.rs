@@ -1,4 +1,4 @@
-//! Tells waiting commands that the leader is busy with a long script or a large command, and has not failed.
+//! Tells waiting commands that a node is busy with a long script or a large command, and has not failed.
 //!
 //! As in Redis, they wait until that work is done. Without this, they would end with an unknown outcome after a few seconds.
 

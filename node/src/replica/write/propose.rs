@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use millstream_streams::limits::COMMAND_BYTES_MAX;
 use millstream_streams::{Applied, Command, Part, Refusal, RequestId, encode_proposal};
@@ -86,7 +85,9 @@ impl Replica {
         if !matches!(command, Command::SetTimeOffset(_)) {
             self.synchronize_time().await?;
         }
-        let admitted = self.wait_for_admission(command.byte_len(), timeout.unwrap_or(ADMISSION_TIME)).await;
+        let bytes = command.byte_len();
+        let is_large = inner.shared.config.log.part_bytes < bytes && self.may_have_parts(command);
+        let admitted = self.wait_for_admission(bytes, is_large, timeout.unwrap_or(ADMISSION_TIME)).await;
         let admitted = admitted.inspect_err(|_| probe.mark("overloaded"))?;
         if !self.is_ready() {
             return Err(Unavailable::NotReady);
@@ -103,13 +104,17 @@ impl Replica {
             return Ok(Committed::refused(refusal));
         }
         let older = without_newer_fields(command, || self.feature_level());
-        let proposal = encode_proposal(at_ms, request, older.as_ref().unwrap_or(command), bytes_max, users_at);
-        let (earlier_parts, last) = match self.log_entries(command, proposal) {
-            Ok(entries) => entries,
-            Err(refusal) => return Ok(Committed::refused(refusal)),
+        let command = older.as_ref().unwrap_or(command);
+        let mut entries = if is_large {
+            Box::pin(self.encode_in_parts(at_ms, request, command, users_at)).await?
+        } else {
+            vec![Proposal(encode_proposal(at_ms, request, command, bytes_max, users_at))]
         };
-        let is_large = !earlier_parts.is_empty();
-        let written = inner.proposer.propose(earlier_parts, last);
+        let Some(last) = entries.pop().filter(|last| last.0.len() <= COMMAND_BYTES_MAX) else {
+            let limit = COMMAND_BYTES_MAX as u64;
+            return Ok(Committed::refused(Refusal::LimitExceeded { field: "command".to_owned(), limit }));
+        };
+        let written = inner.proposer.propose(entries, last);
         on_queued();
         let written = if is_large { Box::pin(inner.shared.busy.during(written)).await } else { written.await };
         let response = match written {
@@ -137,25 +142,49 @@ impl Replica {
         }
     }
 
-    /// The log entries for the encoded proposal of a command: the earlier [parts](Part) if it is large, and the last one.
-    fn log_entries(&self, command: &Command, proposal: Bytes) -> Result<(Vec<Proposal>, Proposal), Refusal> {
+    fn may_have_parts(&self, command: &Command) -> bool {
+        self.inner.shared.limits().is_some() && command.may_have_parts()
+    }
+
+    /// Encodes a large command as the log entries of its [parts](Part), on another thread.
+    async fn encode_in_parts(
+        &self,
+        at_ms: u64,
+        request: Option<RequestId>,
+        command: &Command,
+        users_at: u64,
+    ) -> Result<Vec<Proposal>, Unavailable> {
         let shared = &self.inner.shared;
+        shared.world.probe.mark("command_in_parts");
+        let bytes_max = shared.config.limits.response_bytes_max as u64;
         let part_bytes = shared.config.log.part_bytes;
-        if part_bytes < proposal.len() && shared.limits().is_some() && command.may_have_parts() {
-            shared.world.probe.mark("command_in_parts");
-            let mut parts: Vec<_> = Part::split(&proposal, part_bytes).map(Proposal).collect();
-            if let Some(last) = parts.pop() {
-                return Ok((parts, last));
-            }
+        // The clone shares the bytes of the values.
+        let command = command.clone();
+        let encode = move || {
+            let proposal = encode_proposal(at_ms, request, &command, bytes_max, users_at);
+            Ok(Part::split(&proposal, part_bytes).map(Proposal).collect())
+        };
+        shared.busy.during(shared.world.blocking(encode)).await.map_err(|_| Unavailable::NotReady)
+    }
+
+    /// Waits for admission. A large command, and one that follows it, wait longer than `timeout`: the checkpoint of a large command
+    /// takes time even on an idle node.
+    async fn wait_for_admission(
+        &self,
+        bytes: usize,
+        is_large: bool,
+        timeout: Duration,
+    ) -> Result<Admitted<'_>, Unavailable> {
+        let shared = &self.inner.shared;
+        if is_large || shared.checkpoints.backpressure.delays(bytes) && shared.checkpoints.lacks_large_command() {
+            let timeout = timeout.max(shared.config.limits.call_time_max);
+            return Box::pin(shared.busy.during(self.admit_within(bytes, timeout))).await;
         }
-        if COMMAND_BYTES_MAX < proposal.len() {
-            return Err(Refusal::LimitExceeded { field: "command".to_owned(), limit: COMMAND_BYTES_MAX as u64 });
-        }
-        Ok((Vec::new(), Proposal(proposal)))
+        self.admit_within(bytes, timeout).await
     }
 
     /// Waits at most `timeout` until there is memory for the effects of a command, and room in the log.
-    async fn wait_for_admission(&self, bytes: usize, mut timeout: Duration) -> Result<Admitted<'_>, Unavailable> {
+    async fn admit_within(&self, bytes: usize, mut timeout: Duration) -> Result<Admitted<'_>, Unavailable> {
         let shared = &self.inner.shared;
         let backpressure = &shared.checkpoints.backpressure;
         // A follower refuses the command anyway, with a better reason.
@@ -174,7 +203,12 @@ impl Replica {
     pub(crate) fn makes_progress(&self) -> bool {
         let silence_max = if is_alone(&self.inner.raft) { SILENCE_MAX_ALONE } else { SILENCE_MAX };
         matches!(self.leadership(), Leadership::Leader { .. })
-            && (self.inner.shared.admission.since_commit() < silence_max || self.inner.shared.busy.is_busy())
+            && (self.inner.shared.admission.since_commit() < silence_max || self.is_busy())
+    }
+
+    /// Whether this node has recently worked on a long script or a large command.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.inner.shared.busy.is_busy()
     }
 
     /// Whether the leader has recently said that commands wait for a long script or a large command.

@@ -53,7 +53,7 @@ pub(crate) struct Wire {
     /// How often input has arrived.
     arrivals: u64,
     /// Replies to send, the oldest first, without those in `output`.
-    waiting: VecDeque<BytesMut>,
+    waiting: VecDeque<Bytes>,
     /// Bytes in `waiting`.
     waiting_held: usize,
     output: BytesMut,
@@ -211,6 +211,15 @@ impl Wire {
 
     /// Adds a reply to the output.
     pub(crate) fn put(&mut self, reply: &Resp, version: Version) {
+        // The reply of a script can have hundreds of megabytes, which are not copied.
+        if let Resp::Encoded(bytes) = reply
+            && UNSENT_MAX < bytes.len()
+        {
+            self.begin_piece();
+            self.unsent += bytes.len();
+            self.add_piece(bytes.clone());
+            return;
+        }
         let before = self.output.len();
         reply.encode(version, &mut self.output);
         self.unsent += self.output.len() - before;
@@ -225,13 +234,20 @@ impl Wire {
     }
 
     fn begin_piece(&mut self) {
-        self.waiting_held += resident(&self.output);
-        self.waiting.push_back(std::mem::take(&mut self.output));
+        if !self.output.is_empty() {
+            let piece = std::mem::take(&mut self.output).freeze();
+            self.add_piece(piece);
+        }
+    }
+
+    fn add_piece(&mut self, piece: Bytes) {
+        self.waiting_held += piece.len();
+        self.waiting.push_back(piece);
     }
 
     /// Sends the replies if they have many bytes, without waiting. Returns [`must_send`](Self::must_send).
     pub(crate) async fn send_much(&mut self) -> io::Result<bool> {
-        if self.output.len() < WRITE {
+        if self.output.len() < WRITE && !self.must_send() {
             return Ok(false);
         }
         self.begin_piece();
@@ -315,7 +331,7 @@ impl Wire {
     /// Sends replies; ready once all have been sent.
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while 0 < self.unsent {
-            let piece = self.waiting.front().unwrap_or(&self.output);
+            let piece = self.waiting.front().map_or(&self.output[..], |piece| piece);
             let rest = piece.get(self.sent..).unwrap_or_default();
             let sent = ready!(Pin::new(&mut self.io).poll_write(cx, rest))?;
             if sent == 0 {
@@ -332,7 +348,7 @@ impl Wire {
             if is_whole {
                 self.sent = 0;
                 match self.waiting.pop_front() {
-                    Some(piece) => self.waiting_held -= resident(&piece),
+                    Some(piece) => self.waiting_held -= piece.len(),
                     None if READ_MIN < self.output.capacity() => self.output = BytesMut::new(),
                     None => self.output.clear(),
                 }

@@ -33,7 +33,7 @@ row_kind! {
     ["node_id", "incarnation", "peer_address", "client_address", "redis_address"]
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Nodes {
     by_id: BTreeMap<u64, NodeRecord>,
     /// Nodes that registered since the last freeze.

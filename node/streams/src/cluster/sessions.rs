@@ -48,7 +48,7 @@ row_kind! {
     9 "Replies" RepliesKey { session: u64, page: u64 } => RepliesPage, [".sequence", ".fingerprint", ".outcome"]
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Sessions {
     sessions: BTreeMap<u64, Session>,
     /// Sessions by a time that is not later than that of their last request. It is only updated when the session
@@ -64,7 +64,7 @@ pub(crate) struct Sessions {
     dirty_bytes: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Session {
     head: SessionHead,
     /// The session's time in [`Sessions::by_age`].

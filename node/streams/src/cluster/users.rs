@@ -108,7 +108,7 @@ fn check_name(name: &str) -> Result<(), Refusal> {
     Refusal::check_limit("users.name", name.len() as u64, NAME_BYTES_MAX as u64)
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Users {
     by_name: BTreeMap<String, UserRecord>,
     changed_at: u64,

@@ -162,8 +162,16 @@ impl Keyspace {
 
     /// Undoes all changes since `saved` was cloned from this key space. No freeze may have begun or continued meanwhile.
     pub(crate) fn rollback(&mut self, saved: Keyspace) {
-        debug_assert_eq!(self.changes.freeze, saved.changes.freeze, "a checkpoint has begun within a transaction");
-        let changed = std::mem::replace(self, saved);
-        self.changes.taken.inherit(changed.changes.taken);
+        let mut changed = std::mem::replace(self, saved);
+        self.inherit_freeze(&mut changed);
+    }
+
+    /// Takes over the running freeze from the key space that this clone replaces.
+    pub(crate) fn inherit_freeze(&mut self, original: &mut Keyspace) {
+        debug_assert_eq!(
+            self.changes.freeze, original.changes.freeze,
+            "a checkpoint has begun after the clone was made"
+        );
+        self.changes.taken.inherit(std::mem::take(&mut original.changes.taken));
     }
 }

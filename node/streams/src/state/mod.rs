@@ -28,7 +28,9 @@ use crate::types::cluster_limits::ClusterLimits;
 use crate::types::time_offset::TimeOffset;
 
 /// The key space, the sessions, and the records of the cluster, its nodes and its users.
-#[derive(Debug, Default)]
+///
+/// A clone shares the key space, and copies the rest. It can write no checkpoint before it has [replaced](State::replace) its original.
+#[derive(Debug, Clone, Default)]
 pub struct State {
     pub(crate) meta: Meta,
     pub(crate) keyspace: Keyspace,
@@ -49,6 +51,14 @@ impl State {
     /// The state before the first command.
     pub fn new() -> State {
         State::default()
+    }
+
+    /// Continues with a clone that has applied further commands, and returns the previous state. No freeze may have begun or continued,
+    /// and nothing may have been thawed, since it was cloned.
+    pub fn replace(&mut self, clone: State) -> State {
+        let mut previous = std::mem::replace(self, clone);
+        self.keyspace.inherit_freeze(&mut previous.keyspace);
+        previous
     }
 
     /// The state's clock in milliseconds, as of the last command. Never decreases. See [`TimeOffset`].

@@ -129,9 +129,13 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
     /// Returns the entry, and whether it was the first of this node.
     fn remove(&mut self, key: &K) -> Option<((K, V), bool)> {
         match self {
-            Node::Leaf(entries) => search(entries, key).ok().map(|index| (remove_at(entries, index), index == 0)),
+            // Most entries that are removed are the oldest of a queue.
+            Node::Leaf(entries) if entries.first().is_some_and(|first| first.0 == *key) => {
+                Some((remove_at(entries, 0), true))
+            }
+            Node::Leaf(entries) => search(entries, key).ok().map(|index| (remove_at(entries, index), false)),
             Node::Branch(children) => {
-                let index = child_for(children, key);
+                let index = if children[0].0 == *key { 0 } else { child_for(children, key) };
                 let (least, child) = &mut children.make_mut()[index];
                 let (entry, was_first) = child.remove(key)?;
                 if was_first {
