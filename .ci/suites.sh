@@ -60,6 +60,8 @@ suite bounds default --needs=programs --needs=sim-build "$built/bounds" --entrie
 # Not a part of `sim-build`, whose assertions would be counted.
 suite instructions-build build cargo build --release -p millstream-node -p millstream-cli -p millstream-client --example instructions
 suite instructions rotation --needs=instructions-build "$built/examples/instructions"
+suite growth rotation --needs=instructions-build "$built/examples/instructions" --growth
+suite backlogs release --needs=programs client/interop/frameworks/run.sh --backlogs --size 200000
 suite packages release --needs=programs deploy/package-test.sh
 suite containers release --needs=programs deploy/compose-test.sh
 suite kubernetes release --needs=programs deploy/helm/test.sh

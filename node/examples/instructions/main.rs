@@ -4,6 +4,7 @@
 //! ```sh
 //! cargo run --release -p millstream-node --example instructions               # fails if an operation needs many more
 //! cargo run --release -p millstream-node --example instructions -- --update   # writes the present counts to expected.txt
+//! cargo run --release -p millstream-node --example instructions -- --growth   # checks the complexity of all commands
 //! ```
 //!
 //! To see where the instructions of a workload are spent, run its name under callgrind:
@@ -20,6 +21,7 @@
 
 mod codec;
 mod compare;
+mod growth;
 mod log;
 mod permissions;
 mod resp;
@@ -102,10 +104,13 @@ fn main() -> ExitCode {
         None if !check() => return ExitCode::FAILURE,
         None => {}
         Some("--update") => update(),
+        Some("--growth") if !growth::check() => return ExitCode::FAILURE,
+        Some("--growth") => {}
+        Some("--size") => growth::run(std::env::args().nth(2).and_then(|size| size.parse().ok()).expect("a size")),
         Some(name) => match WORKLOADS.iter().find(|(workload, _)| *workload == name) {
             Some((_, run)) => run(),
             None => {
-                eprintln!("usage: instructions [--update | WORKLOAD]");
+                eprintln!("usage: instructions [--update | --growth | WORKLOAD]");
                 return ExitCode::from(2);
             }
         },
