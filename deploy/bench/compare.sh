@@ -19,7 +19,7 @@ Measures appends of 100 bytes with 1, 16 and 256 clients, all on this machine: R
 alone and with two replicas, Millstream with one and three nodes, and etcd and NATS JetStream with three nodes. Each
 client has one connection and waits for each answer. The servers take turns, because the speed of a machine varies.
 Then measures reads and mixed pipelines on Redis, alone and with two replicas, and at the leader and a follower of three
-nodes, and likewise the loads on values: SET, ZADD, GET and BullMQ. Last come the storage loads, each on new servers:
+nodes, and likewise the loads on values: SET, ZADD, GET, scripts and BullMQ. Last come the storage loads, on new servers:
 appends to 100,000 streams, and appends of 8,192 bytes. Prints the medians as the tables of docs/performance.md.
 keys.sh measures the memory and the expiry of keys.
 

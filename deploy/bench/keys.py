@@ -5,6 +5,8 @@ memory: bytes of resident memory for each key, in the process that has grown mos
 idle:   CPU time of all processes in ms per second, with keys that do not expire, and after they got a TTL of a day.
 expiry: the longest latency of another client in ms, before keys expire together and while they do.
 large:  the time of each of LARGE_COMMANDS in ms, on collections whose size is the argument `keys`.
+stall:  the longest latency of another client in ms, during RENAME of a list of 800 MiB, and during FLUSHALL ASYNC of the keys.
+backlog: CPU time of all processes in µs for one call of JOB, with 10,000 jobs waiting, and with `keys` jobs.
 """
 
 import argparse
@@ -13,16 +15,22 @@ import os
 import socket
 import time
 from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 PIPELINE = 1000
 DAY_MS = 86_400_000
 # The unions come last, because later commands would wait for the checkpoints of their results.
 LARGE_COMMANDS = ["LREM list 0 absent", "DEL list", "SUNIONSTORE union set set", "ZUNIONSTORE union 2 sorted set"]
+# Adds a job to a list and a sorted set, and takes the oldest one from both.
+JOB = (
+    "local id = 'new:' .. redis.call('INCR', 'id') redis.call('LPUSH', 'list', id) redis.call('ZADD', 'sorted', 2, id) "
+    "return redis.call('ZREM', 'sorted', redis.call('RPOP', 'list'))"
+)
 
 
 class Connection:
-    """A RESP2 connection for commands that have no spaces in their arguments and a reply of one line."""
+    """A RESP2 connection for commands in the inline format that have a reply of one line."""
 
     def __init__(self, address: str) -> None:
         host, port = address.rsplit(":", 1)
@@ -126,13 +134,17 @@ def measure_expiry(connection: Connection, count: int, seconds: int, settle: int
     return latencies
 
 
-def measure_large(connection: Connection, count: int, settle: int) -> list[float]:
-    for command in ["RPUSH list", "SADD set", "ZADD sorted"]:
+def fill_collections(connection: Connection, commands: list[str], count: int) -> None:
+    for command in commands:
         score = "1 " if command.startswith("Z") else ""
         connection.call_all(
             f"{command} " + " ".join(f"{score}item:{number:011}" for number in range(first, min(first + 100, count)))
             for first in range(0, count, 100)
         )
+
+
+def measure_large(connection: Connection, count: int, settle: int) -> list[float]:
+    fill_collections(connection, ["RPUSH list", "SADD set", "ZADD sorted"], count)
     times = []
     for command in LARGE_COMMANDS:
         time.sleep(settle / 2)
@@ -142,9 +154,40 @@ def measure_large(connection: Connection, count: int, settle: int) -> list[float
     return times
 
 
+def measure_stall(connection: Connection, other: Connection, count: int, settle: int) -> list[float]:
+    def latency_during(command: str) -> float:
+        time.sleep(settle)
+        with ThreadPoolExecutor() as threads:
+            # This includes the checkpoint that follows the command.
+            longest = threads.submit(longest_latency, other, time.time() + settle)
+            time.sleep(0.1)
+            connection.call(command)
+            return longest.result()
+
+    connection.call_all(itertools.repeat(f"RPUSH list {'x' * 8192}", 102_400))
+    rename = latency_during("RENAME list renamed")
+    connection.call("DEL renamed")
+    fill(connection, count)
+    return [rename, latency_during("FLUSHALL ASYNC")]
+
+
+def measure_backlog(connection: Connection, pids: list[int], count: int, settle: int) -> list[float]:
+    calls = 5_000
+    costs = []
+    for waiting in [10_000, count]:
+        connection.call("FLUSHALL")
+        fill_collections(connection, ["LPUSH list", "ZADD sorted"], waiting)
+        time.sleep(settle)
+        before = sum(map(cpu_seconds, pids))
+        for _ in range(calls):
+            connection.call(f'EVAL "{JOB}" 0')
+        costs.append(1e6 * (sum(map(cpu_seconds, pids)) - before) / calls)
+    return costs
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("measurement", choices=["memory", "idle", "expiry", "large"])
+    parser.add_argument("measurement", choices=["memory", "idle", "expiry", "large", "stall", "backlog"])
     parser.add_argument("address", metavar="HOST:PORT")
     parser.add_argument("keys", type=int)
     parser.add_argument("seconds", type=int, help="duration of each observation")
@@ -159,6 +202,10 @@ def main() -> None:
         results = measure_idle(connection, args.pids, args.keys, args.seconds, args.settle)
     elif args.measurement == "large":
         results = measure_large(connection, args.keys, args.settle)
+    elif args.measurement == "stall":
+        results = measure_stall(connection, Connection(args.address), args.keys, args.settle)
+    elif args.measurement == "backlog":
+        results = measure_backlog(connection, args.pids, args.keys, args.settle)
     else:
         results = measure_expiry(connection, args.keys, args.seconds, args.settle)
     print(*(f"{result:.1f}" for result in results))

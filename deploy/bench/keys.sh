@@ -10,7 +10,7 @@ source "$here/common.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: deploy/bench/keys.sh [--keys N] [--expiring N] [--elements N] [--seconds N] [memory | idle | expiry | large]...
+Usage: deploy/bench/keys.sh [--keys N] [--expiring N] [--elements N] [--seconds N] [memory | idle | expiry | large | stall | backlog]...
 
 Measures string keys whose names and values have 16 bytes each, on Redis with `appendfsync always` and at the leader of
 three nodes. Each measurement has new servers, with their data in TMPDIR. Prints the table of docs/performance.md.
@@ -19,10 +19,12 @@ three nodes. Each measurement has new servers, with their data in TMPDIR. Prints
   idle          the CPU time of idle servers, with keys that do not expire, and with keys that expire in a day
   expiry        the longest latency of a client that writes and reads, before keys expire together and while they do
   large         the time of commands that examine or delete a whole collection
+  stall         the longest latency of a client during RENAME of a list of 800 MiB, and during FLUSHALL ASYNC
+  backlog       the CPU time of a script that adds one job and takes another, with 10,000 jobs waiting and with as many as keys
 
-  --keys N      the number of keys for memory and idle [1000000]
+  --keys N      the number of keys for memory, idle, stall and backlog [1000000]
   --expiring N  the number of keys for expiry [100000]
-  --elements N  the size of the collections for large. With a million, a union can cause an election and fail [100000]
+  --elements N  the size of the collections for large [100000]
   --seconds N   how long idle and expiry observe the servers, each time. All keys must expire within this time [10]
 
 Downloads Redis 8.8 with micromamba, unless SERVERS_REDIS names a redis-server. Builds Millstream first, unless
@@ -42,7 +44,7 @@ while (($# > 0)); do
       printf -v "${1#--}" %s "$2"
       shift
       ;;
-    memory | idle | expiry | large) measurements+=("$1") ;;
+    memory | idle | expiry | large | stall | backlog) measurements+=("$1") ;;
     -h | --help)
       usage
       exit 0
@@ -54,7 +56,7 @@ while (($# > 0)); do
   esac
   shift
 done
-((${#measurements[@]} > 0)) || measurements=(memory idle expiry large)
+((${#measurements[@]} > 0)) || measurements=(memory idle expiry large stall backlog)
 
 SERVERS_DIR=$(mktemp -d -t millstream-keys.XXXXXX)
 # shellcheck disable=SC2317,SC2329 # called by the trap
@@ -137,6 +139,14 @@ for measurement in "${measurements[@]}"; do
       measure large "$elements"
       print_row "LREM / DEL on a list of $(grouped "$elements") elements, ms" 1 2
       print_row "SUNIONSTORE / ZUNIONSTORE of two such collections, ms" 3 4
+      ;;
+    stall)
+      measure stall "$keys"
+      print_row "longest latency during RENAME of 800 MiB / FLUSHALL ASYNC of $(grouped "$keys") keys, ms" 1 2
+      ;;
+    backlog)
+      measure backlog "$keys"
+      print_row "CPU time of a job with 10,000 / $(grouped "$keys") waiting, µs" 1 2
       ;;
   esac
 done

@@ -1,15 +1,23 @@
 # shellcheck shell=bash disable=SC2154
-# The loads on strings and sorted sets, and BullMQ. Sourced by compare.sh, whose variables and functions it uses.
+# The loads on strings and sorted sets, scripts, and BullMQ. Sourced by compare.sh, whose variables and functions it uses.
 
 # The keys of SET and GET, and the members of ZADD, are chosen at random from this number of names.
 value_names=100000
+
+# It changes a key of each of four types, as the scripts of job queues do.
+writing_script="local id = redis.call('INCR', 'bench-id') redis.call('HSET', 'job:' .. KEYS[1], 'id', id)
+  redis.call('ZADD', 'bench-due', id, KEYS[1]) return redis.call('LPUSH', 'bench-ids', id)"
 
 # The loads: workload, clients, description.
 value_loads() {
   cat <<'TEXT'
 values-set:256:SET of 100 bytes, 256 clients
 values-zadd:256:ZADD to one sorted set, 256 clients
+values-zadds:256:ZADD to many sorted sets, 256 clients
 values-get:1:GET of 100 bytes, pipeline of 100
+values-writing:64:a script with four writes, 64 clients
+values-reading:64:a script that only reads, 64 clients
+values-loop:1:a Lua loop of ten million additions
 values-bullmq:50:BullMQ jobs, added and processed, 50 concurrent
 TEXT
 }
@@ -38,12 +46,23 @@ redis_benchmark() {
   awk -F '","' -v commands="$3" 'NR == 2 { printf "%d %d %d", $2, $5 * 1000, commands }' <<<"$output"
 }
 
+# Like redis_benchmark, for calls of the script $4 with a random key.
+run_script() {
+  local hash
+  hash=$(redis-cli -h "$SERVERS_HOST" -p "${address[$1]##*:}" script load "$4") || return
+  redis_benchmark "$1" "$2" "$3" evalsha "$hash" 1 key:__rand_int__
+}
+
 # Like run_load. redis-benchmark has no limit of time, so the counts are about what Redis handles in a second.
 run_value_load() {
   case $2 in
     values-set) redis_benchmark "$1" "$3" $((40000 * seconds)) -t set -d 100 ;;
     values-zadd) redis_benchmark "$1" "$3" $((40000 * seconds)) zadd bench-sorted __rand_int__ member:__rand_int__ ;;
     values-get) redis_benchmark "$1" "$3" $((400000 * seconds)) -t get -P 100 ;;
+    values-zadds) redis_benchmark "$1" "$3" $((40000 * seconds)) zadd sorted:__rand_int__ __rand_int__ member ;;
+    values-writing) run_script "$1" "$3" $((20000 * seconds)) "$writing_script" ;;
+    values-reading) run_script "$1" "$3" $((40000 * seconds)) "return redis.call('GET', KEYS[1])" ;;
+    values-loop) run_script "$1" "$3" $((15 * seconds)) 'local sum = 0 for n = 1, 1e7 do sum = sum + n end return sum' ;;
     values-bullmq) timeout --kill-after=5 $((seconds + 60)) "${bullmq[@]}" "${address[$1]}" "$3" "$seconds" ;;
   esac
 }
