@@ -15,8 +15,7 @@ use std::path::PathBuf;
 use clap::{Parser, Subcommand};
 use millstream_manual::Manual;
 use millstream_node::config::{
-    CheckOptions, CheckpointOptions, ClientCertificates, Engine, LogOptions, RaftTimes, RespMode, RespOptions,
-    TCP_KEEPALIVE,
+    CheckOptions, CheckpointOptions, ClientCertificates, Engine, LogOptions, RespMode, RespOptions, TCP_KEEPALIVE,
 };
 use millstream_node::offline::Tool;
 
@@ -248,24 +247,25 @@ pub(crate) struct Arguments {
         value_parser = parse::milliseconds
     )]
     script_time_ms: u64,
-    /// Milliseconds between heartbeats
+    /// Milliseconds between heartbeats [default: 150]
     #[arg(
         long,
         help_heading = RAFT,
         env = "MILLSTREAM_HEARTBEAT_MS",
-        default_value_t = RaftTimes::default().heartbeat_ms,
         value_parser = parse::milliseconds
     )]
-    heartbeat_ms: u64,
-    /// Minimum and maximum election timeout in milliseconds: MIN-MAX
+    heartbeat_ms: Option<u64>,
+    /// Minimum and maximum election timeout in milliseconds: MIN-MAX [default: 500-1000]
     #[arg(
         long,
         help_heading = RAFT,
         env = "MILLSTREAM_ELECTION_MS",
-        default_value = "500-1000",
         value_parser = parse::range
     )]
-    election_ms: (u64, u64),
+    election_ms: Option<(u64, u64)>,
+    /// Milliseconds of silence after which followers replace their leader [default: 700, or none if one of the two flags above is set]
+    #[arg(long, help_heading = RAFT, env = "MILLSTREAM_LEADER_TIMEOUT_MS", value_parser = parse::milliseconds)]
+    leader_timeout_ms: Option<u64>,
     /// Maximum number of commands applied between two checkpoints
     #[arg(
         long,

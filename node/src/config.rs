@@ -135,17 +135,18 @@ pub struct TraceOptions {
     pub every: u64,
 }
 
-/// Raft timeouts, in milliseconds. Followers elect another leader when they have not heard of theirs for the longest
-/// election timeout, which is also its lease, and then for an election timeout chosen at random. So failover takes up
-/// to twice `election_ms_max`, and a leader survives a pause that is shorter than the sum of both timeouts.
+/// Raft timeouts, in milliseconds. Followers elect another leader at once when its process is gone, and after the leader timeout when
+/// it is silent. Without a leader timeout they wait for its lease, and then for an election timeout chosen at random.
 #[derive(Debug, Clone)]
 pub struct RaftTimes {
-    /// Heartbeat interval: 150. Should be several times the usual duration of an fsync.
+    /// Heartbeat interval: 150. Must be longer than a round trip between the nodes.
     pub heartbeat_ms: u64,
     /// Shortest election timeout: 500.
     pub election_ms_min: u64,
     /// Longest election timeout, and the leader's lease: 1,000.
     pub election_ms_max: u64,
+    /// A follower suspects a leader that has been silent for this time: 700.
+    pub leader_timeout_ms: Option<u64>,
 }
 
 impl RaftTimes {
@@ -158,7 +159,7 @@ impl RaftTimes {
 
 impl Default for RaftTimes {
     fn default() -> Self {
-        Self { heartbeat_ms: 150, election_ms_min: 500, election_ms_max: 1_000 }
+        Self { heartbeat_ms: 150, election_ms_min: 500, election_ms_max: 1_000, leader_timeout_ms: Some(700) }
     }
 }
 

@@ -84,11 +84,7 @@ impl Arguments {
                 script_time_max: Duration::from_millis(self.script_time_ms),
                 ..Limits::default()
             },
-            raft: RaftTimes {
-                heartbeat_ms: self.heartbeat_ms,
-                election_ms_min: self.election_ms.0,
-                election_ms_max: self.election_ms.1,
-            },
+            raft: raft_times(self.heartbeat_ms, self.election_ms, self.leader_timeout_ms),
             log: LogOptions {
                 segment_bytes: self.log_segment_bytes,
                 entries_kept: self.log_entries_kept,
@@ -120,5 +116,18 @@ impl Arguments {
             },
             security,
         })
+    }
+}
+
+/// An operator who has chosen the heartbeat or the election timeout relies on them, so the leader timeout has no default then.
+fn raft_times(heartbeat_ms: Option<u64>, election_ms: Option<(u64, u64)>, leader_timeout_ms: Option<u64>) -> RaftTimes {
+    let default = RaftTimes::default();
+    let is_tuned = heartbeat_ms.is_some() || election_ms.is_some();
+    let (election_ms_min, election_ms_max) = election_ms.unwrap_or((default.election_ms_min, default.election_ms_max));
+    RaftTimes {
+        heartbeat_ms: heartbeat_ms.unwrap_or(default.heartbeat_ms),
+        election_ms_min,
+        election_ms_max,
+        leader_timeout_ms: leader_timeout_ms.or(default.leader_timeout_ms.filter(|_| !is_tuned)),
     }
 }

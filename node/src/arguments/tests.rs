@@ -49,6 +49,18 @@ fn flags_take_precedence_over_the_configuration_file() {
 }
 
 #[test]
+fn the_leader_timeout_has_no_default_beside_other_raft_times() {
+    for (file, expected) in [
+        ("", Some(700)),
+        ("election-ms = \"500-1000\"", None),
+        ("heartbeat-ms = 400", None),
+        ("heartbeat-ms = 400\nleader-timeout-ms = \"1s\"", Some(1_000)),
+    ] {
+        assert_eq!(read(file, &[]).unwrap().raft.leader_timeout_ms, expected, "{file}");
+    }
+}
+
+#[test]
 fn every_duration_takes_units() {
     let flags =
         "--resp-wait-ms 1m --tcp-keepalive 2000ms --heartbeat-ms 1s --election-ms 5s-1min --compare-interval-ms 1d";

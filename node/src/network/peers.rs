@@ -122,6 +122,12 @@ impl Peers {
         Ok(answer.vote.map(leader_id_from_pb))
     }
 
+    /// Returns true if the machine at `address` refuses a connection, which means that no node listens there.
+    pub async fn is_refused(&self, address: &str) -> bool {
+        let connected = tokio::time::timeout(self.options.connect_timeout, self.world.net.connect(address)).await;
+        matches!(connected, Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused)
+    }
+
     /// Asks a node whether it belongs to a cluster, for a caller that belongs to none. This uses a pre-vote, which changes
     /// nothing and which all versions answer.
     pub async fn has_cluster(&self, to: NodeId, address: &str) -> Result<bool, PeerError> {

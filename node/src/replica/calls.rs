@@ -75,6 +75,15 @@ fn needs_no_sync(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>
         && !millstream_streams::mutant!(HeartbeatsWaitForSync)
 }
 
+/// Lives as long as the requests of a replication stream. Their end may mean that the leader's process is gone.
+struct Replication(Arc<Subsystems>);
+
+impl Drop for Replication {
+    fn drop(&mut self) {
+        self.0.contact.note_replication_ended();
+    }
+}
+
 fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
@@ -108,12 +117,13 @@ impl RaftCalls for Calls {
         requests: BoxStream<'static, AppendEntriesRequest<TypeConfig>>,
     ) -> BoxStream<'static, Result<StreamAppendResult<TypeConfig>, String>> {
         // Entries are rejected before anything is written. The leader sends them again after a while.
-        let shared = self.0.inner.shared.clone();
+        let replication = Replication(self.0.inner.shared.clone());
         let refused = Arc::new(AtomicBool::new(false));
         let refusing = refused.clone();
         let taken = requests.take_while(move |request| {
-            hear(&shared, request);
-            let refuse = refuses(&shared, request);
+            let shared = &replication.0;
+            hear(shared, request);
+            let refuse = refuses(shared, request);
             if refuse {
                 shared.world.probe.mark("entries_refused_full");
             }
@@ -132,10 +142,18 @@ impl RaftCalls for Calls {
     }
 
     async fn pre_vote(&self, request: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
-        self.0.inner.raft.pre_vote(request).await.map_err(text)
+        let Inner { shared, raft, .. } = &*self.0.inner;
+        let mut response = raft.pre_vote(request).await.map_err(text)?;
+        if shared.contact.was_wrongly_suspected(response.vote.leader_id, shared.config.raft.lease())
+            && !millstream_streams::mutant!(SuspicionStays)
+        {
+            response.vote_granted = false;
+        }
+        Ok(response)
     }
 
     async fn transfer_leader(&self, request: TransferLeaderRequest<TypeConfig>) -> Result<bool, String> {
+        self.0.inner.shared.contact.note_transfer();
         let handled = self.0.inner.raft.handle_transfer_leader(request).await.map_err(text)?;
         Ok(handled.is_ok())
     }

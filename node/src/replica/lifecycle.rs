@@ -15,7 +15,7 @@ use super::handle::{Inner, Replica};
 use super::integrity::recover::{self, Recovered};
 use super::integrity::{compare, scrub};
 use super::leader::leadership::watch_leadership;
-use super::leader::transfer;
+use super::leader::{loss, transfer};
 use super::membership::bootstrap;
 use super::membership::identity::Identity;
 use super::membership::join;
@@ -131,6 +131,7 @@ impl Replica {
         schedule::schedule_checkpoints(self);
         bootstrap::maintain_membership(self);
         transfer::watch_transfers(self);
+        loss::watch_leader(self);
         removed::detect_removal(self);
         other_clusters::detect_other_clusters(self);
         watchdog::watch_disk(self);
@@ -184,6 +185,10 @@ pub fn check_times(config: &Config) -> Result<(), StartError> {
 /// `api_batch_linger_ms` stays at its default: a delay of 1 ms cuts the rate of a single client to a fifth.
 fn raft_config(config: &Config) -> Result<openraft::Config, StartError> {
     let times = &config.raft;
+    if times.leader_timeout_ms.is_some_and(|timeout| timeout < 2 * times.heartbeat_ms) {
+        let problem = "the leader timeout is shorter than two heartbeats: raise --leader-timeout-ms";
+        return Err(StartError::Config(problem.to_owned()));
+    }
     openraft::Config {
         cluster_name: "millstream".into(),
         heartbeat_interval: times.heartbeat_ms,

@@ -75,10 +75,10 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 45] = [
+pub const MARKS: [(&str, &str); 47] = [
     ("asked_again", "a command with an unknown outcome was sent again, and answered"),
     ("back_pressure", "apply waited for a checkpoint"),
-    ("blocks_read_ahead", "blocks were loaded on another thread before a group read or a claim was applied"),
+    ("blocks_read_ahead", "blocks were loaded on another thread before a command was applied"),
     ("bodies_held", "a checkpoint left obsolete blocks to garbage collection, as a snapshot was being copied"),
     ("checkpoint_refused", "a checkpoint was due, but the disk was full or the state was corrupt"),
     ("checkpoint_written", "a checkpoint was written"),
@@ -96,6 +96,8 @@ pub const MARKS: [(&str, &str); 45] = [
         "late_delivery_ruled_out",
         "a group read without a result made its number invalid, as a late attempt might still deliver",
     ),
+    ("leader_refused_connection", "this follower suspected its leader, whose machine refused a connection"),
+    ("leader_silent", "this follower suspected its leader, which had sent no message for the leader timeout"),
     ("leader_stepped_down", "this node was the leader and is no longer"),
     ("log_discarded", "this node lost the leadership with a proposal in progress, whose entry was replaced"),
     ("log_emptied", "a start dropped a log that contradicted the state"),

@@ -160,6 +160,12 @@ table! {
     CallsWithoutDeadline: "each node serves reads", ["questions_between_nodes_without_answer"];
     /// A follower answers a heartbeat only when all its entries are on stable storage.
     HeartbeatsWaitForSync: "slow disks do not delay reads", ["slow_disks_on_all_followers"];
+    /// A follower waits for its timeout although the leader's machine refuses connections.
+    RefusalIgnored: "a failed leader is replaced soon", ["failed_leader_is_replaced_soon"];
+    /// A follower that suspects its leader starts an election without a pre-vote.
+    ElectionWithoutPreVote: "a healthy leader keeps its term", ["healthy_leader_keeps_its_term"];
+    /// A follower that has suspected its leader grants pre-votes although the leader is back.
+    SuspicionStays: "a healthy leader keeps its term", ["healthy_leader_keeps_its_term"];
     /// A replication stream waits for its response without a deadline.
     StreamsWithoutDeadline: "liveness", ["lost_answers_between_nodes"];
     /// The responses of two commands that are applied together are exchanged.

@@ -110,6 +110,7 @@ fn a_leader_whose_transfer_fails_leads_again() {
     let mut cluster = Cluster::prepare(3, |config| {
         if config.node_id != 1 {
             (config.raft.election_ms_min, config.raft.election_ms_max) = (300_000, 600_000);
+            config.raft.leader_timeout_ms = None;
         }
     });
     (1..=3).for_each(|id| cluster.boot(id).expect("it starts"));

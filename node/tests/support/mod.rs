@@ -401,6 +401,7 @@ impl Drop for Cluster {
 /// Lets a leader survive the pauses of a busy machine. For tests that load their nodes and need no election.
 pub(crate) fn with_stable_leader(config: &mut Config) {
     (config.raft.election_ms_min, config.raft.election_ms_max) = (10_000, 20_000);
+    config.raft.leader_timeout_ms = None;
 }
 
 pub(crate) fn client_address(id: u64) -> String {

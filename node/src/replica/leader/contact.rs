@@ -16,7 +16,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::acknowledgements::Acknowledgements;
-use crate::types::{LogId, NodeId, TypeConfig};
+use crate::types::{LeaderId, LogId, NodeId, TypeConfig};
 
 /// The contact of this node with others.
 #[derive(Default)]
@@ -29,6 +29,8 @@ pub(crate) struct Contact {
     /// The term in which this node has asked another to take over; 0 if it has not. openraft accepts no proposals from
     /// then on.
     handed_over: AtomicU64,
+    /// A replication stream to this node has ended.
+    replication_ended: Notify,
     /// Never held across an await.
     heard: Mutex<Heard>,
 }
@@ -38,6 +40,10 @@ pub(crate) struct Contact {
 struct Heard {
     /// When a leader last sent a message to this node.
     leader: Option<Instant>,
+    /// This node has [suspected](super::loss) its leader since that message.
+    is_suspect: bool,
+    /// The leader whose lease this node has ended for a suspicion. openraft never renews that lease.
+    suspected: Option<LeaderId>,
     /// A commit index that a leader has announced, and when. Replaced by a newer one once this node has applied it.
     commit: Option<(u64, Instant)>,
     /// When the last replaced `commit` was announced.
@@ -126,12 +132,45 @@ impl Contact {
         let mut heard = self.heard();
         let now = Instant::now();
         heard.leader = Some(now);
+        heard.is_suspect = false;
         if let Some(commit) = commit
             && heard.commit.is_none_or(|(index, _)| index <= applied)
         {
             heard.applied_as_of = heard.current_at(applied);
             heard.commit = Some((commit.index, now));
         }
+    }
+
+    /// When a leader last sent a message to this node.
+    pub(crate) fn last_heard(&self) -> Option<Instant> {
+        self.heard().leader
+    }
+
+    pub(crate) fn note_replication_ended(&self) {
+        self.replication_ended.notify_one();
+    }
+
+    /// Resolves if a replication stream to this node has ended since this last resolved.
+    pub(crate) async fn replication_ended(&self) {
+        self.replication_ended.notified().await;
+    }
+
+    /// Stops following a leader until its next message. Returns false if that was so already.
+    pub(crate) fn suspect(&self, leader: LeaderId) -> bool {
+        let mut heard = self.heard();
+        heard.suspected = Some(leader);
+        !std::mem::replace(&mut heard.is_suspect, true)
+    }
+
+    /// Notes that the leader has given up its lease, for a transfer.
+    pub(crate) fn note_transfer(&self) {
+        self.heard().suspected = None;
+    }
+
+    /// Whether this node has ended the lease of `leader` by mistake, and follows it again.
+    pub(crate) fn was_wrongly_suspected(&self, leader: LeaderId, lease: Duration) -> bool {
+        let was_suspected = self.heard().suspected == Some(leader);
+        was_suspected && self.follows(leader.node_id, lease)
     }
 
     /// Whether the index `applied` covers all that the leader had committed `lag_max` ago.
@@ -197,7 +236,8 @@ impl Contact {
     /// Whether this node gets messages of a leader, and `leader` can serve calls.
     pub(crate) fn follows(&self, leader: NodeId, lease: Duration) -> bool {
         let heard = self.heard();
-        heard.leader.is_some_and(|at| at.elapsed() < lease) && !heard.without_quorum.contains(&leader)
+        let is_heard = heard.leader.is_some_and(|at| at.elapsed() < lease) && !heard.is_suspect;
+        is_heard && !heard.without_quorum.contains(&leader)
     }
 
     /// Whether a member has answered this leader within the lease; `None` if this node does not lead.
@@ -242,6 +282,19 @@ mod tests {
         assert!(!contact.follows(1, LEASE), "it sends no messages");
         contact.hear(None, 0);
         assert!(contact.follows(1, LEASE), "it is back");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_message_of_the_leader_ends_a_suspicion() {
+        let (contact, leader) = (Contact::default(), LeaderId { term: 1, node_id: 1 });
+        contact.hear(None, 0);
+        assert!(contact.suspect(leader) && !contact.suspect(leader));
+        assert!(!contact.follows(1, LEASE) && !contact.was_wrongly_suspected(leader, LEASE));
+        contact.hear(None, 0);
+        assert!(contact.follows(1, LEASE) && contact.was_wrongly_suspected(leader, LEASE));
+        assert!(!contact.was_wrongly_suspected(LeaderId { term: 2, node_id: 1 }, LEASE));
+        contact.note_transfer();
+        assert!(!contact.was_wrongly_suspected(leader, LEASE));
     }
 
     #[tokio::test(start_paused = true)]

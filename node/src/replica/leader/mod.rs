@@ -4,5 +4,6 @@ pub(super) mod acknowledgements;
 pub(super) mod busy;
 pub(super) mod contact;
 pub(super) mod leadership;
+pub(super) mod loss;
 mod observe;
 pub(super) mod transfer;
