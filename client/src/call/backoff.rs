@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// Upper bound of the first delay: retrying after a stale connection or a leader change should cost little.
 const CEILING_FIRST: Duration = Duration::from_millis(10);
-/// An election takes one or two seconds, so longer delays would only add to it.
+/// An election takes less than a second, so longer delays would only add to it.
 const CEILING_MAX: Duration = Duration::from_millis(200);
 
 /// Endless delays whose upper bound doubles. Each delay is random between half its bound and the bound, so that clients

@@ -73,6 +73,8 @@ use sessions::Sessions;
 
 /// Pause before a read barrier is tried again.
 const BARRIER_PAUSE: Duration = Duration::from_millis(50);
+/// Most elections end within this time after a follower has suspected its leader.
+const ELECTION_WAIT: Duration = Duration::from_millis(250);
 
 /// Why a command or query failed.
 #[derive(Debug, Clone)]
@@ -241,6 +243,12 @@ impl Service {
                 Err(_) => return Err(Unavailable::NotReady.into()),
             }
         }
+    }
+
+    /// How long every command waits for a leader. A client that is refused during an election would pause for longer than that takes.
+    fn election_wait(&self) -> Duration {
+        let is_cut_off = self.replica.time_without_leader().is_some_and(|time| ELECTION_WAIT < time);
+        if is_cut_off { Duration::ZERO } else { ELECTION_WAIT }
     }
 
     /// Returns true if a caller that waits at all, for `timeout`, must wait longer, because this node applies a heavy command.

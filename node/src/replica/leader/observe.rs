@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::leadership::{View, leadership_of};
 use crate::replica::handle::Replica;
 use crate::replica::outcome::Leadership;
+use crate::types::NodeId;
 
 impl Replica {
     /// Who leads and can serve calls, as far as this node knows.
@@ -41,6 +42,24 @@ impl Replica {
                 return;
             }
         }
+    }
+
+    /// Resolves when a node other than `node_id` leads.
+    pub(crate) async fn replaced(&self, node_id: NodeId) {
+        let is_other = |view: &View| match &view.leadership {
+            Leadership::Leader { .. } => true,
+            Leadership::Follower { leader } => leader.node_id != node_id,
+            Leadership::NoLeader => false,
+        };
+        let mut view = self.inner.view.clone();
+        // The view can be behind the caller, and still show the predecessor of that node.
+        view.mark_unchanged();
+        while view.changed().await.is_ok() {
+            if is_other(&view.borrow_and_update()) {
+                return;
+            }
+        }
+        std::future::pending().await
     }
 
     /// Resolves when the leader, its term or the readiness of this node differs from what it was at the call.

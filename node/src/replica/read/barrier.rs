@@ -75,7 +75,21 @@ async fn current(shared: &Subsystems, raft: &Raft, peers: &Peers) -> Result<u64,
         Leadership::Follower { leader } => {
             let address = peer_address(raft, leader.node_id);
             let Some(address) = address else { return Err(Unavailable::NoLeader) };
-            match peers.read_index(leader.node_id, &address).await {
+            // All later reads wait for this call, which a silent leader does not answer.
+            let mut server = raft.server_metrics();
+            let replaced = async {
+                while server.borrow_and_update().current_leader == Some(leader.node_id) {
+                    if server.changed().await.is_err() {
+                        return;
+                    }
+                }
+            };
+            let answered = tokio::select! {
+                biased;
+                answered = peers.read_index(leader.node_id, &address) => answered,
+                () = replaced => return Err(Unavailable::NoLeader),
+            };
+            match answered {
                 Ok(log_id) => Ok(log_id.index),
                 Err(PeerError::Identity(message)) => {
                     shared.failure.stop_node(message);

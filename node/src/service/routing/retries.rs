@@ -67,7 +67,7 @@ impl Service {
             let error = match failed {
                 Failed::Final(error) => return Err(routed.final_error(error)),
                 Failed::NotProposed(unavailable) => unavailable.into(),
-                Failed::OutcomeUnknown(problem) if !routed.may_repeat() => return Err(unknown(problem)),
+                Failed::OutcomeUnknown(problem) if !may_repeat(&routed.execute) => return Err(unknown(problem)),
                 Failed::OutcomeUnknown(problem) => {
                     // A gRPC client has its own deadline for the answer, so the timeout for the outcome starts now.
                     if routed.outcome_unknown.is_none() && self.sessions.is_none() {
@@ -84,6 +84,7 @@ impl Service {
             let end = match error {
                 // The command has waited in the leader's queue, and would start again at its end.
                 Error::Unavailable(Unavailable::Overloaded { .. }) => idle_since + timeout / 2,
+                Error::Unavailable(Unavailable::NoLeader) => idle_since + timeout.max(self.election_wait()),
                 _ => idle_since + timeout,
             };
             if end <= Instant::now() {
@@ -176,7 +177,15 @@ impl Service {
                 };
                 self.replica.mark("forwarded");
                 let time = execute.wait.saturating_add(ANSWER_TIME_MAX);
-                match Box::pin(self.replica.execute_at(leader.node_id, &execute, time, on_blocked)).await {
+                // The connection to a silent leader stays open for seconds after its successor was elected.
+                let answered = tokio::select! {
+                    biased;
+                    answered = Box::pin(self.replica.execute_at(leader.node_id, &execute, time, on_blocked)) => answered,
+                    () = self.replica.replaced(leader.node_id), if may_repeat(&execute) => {
+                        Err(PeerError::Unreachable("another node leads".to_owned()))
+                    }
+                };
+                match answered {
                     Ok(executed) => executed,
                     Err(PeerError::NotSent(_)) => Err(Unavailable::NoLeader),
                     Err(_) if millstream_streams::mutant!(LostForwardMeansNothing) => Err(Unavailable::NoLeader),
@@ -206,12 +215,6 @@ impl<'a> Routed<'a> {
         Self { execute: Execute::new(request, command, users_at), outcome_unknown: None, on_blocked: &|| {} }
     }
 
-    /// Whether the command takes effect only once although it is sent again. A session that is opened twice does no
-    /// harm: the other one expires.
-    fn may_repeat(&self) -> bool {
-        self.execute.request.is_some() || matches!(self.execute.command, Command::OpenSession(_))
-    }
-
     /// Returns the error for the client after the last attempt has failed with `error`. An earlier attempt with an
     /// unknown outcome takes precedence, unless `error` is a refusal that proves that the attempt had no effect.
     fn final_error(&mut self, error: Error) -> Error {
@@ -226,6 +229,12 @@ impl<'a> Routed<'a> {
         let execute = Execute::new(self.execute.request, command, self.execute.users_at);
         Routed { outcome_unknown: self.outcome_unknown.clone(), execute, on_blocked: &|| {} }
     }
+}
+
+/// Whether a command takes effect only once although it is sent again. A session that is opened twice does no harm: the other one
+/// expires.
+fn may_repeat(execute: &Execute<'_>) -> bool {
+    execute.request.is_some() || matches!(execute.command, Command::OpenSession(_))
 }
 
 fn unknown(problem: impl Into<String>) -> Error {
