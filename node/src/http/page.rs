@@ -166,7 +166,8 @@ async fn data(service: &Service) -> Vec<Family> {
             continue;
         }
         let query = Query::Groups { stream: stream.clone(), after: None, count: left as u32 };
-        let Ok(Answered { answer: Answer::Groups { groups, .. }, .. }) = service.look_up_cached(&query, usize::MAX)
+        let Some(Ok(Answered { answer: Answer::Groups { groups, .. }, .. })) =
+            service.look_up_quickly(&query, usize::MAX)
         else {
             continue;
         };
@@ -187,7 +188,8 @@ async fn data(service: &Service) -> Vec<Family> {
                 min_idle_ms: 0,
             });
             if 0 < group.pending
-                && let Ok(Answered { answer: Answer::Pending(page), .. }) = service.look_up_cached(&first, usize::MAX)
+                && let Some(Ok(Answered { answer: Answer::Pending(page), .. })) =
+                    service.look_up_quickly(&first, usize::MAX)
             {
                 let first = page.entries.first();
                 let idle_ms = first.and_then(|entry| entry.idle_ms);

@@ -2,11 +2,13 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use millstream_streams::{Applied, ApplyError, Change, Parts, Reply};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
+use tokio::time::Instant;
 
 use super::checkpoint::blocks::Cached;
 use super::integrity::digests;
@@ -20,6 +22,11 @@ use crate::world::spawn;
 
 /// Entries applied under one hold of the state's lock: queries wait for at most this many.
 const APPLY_CHUNK: usize = 128;
+/// The lock is released sooner if the entries have taken this long, and other tasks get their turn.
+const APPLY_TIME: Duration = Duration::from_millis(5);
+
+/// Entries that are ready to be applied, in their order.
+type Entries = std::vec::IntoIter<(EntryResponder<TypeConfig>, Prepared)>;
 
 /// This cluster's Raft.
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
@@ -35,7 +42,7 @@ impl StateMachine {
         Self { shared, parts: Parts::default() }
     }
 
-    /// Loads the blocks that group reads and claims need on another thread, because connections and heartbeats need this one.
+    /// Loads the blocks that the commands need on another thread, because connections and heartbeats need this one.
     async fn read_ahead(&self, entries: &[Prepared]) {
         let proposals = || {
             entries.iter().filter_map(|entry| match entry {
@@ -112,11 +119,21 @@ impl StateMachine {
         (0..).zip(entries).filter(|(_, entry)| entry.is_heavy(&self.shared, state)).map(|(at, _)| at).collect()
     }
 
-    /// Applies entries under one hold of the state's lock, wakes waiting readers, and answers the clients.
-    fn apply_and_answer(&self, entries: Vec<(EntryResponder<TypeConfig>, Prepared)>) -> io::Result<()> {
-        if entries.is_empty() {
-            return Ok(());
+    /// Applies entries on this thread, and lets other tasks run in between.
+    async fn apply_here(&self, entries: Vec<(EntryResponder<TypeConfig>, Prepared)>) -> io::Result<()> {
+        let mut entries = entries.into_iter();
+        while 0 < entries.len() {
+            self.apply_and_answer(&mut entries)?;
+            if 0 < entries.len() {
+                tokio::task::yield_now().await;
+            }
         }
+        Ok(())
+    }
+
+    /// Applies the first entries under one hold of the state's lock, wakes waiting readers, and answers the clients.
+    fn apply_and_answer(&self, entries: &mut Entries) -> io::Result<()> {
+        let end = Instant::now() + APPLY_TIME;
         let mut answers = Vec::with_capacity(entries.len());
         let mut changes: Vec<Change> = Vec::new();
         let mut identities_changed = false;
@@ -133,6 +150,9 @@ impl StateMachine {
                 }
                 if let Some(responder) = responder {
                     answers.push((responder, applied));
+                }
+                if end <= Instant::now() {
+                    break;
                 }
             }
             self.shared.refresh_settings(&machine.state);
@@ -211,13 +231,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                     light.push(((entry, responder), prepared));
                     continue;
                 }
-                self.apply_and_answer(std::mem::take(&mut light))?;
+                self.apply_here(std::mem::take(&mut light)).await?;
                 let _changes = self.shared.state_changes.lock().await;
                 let applying = prepared.applied_to_clone(&self.shared, entry.log_id.index, responder.is_some());
                 let applied = Box::pin(applying).await?;
-                self.apply_and_answer(vec![((entry, responder), applied)])?;
+                self.apply_here(vec![((entry, responder), applied)]).await?;
             }
-            self.apply_and_answer(light)?;
+            self.apply_here(light).await?;
         }
         Ok(())
     }

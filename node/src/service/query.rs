@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use millstream_streams::commands::values::ValueRead;
 use millstream_streams::limits::COUNT_MAX;
-use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, RangeQuery};
+use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, QueryPlan, RangeQuery};
 
 use super::{Error, Result, Service};
 use crate::replica::{Freshness, Replica};
@@ -40,21 +40,30 @@ impl Service {
         Ok(answered)
     }
 
-    /// Answers from the state as it is. Another thread reads the blocks that are not in memory, because writes and heartbeats
-    /// need this one.
+    /// Answers from the state as it is. Another thread reads large values and the blocks that are not in memory, because writes and
+    /// heartbeats need this one.
     pub(super) async fn look_up(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
-        match self.look_up_cached(query, bytes_max) {
-            Err(Error::Storage(BlockError::Missing { .. })) => {}
-            answered => return answered,
+        match self.look_up_quickly(query, bytes_max) {
+            Some(answered) => answered,
+            None => Box::pin(self.look_up_slowly(query, bytes_max)).await,
         }
-        let query = query.clone();
-        let answered = self.replica.with_blocks(move |replica, blocks| run_stored(replica, blocks, &query, bytes_max));
-        Box::pin(answered).await.unwrap_or(Err(Error::Internal("a query panicked")))
     }
 
-    /// Answers from the state as it is, but fails if the query needs entries that are not in memory.
-    pub(crate) fn look_up_cached(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
-        run(&self.replica, &self.replica.cached_blocks(), query, bytes_max)
+    /// Answers from the state as it is, unless that needs another thread.
+    pub(crate) fn look_up_quickly(&self, query: &Query, bytes_max: usize) -> Option<Result<Answered>> {
+        let answered = match plan(&self.replica, query, bytes_max) {
+            Ok(plan) if plan.is_heavy() => return None,
+            Ok(plan) => run(plan, &self.replica.cached_blocks(), bytes_max),
+            Err(error) => Err(error),
+        };
+        Some(answered).filter(|answered| !matches!(answered, Err(Error::Storage(BlockError::Missing { .. }))))
+    }
+
+    /// Answers from the state as it is, on another thread.
+    pub(crate) async fn look_up_slowly(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
+        let query = query.clone();
+        let answered = self.replica.with_blocks(move |replica, blocks| run_stored(replica, blocks, &query, bytes_max));
+        answered.await.unwrap_or(Err(Error::Internal("a query panicked")))
     }
 
     /// Passes all entries of a range to `take`, at most `count` if that is given, without the limits of a single query, until
@@ -90,18 +99,20 @@ impl Service {
     }
 }
 
-fn run(replica: &Replica, blocks: &dyn Blocks, query: &Query, bytes_max: usize) -> Result<Answered> {
+/// Only the plan needs the lock of the state: a read from disk must not delay the log.
+fn plan(replica: &Replica, query: &Query, bytes_max: usize) -> Result<QueryPlan> {
     // The clock takes longer to read than a length or a string.
     let needs_time = match query {
         Query::Values(read) => matches!(read.operation, ValueRead::Key(_)),
         query => !matches!(query, Query::Length(_)),
     };
     let now_ms = if needs_time { replica.now_ms() } else { 0 };
-    let bytes_max = bytes_max as u64;
-    // The lock is released before blocks are read: a read from disk must not delay the log.
-    let mut plan = replica.with_state(|state| state.plan_query(query, now_ms, bytes_max))?;
+    Ok(replica.with_state(|state| state.plan_query(query, now_ms, bytes_max as u64))?)
+}
+
+fn run(mut plan: QueryPlan, blocks: &dyn Blocks, bytes_max: usize) -> Result<Answered> {
     plan.read_values()?;
-    let (answer, entries) = plan.run(blocks, bytes_max)?;
+    let (answer, entries) = plan.run(blocks, bytes_max as u64)?;
     Ok(Answered { answer, entries })
 }
 
@@ -109,7 +120,7 @@ fn run(replica: &Replica, blocks: &dyn Blocks, query: &Query, bytes_max: usize) 
 fn run_stored(replica: &Replica, blocks: &dyn Blocks, query: &Query, bytes_max: usize) -> Result<Answered> {
     let mut missing = None;
     for _ in 0..PLANS_MAX {
-        match run(replica, blocks, query, bytes_max) {
+        match run(plan(replica, query, bytes_max)?, blocks, bytes_max) {
             Err(Error::Storage(BlockError::Missing { key })) => missing = Some(key),
             answered => return answered,
         }

@@ -159,18 +159,24 @@ impl Connection {
         }
         // These queries have one page and read no block.
         if let [Command::Query(query @ (Query::Values(_) | Query::Length(_)))] = &operation.commands[..] {
-            let mut answered = self.server.service.look_up_cached(query, 0);
-            if self.server.clients.is_crowded() && answered.as_ref().is_ok_and(is_large) {
-                drop(answered);
-                let _turn = Box::pin(self.wait_for_memory()).await;
-                answered = self.server.service.look_up_cached(query, 0);
-            }
+            let is_crowded = self.server.clients.is_crowded();
+            let quick = self.server.service.look_up_quickly(query, 0);
+            let answered = match quick.filter(|answered| !(is_crowded && answered.as_ref().is_ok_and(is_large))) {
+                Some(answered) => answered,
+                None => Box::pin(self.look_up_large(query)).await,
+            };
             return match executed(answered) {
                 Ok(result) => operation.reply_to_command(result),
                 Err(error) => errors::failed(&error),
             };
         }
         Box::pin(self.answer_in_pages(operation)).await
+    }
+
+    /// Reads a large value on another thread, when there is memory for its reply.
+    async fn look_up_large(&mut self, query: &Query) -> service::Result<Answered> {
+        let _turn = self.wait_for_memory().await;
+        self.server.service.look_up_slowly(query, 0).await
     }
 
     async fn answer_in_pages(&mut self, operation: Operation) -> Resp {

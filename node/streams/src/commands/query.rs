@@ -282,6 +282,11 @@ struct Limits {
 }
 
 impl QueryPlan {
+    /// Returns true if [`QueryPlan::read_values`] takes tens of milliseconds or more.
+    pub fn is_heavy(&self) -> bool {
+        self.values.as_ref().is_some_and(|(values, _)| values.is_heavy())
+    }
+
     /// Computes the answer to a query on values. Call it before [`QueryPlan::run`].
     pub fn read_values(&mut self) -> Result<(), Refusal> {
         let Some(&(_, limits)) = self.values.as_ref() else { return Ok(()) };

@@ -4,7 +4,7 @@ use super::Stream;
 use super::node_size::{NodeSize, Nodes};
 use super::references::{References, Removal};
 use super::trim::{Bound, TrimPolicy, TrimThreshold, Verdict};
-use crate::encoding::block::{BlockError, Blocks};
+use crate::encoding::block::{BlockError, BlockKey, Blocks};
 use crate::types::entry_id::EntryId;
 use crate::types::names::GroupName;
 
@@ -51,6 +51,25 @@ impl Stream {
             References::Keep if policy.approximate => Ok(self.entries.trim_blocks(bound, limit)),
             references => self.trim_to(bound, limit, references, passes, blocks),
         }
+    }
+
+    /// The stored blocks that trims will probably read while `appended` entries are added.
+    pub(crate) fn blocks_for_trim(&self, policy: &TrimPolicy, appended: u64) -> Vec<(BlockKey, u32)> {
+        let counters = self.entries.counters();
+        let limit = policy.limit().unwrap_or(u64::MAX);
+        let excess = match policy.threshold {
+            TrimThreshold::MaxLength(keep) => (counters.length + appended).saturating_sub(keep).min(limit),
+            TrimThreshold::MinId(min_id) => self.entries.estimate_before(min_id, limit),
+        };
+        let removed = match policy.node_size {
+            _ if !policy.approximate || policy.references != References::Keep => excess,
+            Some(size) => Nodes::new(size, counters.length, counters.bytes, counters.entries_added).round_down(excess),
+            // Only whole blocks are deleted.
+            None => 0,
+        };
+        // Blocks that are deleted as a whole are read only to find the references to their entries.
+        let unread = if policy.references == References::Keep { removed.saturating_sub(appended + 1) } else { 0 };
+        self.entries.stored_at(unread..removed)
     }
 
     /// The most entries that an approximate trim may delete if the stream consists of nodes of this size.

@@ -1,27 +1,34 @@
-//! Finds the stored blocks that group reads and claims are going to read, so that a node can load them before it applies
-//! the commands. The result is an estimate: it affects the time that a command takes, and never its outcome.
+//! Finds the stored blocks that group reads, claims, trims and deletions are going to read, so that a node can load them before it
+//! applies the commands. The result is an estimate: it affects the time that a command takes, and never its outcome.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
-use crate::commands::{AutoClaim, Claim, Command, GroupReadFrom, ReadGroup};
+use crate::commands::{AckAndDelete, AutoClaim, Claim, Command, DeleteEntries, GroupReadFrom, Nack, ReadGroup};
 use crate::encoding::block::{BlockError, BlockKey, Blocks};
-use crate::limits::{AUTOCLAIM_SCAN_FACTOR, WORK_MAX};
+use crate::limits::{AUTOCLAIM_SCAN_FACTOR, FIRED_ENTRIES_MAX, RETENTION_ENTRIES_MAX, TRIM_SCAN_MAX, WORK_MAX};
 use crate::queries::ReadQuery;
 use crate::state::State;
 use crate::stream::Stream;
+use crate::stream::trim::TrimPolicy;
+use crate::timers::Timer;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
 
-/// Stored blocks with their numbers of entries: one list for each reader, in the order in which it needs them.
+/// What commands are going to read.
 #[derive(Debug, Clone, Default)]
-pub struct ReadAhead(Vec<Vec<(BlockKey, u32)>>);
+pub struct ReadAhead {
+    /// Stored blocks with their numbers of entries: one list for each reader, in the order in which it needs them.
+    lists: Vec<Vec<(BlockKey, u32)>>,
+    /// Clones of the streams whose retention is due, with the Unix time in milliseconds. Enforcing it reads the same blocks.
+    retained: Vec<(Stream, u64)>,
+}
 
 impl ReadAhead {
     /// Gets the first blocks of each reader, until they have `bytes_max` bytes. Fails at the first block that is missing or
     /// damaged.
     pub fn run(&self, blocks: &dyn Blocks, bytes_max: usize) -> Result<(), BlockError> {
-        for keys in &self.0 {
+        for keys in &self.lists {
             let mut bytes = 0;
             for &(key, entries) in keys {
                 bytes += blocks.get(key, entries)?.heap_bytes();
@@ -30,6 +37,12 @@ impl ReadAhead {
                 }
             }
         }
+        let mut left = RETENTION_ENTRIES_MAX;
+        let mut passes = TRIM_SCAN_MAX;
+        for (stream, unix_ms) in &self.retained {
+            let (trimmed, expired) = stream.clone().enforce_retention(*unix_ms, left, &mut passes, blocks)?;
+            left = left.saturating_sub(trimmed + expired);
+        }
         Ok(())
     }
 
@@ -37,7 +50,7 @@ impl ReadAhead {
         let mut keys: Vec<_> = keys.collect();
         keys.dedup();
         if !keys.is_empty() {
-            self.0.push(keys);
+            self.lists.push(keys);
         }
     }
 
@@ -56,8 +69,23 @@ impl State {
         let mut work_left = WORK_MAX as usize;
         // Each read of new entries continues where the one before it has ended.
         let mut new: BTreeMap<(&StreamName, &GroupName), u32> = BTreeMap::new();
-        for operation in commands.flat_map(Command::operations) {
+        // The last trim of each stream, and the number of appends that trim it.
+        let mut trims: BTreeMap<&StreamName, (&TrimPolicy, u64)> = BTreeMap::new();
+        let with_effects = |command: &'a Command| {
+            let effects = if let Command::CommitScripts(commit) = command { &commit.effects[..] } else { &[] };
+            command.operations().chain(effects)
+        };
+        for operation in commands.flat_map(with_effects) {
             match operation {
+                Command::Append(append) => {
+                    let Some(policy) = &append.trim else { continue };
+                    let trim = trims.entry(&append.stream).or_insert((policy, 0));
+                    *trim = (policy, trim.1 + 1);
+                }
+                Command::Trim(trim) => trims.entry(&trim.stream).or_insert((&trim.policy, 0)).0 = &trim.policy,
+                Command::FireTimers(fire) => {
+                    fire.timers.iter().for_each(|timer| self.add_timer(&mut ahead, timer, now_ms, &mut work_left));
+                }
                 Command::ReadGroup(read) => {
                     for of_new in read.streams.iter().filter(|it| it.from == GroupReadFrom::New) {
                         let count = new.entry((&of_new.stream, &read.group)).or_default();
@@ -65,7 +93,10 @@ impl State {
                     }
                     self.add_pending(&mut ahead, read, now_ms, &mut work_left);
                 }
-                Command::Claim(Claim { stream, ids, .. }) => {
+                Command::Claim(Claim { stream, ids, .. })
+                | Command::Nack(Nack { stream, ids, force: true, .. })
+                | Command::DeleteEntries(DeleteEntries { stream, ids, .. })
+                | Command::AckAndDelete(AckAndDelete { stream, ids, .. }) => {
                     let Some(stream) = self.keyspace.stream(stream) else { continue };
                     ahead.add_ids(stream, ids.iter().copied(), &mut work_left);
                 }
@@ -84,7 +115,30 @@ impl State {
             let plan = self.read(&ReadQuery { stream: stream.clone(), after: group.last_id(), count });
             ahead.add(plan.parts.iter().filter_map(|part| part.stored));
         }
+        for (stream, (policy, appended)) in trims {
+            let Some(stream) = self.keyspace.stream(stream) else { continue };
+            ahead.add(stream.blocks_for_trim(policy, appended).into_iter());
+        }
         ahead
+    }
+
+    /// Adds the entries that a retention deletes, or that become dead letters.
+    fn add_timer(&self, ahead: &mut ReadAhead, timer: &Timer, now_ms: u64, work_left: &mut usize) {
+        match timer {
+            Timer::Key(key) => {
+                let Some(stream) = self.keyspace.stream(key) else { return };
+                let unix_ms = self.time_offset().to_unix(now_ms);
+                if stream.deadline_ms().is_some_and(|deadline_ms| deadline_ms <= unix_ms) {
+                    ahead.retained.push((stream.clone(), unix_ms));
+                }
+            }
+            Timer::DeadLetters { stream, group } => {
+                let Ok((stream, group)) = self.keyspace.find_group(stream, group) else { return };
+                let dead = group.queue().into_iter().flat_map(|queue| queue.index.dead.iter().copied());
+                ahead.add_ids(stream, dead.take(FIRED_ENTRIES_MAX as usize), work_left);
+            }
+            _ => {}
+        }
     }
 
     /// Adds the pending entries that a group read repeats or claims.

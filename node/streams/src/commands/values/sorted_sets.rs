@@ -181,7 +181,7 @@ impl Interval {
 }
 
 impl Selection {
-    fn ranks(&self, set: &Collection) -> Range<usize> {
+    pub(super) fn ranks(&self, set: &Collection) -> Range<usize> {
         let Range { mut start, mut end } = self.interval.ranks(set);
         if self.reverse && matches!(self.interval, Interval::Ranks(..)) {
             (start, end) = (set.len() - end, set.len() - start);

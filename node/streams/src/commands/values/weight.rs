@@ -1,6 +1,10 @@
-//! Estimates how long a command takes, so that a node can apply a long one on another thread. It affects only timing.
+//! Estimates how long a command takes, so that a node can run a long one on another thread. It affects only timing.
 
-use super::{ListWrite, SetWrite, SortedSetWrite, ValueWrite, WriteValues};
+use super::access::{Found, ranks};
+use super::{
+    HashRead, ListRead, ListWrite, SetRead, SetWrite, SortedSetRead, SortedSetWrite, ValuePlan, ValueRead, ValueWrite,
+    WriteValues,
+};
 use crate::commands::Command;
 use crate::limits::PIPELINE_ELEMENTS_MAX;
 use crate::state::State;
@@ -43,5 +47,33 @@ impl State {
             }
             _ => 0,
         }
+    }
+}
+
+impl ValuePlan {
+    /// Returns true if the read visits so many elements that it takes tens of milliseconds or more.
+    pub(in crate::commands) fn is_heavy(&self) -> bool {
+        let values =
+            self.found.iter().filter_map(|found| if let Found::Value(value) = found { Some(value) } else { None });
+        let elements: u64 = values.clone().map(|value| value.len() as u64).sum();
+        if elements <= PIPELINE_ELEMENTS_MAX {
+            return false;
+        }
+        let visits = match &self.operation {
+            ValueRead::Hash(HashRead::GetAll | HashRead::Fields | HashRead::Values)
+            | ValueRead::Set(SetRead::Combine(_) | SetRead::IntersectionLength(_))
+            | ValueRead::SortedSet(SortedSetRead::Combine(..) | SortedSetRead::IntersectionLength(_))
+            | ValueRead::List(ListRead::Positions { max_len: 0, .. }) => elements,
+            ValueRead::Hash(HashRead::Random { count: Some(count), .. })
+            | ValueRead::Set(SetRead::Random(Some(count)))
+            | ValueRead::SortedSet(SortedSetRead::Random(Some(count), _)) => count.unsigned_abs(),
+            ValueRead::List(ListRead::Range(start, stop)) => ranks(*start, *stop, elements as usize).len() as u64,
+            ValueRead::SortedSet(SortedSetRead::Select(selection, _)) => {
+                let sets = values.filter(|value| value.kind() == ValueType::SortedSet).filter_map(Value::collection);
+                sets.map(|set| selection.ranks(&set).len() as u64).sum()
+            }
+            _ => 0,
+        };
+        PIPELINE_ELEMENTS_MAX < visits
     }
 }

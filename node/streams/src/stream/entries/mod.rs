@@ -194,6 +194,34 @@ impl Entries {
         removed
     }
 
+    /// The stored blocks that have entries at these positions, counted from the oldest entry.
+    pub(crate) fn stored_at(&self, positions: std::ops::Range<u64>) -> Vec<(BlockKey, u32)> {
+        let mut stored = Vec::new();
+        let mut position = 0;
+        for (first, block) in self.blocks.range(..) {
+            if positions.end <= position {
+                break;
+            }
+            position += block.meta.live();
+            if positions.start < position {
+                stored.extend(self.stored_from(EntryId::MIN, first, block));
+            }
+        }
+        stored
+    }
+
+    /// The number of entries in the blocks that begin before `id`, but at most `max`. Reads no block.
+    pub(crate) fn estimate_before(&self, id: EntryId, max: u64) -> u64 {
+        let mut count = 0;
+        for (_, block) in self.blocks.range(..) {
+            if max <= count || id <= block.meta.first_live {
+                break;
+            }
+            count += block.meta.live();
+        }
+        count.min(max)
+    }
+
     /// The number of entries with an id below `id`, but at most `max`. Reads one block at most.
     pub(crate) fn count_before(&self, id: EntryId, max: u64, blocks: &dyn Blocks) -> Result<u64, BlockError> {
         let mut count = 0;
