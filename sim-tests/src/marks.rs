@@ -95,6 +95,8 @@ pub const EXPECTED: &[&str] = &[
     "script_stopped",
     "command_in_parts",
     "heavy_command_applied",
+    "leader_refused_connection",
+    "leader_silent",
     "write_lost",
     "write_torn",
     "core_alone",

@@ -8,6 +8,7 @@ mod clients;
 mod clocks;
 mod disks;
 mod elections;
+mod failover;
 mod first;
 mod formation;
 mod links;
@@ -38,6 +39,9 @@ pub const SCENARIOS: &[Scenario] = &[
     elections::VOTE_GRANTED_THEN_POWER_LOSS,
     elections::PAUSE_THEN_READ,
     elections::TRANSFERS,
+    failover::THREE_VOTERS,
+    failover::FIVE_VOTERS,
+    failover::HEALTHY_LEADER,
     reads::ANSWERS_DELAYED_ACROSS_AN_ELECTION,
     reads::SLOW_DISKS_ON_ALL_FOLLOWERS,
     reads::CONFIRMATIONS_AFTER_AN_ELECTION,

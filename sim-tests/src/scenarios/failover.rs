@@ -1,0 +1,116 @@
+//! How soon a failed leader is replaced, and that a healthy one is not.
+
+use std::time::Duration;
+
+use millstream_node::world::RpcKind;
+
+use super::Scenario;
+use super::tools::*;
+use super::values::values;
+use crate::cluster::{Cluster, Failure, Life, Setup, failure};
+use crate::disk::{Area, DiskFault};
+use crate::net::Links;
+use crate::rpc::{RpcEffect, RpcFault};
+
+pub(super) const THREE_VOTERS: Scenario =
+    Scenario { name: "failed_leader_is_replaced_soon", setup: quick, run: replaced_soon };
+pub(super) const FIVE_VOTERS: Scenario =
+    Scenario { name: "failed_leader_of_five_is_replaced_soon", setup: quick_five, run: replaced_soon };
+pub(super) const HEALTHY_LEADER: Scenario =
+    Scenario { name: "healthy_leader_keeps_its_term", setup: quick, run: keeps_its_term };
+
+/// Without the shortcuts, an election begins 1.5 s after the last message of the leader.
+const AFTER_A_KILL: Duration = ms(400);
+const AFTER_SILENCE: Duration = ms(1_100);
+
+/// A fast network and fast disks. Every script is a heavy command.
+fn quick(setup: &mut Setup) {
+    values(setup);
+    (setup.nodes.sync_ms, setup.nodes.latency_ms_max) = (1, 5);
+    setup.nodes.part_bytes = 100;
+}
+
+fn quick_five(setup: &mut Setup) {
+    quick(setup);
+    setup.nodes.nodes = 5;
+}
+
+/// The highest term in which a node has voted.
+fn term(cluster: &Cluster) -> Option<u64> {
+    cluster.nodes().iter().filter_map(|node| cluster.durable_log(node)?.vote).map(|vote| vote.leader.term).max()
+}
+
+/// Fails unless another node than `leader` is elected within `limit`.
+pub(super) fn elected_within(cluster: &mut Cluster, leader: &str, limit: Duration) -> Result<(), Failure> {
+    let followed = |cluster: &Cluster, node: &String| cluster.durable_log(node)?.vote.filter(|vote| vote.committed);
+    let before = others(cluster, &[leader]).iter().filter_map(|node| followed(cluster, node)).max();
+    let is_elected = |cluster: &Cluster| others(cluster, &[leader]).iter().any(|node| before < followed(cluster, node));
+    if steps_until(cluster, limit, is_elected)? {
+        return Ok(());
+    }
+    Err(failure("a failed leader is replaced soon", format!("not within {limit:?}; {}", cluster.describe())))
+}
+
+fn replaced_soon(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    for (life, limit, one_lags) in
+        [(Life::Dead, AFTER_A_KILL, false), (Life::Dead, AFTER_A_KILL, true), (Life::PoweredOff, AFTER_SILENCE, false)]
+    {
+        let leader = a_leader(cluster)?;
+        if one_lags {
+            let follower = any_other(cluster, &leader);
+            cluster.phase(&format!("{follower} lacks the last entries, so it cannot win"));
+            let to = Some(cluster.id(&follower));
+            let effect = RpcEffect::DelayRequest { min_ms: 500, max_ms: 600 };
+            cluster.rpc().inject(RpcFault { from: None, to, kinds: vec![RpcKind::Append], one_in: 1, effect });
+            cluster.run_for(ms(400))?;
+        }
+        set(cluster, &[&leader], life)?;
+        cluster.rpc().clear();
+        elected_within(cluster, &leader, limit)?;
+        work_goes_on(cluster)?;
+        set(cluster, &[&leader], Life::Runs)?;
+        cluster.run_for(secs(4))?;
+    }
+    repair_and_verify(cluster)
+}
+
+fn keeps_its_term(cluster: &mut Cluster) -> Result<(), Failure> {
+    let leader = boot(cluster)?;
+    let followers = others(cluster, &[&leader]);
+    let before = term(cluster);
+    let has_kept_it = |cluster: &Cluster| {
+        if term(cluster) == before {
+            return Ok(());
+        }
+        Err(failure("a healthy leader keeps its term", format!("it was {before:?}; {}", cluster.describe())))
+    };
+
+    cluster.phase("each follower in turn suspects the leader, while the other one has done so before");
+    for follower in followers.iter().cycle().take(4) {
+        // A follower that lags cannot win anyway, so the leader's entries reach neither of them.
+        let effect = RpcEffect::DropRequest;
+        cluster.rpc().inject(RpcFault { from: None, to: None, kinds: vec![RpcKind::Append], one_in: 1, effect });
+        cluster.run_for(ms(100))?;
+        cut(cluster, &[(&leader, follower)]);
+        cluster.run_for(ms(1_200))?;
+        cluster.rpc().clear();
+        heal(cluster);
+        cluster.run_for(secs(4))?;
+        has_kept_it(cluster)?;
+    }
+    require("suspicions", followers.iter().all(|node| 0 < mark(cluster, node, "leader_silent")), cluster)?;
+
+    cluster.phase("syncs and heavy commands take a second, and messages up to 50 ms");
+    let mut links = Links::default();
+    for node in cluster.nodes() {
+        cluster.disk(&node).inject(DiskFault::Stall { ms: 1_000, area: Area::Anywhere });
+        others(cluster, &[&node]).iter().for_each(|other| links.slow(&node, other, ms(50)));
+    }
+    cluster.set_links(links);
+    let heavy = marks(cluster, "heavy_command_applied");
+    cluster.run_for(secs(20))?;
+    require("heavy commands", heavy < marks(cluster, "heavy_command_applied"), cluster)?;
+    has_kept_it(cluster)?;
+    repair_and_verify(cluster)
+}
