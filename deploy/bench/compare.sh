@@ -9,18 +9,21 @@ source "$here/../../client/interop/redis/differential/servers.sh"
 source "$here/common.sh"
 # shellcheck source=SCRIPTDIR/values.sh
 source "$here/values.sh"
+# shellcheck source=SCRIPTDIR/failover.sh
+source "$here/failover.sh"
 
 usage() {
   cat <<'TEXT'
 Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--limit SECONDS] [--dir DIR]
-                               [--only-appends | --only-mixed | --only-values | --only-storage]
+                               [--only-appends | --only-mixed | --only-values | --only-storage | --only-failover]
 
 Measures appends of 100 bytes with 1, 16 and 256 clients, all on this machine: Redis with `appendfsync always`,
 alone and with two replicas, Millstream with one and three nodes, and etcd and NATS JetStream with three nodes. Each
 client has one connection and waits for each answer. The servers take turns, because the speed of a machine varies.
 Then measures reads and mixed pipelines on Redis, alone and with two replicas, and at the leader and a follower of three
-nodes, and likewise the loads on values: SET, ZADD, GET, scripts and BullMQ. Last come the storage loads, on new servers:
-appends to 100,000 streams, and appends of 8,192 bytes. Prints the medians as the tables of docs/performance.md.
+nodes, and likewise the loads on values: SET, ZADD, GET, scripts and BullMQ. The storage loads follow, on new servers:
+appends to 100,000 streams, and appends of 8,192 bytes. Last comes the pause of writes after each kind of leader was killed
+or stopped; a leader of Millstream is killed ten times in each round. Prints the medians as the tables of docs/performance.md.
 keys.sh measures the memory and the expiry of keys.
 
 Downloads Redis 8.8 with micromamba, unless SERVERS_REDIS names a redis-server. Installs etcd and NATS from the
@@ -38,6 +41,7 @@ The nodes inherit the environment, so MILLSTREAM_ENGINE selects their storage en
   --only-mixed      measures only the reads and mixed pipelines
   --only-values     measures only the loads on values
   --only-storage    measures only the storage loads
+  --only-failover   measures only the pauses after a failure
 TEXT
 }
 
@@ -45,7 +49,7 @@ seconds=2
 rounds=5
 limit=1800
 # The sections that are measured.
-appends=true mixed=true values=true storage=true
+appends=true mixed=true values=true storage=true failover=true
 parent=${TMPDIR:-/tmp}
 while (($# > 0)); do
   case $1 in
@@ -59,10 +63,11 @@ while (($# > 0)); do
       parent=$2
       shift
       ;;
-    --only-appends) mixed=false values=false storage=false ;;
-    --only-mixed) appends=false values=false storage=false ;;
-    --only-values) appends=false mixed=false storage=false ;;
-    --only-storage) appends=false mixed=false values=false ;;
+    --only-appends) mixed=false values=false storage=false failover=false ;;
+    --only-mixed) appends=false values=false storage=false failover=false ;;
+    --only-values) appends=false mixed=false storage=false failover=false ;;
+    --only-storage) appends=false mixed=false values=false failover=false ;;
+    --only-failover) appends=false mixed=false values=false storage=false ;;
     -h | --help)
       usage
       exit 0
@@ -74,7 +79,7 @@ while (($# > 0)); do
   esac
   shift
 done
-$appends || $mixed || $values || $storage || servers_fail "the --only options exclude each other" || exit 2
+$appends || $mixed || $values || $storage || $failover || servers_fail "the --only options exclude each other" || exit 2
 
 SERVERS_DIR=$(mktemp -d -p "$parent" millstream-compare.XXXXXX)
 # shellcheck disable=SC2317,SC2329 # called by the trap
@@ -224,6 +229,7 @@ start_three_nodes() {
   endpoints=${endpoints#,}
   find_leader
   add_server three 3 xadd "$leader"
+  note_leader "$leader" "${SERVERS_RESP_PORTS[@]/#/$SERVERS_HOST:}"
   # The same nodes, called at a follower. Not in `servers`, which all get the appends.
   for port in "${SERVERS_RESP_PORTS[@]}"; do
     [[ $SERVERS_HOST:$port == "$leader" ]] || address[follower]=$SERVERS_HOST:$port
@@ -252,6 +258,7 @@ start_etcd() {
   leader=$(awk -F ', ' '$5 == "true" { print $1 }' <<<"$status")
   [[ -n $leader ]] || servers_fail "no etcd leads: $status"
   add_server etcd 3 etcd "$leader"
+  note_leader "$leader" "${clients[@]}"
 }
 
 start_nats() {
@@ -274,6 +281,7 @@ TEXT
   for node in 1 2 3; do servers_await "${clients[node]##*:}" "${SERVERS_PIDS[node - 4]}" "$SERVERS_DIR/nats-$node.log"; done
   leader=$(timeout 120 "$load" nats-create "${clients[1]}" </dev/null)
   add_server nats 3 nats "${clients[${leader#n}]}"
+  note_leader "${address[nats]}" "${clients[@]}"
 }
 
 # ---- tables
@@ -496,9 +504,9 @@ print_appends() {
 
 servers_find_redis
 etcd=false
-if $appends && servers_install etcd-server etcd && servers_install etcd-client etcdctl; then etcd=true; fi
+if { $appends || $failover; } && servers_install etcd-server etcd && servers_install etcd-client etcdctl; then etcd=true; fi
 nats=false
-if $appends && servers_install nats-server nats-server; then nats=true; fi
+if { $appends || $failover; } && servers_install nats-server nats-server; then nats=true; fi
 if $values; then install_bullmq; fi
 build
 
@@ -512,11 +520,13 @@ if $appends; then measure_appends; fi
 if $mixed; then measure_mixed; fi
 if $values; then measure_values; fi
 if $storage; then measure_storage; fi
+if $failover; then measure_failover; fi
 for name in rate p50 cpu; do keep_medians "$name"; done
 
 if $appends; then print_appends; fi
 if $mixed; then print_mixed; fi
 if $values; then print_values; fi
 if $storage; then print_storage; fi
+if $failover; then print_failover; fi
 printf '\nMedians of %d rounds of %d s, %d cores for servers and clients, load %s; %s.\n' "$rounds" "$seconds" "$(nproc)" \
   "$(cut -d ' ' -f 2 /proc/loadavg)" "$(versions | paste -sd, | sed 's/,/, /g')"
