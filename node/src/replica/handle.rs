@@ -3,6 +3,7 @@
 //! Each subsystem adds its own methods, for example in `write/propose.rs` and `read/state.rs`.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use tokio::sync::{RwLock, Semaphore, watch};
 
@@ -31,6 +32,8 @@ pub(super) struct Inner {
     pub(super) proposer: Proposer,
     /// Each proposal holds it for reading until it is applied. See [`Replica::stop_proposals`].
     pub(super) turns: RwLock<()>,
+    /// See [`Replica::propose_before_waiters`].
+    pub(super) serves_waiters: AtomicBool,
     pub(super) read_index: ReadIndex,
     /// One permit for each query that reads from the store.
     pub(super) disk_reads: Arc<Semaphore>,

@@ -107,6 +107,7 @@ impl Replica {
             time_change,
             proposer,
             turns,
+            serves_waiters: false.into(),
             read_index,
             disk_reads,
             view,

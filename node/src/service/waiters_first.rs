@@ -8,6 +8,7 @@ use std::time::Duration;
 use millstream_streams::{Command, Key, Refusal};
 
 use super::{Result, Service};
+use crate::network::{Committed, Execute};
 
 impl Service {
     /// Lets woken clients go ahead of a command that could remove what they wait for.
@@ -31,6 +32,24 @@ impl Service {
             Box::pin(self.serve_waiters(Some(&keys))).await;
         }
         Ok(())
+    }
+
+    /// Returns true if a command needs [`Replica::propose_before_waiters`](crate::replica::Replica::propose_before_waiters).
+    pub(super) fn may_expire_before_waiters(&self, command: &Command) -> bool {
+        let watch = self.replica.watch();
+        watch.has_queues() && command.may_expire_soon(|key| watch.awaits_elements(key))
+    }
+
+    /// Proposes such a command.
+    pub(super) async fn propose_before_waiters(&self, call: Execute<'_>) -> Result<Committed> {
+        let turn = self.replica.stop_proposals().await;
+        let served = self.serve_waiters(None);
+        let mut committed =
+            self.replica.propose_before_waiters(turn, call.request, call.command, call.users_at, served).await?;
+        if let Ok(reply) = &mut committed.outcome {
+            self.update_reply(call.command, reply);
+        }
+        Ok(committed)
     }
 
     /// Waits until the woken clients of these keys have proposed their commands. `None`: the clients that wait for any element.

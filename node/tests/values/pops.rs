@@ -59,6 +59,28 @@ fn a_waiting_client_gets_an_element_before_the_next_command_removes_it() {
     });
 }
 
+/// Libraries for locks signal a release like this.
+#[test]
+fn a_waiting_client_gets_an_element_that_expires_a_millisecond_after_its_push() {
+    let (cluster, leader, [first, second]) = three_nodes();
+    let script = ["EVAL redis.call('RPUSH','l','a');redis.call('PEXPIRE','l',1) 0"];
+    let transaction = ["MULTI", "RPUSH l a", "PEXPIRE l 1", "EXEC"];
+    run(async {
+        for (waits_at, writes_at) in [(leader, leader), (first, leader), (first, second)] {
+            let [mut waiting, mut observer] = [(); 2].map(|()| Redis::connect(&cluster, waits_at));
+            let mut producer = Redis::connect(&cluster, writes_at);
+            for requests in [&script[..], &transaction[..]] {
+                waiting.send_lines(&["BLPOP l 0"]).await;
+                blocked(&mut observer, 1).await;
+                for request in requests {
+                    producer.ask(request).await;
+                }
+                assert_eq!(waiting.reply().await, r#"["l" "a"]"#, "{requests:?}");
+            }
+        }
+    });
+}
+
 #[test]
 fn a_blocked_pop_continues_across_a_failover() {
     let (mut cluster, leader, [first, second]) = three_nodes();

@@ -1,10 +1,11 @@
 //! Proposes a command: checks that it may enter the log, adds the leader's time, and waits until it is applied.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use millstream_streams::limits::COMMAND_BYTES_MAX;
-use millstream_streams::{Applied, Command, Part, Refusal, RequestId, encode_proposal};
+use millstream_streams::{Applied, Command, Part, Refusal, RequestId, State, encode_proposal};
 use openraft::errors::RaftError;
 use tokio::sync::RwLockWriteGuard;
 
@@ -27,6 +28,15 @@ const SILENCE_MAX_ALONE: Duration = Duration::from_secs(10);
 
 /// The right to make the next proposal.
 pub(crate) struct Turn<'a>(RwLockWriteGuard<'a, ()>);
+
+/// Clears a flag when it is dropped.
+struct Clear<'a>(&'a AtomicBool);
+
+impl Drop for Clear<'_> {
+    fn drop(&mut self) {
+        self.0.store(false, Ordering::Relaxed);
+    }
+}
 
 impl Replica {
     /// Proposes a command and waits until it is applied here. The caller has validated the command. It is refused if it
@@ -64,6 +74,38 @@ impl Replica {
         self.propose_now(None, command, 0, None, || shared = Some(turn.0.downgrade())).await
     }
 
+    /// Proposes a command that wakes waiting clients, and keeps the turn until it is applied and `served` has resolved. Meanwhile only
+    /// [their pops](Self::propose_woken) enter the log, and they do not advance the state's clock, so nothing expires before them.
+    pub(crate) async fn propose_before_waiters(
+        &self,
+        _turn: Turn<'_>,
+        request: Option<RequestId>,
+        command: &Command,
+        users_at: u64,
+        served: impl Future<Output = ()>,
+    ) -> Result<Committed, Unavailable> {
+        let serves_waiters = Clear(&self.inner.serves_waiters);
+        let on_queued = || serves_waiters.0.store(true, Ordering::Relaxed);
+        let committed = self.propose_now(request, command, users_at, None, on_queued).await;
+        served.await;
+        committed
+    }
+
+    /// Proposes the pop of a client that has waited.
+    pub(crate) async fn propose_woken(
+        &self,
+        request: Option<RequestId>,
+        command: &Command,
+        users_at: u64,
+    ) -> Result<Committed, Unavailable> {
+        let _shared = if self.serves_waiters() { None } else { Some(self.inner.turns.read().await) };
+        self.propose_now(request, command, users_at, None, || {}).await
+    }
+
+    fn serves_waiters(&self) -> bool {
+        self.inner.serves_waiters.load(Ordering::Relaxed)
+    }
+
     /// Calls `on_queued` when the place of the command in the log is certain.
     pub(in crate::replica) async fn propose_now(
         &self,
@@ -98,7 +140,9 @@ impl Replica {
         let _reserved = pressure::reserve(&inner.shared, &inner.raft, command).inspect_err(refused)?;
 
         // Other proposals may get an earlier place in the log with a later time. The state's clock never goes back.
-        let at_ms = self.stamp_ms();
+        let is_woken_pop =
+            self.serves_waiters() && matches!(command, Command::WriteValues(it) if it.awaited().is_some());
+        let at_ms = if is_woken_pop { self.with_state(State::clock_ms) } else { self.stamp_ms() };
         let bytes_max = inner.shared.config.limits.response_bytes_max as u64;
         if let Err(refusal) = self.check_supported(command) {
             return Ok(Committed::refused(refusal));

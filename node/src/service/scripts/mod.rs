@@ -112,7 +112,7 @@ impl Service {
         };
         let (log_index, term) = match unconfirmed_term {
             Some(_) => (0, 0),
-            None => match self.replica.propose_in_turn(turn, &commit.into()).await {
+            None => match self.commit_scripts(turn, &commit.into()).await {
                 Ok(Committed { outcome: Ok(_), log_index, term, .. }) => (log_index, term),
                 Ok(Committed { outcome: Err(Refusal::Outdated), .. }) => {
                     self.replica.mark("scripts_outdated");
@@ -123,6 +123,14 @@ impl Service {
         };
         let committed = |Tried { outcome, entries }| Ok(Committed { log_index, term, outcome, entries });
         Ran { results: results.into_iter().map(committed).collect(), unconfirmed_term }
+    }
+
+    async fn commit_scripts(&self, turn: Turn<'_>, commit: &Command) -> std::result::Result<Committed, Unavailable> {
+        if self.may_expire_before_waiters(commit) {
+            return Box::pin(self.replica.propose_before_waiters(turn, None, commit, 0, self.serve_waiters(None)))
+                .await;
+        }
+        self.replica.propose_in_turn(turn, commit).await
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::Command;
-use crate::commands::values::{Expiry, KeyWrite, ListWrite, SortedSetWrite, ValueWrite};
+use crate::commands::values::{Expiry, KeyWrite, ListWrite, SortedSetWrite, ValueWrite, WriteValues};
 use crate::types::names::Key;
 
 /// A waiting client is served long before a key with this lifetime expires, in milliseconds.
@@ -23,6 +23,17 @@ impl Command {
             Command::DeleteStream(_) | Command::DeleteEntries(_) | Command::Trim(_) => true,
             _ => false,
         }
+    }
+
+    /// Returns true if the command lets an awaited key expire, perhaps before a client that it wakes could be served.
+    pub fn may_expire_soon(&self, is_awaited: impl Fn(&Key) -> bool) -> bool {
+        let effects = if let Command::CommitScripts(commit) = self { &commit.effects[..] } else { &[] };
+        self.operations().chain(effects).any(|operation| match operation {
+            Command::WriteValues(WriteValues { keys, operation: ValueWrite::Key(KeyWrite::Expire(..)), .. }) => {
+                operation.may_remove() && keys.iter().any(&is_awaited)
+            }
+            _ => false,
+        })
     }
 
     /// Returns true for a pipeline in which a request adds to an awaited list or sorted set, and a later request could remove that.

@@ -46,7 +46,7 @@ struct Cli {
     /// Path of an older server, which is upgraded in two runs: the leader first, and the leader last
     #[arg(long, value_name = "PROGRAM")]
     upgrade_from: Option<PathBuf>,
-    /// Make only one of the two runs: that which upgrades the leader first, or last
+    /// Make only one of the two runs, in which the leader is upgraded first or last
     #[arg(long, value_name = "TURN", requires = "upgrade_from")]
     upgrade_leader: Option<Turn>,
     /// Directory for the disks
