@@ -125,6 +125,20 @@ impl Random {
     }
 }
 
+/// A change of a stream first takes its rows for the running checkpoint.
+#[test]
+fn a_clone_that_changes_a_stream_during_a_checkpoint_keeps_its_rows() {
+    let mut replica = Replica::upgraded();
+    replica.apply(0, redis_command(0, "XADD s 1 f v")).unwrap();
+    replica.state.begin_freeze();
+    replica.apply_to_clone(1, redis_command(0, "XADD s 2 f v")).unwrap();
+    let frozen = replica.state.continue_freeze(usize::MAX).unwrap();
+    replica.store.write_frozen(frozen);
+    let before = replica.state.logical_hash(&replica.store).unwrap();
+    replica.restart();
+    assert_eq!(replica.state.logical_hash(&replica.store).unwrap(), before);
+}
+
 #[test]
 fn trials_rollbacks_checkpoints_and_restarts_change_nothing() {
     for seed in 0..8 {

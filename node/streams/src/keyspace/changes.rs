@@ -30,29 +30,29 @@ pub(super) struct Changes {
     pub(super) unscheduled: Vec<u64>,
 }
 
-/// The pieces that a freeze has taken. Only the original state writes checkpoints, so a clone has only their number.
+/// The pieces that a freeze has taken. Only the original state writes checkpoints, so a clone has only the number of the earlier ones.
 #[derive(Debug, Default)]
 pub(super) struct Taken {
+    earlier: usize,
     pieces: Vec<Piece>,
-    count: usize,
 }
 
 impl Clone for Taken {
     fn clone(&self) -> Self {
-        Taken { pieces: Vec::new(), count: self.count }
+        Taken { earlier: self.earlier + self.pieces.len(), pieces: Vec::new() }
     }
 }
 
 impl Taken {
     pub(super) fn push(&mut self, piece: Piece) {
         self.pieces.push(piece);
-        self.count += 1;
     }
 
-    /// Gives a clone the pieces that its original had when it was cloned.
-    pub(super) fn inherit(&mut self, original: Taken) {
-        self.pieces = original.pieces;
-        self.pieces.truncate(self.count);
+    /// Puts the pieces that the original had when it was cloned before those that this clone has taken.
+    pub(super) fn inherit(&mut self, mut original: Taken) {
+        original.pieces.truncate(self.earlier - original.earlier);
+        original.pieces.append(&mut self.pieces);
+        *self = original;
     }
 
     pub(super) fn finish(&mut self) -> Frozen {
