@@ -27,8 +27,9 @@ fn confirmations_after_an_election(cluster: &mut Cluster) -> Result<(), Failure>
         cluster.rpc().inject(RpcFault { from, to, kinds, one_in: 1, effect: RpcEffect::DropRequest });
     }
     cluster.run_for(ms(50))?;
-    let followers = others(cluster, &[&leader]);
-    // One after the other, so that they do not split the vote.
+    let mut followers = others(cluster, &[&leader]);
+    // One after the other, so that they do not split the vote. The last one can win only with the longer log.
+    followers.sort_by_key(|node| cluster.durable_log(node).map(|log| log.next()));
     for follower in &followers {
         cluster.leap(follower, secs(3));
         cluster.run_for(ms(50))?;

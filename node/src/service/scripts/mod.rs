@@ -11,7 +11,7 @@ mod stopwatch;
 
 use std::sync::Arc;
 
-use millstream_streams::{Refusal, Tried};
+use millstream_streams::{Command, Refusal, Tried};
 use tokio::sync::oneshot;
 
 use self::round::Round;
