@@ -16,17 +16,23 @@ pub(super) const THREE_VOTERS: Scenario =
     Scenario { name: "failed_leader_is_replaced_soon", setup: quick, run: replaced_soon };
 pub(super) const FIVE_VOTERS: Scenario =
     Scenario { name: "failed_leader_of_five_is_replaced_soon", setup: quick_five, run: replaced_soon };
-pub(super) const HEALTHY_LEADER: Scenario =
-    Scenario { name: "healthy_leader_keeps_its_term", setup: quick, run: keeps_its_term };
+pub(super) const WRONG_SUSPICIONS: Scenario =
+    Scenario { name: "healthy_leader_keeps_its_term", setup: quick, run: wrong_suspicions };
+pub(super) const SLOW_LEADER: Scenario =
+    Scenario { name: "slow_leader_keeps_its_term", setup: heavy_scripts, run: slow_leader };
 
 /// Without the shortcuts, an election begins 1.5 s after the last message of the leader.
 const AFTER_A_KILL: Duration = ms(400);
 const AFTER_SILENCE: Duration = ms(1_100);
 
-/// A fast network and fast disks. Every script is a heavy command.
+/// A fast network and fast disks.
 fn quick(setup: &mut Setup) {
     values(setup);
     (setup.nodes.sync_ms, setup.nodes.latency_ms_max) = (1, 5);
+}
+
+fn heavy_scripts(setup: &mut Setup) {
+    quick(setup);
     setup.nodes.part_bytes = 100;
 }
 
@@ -41,7 +47,7 @@ fn term(cluster: &Cluster) -> Option<u64> {
 }
 
 /// Fails unless another node than `leader` is elected within `limit`.
-pub(super) fn elected_within(cluster: &mut Cluster, leader: &str, limit: Duration) -> Result<(), Failure> {
+fn elected_within(cluster: &mut Cluster, leader: &str, limit: Duration) -> Result<(), Failure> {
     let followed = |cluster: &Cluster, node: &String| cluster.durable_log(node)?.vote.filter(|vote| vote.committed);
     let before = others(cluster, &[leader]).iter().filter_map(|node| followed(cluster, node)).max();
     let is_elected = |cluster: &Cluster| others(cluster, &[leader]).iter().any(|node| before < followed(cluster, node));
@@ -75,17 +81,17 @@ fn replaced_soon(cluster: &mut Cluster) -> Result<(), Failure> {
     repair_and_verify(cluster)
 }
 
-fn keeps_its_term(cluster: &mut Cluster) -> Result<(), Failure> {
+fn require_term(cluster: &Cluster, before: Option<u64>) -> Result<(), Failure> {
+    if term(cluster) == before {
+        return Ok(());
+    }
+    Err(failure("a healthy leader keeps its term", format!("it was {before:?}; {}", cluster.describe())))
+}
+
+fn wrong_suspicions(cluster: &mut Cluster) -> Result<(), Failure> {
     let leader = boot(cluster)?;
     let followers = others(cluster, &[&leader]);
     let before = term(cluster);
-    let has_kept_it = |cluster: &Cluster| {
-        if term(cluster) == before {
-            return Ok(());
-        }
-        Err(failure("a healthy leader keeps its term", format!("it was {before:?}; {}", cluster.describe())))
-    };
-
     cluster.phase("each follower in turn suspects the leader, while the other one has done so before");
     for follower in followers.iter().cycle().take(4) {
         // A follower that lags cannot win anyway, so the leader's entries reach neither of them.
@@ -97,10 +103,15 @@ fn keeps_its_term(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.rpc().clear();
         heal(cluster);
         cluster.run_for(secs(4))?;
-        has_kept_it(cluster)?;
+        require_term(cluster, before)?;
     }
     require("suspicions", followers.iter().all(|node| 0 < mark(cluster, node, "leader_silent")), cluster)?;
+    repair_and_verify(cluster)
+}
 
+fn slow_leader(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    let before = term(cluster);
     cluster.phase("syncs and heavy commands take a second, and messages up to 50 ms");
     let mut links = Links::default();
     for node in cluster.nodes() {
@@ -111,6 +122,6 @@ fn keeps_its_term(cluster: &mut Cluster) -> Result<(), Failure> {
     let heavy = marks(cluster, "heavy_command_applied");
     cluster.run_for(secs(20))?;
     require("heavy commands", heavy < marks(cluster, "heavy_command_applied"), cluster)?;
-    has_kept_it(cluster)?;
+    require_term(cluster, before)?;
     repair_and_verify(cluster)
 }
