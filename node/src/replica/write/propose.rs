@@ -85,8 +85,8 @@ impl Replica {
         served: impl Future<Output = ()>,
     ) -> Result<Committed, Unavailable> {
         let serves_waiters = Clear(&self.inner.serves_waiters);
-        let on_queued = || serves_waiters.0.store(true, Ordering::Relaxed);
-        let committed = self.propose_now(request, command, users_at, None, on_queued).await;
+        serves_waiters.0.store(true, Ordering::Relaxed);
+        let committed = self.propose_now(request, command, users_at, None, || {}).await;
         served.await;
         committed
     }
@@ -104,6 +104,15 @@ impl Replica {
 
     fn serves_waiters(&self) -> bool {
         self.inner.serves_waiters.load(Ordering::Relaxed)
+    }
+
+    /// Returns true for a command that must not advance the state's clock. Scripts advance it to the time at which they have run.
+    fn keeps_clock(&self, command: &Command) -> bool {
+        self.serves_waiters()
+            && match command {
+                Command::WriteValues(write) => write.awaited().is_some(),
+                command => matches!(command, Command::CommitScripts(_)),
+            }
     }
 
     /// Calls `on_queued` when the place of the command in the log is certain.
@@ -140,9 +149,7 @@ impl Replica {
         let _reserved = pressure::reserve(&inner.shared, &inner.raft, command).inspect_err(refused)?;
 
         // Other proposals may get an earlier place in the log with a later time. The state's clock never goes back.
-        let is_woken_pop =
-            self.serves_waiters() && matches!(command, Command::WriteValues(it) if it.awaited().is_some());
-        let at_ms = if is_woken_pop { self.with_state(State::clock_ms) } else { self.stamp_ms() };
+        let at_ms = if self.keeps_clock(command) { self.with_state(State::clock_ms) } else { self.stamp_ms() };
         let bytes_max = inner.shared.config.limits.response_bytes_max as u64;
         if let Err(refusal) = self.check_supported(command) {
             return Ok(Committed::refused(refusal));
