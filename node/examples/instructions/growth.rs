@@ -118,6 +118,8 @@ pub(crate) fn run(size: u64) {
             }
         }
         checkpoint(&mut state);
+        // The C library sorts the memory that a checkpoint has freed at the next large allocations.
+        (0..100).for_each(|_| drop(std::hint::black_box(Vec::<u8>::with_capacity(100_000))));
         let command = parse(db, &sized(request));
         let mut is_done = false;
         measured_for_growth(&mut || drop(state.trial(0, 2 << 20).replay(&command, &NoBlocks)));
