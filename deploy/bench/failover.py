@@ -1,4 +1,4 @@
-"""Ends or stops a leader while one client writes through another server, and prints the pause in milliseconds. For failover.sh."""
+"""Kills or stops a leader while a client writes through another server, and prints the pause in milliseconds."""
 
 import argparse
 import http.client

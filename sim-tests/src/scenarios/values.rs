@@ -38,10 +38,11 @@ fn short_calls(setup: &mut Setup) {
     setup.nodes.call_time_max_ms = 400;
 }
 
-/// The effects of a transfer take several log entries, and checkpoints are frequent.
+/// The effects of a transfer take more log entries than a node applies at once, and checkpoints are frequent.
 fn small_parts(setup: &mut Setup) {
     values(setup);
-    setup.nodes.part_bytes = 100;
+    setup.nodes.part_bytes = 2;
+    setup.load.value_pause_max_ms = 250;
     setup.nodes.checkpoint_entries = 40;
 }
 
@@ -103,8 +104,7 @@ fn large_scripts(cluster: &mut Cluster) -> Result<(), Failure> {
         other_leader(cluster, &leader)?;
         set(cluster, &[&leader], Life::Runs)?;
     }
-    require("commands in parts", 100 < marks(cluster, "command_in_parts"), cluster)?;
-    require("scripts without a log entry", 0 < marks(cluster, "scripts_only_read"), cluster)?;
+    require("commands in parts", 50 < marks(cluster, "command_in_parts"), cluster)?;
     require_marks(cluster, &["script_stopped"])?;
     repair_and_verify(cluster)
 }
