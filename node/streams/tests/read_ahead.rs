@@ -3,8 +3,9 @@
 
 mod support;
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use millstream_streams::{
     Block, BlockError, BlockKey, Blocks, Command, ConfigureStream, FireTimers, Proposal, Retention, State,
@@ -12,11 +13,11 @@ use millstream_streams::{
 use support::{Store, redis_command};
 
 /// Records which blocks are read.
-struct Recording<'a>(&'a Store, Mutex<BTreeSet<BlockKey>>);
+struct Recording<'a>(&'a Store, RefCell<BTreeSet<BlockKey>>);
 
 impl Blocks for Recording<'_> {
     fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
-        self.1.lock().unwrap().insert(key);
+        self.1.borrow_mut().insert(key);
         self.0.get(key, entries)
     }
 }
@@ -42,10 +43,10 @@ fn stored_stream() -> (State, Store) {
 
 /// Returns the blocks that are read ahead, and those that the command reads.
 fn blocks_read(state: &mut State, store: &Store, at_ms: u64, command: Command) -> [BTreeSet<BlockKey>; 2] {
-    let [ahead, needed] = [(); 2].map(|()| Recording(store, Mutex::default()));
+    let [ahead, needed] = [(); 2].map(|()| Recording(store, RefCell::default()));
     state.read_ahead([&command].into_iter(), at_ms).run(&ahead, usize::MAX).unwrap();
     apply(state, at_ms, command, &needed);
-    [ahead, needed].map(|recording| recording.1.into_inner().unwrap())
+    [ahead, needed].map(|recording| recording.1.into_inner())
 }
 
 #[test]
