@@ -15,7 +15,7 @@ use crate::value::record::Value;
 const LARGE_ITEMS: usize = 10_000;
 
 impl State {
-    /// Returns true if a command visits so many elements of values that it takes tens of milliseconds or more, although it may be short.
+    /// Returns true if a command examines or removes more than `PIPELINE_ELEMENTS_MAX` elements of values.
     pub fn is_heavy(&self, command: &Command) -> bool {
         if self.keyspace.values.is_unused() {
             return false;
@@ -51,7 +51,7 @@ impl State {
 }
 
 impl ValuePlan {
-    /// Returns true if the read visits so many elements that it takes tens of milliseconds or more.
+    /// Returns true if the read examines more than `PIPELINE_ELEMENTS_MAX` elements.
     pub(in crate::commands) fn is_heavy(&self) -> bool {
         let values =
             self.found.iter().filter_map(|found| if let Found::Value(value) = found { Some(value) } else { None });
