@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use millstream_client::Append;
 use millstream_node::config::{Administrator, Config, Engine, Secret};
-use millstream_node::replica::Unhealthy;
+use millstream_node::replica::{Leadership, Unhealthy};
 use millstream_node::world::RpcKind;
 
 use crate::resp::support::{Redis, with_resp};
@@ -26,7 +26,9 @@ fn succeed(data_dir: &Path, arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).expect("text")
 }
 
-fn lose_disks(cluster: &mut Cluster, nodes: [u64; 2]) {
+fn lose_disks(cluster: &mut Cluster, mut nodes: [u64; 2]) {
+    // The leader is killed last. Otherwise the other two could elect the survivor, which would send its log to the empty nodes.
+    nodes.sort_by_key(|id| matches!(cluster.server(*id).replica().leadership(), Leadership::Leader { .. }));
     nodes.iter().for_each(|id| cluster.kill(*id));
     nodes.iter().for_each(|id| wipe(&cluster.data_dir(*id)));
 }
