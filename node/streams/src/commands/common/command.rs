@@ -366,6 +366,12 @@ impl Command {
         })
     }
 
+    /// The [operations](Self::operations), and the effects of scripts: everything that applying the command executes.
+    pub(crate) fn operations_and_effects(&self) -> impl Iterator<Item = &Command> {
+        let effects = if let Command::CommitScripts(commit) = self { &commit.effects[..] } else { &[] };
+        self.operations().chain(effects)
+    }
+
     /// What the command adds to the [`byte_len`](Self::byte_len) of a batch.
     pub fn byte_len_in_batch(&self) -> usize {
         32 + self.byte_len()

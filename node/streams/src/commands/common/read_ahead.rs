@@ -71,11 +71,7 @@ impl State {
         let mut new: BTreeMap<(&StreamName, &GroupName), u32> = BTreeMap::new();
         // The last trim of each stream, and the number of appends that trim it.
         let mut trims: BTreeMap<&StreamName, (&TrimPolicy, u64)> = BTreeMap::new();
-        let with_effects = |command: &'a Command| {
-            let effects = if let Command::CommitScripts(commit) = command { &commit.effects[..] } else { &[] };
-            command.operations().chain(effects)
-        };
-        for operation in commands.flat_map(with_effects) {
+        for operation in commands.flat_map(Command::operations_and_effects) {
             match operation {
                 Command::Append(append) => {
                     let Some(policy) = &append.trim else { continue };

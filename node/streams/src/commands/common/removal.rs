@@ -27,8 +27,7 @@ impl Command {
 
     /// Returns true if the command lets an awaited key expire, perhaps before a client that it wakes could be served.
     pub fn may_expire_soon(&self, is_awaited: impl Fn(&Key) -> bool) -> bool {
-        let effects = if let Command::CommitScripts(commit) = self { &commit.effects[..] } else { &[] };
-        self.operations().chain(effects).any(|operation| match operation {
+        self.operations_and_effects().any(|operation| match operation {
             Command::WriteValues(WriteValues { keys, operation: ValueWrite::Key(KeyWrite::Expire(..)), .. }) => {
                 operation.may_remove() && keys.iter().any(&is_awaited)
             }

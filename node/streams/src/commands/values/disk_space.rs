@@ -31,9 +31,8 @@ impl State {
     /// does not contain them: copies, renamed values, stored combinations, and changed strings. Assumes that each operation
     /// succeeds.
     pub fn rewritten_bytes(&self, command: &Command) -> u64 {
-        let effects = if let Command::CommitScripts(commit) = command { &commit.effects[..] } else { &[] };
         let mut rewrites = Rewrites { state: self, bytes: BTreeMap::new() };
-        for operation in command.operations().chain(effects) {
+        for operation in command.operations_and_effects() {
             if let Command::WriteValues(write) = operation {
                 rewrites.add(write);
             }

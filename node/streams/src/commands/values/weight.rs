@@ -20,11 +20,10 @@ impl State {
         if self.keyspace.values.is_unused() {
             return false;
         }
-        let effects = if let Command::CommitScripts(commit) = command { &commit.effects[..] } else { &[] };
         let visits =
             |operation: &Command| if let Command::WriteValues(write) = operation { self.visits(write) } else { 0 };
         // A pipeline ends after the request that exceeds this.
-        PIPELINE_ELEMENTS_MAX < command.operations().chain(effects).map(visits).sum()
+        PIPELINE_ELEMENTS_MAX < command.operations_and_effects().map(visits).sum()
     }
 
     /// The number of elements that a write examines or removes one by one.
