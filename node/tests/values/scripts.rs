@@ -64,6 +64,23 @@ fn a_script_over_a_limit_has_no_effect_and_readers_never_see_its_writes() {
     cluster.converged();
 }
 
+/// The requests of a pipeline run in one trial.
+#[test]
+fn a_stopped_script_undoes_only_its_own_writes() {
+    let (cluster, leader, _) = three_nodes();
+    let push = |element: &str| format!("EVAL redis.call('RPUSH','l','{element}') 0");
+    let stopped = "EVAL redis.call('RPUSH','l','undone');string.rep('x',2^30) 0";
+    let read = "EVAL return(redis.call('LRANGE','l',0,-1)) 0";
+    run(async {
+        let requests = [&push("a"), "RPUSH l b", stopped, read, &push("c"), stopped, stopped, &push("d"), read];
+        let replies = Redis::connect(&cluster, leader).ask_all(&requests).await;
+        assert!([2, 5, 6].iter().all(|at| replies[*at].starts_with("-ERR")), "{replies:?}");
+        assert_eq!([&replies[3], &replies[8]], [r#"["a" "b"]"#, r#"["a" "b" "c" "d"]"#]);
+    });
+    assert_eq!(ask(&cluster, leader, "LRANGE l 0 -1"), r#"["a" "b" "c" "d"]"#);
+    cluster.converged();
+}
+
 #[test]
 fn each_call_of_a_script_needs_the_permission_of_the_caller() {
     let (cluster, leader, [first, _]) = three_nodes();

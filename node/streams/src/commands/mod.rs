@@ -60,8 +60,9 @@ pub mod values;
 pub use append::NewId;
 pub use batch::{BatchMode, Guard};
 pub use claim::DeliveryTime;
-pub use common::apply::{Calls, Effects, Scripts, Stopped};
+pub use common::apply::{Calls, Scripts, Stopped};
 pub use common::command::*;
+pub use common::effects::Effects;
 pub use common::log::{Applied, ApplyError, Decoded};
 pub use common::parts::{Part, Parts};
 pub use common::proposal::{

@@ -3,7 +3,8 @@
 //! A trial uses the same code as the log for commands, transactions and pipelines. It only adds an interpreter for
 //! [`RunScript`](super::RunScript). The state itself is not changed and needs no lock meanwhile.
 
-use super::common::apply::{Context, Effects, Scripts};
+use super::common::apply::{Context, Scripts};
+use super::common::effects::Effects;
 use super::common::proposal::decode_outcome;
 use super::{Command, CommitScripts, Outcome, ScriptOutcome};
 use crate::cluster::sessions::{Admission, RequestId};
@@ -38,7 +39,8 @@ impl State {
         let mut state =
             State { meta: self.meta.clone(), keyspace: self.keyspace.clone(), origin: self.origin, ..State::default() };
         state.meta.clock_ms = state.meta.clock_ms.max(now_ms);
-        Trial { state, bytes_max, effects: Effects::default(), outcomes: Vec::new(), changes: Vec::new() }
+        let effects = Effects::new(&state, bytes_max);
+        Trial { state, bytes_max, effects, outcomes: Vec::new(), changes: Vec::new() }
     }
 
     /// The outcome that a request gets without being executed: the recorded one, or the refusal of its session. `None`: the
@@ -131,7 +133,7 @@ impl Trial {
             after: self.state.applied_index(),
             now_ms: self.state.clock_ms(),
             bytes_max: self.bytes_max,
-            effects: self.effects.commands,
+            effects: self.effects.into_commands(),
             outcomes: self.outcomes,
         }
     }

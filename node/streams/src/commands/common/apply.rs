@@ -1,9 +1,11 @@
 //! What a command implements, and the environment in which it runs.
 
+use super::effects::Effects;
 use super::transaction_memory::TransactionMemory;
 use crate::commands::{Command, Outcome, RunScript};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
+use crate::keyspace::Keyspace;
 use crate::limits::IDS_MAX;
 use crate::state::State;
 use crate::types::blob::Blob;
@@ -104,24 +106,45 @@ impl<'a> Context<'a> {
 
     /// Calls `apply`, and undoes its changes if it ends with a refusal.
     pub(crate) fn undone_if_refused<R>(&mut self, apply: impl FnOnce(&mut Self) -> Result<R, Stop>) -> Result<R, Stop> {
+        let saved = self.state.keyspace.clone();
+        self.undone_to(Some(saved), apply)
+    }
+
+    /// The same for a script in a trial, without a clone for each script. After a clone, every write copies the path to its key
+    /// and a page of its value, and scripts are rarely stopped. So a stopped script returns to the trial's last clone.
+    pub(crate) fn undone_if_stopped<R>(&mut self, run: impl FnOnce(&mut Self) -> Result<R, Stop>) -> Result<R, Stop> {
+        let saved = self.effects.is_none().then(|| self.state.keyspace.clone());
+        self.undone_to(saved, run)
+    }
+
+    /// `saved` is a clone of the current key space. Without it, the key space is restored from the [`Effects`].
+    fn undone_to<R>(
+        &mut self,
+        saved: Option<Keyspace>,
+        apply: impl FnOnce(&mut Self) -> Result<R, Stop>,
+    ) -> Result<R, Stop> {
         let changes = self.changes.len();
         let payloads = self.payloads.as_ref().map_or(0, |payloads| payloads.len());
-        let effects = self.effects.as_ref().map_or((0, 0), |effects| (effects.commands.len(), effects.bytes));
-        let saved = self.state.keyspace.clone();
+        let (effects, effect_bytes) = self.effects.as_ref().map_or((0, 0), |effects| (effects.len(), effects.bytes()));
         let applied = apply(self);
         if !matches!(applied, Err(Stop::Refused(_))) {
             return applied;
-        }
-        if !crate::mutant!(RefusedBatchKept) {
-            self.state.keyspace.rollback(saved);
         }
         self.changes.truncate(changes);
         if let Some(collected) = &mut self.payloads {
             collected.truncate(payloads);
         }
         if let Some(collected) = self.effects.as_mut().filter(|_| !crate::mutant!(StoppedScriptKept)) {
-            collected.commands.truncate(effects.0);
-            collected.bytes = effects.1;
+            collected.truncate(effects, effect_bytes);
+        }
+        match (saved, &mut self.effects) {
+            (Some(_), _) if crate::mutant!(RefusedBatchKept) => {}
+            (Some(saved), _) => self.state.keyspace.rollback(saved),
+            (None, Some(effects)) => effects.restore(self.state, self.index, self.now_ms, self.blocks)?,
+            (None, None) => {}
+        }
+        if let Some(effects) = &mut self.effects {
+            effects.save(self.state);
         }
         applied
     }
@@ -131,7 +154,7 @@ impl<'a> Context<'a> {
         Start {
             memory: TransactionMemory::begin(self.state),
             is_out_of_memory: self.state.is_out_of_memory(),
-            effect_bytes: self.effects.as_ref().map_or(0, |effects| effects.bytes),
+            effect_bytes: self.effects.as_ref().map_or(0, |effects| effects.bytes()),
             bytes_max: self.budget.bytes_left().unwrap_or(0),
             has_run_script: false,
         }
@@ -139,40 +162,13 @@ impl<'a> Context<'a> {
 
     /// Refuses a transaction or a script whose effects since `start` are too large.
     pub(crate) fn check_effects(&self, start: &Start) -> Result<(), Refusal> {
-        let bytes = self.effects.as_ref().map_or(0, |effects| effects.bytes - start.effect_bytes);
+        let bytes = self.effects.as_ref().map_or(0, |effects| effects.bytes() - start.effect_bytes);
         self.state.limits_in_log().check(ClusterLimit::Transaction, bytes as u64)
     }
 
     /// The time of the command in milliseconds since the Unix epoch, for ids and tickets.
     pub(crate) fn unix_ms(&self) -> u64 {
         self.state.time_offset().to_unix(self.now_ms)
-    }
-}
-
-/// The writes that have changed something in a trial, in their order.
-#[derive(Debug, Default)]
-pub struct Effects {
-    pub(crate) commands: Vec<Command>,
-    bytes: usize,
-}
-
-impl Effects {
-    pub(crate) fn push(&mut self, effect: Command) {
-        self.bytes += effect.byte_len_in_batch();
-        self.commands.push(effect);
-    }
-
-    pub fn len(&self) -> usize {
-        self.commands.len()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.commands.is_empty()
-    }
-
-    /// Their approximate size in the log.
-    pub fn bytes(&self) -> usize {
-        self.bytes
     }
 }
 

@@ -3,11 +3,13 @@
 //! - [`apply`]: the trait that a command implements. [`command`]: the enums of all commands and replies.
 //! - [`proposal`], [`parts`], [`nesting`] and [`earlier_versions`]: the encoding of commands in the log.
 //! - [`log`] applies a log entry, and [`read_ahead`] finds the blocks that it will need.
+//! - [`effects`]: the writes of scripts.
 //! - [`transaction_limits`] and [`transaction_memory`]: the limits that the commands of a transaction share.
 
 pub(super) mod apply;
 pub(super) mod command;
 mod earlier_versions;
+pub(super) mod effects;
 pub(super) mod log;
 pub(super) mod nesting;
 pub(super) mod parts;
