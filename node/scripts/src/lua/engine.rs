@@ -168,8 +168,13 @@ impl Engine {
             lua.scope(|scope| {
                 let function =
                     scope.create_function(|lua, (operation, values)| borrow_bridge()?.serve(lua, operation, values))?;
-                lua.set_memory_limit(lua.used_memory().saturating_add(memory_bytes_max))?;
-                self.alarm.during(|| entry.call::<(bool, Value, Option<String>)>((function, arguments()?)))
+                let memory_limit = lua.used_memory().saturating_add(memory_bytes_max);
+                self.alarm.during(|| {
+                    // Under a limit, mlua makes a protected call for each argument. The size of a request limits them anyway.
+                    let arguments = arguments()?;
+                    lua.set_memory_limit(memory_limit)?;
+                    entry.call::<(bool, Value, Option<String>)>((function, arguments))
+                })
             })
         });
         let unlimited = lua.set_memory_limit(0);
