@@ -99,14 +99,14 @@ impl Replica {
         let disk_reads = Arc::new(Semaphore::new(DISK_READS_MAX));
         let membership = tokio::sync::Mutex::default();
         let time_change = tokio::sync::Mutex::default();
-        let turns = tokio::sync::RwLock::default();
         let inner = Inner {
             shared,
             raft,
             peers,
             time_change,
             proposer,
-            turns,
+            turns: tokio::sync::RwLock::default(),
+            woken_turns: tokio::sync::RwLock::default(),
             serves_waiters: false.into(),
             read_index,
             disk_reads,

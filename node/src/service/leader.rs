@@ -75,8 +75,8 @@ impl Service {
             _ => match self.let_waiters_go_first(command, is_first_attempt).await {
                 Err(error) => Err(error),
                 Ok(()) if command.has_scripts() => Box::pin(self.run_scripts(call)).await.map(Some),
-                Ok(()) if self.may_expire_before_waiters(command) => {
-                    Box::pin(self.propose_before_waiters(call)).await.map(Some)
+                Ok(()) if self.may_take_from_waiters(command) => {
+                    Box::pin(self.propose_after_waiters(call)).await.map(Some)
                 }
                 Ok(()) => self.propose(request, command, users_at, queue_timeout).await.map(Some),
             },

@@ -9,6 +9,7 @@ use millstream_streams::{Command, Key, Refusal};
 
 use super::{Result, Service};
 use crate::network::{Committed, Execute};
+use crate::replica::{Turn, Unavailable};
 
 impl Service {
     /// Lets woken clients go ahead of a command that could remove what they wait for.
@@ -34,22 +35,39 @@ impl Service {
         Ok(())
     }
 
-    /// Returns true if a command needs [`Replica::propose_before_waiters`](crate::replica::Replica::propose_before_waiters).
-    pub(super) fn may_expire_before_waiters(&self, command: &Command) -> bool {
+    /// Returns true if a command could remove an awaited element whose push is proposed but not applied yet. It needs
+    /// [`propose_after_waiters`](Self::propose_after_waiters).
+    pub(super) fn may_take_from_waiters(&self, command: &Command) -> bool {
         let watch = self.replica.watch();
-        watch.has_queues() && command.may_expire_soon(|key| watch.awaits_elements(key))
+        watch.has_queues() && command.may_remove_from(|key| watch.awaits_elements(key))
     }
 
-    /// Proposes such a command.
-    pub(super) async fn propose_before_waiters(&self, call: Execute<'_>) -> Result<Committed> {
-        let turn = self.replica.stop_proposals().await;
-        let served = self.serve_waiters(None);
-        let mut committed =
-            self.replica.propose_before_waiters(turn, call.request, call.command, call.users_at, served).await?;
+    /// Proposes a command when all earlier ones are applied, and the clients that they have woken are served.
+    pub(super) async fn propose_after_waiters(&self, call: Execute<'_>) -> Result<Committed> {
+        let command = call.command;
+        let mut committed = self.propose_in_turn(self.take_turn().await, call).await?;
         if let Ok(reply) = &mut committed.outcome {
-            self.update_reply(call.command, reply);
+            self.update_reply(command, reply);
         }
         Ok(committed)
+    }
+
+    /// Stops other proposals, and returns when the earlier ones and the pops of the clients that they have woken are applied.
+    pub(super) async fn take_turn(&self) -> Turn<'_> {
+        self.replica.stop_proposals(self.serve_waiters(None)).await
+    }
+
+    /// Proposes a command. If it lets an awaited key expire soon, the clients that it wakes go before the next command.
+    pub(super) async fn propose_in_turn(
+        &self,
+        turn: Turn<'_>,
+        call: Execute<'_>,
+    ) -> std::result::Result<Committed, Unavailable> {
+        let watch = self.replica.watch();
+        if watch.has_queues() && call.command.may_expire_soon(|key| watch.awaits_elements(key)) {
+            return Box::pin(self.replica.propose_before_waiters(turn, call, self.serve_waiters(None))).await;
+        }
+        self.replica.propose_in_turn(turn, call).await
     }
 
     /// Waits until the woken clients of these keys have proposed their commands. `None`: the clients that wait for any element.

@@ -59,6 +59,24 @@ fn a_waiting_client_gets_an_element_before_the_next_command_removes_it() {
     });
 }
 
+/// Whichever of the two commands is first, the waiting client gets the element.
+#[test]
+fn a_waiting_client_gets_an_element_that_another_client_removes_at_the_same_time() {
+    let (cluster, leader, [first, _]) = three_nodes();
+    run(async {
+        for (waits_at, writes_at) in [(leader, leader), (first, leader), (leader, first)] {
+            let [mut waiting, mut observer] = [(); 2].map(|()| Redis::connect(&cluster, waits_at));
+            let [mut producer, mut other] = [(); 2].map(|()| Redis::connect(&cluster, writes_at));
+            for removes in ["LTRIM l 1 0", "DEL l", "FLUSHALL", "EVAL redis.call('DEL','l') 0"].repeat(3) {
+                waiting.send_lines(&["BLPOP l 0"]).await;
+                blocked(&mut observer, 1).await;
+                tokio::join!(producer.ask("RPUSH l a"), other.ask(removes));
+                assert_eq!(waiting.reply().await, r#"["l" "a"]"#, "{removes}");
+            }
+        }
+    });
+}
+
 /// Libraries for locks signal a release like this.
 #[test]
 fn a_waiting_client_gets_an_element_that_expires_a_millisecond_after_its_push() {

@@ -10,6 +10,7 @@ use openraft::errors::RaftError;
 use tokio::sync::RwLockWriteGuard;
 
 use super::admission::Admitted;
+use crate::network::Execute;
 use crate::replica::disk::pressure;
 use crate::replica::handle::Replica;
 use crate::replica::leader::leadership::{is_alone, not_written};
@@ -27,7 +28,10 @@ const SILENCE_MAX: Duration = Duration::from_secs(2);
 const SILENCE_MAX_ALONE: Duration = Duration::from_secs(10);
 
 /// The right to make the next proposal.
-pub(crate) struct Turn<'a>(RwLockWriteGuard<'a, ()>);
+pub(crate) struct Turn<'a> {
+    ordinary: RwLockWriteGuard<'a, ()>,
+    woken: RwLockWriteGuard<'a, ()>,
+}
 
 /// Clears a flag when it is dropped.
 struct Clear<'a>(&'a AtomicBool);
@@ -63,30 +67,39 @@ impl Replica {
         self.propose_now(request, command, users_at, timeout, || {}).await
     }
 
-    /// Makes new proposals wait, and returns when the earlier ones are applied or given up.
-    pub(crate) async fn stop_proposals(&self) -> Turn<'_> {
-        Turn(self.inner.turns.write().await)
+    /// Makes new proposals wait, and returns when the earlier ones are applied or given up. Those may wake waiting clients, whose
+    /// [pops](Self::propose_woken) still enter the log until `served` has resolved.
+    pub(crate) async fn stop_proposals(&self, served: impl Future<Output = ()>) -> Turn<'_> {
+        let ordinary = self.inner.turns.write().await;
+        served.await;
+        Turn { ordinary, woken: self.inner.woken_turns.write().await }
     }
 
-    /// Proposes a command that needs no permission, and then lets the other proposals continue.
-    pub(crate) async fn propose_in_turn(&self, turn: Turn<'_>, command: &Command) -> Result<Committed, Unavailable> {
+    /// Proposes a command, and then lets the other proposals continue.
+    pub(crate) async fn propose_in_turn(&self, turn: Turn<'_>, call: Execute<'_>) -> Result<Committed, Unavailable> {
         let mut shared = None;
-        self.propose_now(None, command, 0, None, || shared = Some(turn.0.downgrade())).await
+        let on_queued = || {
+            let Turn { ordinary, woken } = turn;
+            shared = Some(ordinary.downgrade());
+            drop(woken);
+        };
+        self.propose_now(call.request, call.command, call.users_at, call.queue_timeout, on_queued).await
     }
 
     /// Proposes a command that wakes waiting clients, and keeps the turn until it is applied and `served` has resolved. Meanwhile only
     /// [their pops](Self::propose_woken) enter the log, and they do not advance the state's clock, so nothing expires before them.
     pub(crate) async fn propose_before_waiters(
         &self,
-        _turn: Turn<'_>,
-        request: Option<RequestId>,
-        command: &Command,
-        users_at: u64,
+        turn: Turn<'_>,
+        call: Execute<'_>,
         served: impl Future<Output = ()>,
     ) -> Result<Committed, Unavailable> {
+        let Turn { ordinary: _ordinary, woken } = turn;
         let serves_waiters = Clear(&self.inner.serves_waiters);
         serves_waiters.0.store(true, Ordering::Relaxed);
-        let committed = self.propose_now(request, command, users_at, None, || {}).await;
+        let on_queued = || drop(woken);
+        let committed =
+            self.propose_now(call.request, call.command, call.users_at, call.queue_timeout, on_queued).await;
         served.await;
         committed
     }
@@ -98,17 +111,13 @@ impl Replica {
         command: &Command,
         users_at: u64,
     ) -> Result<Committed, Unavailable> {
-        let _shared = if self.serves_waiters() { None } else { Some(self.inner.turns.read().await) };
+        let _shared = self.inner.woken_turns.read().await;
         self.propose_now(request, command, users_at, None, || {}).await
-    }
-
-    fn serves_waiters(&self) -> bool {
-        self.inner.serves_waiters.load(Ordering::Relaxed)
     }
 
     /// Returns true for a command that must not advance the state's clock. Scripts advance it to the time at which they have run.
     fn keeps_clock(&self, command: &Command) -> bool {
-        self.serves_waiters()
+        self.inner.serves_waiters.load(Ordering::Relaxed)
             && match command {
                 Command::WriteValues(write) => write.awaited().is_some(),
                 command => matches!(command, Command::CommitScripts(_)),

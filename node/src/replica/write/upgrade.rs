@@ -26,7 +26,7 @@ impl Replica {
 
     /// After an error, the command that needs the upgrade must not be proposed.
     pub(crate) async fn upgrade(&self) -> Result<(), Unavailable> {
-        let _turn = self.stop_proposals().await;
+        let _turn = self.stop_proposals(async {}).await;
         if self.inner.shared.limits().is_some() {
             return Ok(());
         }

@@ -11,7 +11,7 @@ mod stopwatch;
 
 use std::sync::Arc;
 
-use millstream_streams::{Command, Refusal, Tried};
+use millstream_streams::{Refusal, Tried};
 use tokio::sync::oneshot;
 
 use self::round::Round;
@@ -59,9 +59,9 @@ impl Service {
 
     async fn run_rounds(self) {
         while self.scripts.continue_or_stop() {
-            // A script can remove the elements of any key.
+            // A script can remove the elements of any key. This first wait does not stop other proposals.
             self.serve_waiters(None).await;
-            let turn = self.replica.stop_proposals().await;
+            let turn = self.take_turn().await;
             let mut waiting = std::mem::take(&mut self.scripts.queue.lock().waiting);
             let requests = waiting.iter().map(|waiting| waiting.request.clone()).collect();
             let Ran { results, unconfirmed_term } = self.run_round(turn, requests).await;
@@ -112,7 +112,7 @@ impl Service {
         };
         let (log_index, term) = match unconfirmed_term {
             Some(_) => (0, 0),
-            None => match self.commit_scripts(turn, &commit.into()).await {
+            None => match self.propose_in_turn(turn, Execute::new(None, &commit.into(), 0)).await {
                 Ok(Committed { outcome: Ok(_), log_index, term, .. }) => (log_index, term),
                 Ok(Committed { outcome: Err(Refusal::Outdated), .. }) => {
                     self.replica.mark("scripts_outdated");
@@ -123,14 +123,6 @@ impl Service {
         };
         let committed = |Tried { outcome, entries }| Ok(Committed { log_index, term, outcome, entries });
         Ran { results: results.into_iter().map(committed).collect(), unconfirmed_term }
-    }
-
-    async fn commit_scripts(&self, turn: Turn<'_>, commit: &Command) -> std::result::Result<Committed, Unavailable> {
-        if self.may_expire_before_waiters(commit) {
-            return Box::pin(self.replica.propose_before_waiters(turn, None, commit, 0, self.serve_waiters(None)))
-                .await;
-        }
-        self.replica.propose_in_turn(turn, commit).await
     }
 }
 

@@ -25,6 +25,14 @@ impl Command {
         }
     }
 
+    /// Returns true if an operation of the command could remove the newest elements of an awaited key.
+    pub fn may_remove_from(&self, is_awaited: impl Fn(&Key) -> bool) -> bool {
+        self.operations().any(|operation| match operation {
+            Command::DeleteAll(_) => true,
+            _ => operation.may_remove() && operation.keys().into_iter().any(&is_awaited),
+        })
+    }
+
     /// Returns true if the command lets an awaited key expire, perhaps before a client that it wakes could be served.
     pub fn may_expire_soon(&self, is_awaited: impl Fn(&Key) -> bool) -> bool {
         self.operations_and_effects().any(|operation| match operation {
