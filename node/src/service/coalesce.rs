@@ -8,16 +8,36 @@
 
 use futures::FutureExt;
 use futures::future::join_all;
-use millstream_streams::Command;
+use millstream_streams::{Availability, Command, GroupRead, GroupReadFrom, ReadGroup};
 use tokio::sync::oneshot;
 
 use super::coalesce_queue::Queued;
 use super::{Error, Result, Service};
 use crate::access::Caller;
-use crate::replica::{Committed, SMALL_BYTES_MAX, Unavailable};
+use crate::replica::{Committed, Leadership, SMALL_BYTES_MAX, Unavailable};
 use crate::world::spawn;
 
+/// A group read of more entries gains nothing from a shared log entry.
+const READ_COUNT_MAX: u32 = 100;
+
 impl Service {
+    /// Returns true if a group read should be [coalesced](Self::execute_coalesced) like a write, because it is small and will
+    /// probably deliver entries. Other reads avoid the log if they find nothing. `may_wait`: it must not overtake waiting clients,
+    /// which only the leader knows.
+    pub(crate) fn coalesces_read(&self, read: &ReadGroup, may_wait: bool) -> bool {
+        let [GroupRead { stream, from: GroupReadFrom::New }] = &read.streams[..] else { return false };
+        if READ_COUNT_MAX < read.count {
+            return false;
+        }
+        let is_leader = || matches!(self.replica.leadership(), Leadership::Leader { .. });
+        if may_wait && (!is_leader() || self.replica.watch().awaits_entries(stream, &read.group)) {
+            return false;
+        }
+        // With a policy, a read can need several commands.
+        let availability = self.replica.with_state(|state| state.availability(stream, &read.group, &read.consumer));
+        availability == Ok(Availability::Entries { has_policy: false })
+    }
+
     /// [`execute`](Self::execute) without a request id, perhaps in one log entry with the commands of other callers.
     pub(crate) async fn execute_coalesced(&self, caller: &Caller, command: &Command) -> Result<Committed> {
         let measured = self.measure(command.name());

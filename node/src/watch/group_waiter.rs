@@ -37,6 +37,11 @@ impl Watch {
         !self.waiting().queues.waiters.is_empty()
     }
 
+    /// Returns true if a client waits for the entries of this group.
+    pub(crate) fn awaits_entries(&self, stream: &StreamName, group: &GroupName) -> bool {
+        self.waiting().queues.queues.get(stream).is_some_and(|queues| queues.contains_key(group))
+    }
+
     /// Returns true if a client waits for the elements of a list or sorted set with this name.
     pub(crate) fn awaits_elements(&self, key: &Key) -> bool {
         self.waiting().queues.queues.get(key).is_some_and(|queues| queues.keys().any(GroupName::is_of_type))

@@ -137,3 +137,38 @@ fn a_request_that_arrives_during_a_group_read_is_answered() {
         }
     });
 }
+
+#[test]
+fn group_reads_of_several_clients_share_log_entries_and_get_their_own_deliveries() {
+    const CLIENTS: usize = 16;
+    let cluster = Cluster::start(3, with_resp);
+    let leader = cluster.leader();
+    run(async {
+        let mut clients: Vec<_> = (0..CLIENTS).map(|_| Redis::connect(&cluster, leader)).collect();
+        assert_eq!(clients[0].ask("XGROUP CREATE s g 0 MKSTREAM").await, "OK");
+        let mut last_id = 0;
+        for block in ["", "BLOCK 50 "] {
+            // In the last round, half of the clients find nothing.
+            let ids = last_id + 1..=last_id + 4 * CLIENTS + CLIENTS / 2;
+            last_id = *ids.end();
+            let appends: Vec<_> = ids.clone().map(|id| format!("XADD s {id} n {id}")).collect();
+            clients[0].ask_all(&appends.iter().map(String::as_str).collect::<Vec<_>>()).await;
+            let before = cluster.status(leader).applied_index;
+            let reads: Vec<_> =
+                (0..CLIENTS).map(|n| format!("XREADGROUP GROUP g c{n} COUNT 1 {block}STREAMS s >")).collect();
+            let mut replies = Vec::new();
+            for _ in 0..5 {
+                let round = join_all(clients.iter_mut().zip(&reads).map(|(client, read)| client.ask(read))).await;
+                replies.extend(round.into_iter().enumerate());
+            }
+            assert!(cluster.status(leader).applied_index - before < ids.clone().count() as u64, "{block}");
+            for id in ids {
+                let expected = format!(r#"[["s" [["{id}-0" ["n" "{id}"]]]]]"#);
+                let at = replies.iter().position(|(_, reply)| *reply == expected).expect("it is delivered");
+                let pending = clients[0].ask(&format!("XPENDING s g {id} {id} 1")).await;
+                assert!(pending.contains(&format!(r#""c{}""#, replies.remove(at).0)), "{pending}");
+            }
+            assert!(replies.iter().all(|(_, reply)| reply.starts_with("nil")), "{replies:?}");
+        }
+    });
+}

@@ -39,7 +39,7 @@ impl Connection {
             Work::Call(Call::Read { read, count, wait: Some(wait) }) => {
                 Box::pin(self.wait_and_read(read, count, wait)).await
             }
-            Work::Call(Call::ReadGroup { read, count, wait }) => Box::pin(self.read_group(read, count, wait)).await,
+            Work::Call(Call::ReadGroup { read, count, wait }) => self.read_group(read, count, wait).await,
             Work::Call(Call::Pop { write, wait }) => Box::pin(self.wait_and_pop(write, wait)).await,
             Work::Call(Call::Keys { db, pattern }) => Some(Box::pin(self.keys(db, pattern)).await),
             Work::Call(Call::Local(local)) => Box::pin(self.execute_local(local, found, &arguments, true)).await,
@@ -68,7 +68,9 @@ impl Connection {
             Work::Transaction(transaction) => {
                 Box::pin(self.reply_to_transaction(transaction, (committed.outcome, committed.entries))).await
             }
-            Work::Call(Call::ReadGroup { read, count, .. }) => self.reply_to_group_read(&read, count, committed).await,
+            Work::Call(Call::ReadGroup { read, count, .. }) => {
+                self.reply_to_group_read(&read, count, (committed.outcome, committed.entries)).await
+            }
             Work::Call(call) => match dispatch::without_waiting(request.found, call) {
                 Call::Execute(operation) if operation.takes_several() => {
                     self.write_parts(operation, Some((committed.outcome, committed.entries))).await

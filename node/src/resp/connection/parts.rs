@@ -63,16 +63,16 @@ pub(crate) struct Gathered {
 
 impl Gathered {
     /// Adds the result of a command for the next `streams` streams.
-    fn add(&mut self, streams: usize, committed: Option<Committed>) -> service::Result<()> {
-        let Some(committed) = committed else {
+    fn add(&mut self, streams: usize, executed: Option<Executed>) -> service::Result<()> {
+        let Some((outcome, entries)) = executed else {
             self.streams.extend((0..streams).map(|_| Default::default()));
             return Ok(());
         };
-        let Reply::Delivered(delivered) = committed.outcome? else {
+        let Reply::Delivered(delivered) = outcome? else {
             return Err(Error::Internal("the reply does not fit the command"));
         };
         self.more |= delivered.more;
-        let mut entries = committed.entries.into_iter();
+        let mut entries = entries.into_iter();
         for delivery in delivered.streams {
             let own: Vec<_> = entries.by_ref().take(delivery.ids.len()).collect();
             self.bytes += own.iter().flatten().map(|entry| entry.fields.packed_len()).sum::<usize>();
@@ -141,7 +141,7 @@ impl Connection {
     }
 
     /// The reply to a group read whose first command was applied in a shared entry.
-    pub(super) async fn reply_to_group_read(&mut self, read: &ReadGroup, count: Option<u64>, first: Committed) -> Resp {
+    pub(super) async fn reply_to_group_read(&mut self, read: &ReadGroup, count: Option<u64>, first: Executed) -> Resp {
         let mut gathered = Gathered::default();
         if let Err(error) = gathered.add(read.streams.len(), Some(first)) {
             return failed_group_read(read, &error);
@@ -182,7 +182,7 @@ impl Connection {
                 // After an error, the reply has the entries that were delivered before.
                 let Ok(Some(committed)) = Box::pin(reading).await else { return };
                 self.last_write = self.last_write.max(committed.log_index);
-                if found.add(1, Some(committed)).is_err() {
+                if found.add(1, Some((committed.outcome, committed.entries))).is_err() {
                     return;
                 }
                 more = found.more;
@@ -260,7 +260,7 @@ pub(crate) async fn read_group(
     let mut gathered = Gathered::default();
     let mut add = |gathered: &mut Gathered, streams: usize, committed: Option<Committed>| {
         *last_write = (*last_write).max(committed.as_ref().map_or(0, |committed| committed.log_index));
-        gathered.add(streams, committed)
+        gathered.add(streams, committed.map(|committed| (committed.outcome, committed.entries)))
     };
     if read.streams.len() <= GROUP_READ_STREAMS_MAX {
         let done = service.read_group(None, caller, read.clone(), deadline, cancel, on_blocked).await?;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use millstream_streams::redis::call::Wait;
 use millstream_streams::redis::{Resp, encode, to_resp};
-use millstream_streams::{ReadGroup, ReadStreams, Reply, ValuesWritten, WriteValues};
+use millstream_streams::{Command, Query, ReadGroup, ReadStreams, Reply, ValuesWritten, WriteValues};
 use tokio::time::Instant;
 
 use super::Connection;
@@ -51,7 +51,7 @@ async fn until_unblocked(client: &Client, blocked: &OnceLock<Blocked<'_>>) -> Un
 impl Connection {
     /// XREAD with BLOCK. `None`: the connection ends.
     pub(super) async fn wait_and_read(&mut self, read: ReadStreams, count: Option<u64>, wait: Wait) -> Option<Resp> {
-        if let Err(refusal) = millstream_streams::Command::from(millstream_streams::Query::Read(read.clone())).check() {
+        if let Err(refusal) = Command::from(Query::Read(read.clone())).check() {
             return Some(Resp::Error(format!("ERR {refusal}")));
         }
         let began = match self.begin_wait().await {
@@ -90,6 +90,20 @@ impl Connection {
 
     /// XREADGROUP. `None`: the connection ends; entries of a delivery in progress stay pending, as in Redis.
     pub(crate) async fn read_group(&mut self, read: ReadGroup, count: Option<u64>, wait: Option<Wait>) -> Option<Resp> {
+        if self.server.service.coalesces_read(&read, wait.is_some()) {
+            let command = Command::from(read.clone());
+            match self.write(&command).await {
+                // Another consumer was faster.
+                Ok((outcome, _)) if wait.is_some() && command.found_nothing(&outcome) => {}
+                Ok(executed) => return Some(Box::pin(self.reply_to_group_read(&read, count, executed)).await),
+                Err(error) if wait.is_some() && self.disconnects_after(&error) => return None,
+                Err(error) => return Some(errors::failed(&error)),
+            }
+        }
+        Box::pin(self.wait_and_read_group(read, count, wait)).await
+    }
+
+    async fn wait_and_read_group(&mut self, read: ReadGroup, count: Option<u64>, wait: Option<Wait>) -> Option<Resp> {
         let began = match self.begin_write().await {
             Ok(began) => began,
             Err(error) => return Some(errors::failed(&error)),

@@ -14,7 +14,7 @@ mod waiting;
 use std::ops::ControlFlow;
 use std::pin::Pin;
 
-use millstream_streams::{Command, Refusal, RequestId};
+use millstream_streams::{Command, Delivered, Delivery, Refusal, Reply, RequestId};
 use tokio::time::Instant;
 
 use super::{Error, Result, Service};
@@ -55,7 +55,15 @@ impl Service {
             Command::ReadGroup(_) => Some(Wait::new(Instant::now(), Pin::new(&mut never), &|| {})),
             _ => None,
         };
-        self.route(request, caller, command, wait).await?.ok_or(NO_OUTCOME)
+        match (self.route(request, caller, command, wait).await?, command) {
+            (Some(committed), _) => Ok(committed),
+            // A group read that finds nothing has no log entry.
+            (None, Command::ReadGroup(read)) => {
+                let nothing = Delivered { streams: vec![Delivery::default(); read.streams.len()], more: false };
+                Ok(Committed { log_index: 0, term: 0, outcome: Ok(Reply::Delivered(nothing)), entries: Vec::new() })
+            }
+            (None, _) => Err(NO_OUTCOME),
+        }
     }
 
     /// Executes a command of this node that needs no permission. It has no request id, so its outcome may remain
