@@ -13,7 +13,7 @@ use crate::value::pages::Pages;
 const SINGLE_REMOVALS_MAX: usize = 64;
 
 /// Comparing this many elements in a search counts as much as returning or changing one.
-const COMPARISONS_PER_ELEMENT: u64 = 16;
+pub(super) const COMPARISONS_PER_ELEMENT: u64 = 16;
 
 /// An end of a list or of a sorted set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]

@@ -1,6 +1,7 @@
 //! Estimates how long a command takes, so that a node can run a long one on another thread. It affects only timing.
 
 use super::access::{Found, ranks};
+use super::lists::COMPARISONS_PER_ELEMENT;
 use super::{
     HashRead, ListRead, ListWrite, SetRead, SetWrite, SortedSetRead, SortedSetWrite, ValuePlan, ValueRead, ValueWrite,
     WriteValues,
@@ -34,6 +35,10 @@ impl State {
             ValueWrite::Set(SetWrite::Store(_))
             | ValueWrite::SortedSet(SortedSetWrite::StoreSelection(_) | SortedSetWrite::StoreCombination(_))
             | ValueWrite::List(ListWrite::Remove(0, _) | ListWrite::Insert { .. }) => elements(),
+            // The element is usually near an end of the list, but may be missing.
+            ValueWrite::List(ListWrite::Remove(count, _)) => {
+                (elements() / COMPARISONS_PER_ELEMENT).max(elements().min(count.unsigned_abs()))
+            }
             ValueWrite::Set(SetWrite::Pop(Some(count)))
             | ValueWrite::List(ListWrite::Pop(_, Some(count)) | ListWrite::PopFirst(_, Some(count)))
             | ValueWrite::SortedSet(SortedSetWrite::Pop(_, Some(count)) | SortedSetWrite::PopFirst(_, Some(count))) => {
@@ -63,6 +68,7 @@ impl ValuePlan {
             | ValueRead::Set(SetRead::Combine(_) | SetRead::IntersectionLength(_))
             | ValueRead::SortedSet(SortedSetRead::Combine(..) | SortedSetRead::IntersectionLength(_))
             | ValueRead::List(ListRead::Positions { max_len: 0, .. }) => elements,
+            ValueRead::List(ListRead::Positions { max_len, .. }) => elements.min(*max_len),
             ValueRead::Hash(HashRead::Random { count: Some(count), .. })
             | ValueRead::Set(SetRead::Random(Some(count)))
             | ValueRead::SortedSet(SortedSetRead::Random(Some(count), _)) => count.unsigned_abs(),
