@@ -243,7 +243,7 @@ table! {
     /// A script that is stopped keeps its writes so far.
     StoppedScriptKept: "transfers are atomic", ["large_scripts_while_leaders_fail"];
     /// A checkpoint covers the first parts of a large command, so a restart does not apply that command.
-    CheckpointWithinParts: "all apply the same; replicas are the same", ["large_scripts_while_leaders_fail"];
+    CheckpointWithinParts: "checkpoints end between commands", ["large_scripts_while_leaders_fail"];
     /// The copy of a large collection is stored in the rows of its source.
     CopySharesRows: "replicas are the same", ["large_scripts_while_leaders_fail"];
     /// A read finds no key if the key has expired by the clock of the reading node.

@@ -280,6 +280,7 @@ impl Probe for Probes {
 
     fn applied_payload(&self, index: u64, term: u64, payload: &[u8]) {
         self.events.applied_payload(index, term, payload);
+        self.witness.applied_payload(index, term, payload);
     }
 
     fn committed(&self, index: u64, term: u64) {

@@ -28,7 +28,7 @@ mod states;
 mod testing;
 mod time;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -54,6 +54,8 @@ pub struct Witness(Arc<Mutex<Inner>>);
 struct Inner {
     trace: Trace,
     log: Committed,
+    /// The indexes of the log entries that hold a part of a command, but not its last one.
+    within_commands: BTreeSet<u64>,
     states: States,
     node_states: BTreeMap<String, Weak<dyn StateAccess>>,
     marks: BTreeMap<&'static str, u64>,
@@ -65,9 +67,10 @@ struct Inner {
 impl Witness {
     /// Applied entries are also traced.
     pub fn new(trace: Trace) -> Self {
-        let (log, states) = Default::default();
+        let (log, within_commands, states) = Default::default();
         let (node_states, marks, marks_of) = Default::default();
-        let inner = Inner { trace, log, states, node_states, marks, marks_of, queries: 0, violation: None };
+        let inner =
+            Inner { trace, log, within_commands, states, node_states, marks, marks_of, queries: 0, violation: None };
         Self(Arc::new(Mutex::new(inner)))
     }
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use millstream_node::world::{Probe, StateAccess};
-use millstream_streams::{Blocks, Outcome, State};
+use millstream_streams::{Blocks, Outcome, Part, State};
 
 use super::Witness;
 use super::coverage::mark_outcome;
@@ -42,6 +42,12 @@ impl Probe for NodeProbe {
         inner.note("all apply the same", seen);
     }
 
+    fn applied_payload(&self, index: u64, _: u64, payload: &[u8]) {
+        if Part::decode(&Bytes::copy_from_slice(payload)).is_some_and(|part| part.number + 1 < part.count) {
+            self.witness.lock().within_commands.insert(index);
+        }
+    }
+
     fn committed(&self, index: u64, _: u64) {
         let mut inner = self.witness.lock();
         let seen = inner.log.committed(&self.node, index);
@@ -58,6 +64,11 @@ impl Probe for NodeProbe {
 
     fn checkpoint(&self, index: u64, state: &State, blocks: &dyn Blocks) {
         let mut inner = self.witness.lock();
+        if inner.within_commands.contains(&index) {
+            let problem =
+                format!("{} begins a checkpoint at {index}, which is not the last part of its command", self.node);
+            inner.note("checkpoints end between commands", Err(problem));
+        }
         if inner.states.can_afford() {
             let seen = inner.states.observe(&format!("{} (checkpoint)", self.node), index, state, blocks);
             inner.note("replicas are the same", seen);

@@ -61,7 +61,8 @@ pub(crate) fn check_growth(shared: &Subsystems, raft: &Raft, growth: Growth) -> 
     let voters: Vec<NodeId> = raft.metrics().borrow_watched().membership_config.voter_ids().collect();
     // If a voter is down, commits depend on the others. Once those are full, no deletion could be committed.
     let silent = shared.contact.silent_members();
-    let with_space = voters.iter().filter(|id| !without.contains(id) && !silent.contains(id)).count();
+    let down = voters.iter().filter(|id| silent.contains(id) && !without.contains(id)).count();
+    let with_space = voters.len().saturating_sub(without.len() + down);
     let enough = voters.len() / 2 < with_space && !shared.free_space.is_full();
     let leads = matches!(leadership_of(shared, raft), Leadership::Leader { .. });
     if enough || !leads { Ok(()) } else { Err(Unavailable::DiskFull { nodes: without.into_iter().collect() }) }
