@@ -76,7 +76,7 @@ impl SimNet {
 
     fn traced(&self, stream: TcpStream, what: std::fmt::Arguments<'_>) -> TracedStream {
         let number = self.connections.fetch_add(1, Ordering::Relaxed);
-        let stream = TracedStream { stream, host: self.host.clone(), number, trace: self.trace.clone() };
+        let stream = TracedStream { stream, net: self.clone(), number, resets: self.faults.resets(&self.host) };
         stream.note("open", what);
         stream
     }
@@ -121,14 +121,22 @@ impl Net for SimNet {
 /// A connection whose bytes are traced at both ends.
 pub struct TracedStream {
     stream: TcpStream,
-    host: Arc<str>,
+    net: SimNet,
     number: u64,
-    trace: Trace,
+    /// The resets of its host before it was opened.
+    resets: u64,
 }
 
 impl TracedStream {
     fn note(&self, verb: &str, what: std::fmt::Arguments<'_>) {
-        self.trace.line("io", format_args!("{} #{} {verb} {what}", self.host, self.number));
+        self.net.trace.line("io", format_args!("{} #{} {verb} {what}", self.net.host, self.number));
+    }
+
+    fn check_reset(&self) -> io::Result<()> {
+        if self.resets < self.net.faults.resets(&self.net.host) {
+            return Err(io::ErrorKind::ConnectionReset.into());
+        }
+        Ok(())
     }
 
     fn note_bytes(&self, verb: &str, bytes: &[u8]) {
@@ -138,6 +146,7 @@ impl TracedStream {
 
 impl AsyncRead for TracedStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.check_reset()?;
         let before = buf.filled().len();
         let result = ready!(Pin::new(&mut self.stream).poll_read(cx, buf));
         match &result {
@@ -150,6 +159,7 @@ impl AsyncRead for TracedStream {
 
 impl AsyncWrite for TracedStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        self.check_reset()?;
         let result = ready!(Pin::new(&mut self.stream).poll_write(cx, buf));
         match &result {
             Ok(written) => self.note_bytes("write", &buf[..*written]),

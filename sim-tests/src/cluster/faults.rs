@@ -58,6 +58,12 @@ impl Cluster {
         self.apply_links();
     }
 
+    /// Breaks all open connections of a host, which continues to run.
+    pub fn reset_connections(&mut self, host: &str) {
+        self.nemesis(format_args!("the connections of {host} are reset"));
+        self.faults.reset_connections(host);
+    }
+
     /// Changes the state of these nodes at the same time.
     pub fn set_lives(&mut self, lives: &BTreeMap<String, Life>) -> Result<(), Failure> {
         let changed: Vec<_> = lives.iter().filter(|(name, life)| self.node(name).life != **life).collect();

@@ -17,6 +17,8 @@ struct Broken {
     off: BTreeSet<String>,
     /// Running machines without the node's process, which refuse connections.
     stopped: BTreeSet<String>,
+    /// How often all connections of a host were reset.
+    resets: BTreeMap<String, u64>,
 }
 
 /// Faults of links.
@@ -107,6 +109,16 @@ impl Faults {
 
     pub fn set_running(&self, host: &str, running: bool) {
         set(&mut self.lock().stopped, host, !running);
+    }
+
+    /// Makes the open connections of a host fail at their next use, as when a firewall loses its state. New ones succeed.
+    pub fn reset_connections(&self, host: &str) {
+        *self.lock().resets.entry(host.to_owned()).or_default() += 1;
+    }
+
+    /// The number of calls of [`Faults::reset_connections`] for a host.
+    pub(super) fn resets(&self, host: &str) -> u64 {
+        self.lock().resets.get(host).copied().unwrap_or(0)
     }
 
     pub fn reach(&self, from: &str, to: &str) -> Reach {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use millstream_node::world::RpcKind;
 
 use super::Scenario;
+use super::membership::{enter_joint_configuration, leave_joint_configuration};
 use super::tools::*;
 use super::values::values;
 use crate::cluster::{Cluster, Failure, Life, Setup, failure};
@@ -16,6 +17,10 @@ pub(super) const THREE_VOTERS: Scenario =
     Scenario { name: "failed_leader_is_replaced_soon", setup: quick, run: replaced_soon };
 pub(super) const FIVE_VOTERS: Scenario =
     Scenario { name: "failed_leader_of_five_is_replaced_soon", setup: quick_five, run: replaced_soon };
+pub(super) const JOINT_CONFIGURATION: Scenario =
+    Scenario { name: "leader_of_a_joint_configuration_is_replaced_soon", setup: quick_with_a_spare, run: joint };
+pub(super) const RESET_CONNECTIONS: Scenario =
+    Scenario { name: "leader_with_reset_connections_keeps_its_term", setup: quick, run: reset_connections };
 pub(super) const WRONG_SUSPICIONS: Scenario =
     Scenario { name: "healthy_leader_keeps_its_term", setup: quick, run: wrong_suspicions };
 pub(super) const SLOW_LEADER: Scenario =
@@ -39,6 +44,11 @@ fn heavy_scripts(setup: &mut Setup) {
 fn quick_five(setup: &mut Setup) {
     quick(setup);
     setup.nodes.nodes = 5;
+}
+
+fn quick_with_a_spare(setup: &mut Setup) {
+    quick(setup);
+    setup.nodes.spares = 1;
 }
 
 /// The highest term in which a node has voted.
@@ -81,6 +91,17 @@ fn replaced_soon(cluster: &mut Cluster) -> Result<(), Failure> {
     repair_and_verify(cluster)
 }
 
+fn joint(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    let (leader, gone) = enter_joint_configuration(cluster)?;
+    set(cluster, &[&leader], Life::Dead)?;
+    cluster.rpc().clear();
+    elected_within(cluster, &leader, AFTER_A_KILL)?;
+    set(cluster, &[&leader], Life::Runs)?;
+    leave_joint_configuration(cluster, &gone)?;
+    repair_and_verify(cluster)
+}
+
 fn require_term(cluster: &Cluster, before: Option<u64>) -> Result<(), Failure> {
     if term(cluster) == before {
         return Ok(());
@@ -106,6 +127,20 @@ fn wrong_suspicions(cluster: &mut Cluster) -> Result<(), Failure> {
         require_term(cluster, before)?;
     }
     require("suspicions", followers.iter().all(|node| 0 < mark(cluster, node, "leader_silent")), cluster)?;
+    repair_and_verify(cluster)
+}
+
+/// To the followers, a reset looks like the end of the leader's process, until they have connected again.
+fn reset_connections(cluster: &mut Cluster) -> Result<(), Failure> {
+    let leader = boot(cluster)?;
+    let before = term(cluster);
+    for _ in 0..8 {
+        cluster.reset_connections(&leader);
+        let pause = ms(500 + cluster.rng.below(1_000));
+        cluster.run_for(pause)?;
+    }
+    work_goes_on(cluster)?;
+    require_term(cluster, before)?;
     repair_and_verify(cluster)
 }
 

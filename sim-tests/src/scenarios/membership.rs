@@ -97,12 +97,14 @@ fn remove_the_leader(cluster: &mut Cluster) -> Result<(), Failure> {
     repair_and_verify(cluster)
 }
 
-/// The leader is killed between the two entries of a change of voters. An operator wants the old voters back, but the next
-/// leader must complete the change first.
-///
-/// This found a leader that went back at once, and one that removed itself and then tried to change the voters.
-fn change_interrupted(cluster: &mut Cluster) -> Result<(), Failure> {
-    boot(cluster)?;
+fn is_joint(cluster: &Cluster, node: &str) -> bool {
+    let log = cluster.durable_log(node);
+    log.and_then(|log| log.members_at(u64::MAX)).is_some_and(|voters| 1 < voters.len())
+}
+
+/// Begins to replace a follower by the spare node, and drops the answers to the leader, so that all nodes stay in the joint
+/// configuration. Returns the leader and that follower.
+pub(super) fn enter_joint_configuration(cluster: &mut Cluster) -> Result<(String, String), Failure> {
     let (node, id) = SPARE;
     add(cluster, node, id)?;
     let leader = a_leader(cluster)?;
@@ -110,14 +112,9 @@ fn change_interrupted(cluster: &mut Cluster) -> Result<(), Failure> {
     while gone == node {
         gone = any_other(cluster, &leader);
     }
-    let gone_id = cluster.id(&gone);
     let rest = others(cluster, &[&leader]);
     cluster.phase(&format!("{node} is to replace {gone}"));
-    cluster.order(Order::ChangeVoters { add: vec![id], remove: vec![gone_id] });
-    let is_joint = |cluster: &Cluster, node: &String| {
-        let log = cluster.durable_log(node);
-        log.and_then(|log| log.members_at(u64::MAX)).is_some_and(|voters| 1 < voters.len())
-    };
+    cluster.order(Order::ChangeVoters { add: vec![id], remove: vec![cluster.id(&gone)] });
     let begun = steps_until(cluster, secs(20), |cluster| is_joint(cluster, &leader))?;
     require("a change that has begun", begun, cluster)?;
     cluster.phase("the leader does not learn that the first entry is committed");
@@ -125,15 +122,31 @@ fn change_interrupted(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.rpc().inject(RpcFault { from: None, to: None, kinds, one_in: 1, effect });
     let arrived = steps_until(cluster, secs(20), |cluster| rest.iter().all(|node| is_joint(cluster, node)))?;
     require("a change that all nodes know", arrived, cluster)?;
+    Ok((leader, gone))
+}
+
+/// Waits until the change of [`enter_joint_configuration`] is complete, and takes the replaced node out of the run.
+pub(super) fn leave_joint_configuration(cluster: &mut Cluster, gone: &str) -> Result<(), Failure> {
+    cluster.run_until("the change is completed", secs(20), |cluster| {
+        others(cluster, &[gone]).iter().all(|node| !is_joint(cluster, node))
+    })?;
+    cluster.leave(gone);
+    Ok(())
+}
+
+/// The leader is killed between the two entries of a change of voters. An operator wants the old voters back, but the next
+/// leader must complete the change first.
+///
+/// This found a leader that went back at once, and one that removed itself and then tried to change the voters.
+fn change_interrupted(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    let (leader, gone) = enter_joint_configuration(cluster)?;
     set(cluster, &[&leader], Life::Dead)?;
     cluster.rpc().clear();
-    cluster.order(Order::ChangeVoters { add: vec![gone_id], remove: vec![id] });
+    cluster.order(Order::ChangeVoters { add: vec![cluster.id(&gone)], remove: vec![SPARE.1] });
     other_leader(cluster, &leader)?;
     set(cluster, &[&leader], Life::Runs)?;
-    cluster.run_until("the change is completed", secs(20), |cluster| {
-        others(cluster, &[&gone]).iter().all(|node| !is_joint(cluster, node))
-    })?;
-    cluster.leave(&gone);
+    leave_joint_configuration(cluster, &gone)?;
     repair_and_verify(cluster)
 }
 

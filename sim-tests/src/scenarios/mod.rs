@@ -41,6 +41,8 @@ pub const SCENARIOS: &[Scenario] = &[
     elections::TRANSFERS,
     failover::THREE_VOTERS,
     failover::FIVE_VOTERS,
+    failover::JOINT_CONFIGURATION,
+    failover::RESET_CONNECTIONS,
     failover::WRONG_SUSPICIONS,
     failover::SLOW_LEADER,
     reads::ANSWERS_DELAYED_ACROSS_AN_ELECTION,
