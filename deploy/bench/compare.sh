@@ -11,11 +11,14 @@ source "$here/common.sh"
 source "$here/values.sh"
 # shellcheck source=SCRIPTDIR/failover.sh
 source "$here/failover.sh"
+# shellcheck source=SCRIPTDIR/versions.sh
+source "$here/versions.sh"
 
 usage() {
   cat <<'TEXT'
 Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--limit SECONDS] [--dir DIR]
-                               [--only-appends | --only-mixed | --only-values | --only-storage | --only-failover]
+                               [--only-appends | --only-mixed | --only-values | --only-storage | --only-failover |
+                                --versions PROGRAM]
 
 Measures appends of 100 bytes with 1, 16 and 256 clients, all on this machine: Redis with `appendfsync always`,
 alone and with two replicas, Millstream with one and three nodes, and etcd and NATS JetStream with three nodes. Each
@@ -42,6 +45,8 @@ The nodes inherit the environment, so MILLSTREAM_ENGINE selects their storage en
   --only-values     measures only the loads on values
   --only-storage    measures only the storage loads
   --only-failover   measures only the pauses after a failure
+  --versions PROGRAM
+                    instead compares this version with another release build of millstream-node
 TEXT
 }
 
@@ -50,6 +55,7 @@ rounds=5
 limit=1800
 # The sections that are measured.
 appends=true mixed=true values=true storage=true failover=true
+other_node=
 parent=${TMPDIR:-/tmp}
 while (($# > 0)); do
   case $1 in
@@ -68,6 +74,11 @@ while (($# > 0)); do
     --only-values) appends=false mixed=false storage=false failover=false ;;
     --only-storage) appends=false mixed=false values=false failover=false ;;
     --only-failover) appends=false mixed=false values=false storage=false ;;
+    --versions)
+      [[ -f ${2:-} && -x $2 ]] || servers_fail "--versions needs a program" || exit 2
+      other_node=$(realpath "$2") appends=false mixed=false values=false storage=false failover=false
+      shift
+      ;;
     -h | --help)
       usage
       exit 0
@@ -79,7 +90,8 @@ while (($# > 0)); do
   esac
   shift
 done
-$appends || $mixed || $values || $storage || $failover || servers_fail "the --only options exclude each other" || exit 2
+$appends || $mixed || $values || $storage || $failover || [[ -n $other_node ]] ||
+  servers_fail "the --only options exclude each other" || exit 2
 
 SERVERS_DIR=$(mktemp -d -p "$parent" millstream-compare.XXXXXX)
 # shellcheck disable=SC2317,SC2329 # called by the trap
@@ -521,6 +533,7 @@ if $mixed; then measure_mixed; fi
 if $values; then measure_values; fi
 if $storage; then measure_storage; fi
 if $failover; then measure_failover; fi
+if [[ -n $other_node ]]; then measure_versions; fi
 for name in rate p50 cpu; do keep_medians "$name"; done
 
 if $appends; then print_appends; fi
@@ -528,5 +541,6 @@ if $mixed; then print_mixed; fi
 if $values; then print_values; fi
 if $storage; then print_storage; fi
 if $failover; then print_failover; fi
+if [[ -n $other_node ]]; then print_versions; fi
 printf '\nMedians of %d rounds of %d s, %d cores for servers and clients, load %s; %s.\n' "$rounds" "$seconds" "$(nproc)" \
   "$(cut -d ' ' -f 2 /proc/loadavg)" "$(versions | paste -sd, | sed 's/,/, /g')"

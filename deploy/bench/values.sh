@@ -3,6 +3,8 @@
 
 # The keys of SET and GET, and the members of ZADD, are chosen at random from this number of names.
 value_names=100000
+# The number of group reads for each second of a measurement.
+group_reads=30000
 
 # It changes a key of each of four types, as the scripts of job queues do.
 writing_script="local id = redis.call('INCR', 'bench-id') redis.call('HSET', 'job:' .. KEYS[1], 'id', id)
@@ -62,6 +64,7 @@ run_value_load() {
     values-zadds) redis_benchmark "$1" "$3" $((40000 * seconds)) zadd sorted:__rand_int__ __rand_int__ member ;;
     values-writing) run_script "$1" "$3" $((20000 * seconds)) "$writing_script" ;;
     values-reading) run_script "$1" "$3" $((40000 * seconds)) "return redis.call('GET', KEYS[1])" ;;
+    values-group) redis_benchmark "$1" "$3" $((group_reads * seconds)) xreadgroup group group consumer count 1 streams bench-group '>' ;;
     values-loop) run_script "$1" "$3" $((15 * seconds)) 'local sum = 0 for n = 1, 1e7 do sum = sum + n end return sum' ;;
     values-bullmq) timeout --kill-after=5 $((seconds + 60)) "${bullmq[@]}" "${address[$1]}" "$3" "$seconds" ;;
   esac
