@@ -32,7 +32,7 @@ fill_group() {
 }
 
 measure_versions() {
-  local loads load_line workload clients server round before
+  local loads load_line workload clients server round before key
   mapfile -t loads < <(version_loads)
   for load_line in "${loads[@]}"; do
     IFS=: read -r workload clients _ <<<"$load_line"
@@ -47,7 +47,8 @@ measure_versions() {
         measure "$server" "$workload" "$clients"
         # Checkpoints that lag behind count as written bytes, and must not slow down the next server.
         await_idle_disk
-        written[$server,$workload,$clients]=$((${written[$server,$workload,$clients]:-0} + $(disk_bytes) - before))
+        key=$server,$workload,$clients
+        written["$key"]=$((${written[$key]:-0} + $(disk_bytes) - before))
       done
     done
   done
