@@ -23,7 +23,10 @@ servers_start_nodes nodes 3
 end=$((SECONDS + 60 * minutes))
 
 # Sends a command to the node with the number $1, which counts from 0.
-call() { timeout 120 redis-cli -e -h "$SERVERS_HOST" -p "${SERVERS_RESP_PORTS[$1]}" "${@:2}"; }
+call() {
+  timeout 120 redis-cli -e -h "$SERVERS_HOST" -p "${SERVERS_RESP_PORTS[$1]}" "${@:2}" ||
+    echo "$2 has failed at node $(($1 + 1)) after $SECONDS s" | tee -a "$SERVERS_DIR/failures" >&2
+}
 term() { call 0 info replication | sed -n 's/^millstream_term:\([0-9]*\).*/\1/p'; }
 
 # Repeats a command until the end. A signal ends it at once, together with the command.
@@ -51,6 +54,7 @@ heavy_commands() {
   call "$1" flushall
 }
 
+: >"$SERVERS_DIR/failures"
 first_term=$(term)
 for port in "${SERVERS_RESP_PORTS[@]}"; do
   repeat redis-benchmark -h "$SERVERS_HOST" -p "$port" -c 32 -P 4 -n 100000 xadd load '*' field "$(printf '%0100d' 0)" &
@@ -61,5 +65,7 @@ SERVERS_PIDS+=("$!")
 
 for ((rounds = 0; SECONDS < end; rounds++)); do heavy_commands $((rounds % 3)) >/dev/null; done
 elections=$(($(term) - first_term))
-printf '%d elections in %d minutes, with %d rounds of heavy commands.\n' "$elections" "$minutes" "$rounds"
-((elections == 0))
+failures=$(wc -l <"$SERVERS_DIR/failures")
+printf '%d elections in %d minutes, with %d rounds of heavy commands, of which %d commands failed.\n' \
+  "$elections" "$minutes" "$rounds" "$failures"
+((elections == 0 && failures == 0))
