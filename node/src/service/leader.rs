@@ -1,5 +1,6 @@
 //! Execution on this node as the leader, for its own clients and for those of followers.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use millstream_streams::{Command, Query, RequestId};
@@ -23,9 +24,11 @@ impl CommandCalls for LeaderCalls {
         }
         let permits = self.0.replica.watch().permits();
         let permit = (!call.wait.is_zero()).then(|| permits.acquire_for(from, call.command.keys()));
-        match permit.transpose() {
-            Ok(_permit) => self.0.execute_here(Some(from), call, on_blocked).await,
-            Err(full) => to_executed(Err(full.into())),
+        let executing = pin!(self.0.execute_here(Some(from), call, on_blocked));
+        match permit {
+            None => self.0.replica.wait_for_follower(executing).await,
+            Some(Ok(_permit)) => executing.await,
+            Some(Err(full)) => to_executed(Err(full.into())),
         }
     }
 

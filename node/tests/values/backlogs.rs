@@ -113,6 +113,28 @@ fn writes_wait_for_a_long_script_instead_of_failing() {
     });
 }
 
+/// No script is long, and none writes to the log.
+#[test]
+fn scripts_wait_in_a_long_queue_instead_of_failing() {
+    let cluster = Cluster::start(3, |config| {
+        with_resp(config);
+        config.resp.wait = std::time::Duration::from_millis(1_500);
+    });
+    let leader = cluster.leader();
+    let script = request(&["EVAL", "local start = os.clock() while os.clock() < start + 0.1 do end return 1", "0"]);
+    run(async {
+        for node in [leader, leader % 3 + 1] {
+            let mut clients: Vec<_> = (0..40).map(|_| Redis::connect(&cluster, node)).collect();
+            for client in &mut clients {
+                client.send(&script).await;
+            }
+            for client in &mut clients {
+                assert_eq!(client.reply().await, ":1", "at node {node}");
+            }
+        }
+    });
+}
+
 #[test]
 fn clients_that_read_large_replies_are_slowed_and_not_disconnected() {
     let cluster = Cluster::start(1, |config| {

@@ -36,9 +36,14 @@ impl Busy {
         loop {
             match timeout(LONG, &mut work).await {
                 Ok(result) => return result,
-                Err(_) => *self.own.lock() = Some(Instant::now() + GRACE),
+                Err(_) => self.note(),
             }
         }
+    }
+
+    /// Notes that commands wait for this node, although it works.
+    pub(crate) fn note(&self) {
+        *self.own.lock() = Some(Instant::now() + GRACE);
     }
 
     /// Every envelope says this to the other nodes.

@@ -145,6 +145,11 @@ impl Admission {
         self.queue().window.last_commit.elapsed()
     }
 
+    /// Counts commands that have succeeded without a log entry as a commit for [`since_commit`](Self::since_commit).
+    pub(crate) fn note_success(&self) {
+        self.queue().window.last_commit = Instant::now();
+    }
+
     fn enter(&self, bytes: usize) -> Result<(Place<'_>, Entered), Unavailable> {
         // A very large command must leave room for others.
         let bytes = bytes.min(self.bytes_max / 2);

@@ -1,5 +1,6 @@
 //! Proposes a command: checks that it may enter the log, adds the leader's time, and waits until it is applied.
 
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -26,6 +27,9 @@ const ADMISSION_TIME: Duration = Duration::from_secs(2);
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 /// The limit for a leader that is the only voter, whose commits depend on its own disk alone: 10 s.
 const SILENCE_MAX_ALONE: Duration = Duration::from_secs(10);
+
+/// A command that waits this long is in a backlog: 1 s.
+const QUEUE_TIME_LONG: Duration = Duration::from_secs(1);
 
 /// The right to make the next proposal.
 pub(crate) struct Turn<'a> {
@@ -264,6 +268,20 @@ impl Replica {
         let silence_max = if is_alone(&self.inner.raft) { SILENCE_MAX_ALONE } else { SILENCE_MAX };
         matches!(self.leadership(), Leadership::Leader { .. })
             && (self.inner.shared.admission.since_commit() < silence_max || self.is_busy())
+    }
+
+    /// Waits for the command of a follower. If it waits long in a queue while other commands are committed, this node counts as busy,
+    /// so that the follower continues to wait, as a client of this node would.
+    pub(crate) async fn wait_for_follower<T>(&self, command: impl Future<Output = T>) -> T {
+        let shared = &self.inner.shared;
+        let mut command = pin!(command);
+        loop {
+            match tokio::time::timeout(QUEUE_TIME_LONG, &mut command).await {
+                Ok(result) => return result,
+                Err(_) if shared.admission.since_commit() < QUEUE_TIME_LONG => shared.busy.note(),
+                Err(_) => {}
+            }
+        }
     }
 
     /// Whether this node has recently worked on a long script or a large command.

@@ -101,6 +101,11 @@ impl Replica {
     pub(crate) async fn confirm_newest(&self, term: u64) -> Result<(), Unavailable> {
         self.read_barrier(Freshness::Linearizable).await?;
         let last_applied = self.inner.shared.machine().last_applied;
-        if last_applied.is_some_and(|last| last.leader_id.term == term) { Ok(()) } else { Err(Unavailable::NoLeader) }
+        if last_applied.is_none_or(|last| last.leader_id.term != term) {
+            return Err(Unavailable::NoLeader);
+        }
+        // The scripts that still wait in the queue will be answered, too.
+        self.inner.shared.admission.note_success();
+        Ok(())
     }
 }
