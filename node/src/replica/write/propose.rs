@@ -11,6 +11,7 @@ use openraft::errors::RaftError;
 use tokio::sync::RwLockWriteGuard;
 
 use super::admission::Admitted;
+use super::clone::clone_in_steps;
 use crate::network::Execute;
 use crate::replica::disk::pressure;
 use crate::replica::handle::Replica;
@@ -222,8 +223,7 @@ impl Replica {
         shared.world.probe.mark("command_in_parts");
         let bytes_max = shared.config.limits.response_bytes_max as u64;
         let part_bytes = shared.config.log.part_bytes;
-        // The clone shares the bytes of the values.
-        let command = command.clone();
+        let command = clone_in_steps(command).await;
         let encode = move || {
             let proposal = encode_proposal(at_ms, request, &command, bytes_max, users_at);
             Ok(Part::split(&proposal, part_bytes).map(Proposal).collect())
