@@ -137,16 +137,30 @@ impl<'a> Context<'a> {
         if let Some(collected) = self.effects.as_mut().filter(|_| !crate::mutant!(StoppedScriptKept)) {
             collected.truncate(effects, effect_bytes);
         }
-        match (saved, &mut self.effects) {
-            (Some(_), _) if crate::mutant!(RefusedBatchKept) => {}
-            (Some(saved), _) => self.state.keyspace.rollback(saved),
-            (None, Some(effects)) => effects.restore(self.state, self.index, self.now_ms, self.blocks)?,
-            (None, None) => {}
+        match saved {
+            Some(_) if crate::mutant!(RefusedBatchKept) => {}
+            Some(saved) => self.state.keyspace.rollback(saved),
+            None => self.restore_from_effects()?,
         }
         if let Some(effects) = &mut self.effects {
             effects.save(self.state);
         }
         applied
+    }
+
+    /// Returns to the trial's last clone, and applies the effects since then as [`CommitScripts`](crate::CommitScripts) does.
+    fn restore_from_effects(&mut self) -> Result<(), BlockError> {
+        let Some(effects) = &self.effects else { return Ok(()) };
+        let (saved, since) = effects.saved();
+        self.state.keyspace.rollback(saved);
+        // The trial has the changes of these effects already.
+        let mut changes = Vec::new();
+        for effect in since {
+            let context =
+                Context::new(self.state, self.index, self.now_ms, self.blocks, &mut changes, effects.bytes_max);
+            let _outcome = effect.run(&mut Context { ignores_memory_limit: true, ..context })?;
+        }
+        Ok(())
     }
 
     /// The start of a transaction or a script, from which its limits count.

@@ -1,8 +1,6 @@
 //! The writes of a [`Trial`](crate::Trial), which are proposed at its end.
 
-use super::apply::Context;
 use crate::commands::Command;
-use crate::encoding::block::{BlockError, Blocks};
 use crate::keyspace::Keyspace;
 use crate::state::State;
 
@@ -15,7 +13,7 @@ pub struct Effects {
     saved: Keyspace,
     saved_len: usize,
     /// The limit on the entries of each effect.
-    bytes_max: u64,
+    pub(super) bytes_max: u64,
 }
 
 impl Effects {
@@ -59,21 +57,8 @@ impl Effects {
         self.saved_len = self.len();
     }
 
-    /// Returns to the last clone, and applies the effects since then as [`CommitScripts`](crate::CommitScripts) does.
-    pub(super) fn restore(
-        &self,
-        state: &mut State,
-        index: u64,
-        now_ms: u64,
-        blocks: &dyn Blocks,
-    ) -> Result<(), BlockError> {
-        state.keyspace.rollback(self.saved.clone());
-        // The trial has the changes of these effects already.
-        let mut changes = Vec::new();
-        for effect in self.commands.iter().skip(self.saved_len) {
-            let context = Context::new(state, index, now_ms, blocks, &mut changes, self.bytes_max);
-            let _outcome = effect.run(&mut Context { ignores_memory_limit: true, ..context })?;
-        }
-        Ok(())
+    /// The last clone, and the effects since then.
+    pub(super) fn saved(&self) -> (Keyspace, &[Command]) {
+        (self.saved.clone(), self.commands.get(self.saved_len..).unwrap_or_default())
     }
 }
