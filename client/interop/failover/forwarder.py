@@ -3,8 +3,8 @@
 import socket
 import threading
 import time
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 
 from launcher import HOST, free_port
 
@@ -22,17 +22,30 @@ class Forwarder:
         self.outgoing_ports: set[int] = set()
         self._target = target
         self._is_blocked = is_blocked
-        self._listener = socket.create_server((HOST, self.port))
-        threading.Thread(target=self._accept, daemon=True).start()
+        self._listener = self._listen()
 
     def close(self) -> None:
         self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
 
-    def _accept(self) -> None:
+    @contextmanager
+    def refusing(self) -> Iterator[None]:
+        """Refuses new connections for a while, as the port of a killed process does."""
+        self.close()
+        try:
+            yield
+        finally:
+            self._listener = self._listen()
+
+    def _listen(self) -> socket.socket:
+        listener = socket.create_server((HOST, self.port))
+        threading.Thread(target=self._accept, args=(listener,), daemon=True).start()
+        return listener
+
+    def _accept(self, listener: socket.socket) -> None:
         with suppress(OSError):
             while True:
-                connection, (_, source) = self._listener.accept()
+                connection, (_, source) = listener.accept()
                 threading.Thread(target=self._forward, args=(connection, source), daemon=True).start()
 
     def _forward(self, incoming: socket.socket, source: int) -> None:

@@ -48,8 +48,10 @@ class Nodes:
         self.advertised = {node: ("localhost", self.nat[node].port) if self.nat else (HOST, self.ports[node]) for node in IDS}
         self.ca = folder / "certs/ca.pem" if case.is_secure else None
 
+        self._peer_forwarders: dict[int, Forwarder] = {}
         for node, port in self._cluster.peer_ports.items():
-            self._cluster.advertised_peer_ports[node] = self._forward(Forwarder(port, partial(self._is_blocked, node))).port
+            self._peer_forwarders[node] = self._forward(Forwarder(port, partial(self._is_blocked, node)))
+            self._cluster.advertised_peer_ports[node] = self._peer_forwarders[node].port
         shared = [f"--resp-mode={case.mode}"]
         login = {}
         if case.is_secure:
@@ -80,9 +82,10 @@ class Nodes:
         process = self.processes[node]
         match kind:
             case "killed":
-                process.kill()
-                process.wait()
-                yield
+                with self._peer_forwarders[node].refusing():
+                    process.kill()
+                    process.wait()
+                    yield
                 self.processes[node] = self._start(node)
             case "frozen":
                 process.send_signal(signal.SIGSTOP)
