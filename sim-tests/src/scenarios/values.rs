@@ -121,7 +121,13 @@ fn without_answer(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.rpc().clear();
     }
     require("repeated commands", before + 20 < marks(cluster, "asked_again"), cluster)?;
-    require("a pop whose request id was used up", 0 < marks(cluster, "late_delivery_ruled_out"), cluster)?;
+    // Whether the answer to an empty pop is lost depends on chance, so the first fault continues if necessary.
+    let effect = RpcEffect::DropAnswer;
+    cluster.rpc().inject(RpcFault { from: None, to: None, kinds: vec![RpcKind::Execute], one_in: 2, effect });
+    cluster.run_until("a pop whose request id was used up", secs(90), |cluster| {
+        0 < marks(cluster, "late_delivery_ruled_out")
+    })?;
+    cluster.rpc().clear();
     repair_and_verify(cluster)
 }
 

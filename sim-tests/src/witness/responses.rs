@@ -287,6 +287,8 @@ pub(super) fn belong(calls: &[Call], requests: &Requests) -> Result<(), String> 
     struct Count {
         calls: usize,
         without_effect: usize,
+        /// A group read that may wait can first find nothing in a shared entry, and then be a request of its own.
+        waiting_reads: usize,
         requests: Vec<u64>,
         effects: Vec<u64>,
     }
@@ -295,6 +297,7 @@ pub(super) fn belong(calls: &[Call], requests: &Requests) -> Result<(), String> 
     for (description, call) in &canonical {
         let count = counts.entry(description).or_default();
         count.calls += 1;
+        count.waiting_reads += usize::from(matches!(call.action, Action::ReadGroup { wait_ms: 1.., .. }));
         count.without_effect += usize::from(call.outcome().is_some_and(Outcome::had_no_effect));
     }
     for request in requests.requests.values() {
@@ -302,8 +305,8 @@ pub(super) fn belong(calls: &[Call], requests: &Requests) -> Result<(), String> 
         count.requests.push(request.first);
         count.effects.extend(&request.effects);
     }
-    for (description, Count { calls, without_effect, requests, effects }) in &counts {
-        if *calls < requests.len() {
+    for (description, Count { calls, without_effect, waiting_reads, requests, effects }) in &counts {
+        if calls + waiting_reads < requests.len() {
             return Err(format!(
                 "{calls} calls, but {} times in the log, at {requests:?}: {description}",
                 requests.len()
