@@ -123,7 +123,8 @@ fn wrong_suspicions(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.run_for(ms(1_200))?;
         cluster.rpc().clear();
         heal(cluster);
-        cluster.run_for(secs(4))?;
+        // Commands have waited, so the leader may count as busy for up to 8 s, and is not suspected meanwhile.
+        cluster.run_for(secs(9))?;
         require_term(cluster, before)?;
     }
     require("suspicions", followers.iter().all(|node| 0 < mark(cluster, node, "leader_silent")), cluster)?;
