@@ -32,8 +32,8 @@ pub(super) struct Inner {
     pub(super) proposer: Proposer,
     /// Each proposal holds it for reading until it is applied. See [`Replica::stop_proposals`].
     pub(super) turns: RwLock<()>,
-    /// The same for the pops of clients that have waited, which do not take `turns`.
-    pub(super) woken_turns: RwLock<()>,
+    /// The same for blocking pops, which do not take `turns`.
+    pub(super) pop_turns: RwLock<()>,
     /// See [`Replica::propose_before_waiters`].
     pub(super) serves_waiters: AtomicBool,
     pub(super) read_index: ReadIndex,

@@ -106,7 +106,7 @@ impl Replica {
             time_change,
             proposer,
             turns: tokio::sync::RwLock::default(),
-            woken_turns: tokio::sync::RwLock::default(),
+            pop_turns: tokio::sync::RwLock::default(),
             serves_waiters: false.into(),
             read_index,
             disk_reads,

@@ -4,7 +4,6 @@
 
 use std::task::Poll;
 
-use futures::FutureExt;
 use millstream_streams::{Command, Key, RequestId, State, ValueType};
 use tokio::time::Instant;
 
@@ -51,10 +50,7 @@ impl Service {
                     continue;
                 }
                 let identity = identity.filter(|_| !millstream_streams::mutant!(PopWithoutRequestId));
-                let mut proposing = std::pin::pin!(match has_waited {
-                    true => self.replica.propose_woken(identity, command, users_at).left_future(),
-                    false => self.replica.propose_within(identity, command, users_at, None).right_future(),
-                });
+                let mut proposing = std::pin::pin!(self.replica.propose_pop(identity, command, users_at));
                 // The first poll makes the proposal. The next call in the queue may propose its pop after that.
                 let made = futures::poll!(proposing.as_mut());
                 if let Some(waiter) = &waiter {

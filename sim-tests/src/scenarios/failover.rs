@@ -23,6 +23,8 @@ pub(super) const RESET_CONNECTIONS: Scenario =
     Scenario { name: "leader_with_reset_connections_keeps_its_term", setup: quick, run: reset_connections };
 pub(super) const WRONG_SUSPICIONS: Scenario =
     Scenario { name: "healthy_leader_keeps_its_term", setup: quick, run: wrong_suspicions };
+pub(super) const NO_PAUSES: Scenario =
+    Scenario { name: "healthy_leader_commits_without_pauses", setup: quick, run: no_pauses };
 pub(super) const SLOW_LEADER: Scenario =
     Scenario { name: "slow_leader_keeps_its_term", setup: heavy_scripts, run: slow_leader };
 
@@ -142,6 +144,20 @@ fn reset_connections(cluster: &mut Cluster) -> Result<(), Failure> {
     }
     work_goes_on(cluster)?;
     require_term(cluster, before)?;
+    repair_and_verify(cluster)
+}
+
+/// This found a script that held back all proposals for a second, while it waited for a pop that waited for the script.
+fn no_pauses(cluster: &mut Cluster) -> Result<(), Failure> {
+    let leader = boot(cluster)?;
+    let last_index = |cluster: &Cluster| cluster.witness().life(&leader).and_then(|life| life.applied);
+    for _ in 0..50 {
+        let before = last_index(cluster);
+        cluster.run_for(ms(400))?;
+        if last_index(cluster) == before {
+            return Err(failure("a healthy leader commits", format!("{leader} has paused; {}", cluster.describe())));
+        }
+    }
     repair_and_verify(cluster)
 }
 

@@ -44,6 +44,7 @@ pub const SCENARIOS: &[Scenario] = &[
     failover::JOINT_CONFIGURATION,
     failover::RESET_CONNECTIONS,
     failover::WRONG_SUSPICIONS,
+    failover::NO_PAUSES,
     failover::SLOW_LEADER,
     reads::ANSWERS_DELAYED_ACROSS_AN_ELECTION,
     reads::SLOW_DISKS_ON_ALL_FOLLOWERS,

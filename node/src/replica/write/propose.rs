@@ -35,7 +35,7 @@ const QUEUE_TIME_LONG: Duration = Duration::from_secs(1);
 /// The right to make the next proposal.
 pub(crate) struct Turn<'a> {
     ordinary: RwLockWriteGuard<'a, ()>,
-    woken: RwLockWriteGuard<'a, ()>,
+    pops: RwLockWriteGuard<'a, ()>,
 }
 
 /// Clears a flag when it is dropped.
@@ -73,50 +73,50 @@ impl Replica {
     }
 
     /// Makes new proposals wait, and returns when the earlier ones are applied or given up. Those may wake waiting clients, whose
-    /// [pops](Self::propose_woken) still enter the log until `served` has resolved.
+    /// [pops](Self::propose_pop) still enter the log until `served` has resolved.
     pub(crate) async fn stop_proposals(&self, served: impl Future<Output = ()>) -> Turn<'_> {
         let ordinary = self.inner.turns.write().await;
         served.await;
-        Turn { ordinary, woken: self.inner.woken_turns.write().await }
+        Turn { ordinary, pops: self.inner.pop_turns.write().await }
     }
 
     /// Proposes a command, and then lets the other proposals continue.
     pub(crate) async fn propose_in_turn(&self, turn: Turn<'_>, call: Execute<'_>) -> Result<Committed, Unavailable> {
         let mut shared = None;
         let on_queued = || {
-            let Turn { ordinary, woken } = turn;
+            let Turn { ordinary, pops } = turn;
             shared = Some(ordinary.downgrade());
-            drop(woken);
+            drop(pops);
         };
         self.propose_now(call.request, call.command, call.users_at, call.queue_timeout, on_queued).await
     }
 
     /// Proposes a command that wakes waiting clients, and keeps the turn until it is applied and `served` has resolved. Meanwhile only
-    /// [their pops](Self::propose_woken) enter the log, and they do not advance the state's clock, so nothing expires before them.
+    /// [their pops](Self::propose_pop) enter the log, and they do not advance the state's clock, so nothing expires before them.
     pub(crate) async fn propose_before_waiters(
         &self,
         turn: Turn<'_>,
         call: Execute<'_>,
         served: impl Future<Output = ()>,
     ) -> Result<Committed, Unavailable> {
-        let Turn { ordinary: _ordinary, woken } = turn;
+        let Turn { ordinary: _ordinary, pops } = turn;
         let serves_waiters = Clear(&self.inner.serves_waiters);
         serves_waiters.0.store(true, Ordering::Relaxed);
-        let on_queued = || drop(woken);
+        let on_queued = || drop(pops);
         let committed =
             self.propose_now(call.request, call.command, call.users_at, call.queue_timeout, on_queued).await;
         served.await;
         committed
     }
 
-    /// Proposes the pop of a client that has waited.
-    pub(crate) async fn propose_woken(
+    /// Proposes a blocking pop. It must not wait for a turn that waits for woken clients, because its own client can be woken meanwhile.
+    pub(crate) async fn propose_pop(
         &self,
         request: Option<RequestId>,
         command: &Command,
         users_at: u64,
     ) -> Result<Committed, Unavailable> {
-        let _shared = self.inner.woken_turns.read().await;
+        let _shared = self.inner.pop_turns.read().await;
         self.propose_now(request, command, users_at, None, || {}).await
     }
 
