@@ -41,7 +41,7 @@ impl Busy {
         }
     }
 
-    /// Notes that commands wait for this node, although it works.
+    /// Marks this node as busy for the next few seconds.
     pub(crate) fn note(&self) {
         *self.own.lock() = Some(Instant::now() + GRACE);
     }

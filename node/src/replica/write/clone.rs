@@ -1,7 +1,7 @@
 //! Clones a large command on a thread of the runtime, without delaying its other tasks.
 //!
-//! A clone shares the bytes of large values, but allocates for each operation. For 500,000 effects of a script, that takes so long
-//! that followers would miss the heartbeats.
+//! Cloning does not copy large values, but it allocates memory for each operation. For a script with 500,000 writes, a single call
+//! of `clone` would block the thread long enough to delay heartbeats.
 
 use millstream_streams::{Batch, Command, CommitScripts};
 

@@ -34,7 +34,9 @@ const QUEUE_TIME_LONG: Duration = Duration::from_secs(1);
 
 /// The right to make the next proposal.
 pub(crate) struct Turn<'a> {
+    /// Blocks all proposals except blocking pops.
     ordinary: RwLockWriteGuard<'a, ()>,
+    /// Blocks those pops.
     pops: RwLockWriteGuard<'a, ()>,
 }
 
@@ -109,7 +111,8 @@ impl Replica {
         committed
     }
 
-    /// Proposes a blocking pop. It must not wait for a turn that waits for woken clients, because its own client can be woken meanwhile.
+    /// Proposes a blocking pop. Pops have their own lock: [`stop_proposals`](Self::stop_proposals) waits for them while it holds the
+    /// lock of the other proposals, so with a single lock both would wait for each other.
     pub(crate) async fn propose_pop(
         &self,
         request: Option<RequestId>,
