@@ -166,7 +166,8 @@ fn a_client_that_does_not_read_is_closed_before_others_lack_memory() {
         let mut queues = Redis::connect(&cluster, 1);
         assert_eq!(queues.ask("MULTI").await, "OK");
         assert_eq!(queues.ask(&format!("XADD s * a {value}")).await, "QUEUED");
-        while client.ask("CLIENT LIST").await.matches("cmd=xrange").count() != 2 {
+        // A client that reads before three are closed would free its memory for the next one.
+        while !client.ask("INFO clients").await.contains("connected_clients:4\\r") {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         assert!(queues.ask("EXEC").await.starts_with('['), "it holds less");
