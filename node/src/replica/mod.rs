@@ -53,5 +53,6 @@ pub(crate) use snapshot::replay::replay_to_file;
 pub use start_error::StartError;
 pub use status::{MemberStatus, Position, Role, Status};
 pub(crate) use write::admission::SMALL_BYTES_MAX;
+pub(crate) use write::clone::clone_in_steps;
 pub(crate) use write::propose::Turn;
 pub(crate) use write::sandbox::{Interrupted, Sandbox};

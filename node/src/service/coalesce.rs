@@ -65,34 +65,38 @@ impl Service {
     /// Executes the commands of one log entry, and sends each caller its result.
     async fn execute_entry(&self, entry: Vec<Queued<Result<Committed>>>) {
         let Some(caller) = entry.first().map(|first| first.caller.clone()) else { return };
-        let (commands, senders): (_, Vec<_>) = entry.into_iter().map(|queued| (queued.command, queued.result)).unzip();
-        let mut results = self.execute_all(&caller, commands).await;
+        let (commands, mut senders): (Vec<_>, Vec<_>) =
+            entry.into_iter().map(|queued| (queued.command, queued.result)).unzip();
         if millstream_streams::mutant!(BatchedAnswersExchanged) {
-            results.reverse();
+            senders.reverse();
         }
-        for (sender, result) in senders.into_iter().zip(results) {
-            // Fails if the caller was cancelled.
+        let mut senders = senders.into_iter();
+        let results = self.execute_first(&caller, &commands).await;
+        let rest = commands.iter().skip(results.len());
+        // Each result is sent at once, because a large one counts as memory of its client only from then on. Sending fails if the
+        // caller was cancelled.
+        for (result, sender) in results.into_iter().zip(&mut senders) {
             let _ = sender.send(result);
         }
+        let caller = &caller;
+        let execute = |(command, sender): (_, oneshot::Sender<_>)| {
+            self.execute_alone(caller, command).map(|result| drop(sender.send(result))).boxed()
+        };
+        join_all(rest.zip(senders).map(execute)).await;
     }
 
-    /// Returns the result of each command.
-    async fn execute_all(&self, caller: &Caller, commands: Vec<Command>) -> Vec<Result<Committed>> {
-        let mut results = Vec::with_capacity(commands.len());
-        if 1 < commands.len() {
-            self.replica.mark("commands_batched");
-            match self.execute_together(caller, commands.clone()).await {
-                Ok(applied) => {
-                    results.extend(applied.into_iter().map(|it| Ok(Committed { outcome: Ok(it.outcome?), ..it })))
-                }
-                // Nothing was applied, and the cause may concern only some of the commands.
-                Err(Error::Denied(_) | Error::Refused(_)) => {}
-                Err(error) => return vec![Err(error); commands.len()],
-            }
+    /// Returns the results of the first commands. The others have had no effect.
+    async fn execute_first(&self, caller: &Caller, commands: &[Command]) -> Vec<Result<Committed>> {
+        if commands.len() < 2 {
+            return Vec::new();
         }
-        let rest = commands.iter().skip(results.len()).map(|command| self.execute_alone(caller, command).boxed());
-        results.extend(join_all(rest).await);
-        results
+        self.replica.mark("commands_batched");
+        match self.execute_together(caller, commands.to_vec()).await {
+            Ok(applied) => applied.into_iter().map(|it| Ok(Committed { outcome: Ok(it.outcome?), ..it })).collect(),
+            // The cause may concern only some of the commands.
+            Err(Error::Denied(_) | Error::Refused(_)) => Vec::new(),
+            Err(error) => vec![Err(error); commands.len()],
+        }
     }
 }
 

@@ -146,10 +146,11 @@ fn clients_that_read_large_replies_are_slowed_and_not_disconnected() {
         assert!(!ask(&cluster, 1, &format!("XADD s * f {}", "v".repeat(500_000))).starts_with('-'));
     }
     run(async {
-        for read in ["GET k", "XRANGE s - +"] {
-            let clients = (0..24).map(|_| async { Redis::connect(&cluster, 1).ask(read).await.len() });
+        let in_script = "EVAL return(redis.call('GET','k')) 0";
+        for read in [&["GET k"][..], &["XRANGE s - +"], &[in_script], &["MULTI", "GET k", "EXEC"]] {
+            let clients = (0..24).map(|_| async { Redis::connect(&cluster, 1).ask_all(read).await.concat().len() });
             let lengths = futures::future::join_all(clients).await;
-            assert!(lengths.iter().all(|length| 1_500_000 < *length), "{read}: {lengths:?}");
+            assert!(lengths.iter().all(|length| 1_500_000 < *length), "{read:?}: {lengths:?}");
         }
     });
 }

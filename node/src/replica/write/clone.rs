@@ -9,7 +9,7 @@ use millstream_streams::{Batch, Command, CommitScripts};
 const STEP: usize = 2_048;
 
 /// Clones a command, and lets other tasks run in between.
-pub(super) async fn clone_in_steps(command: &Command) -> Command {
+pub(crate) async fn clone_in_steps(command: &Command) -> Command {
     match command {
         Command::CommitScripts(commit) => {
             let effects = clone_operations(&commit.effects).await;

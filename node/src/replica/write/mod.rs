@@ -3,7 +3,7 @@
 //! and [`upgrade`] the switch to the rules of this version.
 
 pub(super) mod admission;
-mod clone;
+pub(super) mod clone;
 pub(super) mod propose;
 pub(super) mod proposer;
 pub(super) mod sandbox;

@@ -4,14 +4,33 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
+use millstream_streams::{Answer, Batched, Command, Outcome, Reply};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 
 use super::Connection;
-use crate::resp::server::clients::READ_PAUSE_MAX;
+use crate::replica::Committed;
+use crate::resp::server::clients::{LARGE_REPLY_BYTES, READ_PAUSE_MAX};
 
 /// A client that has read nothing for so long will read later, so its next requests are executed.
 const STALL: Duration = Duration::from_millis(100);
+
+/// Returns true if the result of a script or a transaction is large, and the command has changed nothing. The size of such a result
+/// is not known in advance, but it can be dropped and built again when there is memory for it.
+pub(super) fn is_large_read(command: &Command, committed: &Committed) -> bool {
+    let only_reads = committed.log_index == 0 || command.operations().all(|it| matches!(it, Command::Query(_)));
+    let entry_bytes: usize = committed.entries.iter().flatten().map(|entry| entry.fields.packed_len()).sum();
+    only_reads && LARGE_REPLY_BYTES <= entry_bytes + value_bytes(&committed.outcome)
+}
+
+fn value_bytes(outcome: &Outcome) -> usize {
+    match outcome {
+        Ok(Reply::ScriptRun(run)) => run.reply.len(),
+        Ok(Reply::Answer(Answer::Values(result))) => result.size().1 as usize,
+        Ok(Reply::Batched(Batched { results })) => results.iter().map(value_bytes).sum(),
+        _ => 0,
+    }
+}
 
 impl Connection {
     /// Delays the next request while the client reads earlier replies: they need not be buffered then.

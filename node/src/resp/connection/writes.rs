@@ -5,6 +5,7 @@ use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::{Executed, Operation};
 use tokio::time::Instant;
 
+use super::large_replies::is_large_read;
 use super::{Barrier, Connection};
 use crate::replica::Committed;
 use crate::resp::errors;
@@ -31,8 +32,12 @@ impl Connection {
         let began = self.begin_write().await?;
         let arrivals = self.wire.arrivals();
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
-        let result = self.server.service.execute_coalesced(caller, command).await;
+        let mut result = self.server.service.execute_coalesced(caller, command).await;
         self.deadline.note(&result, began, self.server.options.wait);
+        if self.server.clients.is_crowded() && result.as_ref().is_ok_and(|it| is_large_read(command, it)) {
+            drop(result);
+            result = Box::pin(self.repeat_with_memory(command)).await;
+        }
         match result {
             Ok(committed) => {
                 self.end_write(arrivals, committed.log_index);
@@ -41,6 +46,13 @@ impl Connection {
             Err(Error::Refused(refusal)) => Ok((Err(refusal), Vec::new())),
             Err(error) => Err(error),
         }
+    }
+
+    /// Executes a command that had no effect again, when there is memory for its large reply.
+    async fn repeat_with_memory(&mut self, command: &Command) -> service::Result<Committed> {
+        let _turn = self.wait_for_memory().await;
+        let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
+        self.server.service.execute_alone(caller, command).await
     }
 
     /// Executes the commands of several requests. See [`Service::execute_pipeline`](service::Service::execute_pipeline).

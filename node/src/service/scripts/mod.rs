@@ -19,7 +19,7 @@ pub(crate) use self::round::SCRIPTS_DISABLED;
 use super::script_queue::{ScriptRequest, Waiting};
 use super::{Error, Result, Service};
 use crate::network::Execute;
-use crate::replica::{Committed, Interrupted, Turn, Unavailable};
+use crate::replica::{Committed, Interrupted, Turn, Unavailable, clone_in_steps};
 use crate::world::spawn;
 
 /// The results of the first requests of a round. The others have had no effect, and need another round.
@@ -43,7 +43,8 @@ impl Service {
         self.require_leader()?;
         self.replica.check_supported(command)?;
         let (result, done) = oneshot::channel();
-        let request = Arc::new(ScriptRequest { id, command: command.clone(), users_at, is_first_attempt });
+        let command = clone_in_steps(command).await;
+        let request = Arc::new(ScriptRequest { id, command, users_at, is_first_attempt });
         {
             let mut queue = self.scripts.queue.lock();
             if self.limits.proposals_max <= queue.waiting.len() {
