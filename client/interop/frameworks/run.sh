@@ -18,6 +18,11 @@ catalogue=(
   moleculer:node:@moleculer/channels
   docket:python:pydocket
   rq:python:rq
+  celery:python:celery
+  dramatiq:python:dramatiq
+  huey:python:huey
+  sidekiq:ruby:ruby-sidekiq
+  laravel:php:php-illuminate-queue
   litestar:python:litestar
   faststream:python:faststream
   faststream-request:python:faststream
@@ -37,7 +42,7 @@ catalogue=(
   sidekiq-backlog:ruby:ruby-sidekiq
   celery-backlog:python:celery
 )
-quick_programs=(bullmq socketio taskiq)
+quick_programs=(bullmq socketio taskiq huey)
 declare -A debian_versions=([php-symfony-messenger]=5.4 [php-illuminate-queue]=8.83 [ruby-sidekiq]=6.4)
 
 usage() {

@@ -4,19 +4,13 @@ declare(strict_types=1);
 
 require 'Illuminate/Queue/autoload.php';
 require 'Illuminate/Redis/autoload.php';
+require __DIR__.'/workload.php';
 
 use Illuminate\Container\Container;
 use Illuminate\Queue\RedisQueue;
 use Illuminate\Redis\RedisManager;
 
 const BATCH = 1000;
-
-function check(string $what, mixed $actual, mixed $expected): void
-{
-    if ($actual !== $expected) {
-        throw new RuntimeException(sprintf('%s: %s instead of %s', $what, json_encode($actual), json_encode($expected)));
-    }
-}
 
 function payload(int $number): string
 {

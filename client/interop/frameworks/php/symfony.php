@@ -5,6 +5,7 @@ declare(strict_types=1);
 require 'Psr/Container/autoload.php';
 require 'Symfony/Component/EventDispatcher/autoload.php';
 require 'Symfony/Component/Messenger/autoload.php';
+require __DIR__.'/workload.php';
 
 use Psr\Container\ContainerInterface;
 use Symfony\Component\EventDispatcher\EventDispatcher;
@@ -20,19 +21,6 @@ use Symfony\Component\Messenger\Middleware\HandleMessageMiddleware;
 use Symfony\Component\Messenger\Retry\MultiplierRetryStrategy;
 use Symfony\Component\Messenger\Stamp\DelayStamp;
 use Symfony\Component\Messenger\Worker;
-
-const TOTAL = 30;
-const KILL_STEP = 12;
-const SIGNAL_KILL = 9;
-
-/** Counts a delivery. Delivery number KILL_STEP kills the process LEADER_PID, if run.sh has set that variable. */
-function step(): void
-{
-    static $steps = 0;
-    if (KILL_STEP === ++$steps && ($pid = (int) getenv('LEADER_PID')) > 0 && posix_kill($pid, SIGNAL_KILL)) {
-        printf("killed the leader at delivery %d\n", KILL_STEP);
-    }
-}
 
 final class Order
 {
