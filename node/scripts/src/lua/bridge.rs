@@ -10,7 +10,7 @@ use mlua::{Error, Lua, Result, Value, Variadic};
 
 use super::control::Control;
 use super::to_lua::ToLua;
-use super::value::{bytes, number};
+use super::value::{bytes, format_number, number};
 use crate::host::{CallFlags, Host};
 
 const CALL: u8 = 1;
@@ -74,6 +74,7 @@ impl Bridge<'_> {
         for value in values {
             let argument = match (bytes(value), number(value)) {
                 (Some(bytes), _) => Bytes::copy_from_slice(&bytes),
+                (_, Some(number)) if number.is_nan() => format_number(number, 17).into(),
                 // The addition turns -0 into 0.
                 (_, Some(number)) => format_float(number + 0.0).into(),
                 _ => return Ok(Err("ERR Lua redis lib command arguments must be strings or integers".into())),

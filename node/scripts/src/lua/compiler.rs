@@ -8,6 +8,7 @@ use mlua::chunk::{ChunkMode, Compiler};
 use mlua::{Function, Lua, Table};
 
 use super::control::message;
+use super::source::for_luau;
 use crate::limits::SOURCE_BYTES_MAX;
 
 /// The compiler recurses for up to 1,000 levels of nesting, which can exceed the stack of the caller's thread.
@@ -34,7 +35,7 @@ pub(super) fn compile<E>(
     let (sender, receiver) = mpsc::channel();
     thread::scope(|scope| {
         // From level 1 on, Luau joins constant strings. A short script can then take gigabytes, outside of its limits.
-        let work = move || sender.send(Compiler::new().set_optimization_level(0).compile(source)).is_ok();
+        let work = move || sender.send(Compiler::new().set_optimization_level(0).compile(for_luau(source))).is_ok();
         let builder = thread::Builder::new().name("lua-compiler".into()).stack_size(STACK_BYTES);
         if let Err(error) = builder.spawn_scoped(scope, work) {
             return Ok(Err(format!("{name}: the compiler did not start: {error}")));

@@ -78,10 +78,11 @@ impl Engine {
     }
 
     fn create(context: Arc<Context>) -> mlua::Result<Self> {
-        let standard = StdLib::COROUTINE | StdLib::TABLE | StdLib::STRING | StdLib::MATH | StdLib::OS | StdLib::DEBUG;
-        let lua = Lua::new_with(standard, LuaOptions::new())?;
+        let opened = StdLib::COROUTINE | StdLib::TABLE | StdLib::STRING | StdLib::MATH | StdLib::OS | StdLib::DEBUG;
+        let lua = Lua::new_with(opened, LuaOptions::new())?;
         let native = libraries::create(&lua, &context)?;
-        let exports: Table = lua.load(include_str!("sandbox.lua")).set_name("@sandbox").call(native)?;
+        let standard: Table = lua.load(include_str!("standard.lua")).set_name("@sandbox").call(&native)?;
+        let exports: Table = lua.load(include_str!("sandbox.lua")).set_name("@sandbox").call((native, standard))?;
         let sandbox = Sandbox {
             globals: exports.get("globals")?,
             library_globals: exports.get("library_globals")?,

@@ -1,7 +1,7 @@
 //! The Lua state, its limits and its libraries.
 //!
-//! - `engine`: runs compiled code. `sandbox.lua` builds the globals that the code sees.
-//! - `compiler`: compiles source text.
+//! - `engine`: runs compiled code. `sandbox.lua` builds the globals that the code sees, with the libraries of `standard.lua`.
+//! - `compiler`: compiles source text. `source` and `number_text` remove differences between Luau and Lua 5.1.
 //! - `control`: enforces the limits of time and memory.
 //! - `bridge`: the calls from Lua to the host.
 //! - `to_lua`, `to_resp`, `value`: conversions of values.
@@ -14,7 +14,9 @@ mod compiler;
 mod control;
 mod engine;
 mod libraries;
+mod number_text;
 mod registration;
+mod source;
 mod to_lua;
 mod to_resp;
 mod value;

@@ -1,11 +1,12 @@
 -- Builds the read-only globals of scripts and libraries, and returns the entry points for engine.rs.
 -- Scripts get only what is listed here. They cannot reach the globals of this file.
 
-local native = ...
+-- `standard` is the result of standard.lua.
+local native, standard = ...
 
 local error, pcall, xpcall, select, type, tostring, rawget = error, pcall, xpcall, select, type, tostring, rawget
-local find, gsub, match, sub = string.find, string.gsub, string.match, string.sub
-local sort, resume = table.sort, coroutine.resume
+local find, match, sub = string.find, string.match, string.sub
+local resume = coroutine.resume
 
 -- The operations of bridge.rs, and its function for the current run.
 local CALL, CHECK_PERMISSION, LOG, SET_VERSION = 1, 2, 3, 4
@@ -37,7 +38,7 @@ local strict = {
 }
 
 local globals = pick(_G, [[assert error gcinfo getmetatable ipairs next pairs rawequal rawget rawset select setmetatable
-    tonumber type unpack]])
+    tonumber tostring type]])
 globals._G = globals
 globals._VERSION = "Lua 5.1"
 
@@ -71,8 +72,14 @@ local function pcall_results(ok, ...)
         return true, ...
     end
     local err = caught((...))
-    local text = type(err) == "table" and rawget(err, "err")
-    return false, type(text) == "string" and text or err
+    if type(err) ~= "table" then
+        return false, err
+    end
+    local text = rawget(err, "err")
+    if type(text) == "string" or type(text) == "number" then
+        return false, text
+    end
+    return false, err, text
 end
 
 function globals.pcall(...)
@@ -91,14 +98,6 @@ local function raise(text)
 end
 
 -- The standard libraries of Lua 5.1
-
-function globals.tostring(...)
-    local value = ...
-    if type(value) == "number" then
-        return native.format_number(value)
-    end
-    return tostring(...)
-end
 
 function globals.loadstring(source)
     return native.compile(source, globals)
@@ -138,44 +137,8 @@ function globals.coroutine.wrap(body)
     end
 end
 
-globals.math = pick(math, [[abs acos asin atan atan2 ceil cos cosh deg exp floor fmod frexp huge ldexp log log10 max min
-    modf pi pow rad sin sinh sqrt tan tanh]])
-globals.math.mod = math.fmod
-globals.math.random = native.random
-globals.math.randomseed = native.randomseed
-
-globals.table = pick(table, "concat foreach foreachi getn insert maxn remove")
-
-local function less(a, b)
-    return a < b
-end
-
--- Luau's sort can be interrupted only in a comparison function.
-function globals.table.sort(list, compare)
-    sort(list, compare or less)
-end
-
-globals.string = pick(string, "byte char format gmatch len lower match rep reverse sub upper")
-globals.string.gfind = string.gmatch
-
--- Luau's search for plain text takes quadratic time and cannot be interrupted.
-function globals.string.find(text, pattern, start, plain)
-    if type(pattern) == "string" and #pattern > 32 and (plain or not find(pattern, "[%^$*+?.(%[%%-]")) then
-        return native.find(text, pattern, start)
-    end
-    return find(text, pattern, start, plain)
-end
-
-local function unescape(character)
-    return not find(character, "[%d%%]") and character
-end
-
--- In a replacement, Lua 5.1 accepts % before any character.
-function globals.string.gsub(text, pattern, replacement, count)
-    if type(replacement) == "string" and find(replacement, "%", 1, true) then
-        replacement = gsub(replacement, "%%(.)", unescape)
-    end
-    return gsub(text, pattern, replacement, count)
+for name, value in next, standard do
+    globals[name] = value
 end
 
 getmetatable("").__index = globals.string
@@ -236,7 +199,7 @@ function redis.status_reply(...)
 end
 
 local function as_text(value)
-    return type(value) == "number" and native.format_number(value) or type(value) == "string" and value or nil
+    return type(value) == "number" and tostring(value) or type(value) == "string" and value or nil
 end
 
 function redis.sha1hex(...)
@@ -354,7 +317,7 @@ function loader.register_function(...)
 end
 
 setmetatable(loader, strict)
-local loading_globals = freeze(setmetatable({ redis = loader, server = loader }, strict))
+local loading_globals = freeze(setmetatable({ redis = loader, server = loader, __length = standard.__length }, strict))
 
 -- A library sees only the loader while its code runs, and all globals while one of its functions runs.
 local library_metatable = {}
@@ -393,7 +356,7 @@ local function describe(err)
     if type(err) == "table" then
         return { as_text(rawget(err, "err")) or "ERR unknown error", position }
     end
-    local text = globals.tostring(err)
+    local text = tostring(err)
     return { "ERR " .. (position and string.gsub(text, "^sandbox:%d+", position) or text), position }
 end
 

@@ -28,7 +28,7 @@ pub(super) fn type_name(value: &Value) -> &'static str {
 /// Formats a number as C's `%.{precision}g` does. Lua 5.1 uses the precision 14.
 pub(super) fn format_number(number: f64, precision: usize) -> String {
     if number.is_nan() {
-        return "nan".into();
+        return if number.is_sign_negative() { "-nan" } else { "nan" }.into();
     }
     if number.fract() == 0.0 && number != 0.0 && number.abs() < 10f64.powi(precision as i32) {
         return (number as i64).to_string();

@@ -40,6 +40,14 @@ fn script_and_function_commands_reply_as_in_redis() {
 }
 
 #[test]
+fn a_number_has_one_text() {
+    for text in ["n .. ''", "tostring(n)", "table.concat({n})", "string.format('%s', n)", "(string.gsub('x', 'x', n))"]
+    {
+        assert_eq!(Server::new().eval(&format!("local n = 19.99 * 100 return {text}")), "$4 1999", "{text}");
+    }
+}
+
+#[test]
 fn a_syntax_error_has_its_line() {
     let reply = Server::new().eval("\nreturn (");
     assert!(reply.starts_with("-ERR Error compiling script (new function): user_script:2: "), "{reply}");

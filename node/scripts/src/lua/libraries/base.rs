@@ -1,4 +1,4 @@
-//! The functions that `sandbox.lua` itself uses.
+//! The functions that only `sandbox.lua` and `standard.lua` use.
 
 use mlua::{MultiValue, Result, Value};
 
@@ -6,12 +6,10 @@ use super::call::{Call, Functions};
 use crate::digest::sha1;
 use crate::lua::compiler;
 use crate::lua::control::{is_memory_error, message};
-use crate::lua::value::format_number;
 
 pub(super) const FUNCTIONS: Functions = &[
     ("abort_for_memory", abort_for_memory),
     ("error_message", error_message),
-    ("format_number", |call| call.returns(format_number(call.number(1)?, 14))),
     ("sha1", |call| call.returns_string(sha1(&call.string(1)?, || call.step(0))?)),
     ("compile", compile),
     ("find", find),

@@ -63,7 +63,13 @@ impl Call<'_> {
     }
 
     pub(super) fn integer_or(&self, position: usize, default: i64) -> Result<i64> {
-        if self.value(position).is_nil() { Ok(default) } else { Ok(self.number(position)? as i64) }
+        if self.value(position).is_nil() { Ok(default) } else { self.integer(position) }
+    }
+
+    /// A number beyond the range becomes the least integer, as in C on x86-64.
+    pub(super) fn integer(&self, position: usize) -> Result<i64> {
+        let number = self.number(position)?;
+        Ok(if number < i64::MAX as f64 { number as i64 } else { i64::MIN })
     }
 
     pub(super) fn string(&self, position: usize) -> Result<BorrowedBytes> {

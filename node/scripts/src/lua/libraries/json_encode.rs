@@ -53,7 +53,9 @@ impl Encoder<'_> {
         let mut count = 0usize;
         for pair in table.pairs::<Value, Value>() {
             self.call.step(0)?;
-            let Some(key) = number(&pair?.0).filter(|key| *key >= 1.0 && key.fract() == 0.0) else { return Ok(None) };
+            // As in Redis, a table with a key beyond 31 bits, such as a time in milliseconds, is an object.
+            let is_index = |key: &f64| (1.0..=f64::from(i32::MAX)).contains(key) && key.fract() == 0.0;
+            let Some(key) = number(&pair?.0).filter(is_index) else { return Ok(None) };
             largest = largest.max(key as usize);
             count += 1;
         }
@@ -99,6 +101,7 @@ impl Encoder<'_> {
         match self.settings.encode_invalid_numbers {
             Switch::Off if !number.is_finite() => Err(refusal("number", "must not be NaN or Inf")),
             Switch::Null if !number.is_finite() => self.put("null"),
+            _ if number.is_nan() => self.put("nan"),
             _ => self.put(&format_number(number, self.settings.encode_number_precision)),
         }
     }

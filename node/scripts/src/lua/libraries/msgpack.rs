@@ -15,7 +15,7 @@ pub(super) const FUNCTIONS: Functions = &[
     ("pack", pack),
     ("unpack", |call| unpack(call, 0, 0)),
     ("unpack_one", |call| unpack(call, 1, call.integer_or(2, 0)?)),
-    ("unpack_limit", |call| unpack(call, call.number(2)? as i64, call.integer_or(3, 0)?)),
+    ("unpack_limit", |call| unpack(call, call.integer(2)?, call.integer_or(3, 0)?)),
 ];
 
 fn pack(call: &Call) -> Result<MultiValue> {
@@ -139,11 +139,11 @@ impl<'a> Decoder<'a> {
             Marker::U8 => self.unsigned(1)? as f64,
             Marker::U16 => self.unsigned(2)? as f64,
             Marker::U32 => self.unsigned(4)? as f64,
-            Marker::U64 => self.unsigned(8)? as f64,
             Marker::I8 => (self.unsigned(1)? as i8).into(),
             Marker::I16 => (self.unsigned(2)? as i16).into(),
             Marker::I32 => (self.unsigned(4)? as i32).into(),
-            Marker::I64 => self.unsigned(8)? as i64 as f64,
+            // Redis also reads the unsigned type with a sign.
+            Marker::I64 | Marker::U64 => self.unsigned(8)? as i64 as f64,
             Marker::F32 => f32::from_bits(self.unsigned(4)? as u32).into(),
             Marker::F64 => f64::from_bits(self.unsigned(8)?),
             _ => return Err(Error::runtime("Bad data format in input.")),

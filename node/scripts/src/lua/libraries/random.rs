@@ -10,10 +10,11 @@ pub(super) const FUNCTIONS: Functions = &[("random", random), ("randomseed", ran
 
 fn random(call: &Call) -> Result<MultiValue> {
     let fraction = next(&mut call.context.random.lock());
+    let bound = |position| call.integer(position).map(|bound| f64::from(bound as i32));
     let (low, high) = match call.arguments.len() {
         0 => return call.returns(fraction),
-        1 => (1.0, call.number(1)?.trunc()),
-        2 => (call.number(1)?.trunc(), call.number(2)?.trunc()),
+        1 => (1.0, bound(1)?),
+        2 => (bound(1)?, bound(2)?),
         _ => return Err(Error::runtime("wrong number of arguments")),
     };
     if high < low {
@@ -23,7 +24,7 @@ fn random(call: &Call) -> Result<MultiValue> {
 }
 
 fn randomseed(call: &Call) -> Result<MultiValue> {
-    let seed = call.number(1)? as i64 as u32;
+    let seed = call.integer(1)? as u32;
     *call.context.random.lock() = Some(u64::from(seed) << 16 | 0x330e);
     call.returns(())
 }

@@ -61,7 +61,9 @@ impl<'a> Format<'a> {
                 }
             };
             let alignment = if kind == Kind::Characters { 1 } else { size.clamp(1, self.alignment) };
-            return Ok(Some(Field { kind, size, offset: offset.next_multiple_of(alignment) }));
+            // Redis's formula, which gives a multiple only for a power of 2.
+            let padding = (alignment - (offset & (alignment - 1))) & (alignment - 1);
+            return Ok(Some(Field { kind, size, offset: offset + padding }));
         }
         Ok(None)
     }
@@ -109,7 +111,13 @@ fn pack(call: &Call) -> Result<MultiValue> {
             Kind::Padding => out.push(0),
             Kind::Signed | Kind::Unsigned => {
                 let number = call.number(position)?;
-                let mut bytes = if number < 0.0 { number as i64 as u64 } else { number as u64 }.to_le_bytes().to_vec();
+                // The conversions of C on x86-64.
+                let bits = match number {
+                    _ if number >= u64::MAX as f64 => 0,
+                    _ if number >= 0.0 => number as u64,
+                    _ => call.integer(position)? as u64,
+                };
+                let mut bytes = bits.to_le_bytes().to_vec();
                 bytes.resize(size, 0);
                 out.extend(format.ordered(bytes));
             }
