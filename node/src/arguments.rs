@@ -94,6 +94,10 @@ pub(crate) struct Arguments {
         value_parser = parse::address_or_none
     )]
     resp_listen: Listen,
+    /// Address of a port that is only a Sentinel, such as 127.0.0.1:26379. It has the TLS and the users of the other ports
+    /// for clients; none: no such port
+    #[arg(long, env = "MILLSTREAM_SENTINEL_LISTEN", default_value = "none", value_parser = parse::address_or_none)]
+    sentinel_listen: Listen,
     /// Address for /livez, /readyz and /metrics over HTTP, without TLS and users; none: no server
     #[arg(long, env = "MILLSTREAM_HTTP_LISTEN", default_value = "none", value_parser = parse::address_or_none)]
     http_listen: Listen,
@@ -159,6 +163,10 @@ pub(crate) struct Arguments {
     /// that is 0.0.0.0, with the host of --advertise]
     #[arg(long, help_heading = ADDRESSES, env = "MILLSTREAM_RESP_ADVERTISE", value_parser = parse::redis_address)]
     resp_advertise: Option<String>,
+    /// Address at which clients reach the Sentinel of this node [default: --sentinel-listen; if that is 0.0.0.0, with the
+    /// host of --resp-advertise]
+    #[arg(long, help_heading = ADDRESSES, env = "MILLSTREAM_SENTINEL_ADVERTISE", value_parser = parse::redis_address)]
+    sentinel_advertise: Option<String>,
     /// Address at which other nodes reach this node [default: its listen address; if that is 0.0.0.0, its address in
     /// --initial-members]
     #[arg(long, help_heading = ADDRESSES, env = "MILLSTREAM_PEER_ADVERTISE", value_parser = parse::address)]

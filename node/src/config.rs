@@ -258,6 +258,10 @@ pub struct RespOptions {
     /// `host:port` at which Redis clients reach this node. `None`: the other nodes do not name it to their clients.
     pub advertise: Option<String>,
     pub mode: RespMode,
+    /// `host:port` of a second port that is only a Sentinel. `None`: there is none.
+    pub sentinel_listen: Option<String>,
+    /// `host:port` at which clients reach that port. `None`: the other nodes do not name it.
+    pub sentinel_advertise: Option<String>,
     /// The name under which clients of Sentinel ask for the leader: `mymaster`.
     pub sentinel_name: String,
     /// Clients of Sentinel need no login to find the leader.
@@ -285,6 +289,8 @@ impl Default for RespOptions {
             listen: None,
             advertise: None,
             mode: RespMode::default(),
+            sentinel_listen: None,
+            sentinel_advertise: None,
             sentinel_name: "mymaster".to_owned(),
             sentinel_without_auth: false,
             wait: Duration::from_secs(4),
@@ -346,6 +352,7 @@ impl Config {
             ("--listen", Some(&self.listen)),
             ("--peer-listen", Some(&self.peer_listen)),
             ("--resp-listen", self.resp.listen.as_ref()),
+            ("--sentinel-listen", self.resp.sentinel_listen.as_ref()),
             ("--http-listen", self.http_listen.as_ref()),
             ("--console-listen", self.console.listen.as_ref()),
         ];

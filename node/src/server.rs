@@ -140,7 +140,10 @@ impl Server {
             Some(address) => Some(listen(&resp_net, address, keepalive).await?),
             None => None,
         };
-
+        let sentinel = match &resp_options.sentinel_listen {
+            Some(address) => Some(listen(&resp_net, address, keepalive).await?),
+            None => None,
+        };
         let http = match &config.http_listen {
             Some(address) => Some(listen(&world.net, address, keepalive).await?),
             None => None,
@@ -218,7 +221,7 @@ impl Server {
         let clients_stopping = until_removed(&replica, stopping.clone());
         let resp = resp.map(|incoming| {
             let service = service.clone().with_sessions(resp_options.wait);
-            crate::resp::serve(service, world, resp_options, keepalive, incoming, clients_stopping.clone())
+            crate::resp::serve(service, world, resp_options, keepalive, incoming, sentinel, clients_stopping.clone())
         });
         let (resp_listener, subscribers) = resp.unzip();
         let http_listener = http.map(|incoming| crate::http::serve(service.clone(), incoming, stopping.clone()));

@@ -393,9 +393,9 @@ mod tests {
     #[test]
     fn a_later_rule_about_a_command_replaces_its_first_arguments() {
         let select = table::named("select").index;
-        assert_eq!(first_arguments("-@all +select|0 +getbit|a +config|get -@write"), [(select, "0".to_owned())]);
+        assert_eq!(first_arguments("-@all +select|0 +geoadd|a +config|get -@write"), [(select, "0".to_owned())]);
         assert_eq!(first_arguments("-@all +select|0 -@connection"), []);
-        assert_eq!(actions("-@all +select|0 +getbit +cluster|meet"), ActionSet::default());
+        assert_eq!(actions("-@all +select|0 +geoadd +cluster|meet"), ActionSet::default());
     }
 
     #[test]

@@ -63,6 +63,9 @@ impl Arguments {
             .0
             .as_deref()
             .map(|listen| config::with_host_of(self.resp_advertise.as_deref().unwrap_or(listen), &clients));
+        let sentinel_advertise = self.sentinel_listen.0.as_deref().zip(resp_advertise.as_deref());
+        let sentinel_advertise = sentinel_advertise
+            .map(|(listen, resp)| config::with_host_of(self.sentinel_advertise.as_deref().unwrap_or(listen), resp));
         let engine = self.engine.or_else(|| storage::engine_of(&World::real(), &self.data_dir)).unwrap_or_default();
         Ok(Config {
             node_id: self.node_id,
@@ -108,6 +111,8 @@ impl Arguments {
                 listen: self.resp_listen.0,
                 advertise: resp_advertise,
                 mode: self.resp_mode,
+                sentinel_listen: self.sentinel_listen.0,
+                sentinel_advertise,
                 sentinel_name: self.sentinel_name,
                 sentinel_without_auth: self.sentinel_without_auth,
                 wait: Duration::from_millis(self.resp_wait_ms),

@@ -17,8 +17,13 @@ pub(crate) fn check_initial_members(config: &Config) -> Result<(), String> {
     ))
 }
 
-/// Fails if two servers of the node would listen at the same port.
+/// Fails if two servers of the node would listen at the same port, or if its Sentinel has no port to name.
 pub(crate) fn check_listeners(config: &Config) -> Result<(), String> {
+    if config.resp.sentinel_listen.is_some() && config.resp.listen.is_none() {
+        return Err(
+            "--sentinel-listen needs the port for Redis clients: set --resp-listen, or --sentinel-listen none".into()
+        );
+    }
     let listeners = config.listeners();
     for (n, (flag, address)) in listeners.iter().enumerate() {
         if let Some((earlier, _)) = listeners.iter().take(n).find(|(_, earlier)| overlap(earlier, address)) {

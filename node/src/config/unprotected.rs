@@ -39,8 +39,9 @@ pub fn only_encrypted(config: &Config) -> Option<String> {
 
 /// The addresses for clients that other machines may reach, as text; `None` if there are none.
 fn reachable_client_ports(config: &Config) -> Option<String> {
-    let all = [Some(&config.listen), config.resp.listen.as_ref(), config.console.listen.as_ref()].into_iter().flatten();
-    let reachable: Vec<&str> = all.map(String::as_str).filter(is_reachable).collect();
+    let Config { listen, resp, console, .. } = config;
+    let all = [Some(listen), resp.listen.as_ref(), resp.sentinel_listen.as_ref(), console.listen.as_ref()];
+    let reachable: Vec<&str> = all.into_iter().flatten().map(String::as_str).filter(is_reachable).collect();
     (!reachable.is_empty()).then(|| reachable.join(" and "))
 }
 
@@ -65,6 +66,7 @@ mod tests {
         assert_eq!(problem(|_| {}, false), "");
         assert_eq!(problem(|config| config.listen = "localhost:1".into(), false), "");
         assert_eq!(problem(|config| config.peer_listen = "[::1]:1".into(), false), "");
+        assert!(problem(|config| config.resp.sentinel_listen = Some("0.0.0.0:4".into()), false).contains("0.0.0.0:4"));
         let open: fn(&mut Config) = |config| {
             config.listen = "0.0.0.0:1".into();
             config.resp.listen = Some("10.0.0.1:2".into());

@@ -53,10 +53,10 @@ impl Prepared {
 
     pub(super) fn is_heavy(&self, shared: &Subsystems, state: &State) -> bool {
         let Self::Command(bytes, decoded) = self else { return false };
-        let command = &decoded.proposal().command;
+        let millstream_streams::Proposal { command, at_ms, .. } = decoded.proposal();
         // The limits of a log entry keep commands on streams short.
         HEAVY_BYTES.min(shared.config.log.part_bytes) < bytes.len() && command.may_have_parts()
-            || state.is_heavy(command)
+            || state.is_heavy(command, *at_ms)
     }
 
     /// Applies the command at log index `index` to a clone of the state. The caller must hold

@@ -46,6 +46,8 @@ pub struct MemberStatus {
     pub client_address: String,
     /// `None` if the member serves no Redis clients, or has not registered its address yet.
     pub redis_address: Option<String>,
+    /// The same for its port that is only a Sentinel.
+    pub sentinel_address: Option<String>,
     pub voter: bool,
     /// The last index that is known to be in the member's log. Only the leader knows it.
     pub matched_index: Option<u64>,
@@ -151,6 +153,7 @@ impl Replica {
             peer_address: node.peer_address.clone(),
             client_address: identities.nodes.get(id).map(|node| node.client_address.clone()).unwrap_or_default(),
             redis_address: identities.nodes.get(id).and_then(|node| node.redis_address.clone()),
+            sentinel_address: identities.nodes.get(id).and_then(|node| node.sentinel_address.clone()),
             voter: voters.contains(id),
             matched_index: metrics
                 .replication

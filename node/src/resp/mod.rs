@@ -6,12 +6,14 @@
 //! - [`errors`] has the replies for failures of the node.
 //! - [`connection`] executes the requests of one client through [`crate::service`].
 //! - [`local`] executes the commands about the connection, the node, the cluster and the users.
+//! - [`sentinel_port`] serves the clients of the port that is only a Sentinel.
 //! - [`server`] has what all connections share.
 
 mod connection;
 mod errors;
 mod local;
 mod protocol;
+mod sentinel_port;
 mod server;
 
 use std::sync::Arc;
@@ -23,7 +25,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use crate::config::RespOptions;
 use crate::service::Service;
-use crate::world::{Incoming, World, spawn};
+use crate::world::{BoxedIo, Incoming, World, spawn};
 use server::Server;
 
 /// How long a node that was removed from its cluster waits until that no longer counts its subscribers.
@@ -40,22 +42,32 @@ impl Subscribers {
     }
 }
 
-/// Serves clients until `stop` is set. `keepalive` is that of the `incoming` connections.
+/// Serves clients until `stop` is set. `keepalive` is that of the `incoming` connections, and `sentinel` has those of the
+/// port that is only a Sentinel.
 pub(crate) fn serve(
     service: Service,
     world: World,
     options: RespOptions,
     keepalive: Option<Duration>,
     incoming: Incoming,
+    sentinel: Option<Incoming>,
     stop: watch::Receiver<bool>,
 ) -> (JoinHandle<()>, Subscribers) {
     let server = Server::new(service, world, options, keepalive);
+    local::offer_info_to_scripts(&server);
     let is_advertised = server.options.advertise.is_some();
     let subscribers = Subscribers(server.clone());
     let listener = spawn(async move {
+        let serve_sentinel = async {
+            if let Some(incoming) = sentinel {
+                let serve = |io| sentinel_port::serve(server.clone(), io, stop.clone());
+                // The remaining connections end at once.
+                drop(accept(incoming, stop.clone(), serve).await);
+            }
+        };
         tokio::select! {
             biased;
-            () = accept(&server, incoming, stop) => {}
+            _ = futures::future::join(serve_clients(&server, incoming, stop.clone()), serve_sentinel) => {}
             () = server.subscriber_reports.run() => {}
             () = server.discovery.announce_changes(&server.options.sentinel_name), if is_advertised => {}
         }
@@ -63,27 +75,36 @@ pub(crate) fn serve(
     (listener, subscribers)
 }
 
-/// Accepts connections until `stop` is set, and waits for their end.
-async fn accept(server: &Arc<Server>, mut incoming: Incoming, stop: watch::Receiver<bool>) {
-    let mut stopping = stop.clone();
+/// Serves the connections of the Redis port until `stop` is set, and waits for their end.
+async fn serve_clients(server: &Arc<Server>, incoming: Incoming, stop: watch::Receiver<bool>) {
+    let mut connections =
+        accept(incoming, stop.clone(), |io| connection::serve(server.clone(), io, stop.clone())).await;
+    // Each connection ends by itself after the reply to its current request.
+    server.clients.stop();
+    while connections.join_next().await.is_some() {}
+    // After a failure, the cluster counts the former subscribers until their numbers expire.
+    let _ = server.subscriber_reports.flush(LAST_REPORT_TIME_MAX).await;
+}
+
+/// Starts a task for each connection until `stop` is set, and returns the tasks that have not ended.
+async fn accept<F: Future<Output = ()> + Send + 'static>(
+    mut incoming: Incoming,
+    mut stop: watch::Receiver<bool>,
+    serve: impl Fn(BoxedIo) -> F,
+) -> JoinSet<()> {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             biased;
             // The sender is gone only when the whole node is.
-            _ = stopping.wait_for(|stop| *stop) => break,
+            _ = stop.wait_for(|stop| *stop) => break,
             accepted = incoming.next() => match accepted {
-                Some(Ok(io)) => drop(connections.spawn(connection::serve(server.clone(), io, stop.clone()))),
+                Some(Ok(io)) => drop(connections.spawn(serve(io))),
                 Some(Err(error)) => tracing::debug!(%error, "the connection of a Redis client could not be accepted"),
                 None => break,
             },
             Some(_) = connections.join_next() => {}
         }
     }
-    drop(incoming);
-    // Each connection ends by itself after the reply to its current request.
-    server.clients.stop();
-    while connections.join_next().await.is_some() {}
-    // After a failure, the cluster counts the former subscribers until their numbers expire.
-    let _ = server.subscriber_reports.flush(LAST_REPORT_TIME_MAX).await;
+    connections
 }

@@ -1,8 +1,8 @@
-//! Registers the address of this node for Redis clients, so that every node can name it.
+//! Registers the addresses of this node for Redis clients, so that every node can name them.
 
 use std::time::Duration;
 
-use millstream_streams::{RegisterRedisAddress, Reply};
+use millstream_streams::RegisterRedisAddress;
 
 use super::{Result, Service};
 use crate::replica::Freshness;
@@ -12,9 +12,11 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 impl Service {
-    /// Resolves when the replicated state has the configured address.
+    /// Resolves when the replicated state has the configured addresses.
     pub(crate) async fn register_redis_address(&self) {
-        if self.replica.config().resp.advertise.is_none() && self.registered_redis_address().is_none() {
+        if self.replica.config().resp.advertise.is_none()
+            && self.registered_addresses().is_none_or(|it| it.address.is_none())
+        {
             return;
         }
         let mut pause = PAUSE_MIN;
@@ -31,19 +33,32 @@ impl Service {
     async fn try_to_register_redis_address(&self) -> Result<bool> {
         // After a restart, the state may not contain the last change of the address yet.
         self.barrier(Freshness::Linearizable).await?;
-        let config = self.replica.config();
-        if self.registered_redis_address() == config.resp.advertise {
-            return Ok(true);
+        let Some(registered) = self.registered_addresses() else { return Ok(false) };
+        let options = &self.replica.config().resp;
+        // Members of 0.3.0 know no address of a Sentinel, so the other one is registered first.
+        if registered.address != options.advertise {
+            self.register(RegisterRedisAddress { address: options.advertise.clone(), ..registered.clone() }).await?;
         }
-        if self.replica.with_state(|state| state.node(config.node_id).is_none()) {
-            return Ok(false);
+        if registered.sentinel_address != options.sentinel_advertise {
+            let sentinel_address = options.sentinel_advertise.clone();
+            self.register(RegisterRedisAddress { address: options.advertise.clone(), sentinel_address, ..registered })
+                .await?;
         }
-        let command = RegisterRedisAddress { node_id: config.node_id, address: config.resp.advertise.clone() };
-        let committed = self.execute_for_node(&command.into()).await?;
-        Ok(matches!(committed.outcome, Ok(Reply::RedisAddressRegistered(reply)) if reply.is_recorded))
+        Ok(true)
     }
 
-    fn registered_redis_address(&self) -> Option<String> {
-        self.replica.with_state(|state| state.node(self.replica.config().node_id)?.redis_address.clone())
+    async fn register(&self, command: RegisterRedisAddress) -> Result<()> {
+        self.execute_for_node(&command.into()).await?.outcome?;
+        Ok(())
+    }
+
+    /// The addresses in the state, as the command that sets them; `None` if this node has not registered itself yet.
+    fn registered_addresses(&self) -> Option<RegisterRedisAddress> {
+        let node = self.replica.with_state(|state| state.node(self.replica.config().node_id).cloned())?;
+        Some(RegisterRedisAddress {
+            node_id: node.node_id,
+            address: node.redis_address,
+            sentinel_address: node.sentinel_address,
+        })
     }
 }

@@ -1,17 +1,23 @@
 //! The requests with scripts that wait for a round, and the interpreter that runs them.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use millstream_scripts::Interpreter;
 use millstream_streams::{Command, RequestId};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+/// Returns the text of INFO for its arguments; `None` once the server for Redis clients has stopped.
+pub(crate) type Info = Box<dyn Fn(&[Bytes]) -> Option<String> + Send + Sync>;
+
 /// `R` is the result of a request.
 pub(super) struct Scripts<R> {
     pub(super) queue: Mutex<Queue<R>>,
     pub(super) interpreter: Mutex<Interpreter>,
+    /// Empty on a node that serves no Redis clients.
+    pub(super) info: OnceLock<Info>,
 }
 
 pub(super) struct Queue<R> {
@@ -38,7 +44,7 @@ pub(super) struct ScriptRequest {
 impl<R> Scripts<R> {
     pub(super) fn new() -> Self {
         let queue = Mutex::new(Queue { waiting: VecDeque::new(), is_served: false });
-        Self { queue, interpreter: Mutex::default() }
+        Self { queue, interpreter: Mutex::default(), info: OnceLock::new() }
     }
 
     /// Drops the requests of cancelled callers, and returns true if the task that runs rounds must continue. After

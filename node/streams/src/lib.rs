@@ -63,6 +63,7 @@ pub use types::cluster_limits::{ClusterLimit, ClusterLimits};
 pub use types::datum::Datum;
 pub use types::entry::{Entry, Fields, FieldsError};
 pub use types::entry_id::{EntryId, ParseEntryIdError};
+pub use types::events::KeyspaceEvents;
 pub use types::key_info::KeyInfo;
 pub use types::names::{ConsumerName, DEFAULT_DB, GroupName, Key, NameError, SCRIPTS_DB, SUBSCRIBERS_DB, StreamName};
 pub use types::number::{Score, format_float, parse_float, parse_integer};

@@ -194,3 +194,5 @@ pub const EXPIRIES_MAX: u64 = 1_000;
 pub const COPIED_ENTRIES_MAX: u64 = 100_000;
 /// Bytes of the entries of such a stream: 16 MiB.
 pub const COPIED_STREAM_BYTES_MAX: u64 = 16 << 20;
+/// The latest expiry of a field of a hash, in milliseconds since the Unix epoch. It is that of Redis.
+pub const FIELD_EXPIRY_MS_MAX: u64 = (1 << 46) - 1;

@@ -153,7 +153,7 @@ fn a_running_node_reports_its_health_and_changes_its_log_filter() {
     assert!(ask("CONFIG SET loglevel wrong").starts_with("-ERR"));
     assert_eq!(ask("CONFIG SET loglevel warning"), "+OK\r\n");
     assert!(ask("CONFIG GET loglevel").contains("warning"));
-    assert_eq!(ask("CONFIG SET maxmemory-policy noeviction notify-keyspace-events Ex"), "+OK\r\n");
+    assert_eq!(ask("CONFIG SET maxmemory-policy noeviction notify-keyspace-events Em"), "+OK\r\n");
 
     let stopped = Command::new("kill").arg(running.id().to_string()).status().expect("it ends");
     assert!(stopped.success() && running.wait().expect("it ends").success());

@@ -34,7 +34,11 @@ pub(crate) struct Redis {
 impl Redis {
     /// Connects to the RESP server of a node.
     pub(crate) fn connect(cluster: &Cluster, id: u64) -> Self {
-        Self { io: cluster.network.connect(&resp_address(id)).expect("the server listens"), input: BytesMut::new() }
+        Self::connect_to(cluster, &resp_address(id))
+    }
+
+    pub(crate) fn connect_to(cluster: &Cluster, address: &str) -> Self {
+        Self { io: cluster.network.connect(address).expect("the server listens"), input: BytesMut::new() }
     }
 
     /// Sends bytes unchanged.

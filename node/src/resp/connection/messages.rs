@@ -12,7 +12,7 @@ use millstream_streams::{Blob, SubscriptionKind};
 use super::Connection;
 use crate::watch::{Closed, Delivery, Mailbox, UNREAD_BYTES_MAX};
 
-fn to_push(Delivery { message, pattern }: &Delivery) -> Resp {
+pub(crate) fn to_push(Delivery { message, pattern }: &Delivery) -> Resp {
     let bulk = |bytes: &Blob| Resp::Bulk(bytes.into());
     let channel = bulk(&message.channel);
     let payload = bulk(&message.payload);

@@ -42,6 +42,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::deadline::Deadline;
+pub(super) use self::messages::to_push;
 use self::subscription_state::{Subscriptions, mailbox_changed};
 use crate::access::{Caller, Denied};
 use crate::config::{RespMode, RespOptions};
@@ -65,9 +66,9 @@ const UNAUTHENTICATED_BYTES_MAX: usize = 64 << 10;
 const UNAUTHENTICATED_ARGUMENTS_MAX: usize = 1_000;
 
 /// How long a client may take to read the last replies and to close a connection that the server ends.
-const CLOSE_TIME_MAX: Duration = Duration::from_secs(10);
+pub(super) const CLOSE_TIME_MAX: Duration = Duration::from_secs(10);
 /// How long a refused client may take for that. Its connection does not count against the limit.
-const REFUSAL_TIME_MAX: Duration = Duration::from_secs(1);
+pub(super) const REFUSAL_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Which replies are sent (CLIENT REPLY).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -188,13 +189,13 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
 }
 
 /// The limits of the requests of a client that has not authenticated. It shares the memory of the others, and needs little.
-fn unauthenticated_bounds(options: &RespOptions) -> Bounds {
+pub(super) fn unauthenticated_bounds(options: &RespOptions) -> Bounds {
     let arguments_max = UNAUTHENTICATED_ARGUMENTS_MAX.min(options.arguments_max);
     let bytes_max = UNAUTHENTICATED_BYTES_MAX;
     Bounds { arguments_max, argument_bytes_max: bytes_max, request_bytes_max: bytes_max }
 }
 
-async fn close(wire: Wire, time: Duration, stop: &mut watch::Receiver<bool>) {
+pub(super) async fn close(wire: Wire, time: Duration, stop: &mut watch::Receiver<bool>) {
     tokio::select! {
         // The sender is gone only when the whole node is.
         _ = stop.wait_for(|stop| *stop) => {}

@@ -120,7 +120,7 @@ impl Connection {
         }
     }
 
-    /// Returns true if a key has expired by the clock of this node, but is still in the state.
+    /// Returns true if a key or a field has expired by the clock of this node, but is still in the state.
     fn names_expired_key(&self, operation: &Operation) -> bool {
         self.server.service.replica.with_state(|state| {
             // The clock takes longer to read than this check.
@@ -133,7 +133,7 @@ impl Connection {
                 self.server.service.replica.now_ms_of(state)
             };
             let mut keys = operation.commands.iter().flat_map(Command::keys);
-            state.may_have_expired(now_ms) && keys.any(|key| state.has_expired(key, now_ms))
+            state.may_have_expired(now_ms) && keys.any(|key| state.has_expired_data(key, now_ms))
         })
     }
 

@@ -373,7 +373,7 @@ impl Connection {
         self.barrier().await?;
         let replica = &self.server.service.replica;
         let now_ms = self.server.service.replica.now_ms();
-        replica.with_state(|state| keys.retain(|key| state.has_expired(key, now_ms)));
+        replica.with_state(|state| keys.retain(|key| state.has_expired_data(key, now_ms)));
         if keys.is_empty() {
             return Ok(());
         }

@@ -1,6 +1,7 @@
 //! INFO, with the fields that Redis clients and dashboards read.
 
 use std::fmt::Write;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
@@ -18,7 +19,7 @@ use crate::resp::server::Server;
 /// The version of Redis whose stream commands are supported.
 pub(crate) const REDIS_VERSION: &str = "8.10.0";
 
-type Section = (&'static str, fn(&Server) -> String);
+pub(super) type Section = (&'static str, fn(&Server) -> String);
 
 /// As in Redis, this section is not among the default ones.
 const COMMAND_STATISTICS: &str = "Commandstats";
@@ -37,13 +38,24 @@ const SECTIONS: [Section; 11] = [
     ("Keyspace", keyspace),
 ];
 
-/// The requested sections.
+/// The reply to INFO at the Redis port.
 pub(crate) fn info(server: &Server, asked: &[Bytes]) -> String {
+    sections(&SECTIONS, server, asked)
+}
+
+/// Lets the scripts that this node runs call INFO, as long as the server exists.
+pub(crate) fn offer_info_to_scripts(server: &Arc<Server>) {
+    let weak = Arc::downgrade(server);
+    server.service.set_script_info(Box::new(move |asked| weak.upgrade().map(|server| info(&server, asked))));
+}
+
+/// The requested sections among `all`.
+pub(super) fn sections(all: &[Section], server: &Server, asked: &[Bytes]) -> String {
     let wants = |word: &str| asked.iter().any(|name| is_word(name, word));
     let wants_all = wants("ALL") || wants("EVERYTHING");
     let wants_default = asked.is_empty() || wants("DEFAULT");
     let mut text = String::new();
-    for (name, section) in SECTIONS {
+    for &(name, section) in all {
         if wants_all || wants(name) || wants_default && name != COMMAND_STATISTICS {
             if !text.is_empty() {
                 text.push_str("\r\n");
@@ -59,13 +71,25 @@ pub(super) fn mode(server: &Server) -> &'static str {
     if server.options.mode == RespMode::Cluster { "cluster" } else { "standalone" }
 }
 
-fn lines(info: &[(&str, String)]) -> String {
+pub(super) fn lines(info: &[(&str, String)]) -> String {
     info.iter().map(|(name, value)| format!("{name}:{value}\r\n")).collect()
+}
+
+pub(super) fn port_of(address: Option<&str>) -> &str {
+    address.and_then(|address| address.rsplit(':').next()).unwrap_or("0")
+}
+
+/// A size as Redis shows it: `512B`, `1.50M`.
+fn human(bytes: u64) -> String {
+    let units = ["K", "M", "G", "T", "P"].into_iter().zip(1..).map(|(unit, power)| (unit, 1 << (10 * power)));
+    match units.take_while(|(_, size)| *size <= bytes).last() {
+        Some((unit, size)) => format!("{:.2}{unit}", bytes as f64 / size as f64),
+        None => format!("{bytes}B"),
+    }
 }
 
 fn server(server: &Server) -> String {
     let uptime = server.since.elapsed().as_secs();
-    let port = server.options.listen.as_deref().and_then(|address| address.rsplit(':').next()).unwrap_or("0");
     lines(&[
         ("redis_version", REDIS_VERSION.into()),
         ("redis_mode", mode(server).into()),
@@ -75,7 +99,7 @@ fn server(server: &Server) -> String {
         ("arch_bits", usize::BITS.to_string()),
         ("process_id", std::process::id().to_string()),
         ("run_id", server.run_id.clone()),
-        ("tcp_port", port.into()),
+        ("tcp_port", port_of(server.options.listen.as_deref()).into()),
         ("uptime_in_seconds", uptime.to_string()),
         ("uptime_in_days", (uptime / 86_400).to_string()),
     ])
@@ -93,12 +117,19 @@ fn clients(server: &Server) -> String {
 /// As in Redis, `used_memory` is the number that `maxmemory` limits: alerts divide one by the other.
 fn memory(server: &Server) -> String {
     let (of_values, limit) = server.service.replica.with_state(State::value_memory);
+    let peak = server.service.replica.with_state(State::peak_value_memory);
+    let resident = resident_bytes();
     lines(&[
         ("used_memory", of_values.to_string()),
-        ("used_memory_rss", resident_bytes().to_string()),
+        ("used_memory_human", human(of_values)),
+        ("used_memory_rss", resident.to_string()),
+        ("used_memory_rss_human", human(resident)),
+        ("used_memory_peak", peak.to_string()),
+        ("used_memory_peak_human", human(peak)),
         ("mem_clients_normal", server.clients.held().to_string()),
         ("used_memory_dataset", of_values.to_string()),
         ("maxmemory", limit.to_string()),
+        ("maxmemory_human", human(limit)),
         ("maxmemory_policy", "noeviction".into()),
         ("proto_max_bulk_len", server.service.replica.cluster_limits().get(ClusterLimit::String).to_string()),
     ])

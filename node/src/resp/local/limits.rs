@@ -1,13 +1,15 @@
-//! The parameters of CONFIG GET and SET that belong to the whole cluster: `maxmemory` and the [`ClusterLimit`]s.
+//! The parameters of CONFIG GET and SET that belong to the whole cluster: `maxmemory`, `notify-keyspace-events` and the
+//! [`ClusterLimit`]s.
 
 use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::redis::arguments::{ErrorReply, Parsed, is_word};
-use millstream_streams::{ClusterLimit, State};
+use millstream_streams::{ClusterLimit, KeyspaceEvents, State};
 
 use crate::config::Limits;
 use crate::resp::server::settings;
 
 const MAX_MEMORY: &str = "maxmemory";
+const EVENTS: &str = "notify-keyspace-events";
 /// Redis's names for the time of a script. They show the limit, but do not set it: Redis does not stop a script at that time.
 const SCRIPT_TIME: [&str; 2] = ["busy-reply-threshold", "lua-time-limit"];
 
@@ -15,7 +17,7 @@ const SCRIPT_TIME: [&str; 2] = ["busy-reply-threshold", "lua-time-limit"];
 pub(super) type Pair<'a> = (&'a [u8], &'a [u8]);
 
 /// The names and current values of the parameters.
-pub(super) fn values(state: &State, node: &Limits) -> Vec<(&'static str, u64)> {
+pub(super) fn values(state: &State, node: &Limits) -> Vec<(&'static str, String)> {
     let value = |limit| match (limit, state.limits().get(limit)) {
         (ClusterLimit::ScriptTime, 0) => node.script_time_max.as_millis() as u64,
         (_, value) => value,
@@ -23,18 +25,36 @@ pub(super) fn values(state: &State, node: &Limits) -> Vec<(&'static str, u64)> {
     let mut values = vec![(MAX_MEMORY, state.value_memory().1)];
     values.extend(ClusterLimit::ALL.map(|limit| (limit.name(), value(limit))));
     values.extend(SCRIPT_TIME.map(|name| (name, value(ClusterLimit::ScriptTime))));
-    values
+    let numbers = values.into_iter().map(|(name, number)| (name, number.to_string()));
+    numbers.chain([(EVENTS, state.keyspace_events().to_string())]).collect()
+}
+
+/// Logs that CONFIG SET accepts a value of `notify-keyspace-events` that does not have its whole effect.
+pub(super) fn warn_of_events(reason: &str) {
+    tracing::warn!(parameter = EVENTS, reason, "CONFIG SET has no effect on this parameter");
+}
+
+fn events(letters: &[u8]) -> Parsed<KeyspaceEvents> {
+    let invalid = || failed(EVENTS, "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'.");
+    let events = KeyspaceEvents::parse(letters).ok_or_else(invalid)?;
+    if events != events.without_key_misses() {
+        warn_of_events("the class m is left out, because reads publish no events");
+    }
+    Ok(events.without_key_misses())
 }
 
 /// Returns the writes for the parameters of the cluster, and the other parameters.
 pub(super) fn parse<'a>(pairs: impl Iterator<Item = Pair<'a>>) -> Parsed<(Vec<KeyWrite>, Vec<Pair<'a>>)> {
     let mut memory = None;
+    let mut new_events = None;
     let mut limits = Vec::new();
     let mut others = Vec::new();
     for (name, value) in pairs {
         let number = settings::memory(&String::from_utf8_lossy(value));
         if is_word(name, MAX_MEMORY) {
             memory = Some(number.ok_or_else(|| failed(MAX_MEMORY, "argument must be a memory value"))?);
+        } else if is_word(name, EVENTS) {
+            new_events = Some(KeyWrite::SetEvents(events(value)?));
         } else if let Some(limit) = ClusterLimit::ALL.into_iter().find(|limit| is_word(name, limit.name())) {
             limits.push((limit, checked(limit, value, number)?));
         } else {
@@ -42,7 +62,7 @@ pub(super) fn parse<'a>(pairs: impl Iterator<Item = Pair<'a>>) -> Parsed<(Vec<Ke
         }
     }
     let limits = Some(limits).filter(|limits| !limits.is_empty()).map(KeyWrite::SetLimits);
-    Ok((limits.into_iter().chain(memory.map(KeyWrite::SetMemoryLimit)).collect(), others))
+    Ok((limits.into_iter().chain(memory.map(KeyWrite::SetMemoryLimit)).chain(new_events).collect(), others))
 }
 
 fn checked(limit: ClusterLimit, text: &[u8], number: Option<u64>) -> Parsed<u64> {

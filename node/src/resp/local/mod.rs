@@ -3,15 +3,17 @@
 mod acl;
 mod client;
 mod cluster;
+mod hello;
 mod info;
 mod limits;
 mod role;
-mod sentinel;
+pub(super) mod sentinel;
 
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
+use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed};
 use millstream_streams::redis::describe;
@@ -23,7 +25,9 @@ use millstream_streams::redis::{Resp, Version};
 use millstream_streams::{DEFAULT_DB, WriteValues};
 use tokio::time::Instant;
 
-use self::client::client_name;
+pub(super) use self::client::client_name;
+pub(super) use self::hello::Hello;
+pub(super) use self::info::offer_info_to_scripts;
 use crate::resp::connection::{Connection, Replies};
 use crate::resp::errors;
 use crate::resp::server::clients::Blocked;
@@ -102,7 +106,9 @@ impl Connection {
             Local::LatencyHistogram => Ok(self.server.statistics.histograms(arguments)),
             Local::ModuleList => Ok(Resp::Array(Vec::new())),
             Local::Role => Ok(role::role(&self.server)),
-            Local::Sentinel(subcommand) => Box::pin(sentinel::answer(&self.server, subcommand, &left)).await,
+            Local::Sentinel(subcommand) => {
+                Box::pin(sentinel::answer(&self.server, sentinel::Port::Redis, subcommand, &left)).await
+            }
             Local::Cluster(command) => Box::pin(cluster::answer(&self.server, command, &mut left)).await,
             Local::Command(subcommand) => describe::answer(subcommand, arguments),
             Local::Client(subcommand) => self.client_command(subcommand, &mut left).transpose()?,
@@ -111,52 +117,24 @@ impl Connection {
     }
 
     async fn hello(&mut self, found: &'static CommandSpec, left: &mut Arguments<'_>) -> Parsed<Resp> {
-        let mut version = self.version;
-        if left.peek().is_some() {
-            version = match left.integer_or("Protocol version is not an integer or out of range")? {
-                2 => Version::Two,
-                3 => Version::Three,
-                _ => return Err(ErrorReply("NOPROTO unsupported protocol version".into())),
-            };
-        }
-        let mut name = None;
-        while let Some(option) = left.peek() {
-            if left.take_option("AUTH", 2) {
-                let given = [left.next()?.clone(), left.next()?.clone()];
-                self.auth(found, &given).await?;
-            } else if left.take_option("SETNAME", 1) {
-                name = Some(client_name(left.next()?)?);
-            } else {
-                let option = String::from_utf8_lossy(option);
-                return Err(ErrorReply::err(format!("Syntax error in HELLO option '{option}'")));
-            }
+        let hello = Hello::parse(left)?;
+        if let Some(login) = &hello.login {
+            self.auth(found, login).await?;
         }
         if self.caller.as_ref().is_err_and(|why| self.may_be_outdated(why)) {
             self.update_caller().await;
         }
         if self.caller.is_err() && !self.server.options.sentinel_without_auth {
-            return Err(ErrorReply(
-                "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> \
-                 <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
-                    .into(),
-            ));
+            return Err(Hello::not_authenticated());
         }
-        self.version = version;
-        if let Some(name) = name {
+        self.version = hello.version.unwrap_or(self.version);
+        if let Some(name) = hello.name {
             self.client.with_info(|info| info.name = name);
         }
         self.publish_info();
-        let text = |text: &str| Resp::text(text);
         let is_primary = self.server.discovery.is_primary(&self.server.discovery.current());
-        Ok(Resp::Map(vec![
-            (text("server"), text("redis")),
-            (text("version"), text(info::REDIS_VERSION)),
-            (text("proto"), Resp::Integer(if version == Version::Three { 3 } else { 2 })),
-            (text("id"), encode::integer(self.client.id)),
-            (text("mode"), text(info::mode(&self.server))),
-            (text("role"), text(if is_primary { "master" } else { "replica" })),
-            (text("modules"), Resp::Array(Vec::new())),
-        ]))
+        let role = if is_primary { "master" } else { "replica" };
+        Ok(Hello::reply(self.version, self.client.id, info::mode(&self.server), Some(role)))
     }
 
     /// Resets the connection to its initial state.
@@ -237,7 +215,7 @@ impl Connection {
         let service = &self.server.service;
         for (name, value) in service.replica.with_state(|state| limits::values(state, &service.limits)) {
             if patterns.iter().any(|pattern| glob::matches(&pattern.to_ascii_lowercase(), name.as_bytes())) {
-                found.push((name.to_owned(), value.to_string()));
+                found.push((name.to_owned(), value));
             }
         }
         found.sort_unstable();
@@ -249,8 +227,13 @@ impl Connection {
         let (writes, others) = limits::parse(pairs.iter().map(|[name, value]| (&**name, &**value)))?;
         self.server.settings.set(&others).map_err(ErrorReply::err)?;
         for write in writes {
+            let sets_events = matches!(write, KeyWrite::SetEvents(_));
             let set = WriteValues { name: found.name.into(), ..WriteValues::internal(Vec::new(), write) };
             match self.write(&set.into()).await {
+                // Programs set this at their start, and did so without effect before 0.4.0.
+                Ok((Err(refusal), _)) if sets_events && refusal.is_unsupported() => {
+                    limits::warn_of_events("keyspace notifications need version 0.4.0 on all nodes");
+                }
                 Ok((Err(refusal), _)) => return Ok(encode::refused(&refusal)),
                 // CONFIG GET reads the state of this node. The change is done even if this fails.
                 Ok(_) => drop(self.barrier().await),

@@ -34,6 +34,8 @@ pub(crate) struct Server {
     pub(crate) options: RespOptions,
     pub(crate) service: Service,
     pub(crate) clients: Arc<Clients>,
+    /// The connections of the port that is only a Sentinel.
+    pub(crate) sentinel_clients: Arc<Clients>,
     pub(crate) settings: Settings,
     pub(crate) since: Instant,
     /// Identifies this run of the node: 40 hexadecimal digits, as in Redis.
@@ -61,6 +63,7 @@ impl Server {
         Arc::new(Self {
             settings: Settings::new(&options, world.logging.clone()).with("tcp-keepalive", keepalive.to_string()),
             clients,
+            sentinel_clients: Arc::new(Clients::of(service.replica.position().node_id, 0)),
             subscriber_reports: SubscriberReports::new(
                 service.clone(),
                 id.first_chunk().map_or(0, |id| u64::from_le_bytes(*id)),

@@ -48,11 +48,10 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
 
 /// Parameters that promise a behaviour that a node does not have, with what it does instead. CONFIG SET accepts them, because
 /// frameworks set them at their start, and logs a warning. CONFIG GET still returns the value that describes the node.
-const IGNORED: [(&str, &str); 5] = [
+const IGNORED: [(&str, &str); 4] = [
     ("busy-reply-threshold", "script-max-time-ms limits the time of a script"),
     ("lua-time-limit", "script-max-time-ms limits the time of a script"),
     ("maxmemory-policy", "keys are never evicted; at maxmemory, commands that add values are refused"),
-    ("notify-keyspace-events", "no keyspace notifications are sent"),
     ("save", "no RDB files are written; every write is in the log, and `millstream backup` writes a backup"),
 ];
 
@@ -111,7 +110,6 @@ impl Settings {
             ("cluster-enabled", if options.mode == RespMode::Cluster { "yes" } else { "no" }),
             ("databases", "16"),
             ("maxmemory-policy", "noeviction"),
-            ("notify-keyspace-events", ""),
             ("requirepass", ""),
             ("save", ""),
             ("timeout", "0"),
@@ -314,11 +312,7 @@ mod tests {
     #[test]
     fn a_parameter_that_would_mislead_is_accepted_and_keeps_its_true_value() {
         let settings = Settings::new(&RespOptions::default(), Arc::new(FixedLogging));
-        for (name, value, shown) in [
-            ("maxmemory-policy", "allkeys-lru", "noeviction"),
-            ("notify-keyspace-events", "Ex", ""),
-            ("save", "60 1", ""),
-        ] {
+        for (name, value, shown) in [("maxmemory-policy", "allkeys-lru", "noeviction"), ("save", "60 1", "")] {
             let pair = (name.as_bytes(), value.as_bytes());
             assert_eq!(settings.set(&[pair]), Ok(()));
             assert_eq!(settings.get([name.as_bytes()].into_iter()), [owned((name, shown))]);

@@ -4,6 +4,7 @@
 
 use std::ops::RangeInclusive;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_streams::redis::topology::{SLOTS, SWITCH_MASTER};
@@ -13,6 +14,7 @@ use tokio::time::{Instant, timeout};
 use crate::config::{RespMode, RespOptions};
 use crate::replica::{Freshness, MemberStatus, Status};
 use crate::service::Service;
+use crate::watch::Channels;
 
 /// Where Redis clients reach a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -35,6 +37,8 @@ pub(crate) struct Node {
     /// 40 hexadecimal digits: the beginning of the cluster's id, and the id of the node.
     pub(crate) id: String,
     pub(crate) address: Address,
+    /// Where clients reach the port that is only a Sentinel, if this is another node and has one.
+    pub(crate) sentinel_address: Option<Address>,
     pub(crate) is_myself: bool,
     /// The node answers the leader.
     pub(crate) is_connected: bool,
@@ -79,6 +83,7 @@ impl Topology {
         let myself = Node {
             id: id(status.node_id),
             address: own_address.clone(),
+            sentinel_address: None,
             is_myself: true,
             is_connected: true,
             offset: Some(status.applied_index),
@@ -88,6 +93,7 @@ impl Topology {
             false => Some(Node {
                 id: id(member.node_id),
                 address: Address::parse(member.redis_address.as_deref()?)?,
+                sentinel_address: member.sentinel_address.as_deref().and_then(Address::parse),
                 is_myself: false,
                 is_connected: member.is_connected,
                 offset: member.matched_index,
@@ -119,6 +125,8 @@ pub(crate) struct Discovery {
     started: Instant,
     /// The longest election timeout. Most elections end within it, and load balancers must not drop all nodes meanwhile.
     election_time: Duration,
+    /// The subscriptions at the port that is only a Sentinel.
+    pub(crate) events: Arc<Channels>,
 }
 
 impl Discovery {
@@ -129,6 +137,7 @@ impl Discovery {
             mode: options.mode,
             started: Instant::now(),
             election_time: Duration::from_millis(service.replica.config().raft.election_ms_max),
+            events: Arc::default(),
             service,
         }
     }
@@ -210,7 +219,9 @@ impl Discovery {
         let index = self.service.replica.with_state(State::applied_index) + 1;
         let channel = channel.into();
         let payload = payload.as_str().into();
-        self.service.replica.watch().channels().announce(Message { index, channel, is_sharded: false, payload });
+        let message = Message { index, channel, is_sharded: false, payload };
+        self.events.announce(message.clone());
+        self.service.replica.watch().channels().announce(message);
     }
 }
 

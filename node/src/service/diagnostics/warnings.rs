@@ -84,6 +84,7 @@ mod tests {
             peer_address: String::new(),
             client_address: String::new(),
             redis_address: None,
+            sentinel_address: None,
             voter: node_id <= voters,
             matched_index: None,
             answers: None,

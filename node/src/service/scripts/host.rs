@@ -12,17 +12,25 @@ use super::stopwatch::Stopwatch;
 use crate::access::{Access, Account, Denied, RefusedIn};
 use crate::config::Limits;
 use crate::replica::Sandbox;
+use crate::service::script_queue::Info;
 
 /// The bytes of a reply before the upgrade, when it must fit into one log entry beside the effects.
 const LOGGED_REPLY_BYTES_MAX: u64 = 8 << 20;
+
+/// What scripts need of the node that runs them.
+#[derive(Clone, Copy)]
+pub(super) struct Node<'a> {
+    pub(super) access: &'a Access,
+    pub(super) limits: &'a Limits,
+    pub(super) info: Option<&'a Info>,
+}
 
 pub(super) struct ScriptHost<'h, 'r, 'a, 'c> {
     calls: &'h mut Calls<'a, 'c>,
     sandbox: &'r Sandbox<'r>,
     stopwatch: &'h mut Stopwatch<'r>,
     account: &'h Account,
-    access: &'h Access,
-    limits: &'h Limits,
+    node: Node<'h>,
     /// SELECT changes it until the script ends.
     db: u8,
     /// As in Redis, the limit on memory refuses only the first write of a script, so that no script ends halfway.
@@ -55,24 +63,11 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
         sandbox: &'r Sandbox<'r>,
         stopwatch: &'h mut Stopwatch<'r>,
         account: &'h Account,
-        access: &'h Access,
-        limits: &'h Limits,
+        node: Node<'h>,
         db: u8,
     ) -> Self {
         let seed = stopwatch.next_check.as_nanos() as u64;
-        Self {
-            calls,
-            sandbox,
-            stopwatch,
-            account,
-            access,
-            limits,
-            db,
-            has_written: false,
-            seed,
-            time_us: None,
-            failure: None,
-        }
+        Self { calls, sandbox, stopwatch, account, node, db, has_written: false, seed, time_us: None, failure: None }
     }
 
     /// Fails if the store could not be read.
@@ -92,7 +87,7 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             return Err(not_allowed());
         }
         if let Err(denied) = self.account.check_words(found, request) {
-            self.access.log.add(&denied, &self.account.user.name, found.command, RefusedIn::Script, String::new());
+            self.node.access.log.add(&denied, &self.account.user.name, found.command, RefusedIn::Script, String::new());
             return Err(ErrorReply::err(format!("ACL failure in script: {}", permission_error(&denied))));
         }
         if flags.read_only && found.changes_state() {
@@ -103,6 +98,10 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             Call::Local(Local::Ping) => local::ping(arguments.rest())?,
             Call::Local(Local::Echo) => Resp::Bulk(arguments.next()?.clone()),
             Call::Local(Local::Time) => local::time(self.time_us()),
+            Call::Local(Local::Info) => {
+                let text = self.node.info.and_then(|info| info(arguments.rest()));
+                Resp::Verbatim(text.ok_or_else(|| ErrorReply::err("INFO needs a leader that serves Redis clients"))?)
+            }
             Call::Local(Local::Command(subcommand)) => describe::answer(subcommand, arguments.rest())?,
             // A script does not wait, and no disk has its writes yet.
             Call::Local(Local::Wait) => arguments.integer().and(arguments.integer()).map(|_| Resp::Integer(0))?,
@@ -114,7 +113,7 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
                 self.db = arguments.database()?;
                 Resp::OK
             }
-            call => return call.check_entry_size(self.limits.entry_bytes_max).map(|()| call),
+            call => return call.check_entry_size(self.node.limits.entry_bytes_max).map(|()| call),
         };
         Ok(Call::Reply(reply))
     }

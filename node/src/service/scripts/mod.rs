@@ -14,9 +14,10 @@ use std::sync::Arc;
 use millstream_streams::{Refusal, Tried};
 use tokio::sync::oneshot;
 
+use self::host::Node;
 use self::round::Round;
 pub(crate) use self::round::SCRIPTS_DISABLED;
-use super::script_queue::{ScriptRequest, Waiting};
+use super::script_queue::{Info, ScriptRequest, Waiting};
 use super::{Error, Result, Service};
 use crate::network::Execute;
 use crate::replica::{Committed, Interrupted, Turn, Unavailable, clone_in_steps};
@@ -37,6 +38,11 @@ impl Ran {
 }
 
 impl Service {
+    /// Sets what answers INFO in scripts. Later calls have no effect.
+    pub(crate) fn set_script_info(&self, info: Info) {
+        self.scripts.info.get_or_init(|| info);
+    }
+
     /// Executes a script, or a batch or pipeline with scripts, if this node leads.
     pub(super) async fn run_scripts(&self, call: Execute<'_>) -> Result<Committed> {
         let Execute { request: id, command, users_at, is_first_attempt, .. } = call;
@@ -99,7 +105,8 @@ impl Service {
         let limits = self.limits.clone();
         let ran = self.replica.in_sandbox(move |sandbox, mut trial| {
             let interpreter = &mut *scripts.interpreter.lock();
-            let results = Round::new(sandbox, interpreter, &access, &limits).execute(&mut trial, &requests)?;
+            let node = Node { access: &access, limits: &limits, info: scripts.info.get() };
+            let results = Round::new(sandbox, interpreter, node).execute(&mut trial, &requests)?;
             // An earlier attempt may still arrive, and have an effect. Only a recorded outcome prevents that.
             let only_reads =
                 trial.effects().is_empty() && requests.iter().take(results.len()).all(|it| it.is_first_attempt);

@@ -10,10 +10,8 @@ use millstream_streams::{
     Blob, BlockError, Calls, Change, ClusterLimit, Effects, Refusal, RunScript, Scripts, Stopped, Trial, Tried,
 };
 
-use super::host::ScriptHost;
+use super::host::{Node, ScriptHost};
 use super::stopwatch::Stopwatch;
-use crate::access::Access;
-use crate::config::Limits;
 use crate::replica::Sandbox;
 use crate::service::script_queue::ScriptRequest;
 
@@ -28,8 +26,7 @@ pub(crate) const SCRIPTS_DISABLED: &str = "ERR scripts are disabled by --no-scri
 pub(super) struct Round<'a> {
     sandbox: &'a Sandbox<'a>,
     interpreter: &'a mut Interpreter,
-    access: &'a Access,
-    limits: &'a Limits,
+    node: Node<'a>,
     /// By the monotonic clock.
     began: Duration,
     /// Measures the current script, or all scripts of the current transaction.
@@ -41,15 +38,10 @@ pub(super) struct Round<'a> {
 }
 
 impl<'a> Round<'a> {
-    pub(super) fn new(
-        sandbox: &'a Sandbox<'a>,
-        interpreter: &'a mut Interpreter,
-        access: &'a Access,
-        limits: &'a Limits,
-    ) -> Self {
+    pub(super) fn new(sandbox: &'a Sandbox<'a>, interpreter: &'a mut Interpreter, node: Node<'a>) -> Self {
         let began = sandbox.clock().monotonic();
-        let stopwatch = Stopwatch::start(sandbox.clock(), limits.script_time_max);
-        Round { sandbox, interpreter, access, limits, began, stopwatch, result_bytes: 0, changes_checked: 0 }
+        let stopwatch = Stopwatch::start(sandbox.clock(), node.limits.script_time_max);
+        Round { sandbox, interpreter, node, began, stopwatch, result_bytes: 0, changes_checked: 0 }
     }
 
     /// Returns the results of the first requests, at least one.
@@ -100,19 +92,18 @@ impl Scripts for Round<'_> {
     fn run(&mut self, script: &RunScript, calls: &mut Calls<'_, '_>) -> Result<Blob, Stopped> {
         let aborted = |text: &str| Stopped::Aborted(text.to_owned());
         let account = self.sandbox.users.get(&script.user).ok_or_else(|| aborted("NOAUTH Authentication required."))?;
-        if !self.limits.allows_scripts && !script.is_call() {
+        if !self.node.limits.allows_scripts && !script.is_call() {
             return Err(aborted(SCRIPTS_DISABLED));
         }
         if !calls.follows_script() {
             let time_max = match calls.state().limits().get(ClusterLimit::ScriptTime) {
-                0 => self.limits.script_time_max,
+                0 => self.node.limits.script_time_max,
                 ms => Duration::from_millis(ms),
             };
             self.stopwatch = Stopwatch::start(self.sandbox.clock(), time_max);
         }
         let request: Vec<_> = script.request.iter().map(Bytes::from).collect();
-        let mut host =
-            ScriptHost::new(calls, self.sandbox, &mut self.stopwatch, account, self.access, self.limits, script.db);
+        let mut host = ScriptHost::new(calls, self.sandbox, &mut self.stopwatch, account, self.node, script.db);
         let executed = match script.is_call() {
             true => host.call(&request, CallFlags::default()),
             false => self.interpreter.execute(&request, &mut host),

@@ -26,11 +26,14 @@ pub struct NodeRecord {
     /// The address for Redis clients: `host:port`. `None` if the node serves none, or has not registered it yet.
     #[n(4)]
     pub redis_address: Option<String>,
+    /// The same for its port that is only a Sentinel.
+    #[n(5)]
+    pub sentinel_address: Option<String>,
 }
 
 row_kind! {
     2 "Node" NodeKey { node_id: u64 } => NodeRecord,
-    ["node_id", "incarnation", "peer_address", "client_address", "redis_address"]
+    ["node_id", "incarnation", "peer_address", "client_address", "redis_address", "sentinel_address"]
 }
 
 #[derive(Debug, Clone, Default)]

@@ -101,7 +101,7 @@ impl Apply for Append {
                     && let Some(id) = stream.appended_under(producer, key, now_ms)
                 {
                     stream.expire_keys(now_ms, APPEND_EXPIRES_MAX);
-                    stream.producers.count_duplicate();
+                    stream.producers_mut().count_duplicate();
                     stream.touch(index);
                     return Ok(Appended { id, trimmed: 0, duplicate: true });
                 }
@@ -118,7 +118,7 @@ impl Apply for Append {
         if let Some((producer, key)) = &key {
             stream.expire_keys(now_ms, APPEND_EXPIRES_MAX);
             let keys_max = stream.config().idempotency_keys_max;
-            stream.producers.record(producer, key, id, keys_max);
+            stream.producers_mut().record(producer, key, id, keys_max);
         }
         let given = context.budget.available_work(APPEND_SCAN_MAX);
         let mut passes = given;

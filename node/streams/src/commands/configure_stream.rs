@@ -69,7 +69,7 @@ impl Apply for ConfigureStream {
         };
         let idempotency_of = |config: &StreamConfig| (config.idempotency_duration_s, config.idempotency_keys_max);
         if idempotency_of(&config) != idempotency_of(&old) {
-            stream.producers.clear();
+            stream.producers_mut().clear();
         }
         if config != old {
             stream.set_config(config);

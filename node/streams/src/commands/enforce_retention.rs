@@ -6,6 +6,7 @@ use crate::encoding::digest::Summary;
 use crate::limits::{RETENTION_ENTRIES_MAX, RETENTION_STREAMS_MAX, TRIM_SCAN_MAX};
 use crate::state::State;
 use crate::stream::Stream;
+use crate::types::events::EventFlag;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
 
@@ -73,6 +74,7 @@ pub(super) fn enforce(
     let State { keyspace, timers, .. } = &mut *context.state;
     let limit = RETENTION_ENTRIES_MAX - total.trimmed - total.expired;
     let mut removed = 0;
+    let trimmed_before = total.trimmed;
     if keyspace.stream(name).and_then(Stream::deadline_ms).is_some_and(|deadline_ms| deadline_ms <= unix_ms)
         && let Some(mut stream) = keyspace.stream_mut(name)
     {
@@ -90,6 +92,9 @@ pub(super) fn enforce(
     // If the command has reached its limit, the timer stays due, and the next command continues at once.
     if removed < limit {
         keyspace.restart_timer(name, timers, now_ms, offset, removed > 0);
+    }
+    if trimmed_before < total.trimmed {
+        context.notify(EventFlag::Stream, "xtrim", name);
     }
     Ok(())
 }

@@ -54,7 +54,7 @@ impl Apply for RecordIdempotency {
         // So that an expired record of the same key does not cause a conflict.
         stream.expire_keys(now_ms, APPEND_EXPIRES_MAX);
         let keys_max = stream.config().idempotency_keys_max;
-        stream.producers.record(producer, key, *id, keys_max);
+        stream.producers_mut().record(producer, key, *id, keys_max);
         stream.touch(context.index);
         Ok(IdempotencyRecorded { added: true })
     }

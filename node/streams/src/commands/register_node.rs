@@ -50,12 +50,20 @@ impl Apply for RegisterNode {
             return Err(Refusal::NodeIncarnationMismatch { node_id }.into());
         }
         let redis_address = known.and_then(|known| known.redis_address.clone());
-        context.state.nodes.set(NodeRecord { node_id, incarnation, peer_address, client_address, redis_address });
+        let sentinel_address = known.and_then(|known| known.sentinel_address.clone());
+        context.state.nodes.set(NodeRecord {
+            node_id,
+            incarnation,
+            peer_address,
+            client_address,
+            redis_address,
+            sentinel_address,
+        });
         Ok(NodeRegistered {})
     }
 }
 
-/// Records the address at which Redis clients reach a node.
+/// Records the addresses at which Redis clients reach a node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RegisterRedisAddress {
     #[n(0)]
@@ -63,6 +71,15 @@ pub struct RegisterRedisAddress {
     /// `host:port`, at most [`ADDRESS_BYTES_MAX`] bytes. `None`: the node serves no Redis clients.
     #[n(1)]
     pub address: Option<String>,
+    /// The same for its port that is only a Sentinel.
+    #[n(2)]
+    pub sentinel_address: Option<String>,
+}
+
+impl RegisterRedisAddress {
+    pub(super) fn feature_level(&self) -> u32 {
+        if self.sentinel_address.is_some() { levels::VERSION_0_4 } else { levels::WITH_REDIS_ADDRESSES }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -84,15 +101,18 @@ impl Apply for RegisterRedisAddress {
     }
 
     fn check(&self) -> Result<(), Refusal> {
-        Refusal::check_limit("address", self.address.as_ref().map_or(0, String::len) as u64, ADDRESS_BYTES_MAX as u64)
+        let mut addresses = self.address.iter().chain(&self.sentinel_address);
+        addresses
+            .try_for_each(|address| Refusal::check_limit("address", address.len() as u64, ADDRESS_BYTES_MAX as u64))
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<RedisAddressRegistered, Stop> {
         let Some(known) = context.state.node(self.node_id).cloned() else {
             return Ok(RedisAddressRegistered { is_recorded: false });
         };
-        context.state.nodes.set(NodeRecord { redis_address: self.address.clone(), ..known });
-        context.state.require_level(levels::WITH_REDIS_ADDRESSES);
+        let RegisterRedisAddress { address: redis_address, sentinel_address, .. } = self.clone();
+        context.state.nodes.set(NodeRecord { redis_address, sentinel_address, ..known });
+        context.state.require_level(self.feature_level());
         Ok(RedisAddressRegistered { is_recorded: true })
     }
 }

@@ -34,11 +34,6 @@ impl Keyspace {
         self.values.get(key).is_some() && self.values.set(key, None).is_some()
     }
 
-    /// Deletes a key if it has expired at `now_ms`, and returns true then.
-    pub(crate) fn delete_if_expired(&mut self, key: &Key, now_ms: u64, changes: &mut Vec<Change>) -> bool {
-        self.properties(key).is_some_and(|found| found.has_expired(now_ms)) && self.delete(key, changes)
-    }
-
     /// Deletes the keys of one database, or of all that clients can reach. Returns their number.
     pub(crate) fn flush(&mut self, db: Option<u8>, changes: &mut Vec<Change>) -> u64 {
         let databases = db.map_or(0..DATABASES, |db| db..db.saturating_add(1));

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use self::changes::Changes;
 use self::object::Object;
 use crate::types::cow_map::CowMap;
-use crate::types::names::{ALL_DATABASES, Key};
+use crate::types::names::{DEADLINES_DB, Key};
 use crate::value::Values;
 
 /// Objects by their incarnations.
@@ -39,7 +39,7 @@ pub(crate) struct Keyspace {
     /// Their incarnations by their keys.
     names: CowMap<Key, u64>,
     /// The number of streams in each database.
-    counts: [usize; ALL_DATABASES],
+    counts: [usize; DEADLINES_DB as usize],
     /// A stream has had an expiry.
     streams_may_expire: bool,
     /// A command must delete a stream before it sets a value under the same key.

@@ -85,3 +85,15 @@ impl Object {
         self.stream.delete_rows(stored.unwrap_or(&self.info.key), &self.info, rows);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// mimalloc rounds the next larger allocation up to 768 bytes.
+    #[test]
+    fn a_stream_with_the_counters_of_its_arc_takes_at_most_640_bytes() {
+        let bytes = size_of::<Object>() + 2 * size_of::<usize>();
+        assert!(bytes <= 640, "{bytes}");
+    }
+}

@@ -199,8 +199,8 @@ impl KeyspaceBuilder {
     fn finish_producers(&mut self) -> Result<(), String> {
         let Some((incarnation, pages)) = self.producers.take() else { return Ok(()) };
         let Some(object) = self.owner(incarnation, "idempotency keys of stream") else { return Ok(()) };
-        let restored = Producers::restore(object.stream.producers.counters(), pages);
-        object.stream.producers = restored.map_err(|error| in_stream(object, &error))?;
+        let restored = Producers::restore(object.stream.producers().counters(), pages);
+        *object.stream.producers_mut() = restored.map_err(|error| in_stream(object, &error))?;
         Ok(())
     }
 }

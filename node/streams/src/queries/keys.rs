@@ -26,7 +26,13 @@ impl State {
         self.keyspace.properties(key).is_some_and(|found| found.has_expired(now_ms))
     }
 
-    /// Returns false if no key has expired at `now_ms`. It takes constant time.
+    /// Returns true if the key or a field of its hash has expired at `now_ms`, and is not deleted yet. A read of that key must go
+    /// through the log.
+    pub fn has_expired_data(&self, key: &Key, now_ms: u64) -> bool {
+        self.has_expired(key, now_ms) || 0 < self.keyspace.values.count_expired_fields(key, now_ms)
+    }
+
+    /// Returns false if no key and no field has expired at `now_ms`. It takes constant time.
     pub fn may_have_expired(&self, now_ms: u64) -> bool {
         self.keyspace.may_have_expired(now_ms)
     }
@@ -57,6 +63,11 @@ impl State {
     /// The approximate memory of the values that are not streams, and its limit, in bytes. A limit of 0 means none.
     pub fn value_memory(&self) -> (u64, u64) {
         (self.keyspace.values.memory_bytes(), self.keyspace.values.memory_bytes_max())
+    }
+
+    /// The greatest [memory of the values](State::value_memory) between two log entries, since this node has loaded the state.
+    pub fn peak_value_memory(&self) -> u64 {
+        self.peak_value_bytes.max(self.keyspace.values.memory_bytes())
     }
 
     /// Returns true if commands that add values are refused.

@@ -98,10 +98,10 @@ impl State {
             bytes: counters.bytes,
             last_change_index,
             config: *stream.config(),
-            producers: stream.producers.len() as u64,
-            idempotency_keys: stream.producers.keys() as u64,
-            idempotency_keys_added: stream.producers.counters().added,
-            idempotency_duplicates: stream.producers.counters().duplicates,
+            producers: stream.producers().len() as u64,
+            idempotency_keys: stream.producers().keys() as u64,
+            idempotency_keys_added: stream.producers().counters().added,
+            idempotency_duplicates: stream.producers().counters().duplicates,
         })
     }
 

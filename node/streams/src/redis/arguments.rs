@@ -144,6 +144,11 @@ impl<'r> Arguments<'r> {
         is_it
     }
 
+    /// Takes the next if it is one of these words, and returns what that stands for.
+    pub fn take_one_of<T: Copy>(&mut self, words: &[(&str, T)]) -> Option<T> {
+        words.iter().find(|(word, _)| self.take_word(word)).map(|(_, meaning)| *meaning)
+    }
+
     /// Takes the next if it is this word and `values` more follow it: otherwise Redis takes it for something else.
     pub fn take_option(&mut self, word: &str, values: usize) -> bool {
         values < self.left.len() && self.take_word(word)

@@ -49,7 +49,10 @@ fn info(row: &CommandSpec) -> Resp {
         KeyPositions::ShardChannels { last } => (1, last, 1),
         KeyPositions::Pairs => (1, -1, 2),
         KeyPositions::Counted { after_key: true, .. } => (1, 1, 1),
-        KeyPositions::None | KeyPositions::Streams { .. } | KeyPositions::Counted { .. } => (0, 0, 0),
+        KeyPositions::None
+        | KeyPositions::Streams { .. }
+        | KeyPositions::Counted { .. }
+        | KeyPositions::CountedPairs => (0, 0, 0),
     };
     Resp::Array(vec![
         Resp::text(row.name),
@@ -86,8 +89,14 @@ fn key_specifications(row: &CommandSpec) -> Vec<Resp> {
             (text("limit"), Resp::Integer(limit)),
         ])
     };
+    let counted = |at: i64, step: i64| {
+        let fields =
+            [("keynumidx", 0), ("firstkey", 1), ("keystep", step)].map(|(name, n)| (text(name), Resp::Integer(n)));
+        spec("index", index(at), "keynum", Resp::Map(fields.into()))
+    };
     match row.key_positions {
         KeyPositions::None | KeyPositions::ShardChannels { .. } => Vec::new(),
+        KeyPositions::CountedPairs => vec![counted(1, 2)],
         KeyPositions::Range { first, last } => {
             vec![spec("index", index(first), "range", range(if last < 0 { last } else { last - first }, 1, 0))]
         }
@@ -96,10 +105,8 @@ fn key_specifications(row: &CommandSpec) -> Vec<Resp> {
         }
         KeyPositions::Pairs => vec![spec("index", index(1), "range", range(-1, 2, 0))],
         KeyPositions::Counted { at, after_key } => {
-            let counted =
-                [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)].map(|(name, n)| (text(name), Resp::Integer(n)));
             let first = after_key.then(|| spec("index", index(1), "range", range(0, 1, 0)));
-            first.into_iter().chain([spec("index", index(at), "keynum", Resp::Map(counted.into()))]).collect()
+            first.into_iter().chain([counted(at, 1)]).collect()
         }
         KeyPositions::Streams { from } => {
             let begin = Resp::Map(vec![(text("keyword"), text("STREAMS")), (text("startfrom"), Resp::Integer(from))]);
@@ -196,6 +203,12 @@ pub fn keys_of<'r>(spec: &CommandSpec, request: &'r [Bytes]) -> Parsed<Vec<&'r B
         }
         KeyPositions::None | KeyPositions::ShardChannels { .. } => Vec::new(),
         KeyPositions::Pairs => request.iter().skip(1).step_by(2).collect(),
+        KeyPositions::CountedPairs => {
+            let count = request.get(1).and_then(|count| usize::try_from(number(count)?).ok());
+            let pairs =
+                count.filter(|count| 0 < *count).and_then(|count| request.get(2..)?.get(..count.checked_mul(2)?));
+            pairs.ok_or_else(|| ErrorReply::err("Invalid arguments specified for command"))?.iter().step_by(2).collect()
+        }
         KeyPositions::Counted { at, after_key } => {
             let count = request.get(at as usize).and_then(|count| usize::try_from(number(count)?).ok());
             let counted =

@@ -34,7 +34,8 @@ pub fn lookup(request: &[Bytes]) -> Parsed<&'static CommandSpec> {
     Ok(spec)
 }
 
-fn unknown(request: &[Bytes]) -> ErrorReply {
+/// The error for a command that does not exist.
+pub fn unknown(request: &[Bytes]) -> ErrorReply {
     let (name, arguments) = request.split_first().map_or((&b""[..], &[][..]), |(name, rest)| (&**name, rest));
     let mut shown = String::new();
     for argument in arguments {
@@ -48,6 +49,8 @@ fn unknown(request: &[Bytes]) -> ErrorReply {
 
 /// Truncates the text to `bytes` bytes, and replaces line ends, which would end the reply.
 fn shortened(text: &[u8], bytes: usize) -> String {
+    // Redis formats it as a C string, which ends at a zero byte.
+    let text = text.split(|byte| *byte == 0).next().unwrap_or_default();
     String::from_utf8_lossy(text.get(..bytes).unwrap_or(text)).replace(['\r', '\n'], " ")
 }
 

@@ -133,6 +133,8 @@ pub enum KeyPositions {
     },
     /// Every second argument from the first on, as in MSET.
     Pairs,
+    /// The first argument is the number of the pairs of a key and a value that follow it, as in MSETEX.
+    CountedPairs,
     /// The number of keys is at position `at`, and they follow it. With `after_key`, the first argument is a key too.
     Counted {
         at: i64,
@@ -231,7 +233,10 @@ pub(super) const fn spec(name: &'static str, arity: i64, mut words: &str, execut
 
 impl CommandSpec {
     pub(super) const fn keys(mut self, key_positions: KeyPositions, key_access: KeyAccess) -> Self {
-        if let KeyPositions::Streams { .. } | KeyPositions::Parsed { .. } | KeyPositions::Counted { .. } = key_positions
+        if let KeyPositions::Streams { .. }
+        | KeyPositions::Parsed { .. }
+        | KeyPositions::Counted { .. }
+        | KeyPositions::CountedPairs = key_positions
         {
             self.flags |= 1 << Flag::MovableKeys as u32;
         }

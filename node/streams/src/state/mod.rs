@@ -25,6 +25,7 @@ use crate::keyspace::Keyspace;
 use crate::levels;
 use crate::timers::{Timer, Timers};
 use crate::types::cluster_limits::ClusterLimits;
+use crate::types::events::KeyspaceEvents;
 use crate::types::time_offset::TimeOffset;
 
 /// The key space, the sessions, and the records of the cluster, its nodes and its users.
@@ -45,6 +46,8 @@ pub struct State {
     /// The sum of the memory of all flushed values and copied streams, which the limit on values does not count. It is not stored,
     /// so only its growth within one log entry is equal on all replicas.
     pub(crate) uncounted_bytes: u64,
+    /// See [`State::peak_value_memory`]. It is not stored.
+    pub(crate) peak_value_bytes: u64,
 }
 
 impl State {
@@ -108,6 +111,12 @@ impl State {
     #[inline]
     pub fn limits_in_log(&self) -> &ClusterLimits {
         self.keyspace.values.limits().unwrap_or(&ClusterLimits::BEFORE_UPGRADE)
+    }
+
+    /// The keyspace notifications that commands publish.
+    #[inline]
+    pub fn keyspace_events(&self) -> KeyspaceEvents {
+        self.keyspace.values.events()
     }
 
     /// The timers with their deadlines by the state's clock, the earliest first.

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use self::config::StreamConfig;
 use self::entries::Entries;
 use self::group::Group;
-use self::producers::Producers;
+use self::producers::{NO_PRODUCERS, Producers};
 use self::schedule::Schedule;
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::names::GroupName;
@@ -36,8 +36,8 @@ const DELETION_BYTES: u64 = 32;
 pub(crate) struct Stream {
     pub(crate) entries: Entries,
     pub(crate) groups: CowMap<GroupName, Arc<Group>>,
-    /// Idempotency keys by producer.
-    pub(crate) producers: Producers,
+    /// Idempotency keys by producer. Most streams never have one, and a million streams must take little memory.
+    producers: Option<Box<Producers>>,
     /// Exists once an entry has been scheduled.
     pub(crate) schedule: Option<Box<Schedule>>,
     timers: Option<Box<StreamTimers>>,
@@ -46,7 +46,7 @@ pub(crate) struct Stream {
     /// Groups that may have changed since the last freeze.
     dirty_groups: CowSet<GroupName>,
     /// Groups that were deleted since the last freeze.
-    gone_groups: CowMap<usize, (GroupName, Arc<Group>)>,
+    gone_groups: Option<Box<GoneGroupList>>,
     /// Rows of the stream were passed on for writing.
     stored: bool,
     /// The sum of [`Group::counted_bytes`].
@@ -54,6 +54,8 @@ pub(crate) struct Stream {
     /// The group that was last handed out to be changed. Only its [`Group::counted_bytes`] may be outdated.
     open_group: Option<GroupName>,
 }
+
+type GoneGroupList = CowMap<usize, (GroupName, Arc<Group>)>;
 
 /// The deadlines that the stream has in the index of timers.
 #[derive(Debug, Clone, Default)]
@@ -77,17 +79,30 @@ impl StreamTimers {
 }
 
 impl Stream {
+    #[inline]
+    pub(crate) fn producers(&self) -> &Producers {
+        self.producers.as_deref().unwrap_or(&NO_PRODUCERS)
+    }
+
+    fn gone_group_count(&self) -> usize {
+        self.gone_groups.as_ref().map_or(0, |groups| groups.len())
+    }
+
+    pub(crate) fn producers_mut(&mut self) -> &mut Producers {
+        self.producers.get_or_insert_default()
+    }
+
     pub(crate) fn new(incarnation: u64, config: StreamConfig) -> Stream {
         Stream {
             entries: Entries::new(incarnation),
             groups: CowMap::default(),
-            producers: Producers::default(),
+            producers: None,
             schedule: None,
             timers: None,
             config,
             dirty_head: true,
             dirty_groups: CowSet::default(),
-            gone_groups: CowMap::default(),
+            gone_groups: None,
             stored: false,
             group_bytes: 0,
             open_group: None,
@@ -134,14 +149,14 @@ impl Stream {
     /// last one.
     pub(crate) fn dirty_bytes(&mut self) -> u64 {
         self.count_open_group();
-        let groups = self.group_bytes + DELETION_BYTES * self.gone_groups.len() as u64;
+        let groups = self.group_bytes + DELETION_BYTES * self.gone_group_count() as u64;
         let schedule = self.schedule.as_ref().map_or(0, |schedule| schedule.dirty_bytes());
-        self.entries.dirty_bytes() + self.producers.dirty_bytes() + groups + schedule
+        self.entries.dirty_bytes() + self.producers().dirty_bytes() + groups + schedule
     }
 
     /// The approximate size of the rows that delete the stream, besides its name.
     pub(crate) fn deletion_bytes(&self) -> u64 {
-        DELETION_BYTES * (1 + self.groups.len() + self.gone_groups.len()) as u64
+        DELETION_BYTES * (1 + self.groups.len() + self.gone_group_count()) as u64
     }
 
     /// Must be called after a group has got its policy, so that it gets its timers.
@@ -169,7 +184,7 @@ impl Stream {
         if let Some(timers) = &mut self.timers {
             timers.note_change(name);
         }
-        self.gone_groups.push((name.clone(), group));
+        self.gone_groups.get_or_insert_default().push((name.clone(), group));
         true
     }
 }

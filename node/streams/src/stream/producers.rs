@@ -83,10 +83,20 @@ fn page_of(number: u64) -> u64 {
     number / IDEMPOTENCY_PAGE_KEYS
 }
 
+/// Those of a stream that has never had a key.
+pub(super) static NO_PRODUCERS: Producers = Producers::with_counters(ProducerCounters { added: 0, duplicates: 0 });
+
 impl Producers {
     /// Creates the producers of a stream without keys.
-    pub(crate) fn with_counters(counters: ProducerCounters) -> Producers {
-        Producers { counters, ..Producers::default() }
+    pub(crate) const fn with_counters(counters: ProducerCounters) -> Producers {
+        Producers {
+            counters,
+            records: CowMap::new(),
+            by_producer: CowMap::new(),
+            by_id: CowSet::new(),
+            dirty: CowSet::new(),
+            dirty_bytes: 0,
+        }
     }
 
     /// Number of producers with at least one key.

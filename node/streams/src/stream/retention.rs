@@ -41,14 +41,14 @@ impl Stream {
             || min_id.is_some()
             || max_age_ms.is_some()
             || max_bytes.is_some()
-            || self.producers.keys() > 0
+            || self.producers().keys() > 0
     }
 
     /// The time from which [`Stream::enforce_retention`] has something to delete, unless the stream changes before. It may
     /// find nothing if entries that a group refers to are kept, since only reading the entries shows which those are.
     pub(crate) fn deadline_ms(&self) -> Option<u64> {
         let duration_ms = u64::from(self.config.idempotency_duration_s) * 1000;
-        let of_keys = self.producers.oldest_ms().and_then(|ms| ms.checked_add(duration_ms));
+        let of_keys = self.producers().oldest_ms().and_then(|ms| ms.checked_add(duration_ms));
         of_keys.into_iter().chain(self.trim_deadline_ms()).min()
     }
 
@@ -87,12 +87,12 @@ impl Stream {
     /// `now_ms`.
     pub(crate) fn appended_under(&self, producer: &ProducerId, key: &IdempotencyKey, now_ms: u64) -> Option<EntryId> {
         let expired_ms = self.config().expired_ms(now_ms);
-        self.producers.find(producer, key).filter(|id| expired_ms.is_none_or(|expired_ms| expired_ms < id.ms))
+        self.producers().find(producer, key).filter(|id| expired_ms.is_none_or(|expired_ms| expired_ms < id.ms))
     }
 
     /// Removes at most `limit` expired idempotency keys, the oldest first; returns their number.
     pub(crate) fn expire_keys(&mut self, now_ms: u64, limit: u64) -> u64 {
-        self.config().expired_ms(now_ms).map_or(0, |ms| self.producers.expire(ms, limit))
+        self.config().expired_ms(now_ms).zip(self.producers.as_mut()).map_or(0, |(ms, keys)| keys.expire(ms, limit))
     }
 }
 
@@ -193,14 +193,14 @@ mod tests {
         assert_eq!(enforce(&mut state, 2499), (0, 0));
         assert_eq!(enforce(&mut state, 2500), (0, 1));
         assert_eq!(state.timers().count(), 0);
-        let counters = state.keyspace.stream(&stream()).unwrap().producers.counters();
+        let counters = state.keyspace.stream(&stream()).unwrap().producers().counters();
         assert_eq!((counters.added, counters.duplicates), (2, 1));
     }
 
     #[test]
     fn only_a_change_of_the_settings_discards_the_keys() {
         let mut state = State::new();
-        let keys = |state: &State| state.keyspace.stream(&stream()).map_or(0, |stream| stream.producers.keys());
+        let keys = |state: &State| state.keyspace.stream(&stream()).map_or(0, |stream| stream.producers().keys());
         let cases = [(Some(100), None, 1), (None, Some(100), 1), (Some(99), None, 0), (Some(99), Some(9), 0)];
         for (duration_s, keys_max, left) in cases {
             apply(&mut state, 0, append(Some("k"))).unwrap();

@@ -71,7 +71,8 @@ impl Stream {
         let StreamHead { incarnation, counters, config, last_change_index, producers, expires_at_ms, scheduled } = head;
         let stream = Stream {
             entries: Entries::restore(incarnation, counters),
-            producers: Producers::with_counters(producers),
+            producers: (producers != ProducerCounters::default())
+                .then(|| Box::new(Producers::with_counters(producers))),
             schedule: scheduled.map(|added| Box::new(Schedule::new(added))),
             dirty_head: false,
             stored: true,
@@ -86,7 +87,7 @@ impl Stream {
             counters: *self.entries.counters(),
             config: self.config,
             last_change_index: info.last_change_index,
-            producers: self.producers.counters(),
+            producers: self.producers().counters(),
             expires_at_ms: info.expires_at_ms,
             scheduled: self.schedule.as_ref().map(|schedule| schedule.added()).filter(|added| 0 < *added),
         };
@@ -98,15 +99,17 @@ impl Stream {
         self.stored = true;
         self.group_bytes = 0;
         self.open_group = None;
-        if !self.gone_groups.is_empty() {
-            frozen.delete(GoneGroups(info.incarnation, std::mem::take(&mut self.gone_groups)));
+        if let Some(groups) = self.gone_groups.take() {
+            frozen.delete(GoneGroups(info.incarnation, *groups));
         }
         let dirty_counters = self.entries.take_dirty_head();
         if std::mem::take(&mut self.dirty_head) || dirty_counters {
             self.put_head(info, frozen);
         }
         self.entries.freeze(frozen);
-        self.producers.freeze(info.incarnation, frozen);
+        if let Some(producers) = &mut self.producers {
+            producers.freeze(info.incarnation, frozen);
+        }
         if let Some(schedule) = &mut self.schedule {
             schedule.freeze(info.incarnation, frozen);
         }
@@ -120,7 +123,7 @@ impl Stream {
     pub(crate) fn all_rows(&self, info: &KeyInfo, blocks: &dyn Blocks, frozen: &mut Piece) -> Result<(), BlockError> {
         self.put_head(info, frozen);
         self.entries.all_rows(blocks, frozen)?;
-        self.producers.all_rows(info.incarnation, frozen);
+        self.producers().all_rows(info.incarnation, frozen);
         if let Some(schedule) = &self.schedule {
             schedule.all_rows(info.incarnation, frozen);
         }
@@ -132,7 +135,7 @@ impl Stream {
     /// the heads of its groups.
     pub(crate) fn delete_rows(&self, key: &Key, info: &KeyInfo, rows: &mut Rows) {
         self.groups.values().for_each(|group| group.mark_as_garbage(rows));
-        self.gone_groups.values().for_each(|(_, group)| group.mark_as_garbage(rows));
+        self.gone_groups.iter().flat_map(|groups| groups.values()).for_each(|(_, group)| group.mark_as_garbage(rows));
         if self.stored {
             rows.delete(StreamKey { name: key.clone() }.encode());
             rows.put(&DeletedKey { incarnation: info.incarnation }, &DeletedRow {});

@@ -34,6 +34,12 @@ enum Node<K, V> {
 
 impl<K, V> Default for CowMap<K, V> {
     fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<K, V> CowMap<K, V> {
+    pub(crate) const fn new() -> Self {
         Self { root: Node::Leaf(EcoVec::new()), len: 0 }
     }
 }
@@ -379,7 +385,13 @@ pub(crate) struct CowSet<K>(CowMap<K, ()>);
 
 impl<K> Default for CowSet<K> {
     fn default() -> Self {
-        Self(CowMap::default())
+        Self::new()
+    }
+}
+
+impl<K> CowSet<K> {
+    pub(crate) const fn new() -> Self {
+        Self(CowMap::new())
     }
 }
 

@@ -9,6 +9,7 @@ pub(crate) mod cow_map;
 pub(crate) mod datum;
 pub(crate) mod entry;
 pub(crate) mod entry_id;
+pub(crate) mod events;
 pub mod glob;
 pub(crate) mod key_info;
 pub(crate) mod names;

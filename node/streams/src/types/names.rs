@@ -19,8 +19,10 @@ pub const DEFAULT_DB: u8 = 0;
 pub const SCRIPTS_DB: u8 = DATABASES;
 /// The database in which nodes keep the numbers of their subscribers. Clients cannot reach it.
 pub const SUBSCRIBERS_DB: u8 = DATABASES + 1;
+/// The first of the databases with the deadlines of the fields of hashes, one for each database of clients. No command names a key there.
+pub(crate) const DEADLINES_DB: u8 = DATABASES + 2;
 /// The number of all databases.
-pub(crate) const ALL_DATABASES: usize = DATABASES as usize + 2;
+pub(crate) const ALL_DATABASES: usize = (DEADLINES_DB + DATABASES) as usize;
 
 const ESCAPED: &str = "millstream://";
 
@@ -134,7 +136,7 @@ impl Name {
     fn decode_parts(d: &mut Decoder<'_>, is_key: bool) -> Result<Name, decode::Error> {
         let length = d.array()?;
         let db = d.u8()?;
-        if length != Some(2) || ALL_DATABASES <= db.into() || !is_key && db != DEFAULT_DB {
+        if length != Some(2) || DEADLINES_DB <= db || !is_key && db != DEFAULT_DB {
             return Err(decode::Error::message("not a name"));
         }
         Name::from_bytes(db, d.bytes()?, is_key).map_err(decode::Error::message)

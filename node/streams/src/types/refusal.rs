@@ -249,6 +249,12 @@ pub enum ValueError {
     #[n(11)]
     #[error("the reply is too large in Millstream; ask for fewer elements, or outside of a transaction")]
     ReplyTooLarge,
+    #[n(12)]
+    #[error("must be exactly 16 hexadecimal characters")]
+    InvalidDigest,
+    #[n(13)]
+    #[error("Key should be of string type if conditions are specified")]
+    NotAString,
 }
 
 impl From<ValueError> for Refusal {

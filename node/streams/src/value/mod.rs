@@ -5,6 +5,7 @@
 
 pub(crate) mod collection;
 mod database;
+mod field_expiry;
 mod page_tree;
 pub(crate) mod pages;
 pub(crate) mod record;
@@ -15,4 +16,4 @@ mod sorted_set;
 mod store;
 pub(crate) mod string;
 
-pub(crate) use store::Values;
+pub(crate) use store::{Expired, Values};

@@ -23,6 +23,7 @@ use crate::encoding::freeze::Rows;
 use crate::encoding::row::{DeletedKey, DeletedRow, RowKey, RowKind, row_kind};
 use crate::types::blob::Blob;
 use crate::types::cluster_limits::ClusterLimit;
+use crate::types::events::KeyspaceEvents;
 use crate::types::value_type::ValueType;
 
 const VALUE_FIELDS: [&str; 7] =
@@ -36,7 +37,7 @@ row_kind! {
 
 row_kind! {
     /// It exists once the cluster follows the rules of 0.4.0 for values. Earlier versions refuse a store with this row.
-    21 "Values" ValuesKey {} => ValuesRow, ["limits", "incarnations", "databases"]
+    21 "Values" ValuesKey {} => ValuesRow, ["limits", "incarnations", "databases", "events"]
 }
 
 row_kind! {
@@ -68,6 +69,9 @@ pub(crate) struct ValuesRow {
     /// The databases that have an incarnation, with it.
     #[n(2)]
     pub(super) databases: Vec<(u8, u64)>,
+    /// `None`: the default.
+    #[n(3)]
+    pub(super) events: Option<KeyspaceEvents>,
 }
 
 #[derive(Debug, Encode, Decode)]

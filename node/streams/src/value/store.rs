@@ -19,12 +19,13 @@ use super::record::{Record, Value};
 use super::rows::{ChangedCollections, FIRST_INCARNATION, ValueKey, ValuesKey, ValuesRow};
 use crate::encoding::freeze::{Deferred, Piece, Rows};
 use crate::encoding::row::RowKind;
-use crate::limits::{EXPIRY_INTERVAL_MS, VALUE_MEMORY_BYTES_DEFAULT};
+use crate::limits::{DATABASES, EXPIRY_INTERVAL_MS, VALUE_MEMORY_BYTES_DEFAULT};
 use crate::timers::{Timer, Timers, updated_tick};
 use crate::types::blob::Blob;
 use crate::types::cluster_limits::{ClusterLimit, ClusterLimits};
 use crate::types::cow_map::CowMap;
-use crate::types::names::{ALL_DATABASES, Key, SUBSCRIBERS_DB};
+use crate::types::events::KeyspaceEvents;
+use crate::types::names::{ALL_DATABASES, DEADLINES_DB, Key, SUBSCRIBERS_DB};
 use crate::types::value_type::ValueType;
 
 /// A larger collection of 0.3.0 keeps its rows when it is changed, because writing it again would delay all writes.
@@ -32,14 +33,23 @@ const CONVERTED_BYTES_MAX: u64 = 16 << 20;
 /// The approximate size of the rows that mark a flushed database as garbage.
 const GARBAGE_BYTES: u64 = 32;
 
+/// What has expired and is not deleted yet.
+pub(crate) enum Expired {
+    Key(Key),
+    /// Fields of the hash with this key.
+    Fields(Key),
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Values {
-    /// By number. It is empty until the first value is set, so that streams alone pay nothing for values.
+    /// By number, up to the last one that was used. So streams alone pay nothing for values.
     databases: EcoVec<Database>,
     /// See [`Values::memory_bytes_max`]. `None`: the default.
     pub(crate) configured_bytes_max: Option<u64>,
     /// `None` before the upgrade.
     limits: Option<ClusterLimits>,
+    /// It is stored with the limits, so it is the default before the upgrade.
+    events: KeyspaceEvents,
     /// How many incarnations were given.
     incarnations: u64,
     /// The row of the limits and incarnations has changed since the last freeze.
@@ -64,14 +74,13 @@ pub(crate) struct Values {
 }
 
 impl Values {
-    fn database(&self, db: u8) -> Option<&Database> {
+    pub(super) fn database(&self, db: u8) -> Option<&Database> {
         self.databases.get(usize::from(db))
     }
 
-    /// The number must be that of a [`Key`].
     fn database_mut(&mut self, db: u8) -> &mut Database {
-        if self.databases.is_empty() {
-            self.databases = (0..ALL_DATABASES as u8).map(Database::new).collect();
+        while self.databases.len() <= usize::from(db) {
+            self.databases.push(Database::new(self.databases.len() as u8));
         }
         &mut self.databases.make_mut()[usize::from(db)]
     }
@@ -126,6 +135,17 @@ impl Values {
         self.changes += 1;
     }
 
+    #[inline]
+    pub(crate) fn events(&self) -> KeyspaceEvents {
+        self.events
+    }
+
+    /// Selects the keyspace notifications. Before the upgrade, this is the upgrade.
+    pub(crate) fn set_events(&mut self, events: KeyspaceEvents) {
+        self.events = events;
+        self.set_limits(&[]);
+    }
+
     /// A number that grows with each change of a value.
     pub(crate) fn changes(&self) -> u64 {
         self.changes
@@ -152,24 +172,33 @@ impl Values {
     }
 
     /// Sets or removes a record, and returns the previous one. A collection must be [copied](Value::copied) if another key keeps it.
-    pub(crate) fn set(&mut self, key: &Key, mut record: Option<Record>) -> Option<Record> {
+    /// The fields of a hash have no expiries afterwards.
+    pub(crate) fn set(&mut self, key: &Key, record: Option<Record>) -> Option<Record> {
+        self.set_deadlines(key, None);
+        self.set_named(key.db(), &Name::new(key.as_bytes()), record)
+    }
+
+    pub(super) fn set_named(&mut self, db: u8, name: &Name, mut record: Option<Record>) -> Option<Record> {
         if let Some(record) = &mut record {
             self.convert(&mut record.value);
         }
         self.changes += 1;
-        let name = Name::new(key.as_bytes());
-        self.database_mut(key.db()).mark_dirty(&name);
-        self.replace(key.db(), &name, record)
+        self.database_mut(db).mark_dirty(name);
+        self.replace(db, name, record)
     }
 
     /// Sets or removes the expiry of an existing key, in milliseconds of the state's clock.
     pub(crate) fn set_expiry(&mut self, key: &Key, at_ms: Option<u64>, index: u64) {
-        let Some(value) = self.get(key).map(|record| record.value.clone()) else { return };
-        let name = Name::new(key.as_bytes());
+        self.set_expiry_named(key.db(), &Name::new(key.as_bytes()), at_ms, index);
+    }
+
+    pub(super) fn set_expiry_named(&mut self, db: u8, name: &Name, at_ms: Option<u64>, index: u64) {
+        let record = self.database(db).and_then(|database| database.records.get(name));
+        let Some(value) = record.map(|record| record.value.clone()) else { return };
         let expires_at_ms = at_ms.and_then(NonZeroU64::new);
         self.changes += 1;
-        self.database_mut(key.db()).mark_dirty(&name);
-        self.replace(key.db(), &name, Some(Record { value, expires_at_ms, last_change_index: index }));
+        self.database_mut(db).mark_dirty(name);
+        self.replace(db, name, Some(Record { value, expires_at_ms, last_change_index: index }));
     }
 
     /// Changes a collection for the command at log index `index`. The key must not have another type. A missing collection
@@ -181,10 +210,19 @@ impl Values {
         index: u64,
         edit: impl FnOnce(&mut Collection) -> R,
     ) -> R {
-        let db = key.db();
-        let name = Name::new(key.as_bytes());
-        self.database_mut(db).mark_dirty(&name);
-        let (old, expires_at_ms, last_change_index) = match self.database_mut(db).take_value(&name) {
+        self.edit_named(key.db(), &Name::new(key.as_bytes()), kind, index, edit)
+    }
+
+    pub(super) fn edit_named<R>(
+        &mut self,
+        db: u8,
+        name: &Name,
+        kind: ValueType,
+        index: u64,
+        edit: impl FnOnce(&mut Collection) -> R,
+    ) -> R {
+        self.database_mut(db).mark_dirty(name);
+        let (old, expires_at_ms, last_change_index) = match self.database_mut(db).take_value(name) {
             Some(Record { value, expires_at_ms, last_change_index }) => (Some(value), expires_at_ms, last_change_index),
             None => (None, None, index),
         };
@@ -207,7 +245,7 @@ impl Values {
                 self.convert(value);
             }
         }
-        self.replace(db, &name, value.map(|value| Record { value, expires_at_ms, last_change_index }));
+        self.replace(db, name, value.map(|value| Record { value, expires_at_ms, last_change_index }));
         result
     }
 
@@ -227,6 +265,9 @@ impl Values {
         let count = self.count(db);
         if count == 0 {
             return 0;
+        }
+        if db < DATABASES {
+            self.flush(DEADLINES_DB + db);
         }
         let as_garbage = self.limits.is_some();
         let mut empty = Database::new(db);
@@ -256,19 +297,15 @@ impl Values {
         self.first_expiry_ms.is_some_and(|first_ms| first_ms <= now_ms)
     }
 
-    /// Deletes at most `limit` keys that have expired at `now_ms`, and returns their number.
-    pub(crate) fn expire(&mut self, now_ms: u64, limit: u64) -> u64 {
-        let mut expired = 0;
-        for db in 0..self.databases.len() as u8 {
-            while expired < limit
-                && let Some((_, name)) = self.database_mut(db).expiries.first().filter(|it| it.0 <= now_ms).cloned()
-            {
-                self.database_mut(db).mark_dirty(&name);
-                self.replace(db, &name, None);
-                expired += 1;
+    /// What the timer deletes next at `now_ms`: by database, and then by expiry.
+    pub(crate) fn first_expired(&self, now_ms: u64) -> Option<Expired> {
+        self.databases.iter().find_map(|database| {
+            let (_, name) = database.expiries.first().filter(|(at_ms, _)| *at_ms <= now_ms)?;
+            match database.number.checked_sub(DEADLINES_DB) {
+                Some(db) => Key::from_bytes(db, &name.bytes).ok().map(Expired::Fields),
+                None => Key::from_bytes(database.number, &name.bytes).ok().map(Expired::Key),
             }
-        }
-        expired
+        })
     }
 
     /// Sets the timer for the first expiry after a log entry at `now_ms`. A timer that is due stays due while keys are left.
@@ -324,13 +361,18 @@ impl Values {
     fn put_row(&self, frozen: &mut Piece) {
         let Some(limits) = self.limits else { return };
         let databases = self.databases.iter().filter_map(|it| Some((it.number, it.incarnation?))).collect();
-        frozen.put(ValuesKey {}, ValuesRow { limits: limits.to_vec(), incarnations: self.incarnations, databases });
+        let events = Some(self.events).filter(|events| *events != KeyspaceEvents::default());
+        frozen.put(
+            ValuesKey {},
+            ValuesRow { limits: limits.to_vec(), incarnations: self.incarnations, databases, events },
+        );
     }
 
     /// Restores what [`Values::put_row`] has written. The error describes a contradiction.
     pub(super) fn restore_settings(&mut self, row: ValuesRow) -> Result<(), String> {
         self.limits = Some(ClusterLimits::DEFAULT.with(&row.limits));
         self.incarnations = row.incarnations;
+        self.events = row.events.unwrap_or_default();
         for (db, incarnation) in row.databases {
             if ALL_DATABASES <= usize::from(db) || !self.has_given(incarnation) || 0 < self.count(db) {
                 return Err(format!("the database {db} cannot have the incarnation {incarnation}"));

@@ -40,7 +40,7 @@ impl Value {
     }
 }
 
-impl Text<'_> {
+impl<'a> Text<'a> {
     pub(crate) fn len(self) -> usize {
         match self {
             Text::Whole(bytes) => bytes.len(),
@@ -51,17 +51,27 @@ impl Text<'_> {
         }
     }
 
+    /// The bytes in a range in one or more pieces, without a copy. The range may extend beyond the string.
+    pub(crate) fn pieces(self, range: Range<usize>) -> impl Iterator<Item = &'a [u8]> {
+        let (whole, chunks) = match self {
+            Text::Whole(bytes) => (Some((0, &**bytes)), None),
+            Text::Chunks(chunks) => {
+                let first = range.start / CHUNK_BYTES;
+                let items = chunks.items.range(first..range.end.div_ceil(CHUNK_BYTES), false);
+                (None, Some(items.zip(first..).map(|((chunk, _), rank)| (rank * CHUNK_BYTES, chunk))))
+            }
+        };
+        whole.into_iter().chain(chunks.into_iter().flatten()).filter_map(move |(start, piece)| {
+            piece.get(range.start.saturating_sub(start)..(range.end - start).min(piece.len()))
+        })
+    }
+
     /// The bytes in a range, which must be within the string.
     pub(crate) fn range(self, range: Range<usize>) -> Blob {
         match self {
             Text::Whole(bytes) if range.len() == bytes.len() => bytes.clone(),
             Text::Whole(bytes) => bytes.get(range).unwrap_or_default().into(),
-            Text::Chunks(chunks) => {
-                let ranks = range.start / CHUNK_BYTES..range.end.div_ceil(CHUNK_BYTES);
-                let bytes = chunks.items.range(ranks, false).map(|(chunk, _)| chunk).collect::<Vec<_>>().concat();
-                let skipped = range.start % CHUNK_BYTES;
-                bytes.get(skipped..skipped + range.len()).unwrap_or_default().into()
-            }
+            Text::Chunks(_) => self.pieces(range).collect::<Vec<_>>().concat()[..].into(),
         }
     }
 }

@@ -6,6 +6,7 @@ use crate::commands::{Command, Outcome, RunScript};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
 use crate::keyspace::Keyspace;
+use crate::levels;
 use crate::limits::IDS_MAX;
 use crate::state::State;
 use crate::types::blob::Blob;
@@ -264,9 +265,13 @@ impl Calls<'_, '_> {
             ignores_memory_limit: true,
             ..Context::new(state, *index, *now_ms, *blocks, changes, self.start.bytes_max)
         };
-        let outcome = match operation.is_operation() {
-            true => operation.run(&mut context)?,
-            false => Err(Refusal::invalid("command", format!("{} cannot run in a script", operation.name()))),
+        let outcome = if !operation.is_operation() {
+            Err(Refusal::invalid("command", format!("{} cannot run in a script", operation.name())))
+        } else if !context.state.is_upgraded() && levels::VERSION_0_4 <= operation.feature_level() {
+            // Before the upgrade, a member may be unable to decode the effect.
+            Err(Refusal::unsupported(levels::VERSION_0_4))
+        } else {
+            operation.run(&mut context)?
         };
         Ok((outcome, entries))
     }

@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
 use crate::commands::command_table;
-use crate::commands::values::{KeyWrite, ReadValues, ValueWrite};
+use crate::commands::values::{KeyWrite, ReadValues};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
 use crate::levels;
@@ -168,6 +168,7 @@ impl Command {
             return Ok(Err(refusal));
         }
         let changes = context.state.keyspace.change_count();
+        let observed = context.notifies().then(|| self.observe(context.state));
         let reply = match self.apply(context) {
             Ok(reply) => reply,
             Err(Stop::Refused(refusal)) => {
@@ -176,6 +177,9 @@ impl Command {
             }
             Err(Stop::Failed(error)) => return Err(error),
         };
+        if let Some(observed) = observed {
+            self.notify(observed, &reply, context);
+        }
         if let Some(effects) = &mut context.effects {
             let has_changed = changes < context.state.keyspace.change_count();
             match self {
@@ -194,13 +198,12 @@ impl Command {
         Ok(Ok(reply))
     }
 
-    /// Deletes the command's keys that have expired, and refuses a command on streams whose key has another type.
+    /// Deletes what has expired in the command's keys, and refuses a command on streams whose key has another type.
     #[inline]
     fn prepare_keys(&self, context: &mut Context<'_>) -> Result<(), Refusal> {
-        let keyspace = &mut context.state.keyspace;
-        if keyspace.may_have_expired(context.now_ms) {
+        if context.state.may_have_expired(context.now_ms) {
             for key in self.keys() {
-                if keyspace.delete_if_expired(key, context.now_ms, context.changes)
+                if (context.expire_key(key) || 0 < context.expire_fields(key, usize::MAX))
                     && let Some(effects) = &mut context.effects
                 {
                     // The command may be no effect itself, and later reads must not find the key again.
@@ -208,6 +211,7 @@ impl Command {
                 }
             }
         }
+        let keyspace = &context.state.keyspace;
         // A query checks the type itself, because a node also answers it without the log.
         if keyspace.values.is_unused()
             || !matches!(self.scope(), Scope::Keys(_))
@@ -310,12 +314,12 @@ impl Command {
     /// The feature level that a node needs to decode the command, including its operations.
     pub fn feature_level(&self) -> u32 {
         let of_operation = |operation: &Command| match operation {
+            Command::Query(Query::Values(read)) => read.operation.feature_level(),
             Command::Query(query) => query.feature_level(),
             Command::FireTimers(fire) => fire.timers.iter().map(Timer::feature_level).max().unwrap_or_default(),
             Command::ChangeUsers(change) if change.set.iter().any(|it| it.channels.is_some()) => levels::WITH_VALUES,
-            Command::WriteValues(WriteValues { operation: ValueWrite::Key(KeyWrite::SetLimits(_)), .. }) => {
-                levels::VERSION_0_4
-            }
+            Command::WriteValues(write) => write.operation.feature_level(),
+            Command::RegisterRedisAddress(register) => register.feature_level(),
             Command::RunScript(run) if run.is_call() => levels::VERSION_0_4,
             operation => operation.level_in_table(),
         };

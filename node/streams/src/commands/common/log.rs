@@ -52,7 +52,7 @@ pub struct Applied {
     /// The payloads of the ids in the reply, in the same order; `None` for an entry that was deleted. Only if
     /// requested, and only for group reads, queries, claims and auto-claims without `ids_only`, and batches of these.
     pub entries: Vec<Option<Entry>>,
-    /// Events for waiting readers. Empty for repeated and refused commands.
+    /// Events for waiting readers and subscribers. A repeated command has none, and a refused one only those of expired keys.
     pub changes: Vec<Change>,
 }
 
@@ -124,6 +124,7 @@ impl State {
             Some(request) => self.sessions.admit(request, fingerprint, self.meta.clock_ms),
             None => Admission::New,
         };
+        self.peak_value_bytes = self.peak_value_memory();
         let mut changes = Vec::new();
         let mut entries = Vec::new();
         let (outcome, repeated) = match admission {
@@ -140,8 +141,8 @@ impl State {
                 let offset = self.time_offset();
                 self.keyspace.update_timers(&mut self.timers, now_ms, offset, changes);
                 if outcome.is_err() {
-                    // A stream that has expired is deleted even so.
-                    changes.retain(|change| matches!(change, Change::StreamDeleted { .. }));
+                    // A key that has expired is deleted even so.
+                    changes.retain(|change| matches!(change, Change::StreamDeleted { .. } | Change::Published(_)));
                 }
                 if let Some(request) = request
                     && !is_recorded_later(&command, &outcome)

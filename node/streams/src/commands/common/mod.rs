@@ -4,17 +4,21 @@
 //! - [`proposal`], [`parts`], [`nesting`] and [`earlier_versions`]: the encoding of commands in the log.
 //! - [`log`] applies a log entry, and [`read_ahead`] finds the blocks that it will need.
 //! - [`effects`]: the writes of scripts.
+//! - [`expiry`] deletes what has expired. [`notify`] and [`stream_events`] publish keyspace notifications.
 //! - [`transaction_limits`] and [`transaction_memory`]: the limits that the commands of a transaction share.
 
 pub(super) mod apply;
 pub(super) mod command;
 mod earlier_versions;
 pub(super) mod effects;
+mod expiry;
 pub(super) mod log;
 pub(super) mod nesting;
+mod notify;
 pub(super) mod parts;
 pub(super) mod proposal;
 pub(super) mod read_ahead;
 mod removal;
+mod stream_events;
 mod transaction_limits;
 pub(super) mod transaction_memory;

@@ -19,6 +19,7 @@ impl Command {
                     | ValueWrite::SortedSet(SortedSetWrite::Add(_))
                     | ValueWrite::Key(KeyWrite::Persist | KeyWrite::Expire(Expiry::AfterMs(LONG_LIFETIME_MS..), _))
                     | ValueWrite::Hash(_)
+                    | ValueWrite::Field(_)
             ),
             Command::DeleteStream(_) | Command::DeleteEntries(_) | Command::Trim(_) => true,
             _ => false,

@@ -11,6 +11,7 @@ use crate::timers::Timer;
 use crate::types::change::Change;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
+use crate::types::events::EventFlag;
 use crate::types::names::{GroupName, StreamName};
 
 /// Together at most [`FIRED_ENTRIES_MAX`] entries.
@@ -78,7 +79,7 @@ impl Firing {
             let letter = dead_letter::encode((stream, group, id), fields.as_ref(), note.failure.as_deref());
             // RENAME can give a stream the name of its own dead-letter stream.
             let letter = letter.filter(|_| target != *stream);
-            context.state.keyspace.delete_if_expired(&target, context.now_ms, context.changes);
+            context.expire_key(&target);
             if !letter.is_some_and(|letter| crate::mutant!(DeadLetterLost) || self.append(&target, &letter, context)) {
                 context.state.keyspace.postpone(stream, timer, &mut context.state.timers, context.now_ms);
                 break;
@@ -118,6 +119,10 @@ impl Firing {
         }
         let last_id = context.state.keyspace.stream(name).map_or(EntryId::MIN, |it| it.entries.counters().last_id);
         let Ok(id) = NewId::Auto.resolve(last_id, context.unix_ms()) else { return false };
+        if context.state.keyspace.stream(name).is_none() {
+            context.notify(EventFlag::New, "new", name);
+        }
+        context.notify(EventFlag::Stream, "xadd", name);
         let mut stream = context.state.keyspace.stream_or_create(name, None);
         stream.entries.append_copy(id, fields);
         stream.touch(context.index);

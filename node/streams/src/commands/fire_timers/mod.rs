@@ -26,7 +26,7 @@ pub struct TimersFired {
     /// What was removed from streams.
     #[n(0)]
     pub retention: RetentionEnforced,
-    /// Number of deleted keys.
+    /// Number of deleted keys and fields of hashes.
     #[n(1)]
     pub keys: u64,
     /// Number of closed sessions, at most [`SESSION_EXPIRIES_MAX`].
@@ -78,10 +78,7 @@ impl Apply for FireTimers {
                 Timer::Retries { stream, group } => deliveries.retry(stream, group, context),
                 Timer::DeadLetters { stream, group } => deliveries.move_dead_letters(timer, stream, group, context)?,
                 Timer::Schedule(stream) => deliveries.append_scheduled(timer, stream, context),
-                Timer::Values => {
-                    fired.keys +=
-                        context.state.keyspace.values.expire(context.now_ms, EXPIRIES_MAX.saturating_sub(fired.keys))
-                }
+                Timer::Values => fired.keys += context.expire_values(EXPIRIES_MAX.saturating_sub(fired.keys)),
                 Timer::Sessions => {
                     let state = &mut *context.state;
                     fired.sessions += state.sessions.expire(context.now_ms, SESSION_EXPIRIES_MAX - fired.sessions);
@@ -96,7 +93,7 @@ impl Apply for FireTimers {
 }
 
 fn fire_key(key: &Key, context: &mut Context<'_>, fired: &mut TimersFired) -> Result<(), Stop> {
-    match context.state.keyspace.delete_if_expired(key, context.now_ms, context.changes) {
+    match context.expire_key(key) {
         true => fired.keys += 1,
         false => enforce(key, context, &mut fired.retention)?,
     }

@@ -15,6 +15,7 @@ use crate::types::blob::Blob;
 use crate::types::budget::Budget;
 use crate::types::change::Change;
 use crate::types::datum::Datum;
+use crate::types::events::EventFlag;
 use crate::types::glob;
 use crate::types::names::Key;
 use crate::types::refusal::{Refusal, ValueError};
@@ -30,7 +31,7 @@ const SINGLE_CHOICES_MAX: usize = 256;
 /// Redis scans a collection in one step while none of its few items is longer than this.
 const SHORT_ITEM_BYTES_MAX: usize = 64;
 /// Copying this many bytes counts as much as examining one element.
-const ELEMENT_BYTES: u64 = 1_024;
+pub(super) const ELEMENT_BYTES: u64 = 1_024;
 
 pub(super) type Checked<T> = Result<T, Refusal>;
 
@@ -254,6 +255,11 @@ impl<'a> Reader<'a> {
         spend_on(result, budget);
     }
 
+    /// Counts the work of examining bytes.
+    pub(super) fn count_bytes(&mut self, bytes: usize) {
+        self.elements += bytes as u64 / ELEMENT_BYTES;
+    }
+
     pub(super) fn first(&self) -> &'a Found {
         self.found.first().unwrap_or(&Found::Nothing)
     }
@@ -312,8 +318,25 @@ impl<'a, 'c> Writer<'a, 'c> {
         Random { seed: xxh3_64_with_seed(key.as_bytes(), seed), is_upgraded: self.context.state.is_upgraded() }
     }
 
-    /// Changes a collection. A missing one starts empty, and an empty one is deleted. `edit` must refuse before it changes anything.
+    /// Changes a collection, and publishes `event` if that has an effect. A missing one starts empty, and an empty one is deleted.
+    /// `edit` must refuse before it changes anything.
     pub(super) fn edit<R>(
+        &mut self,
+        key: &Key,
+        kind: ValueType,
+        event: &str,
+        edit: impl FnOnce(&mut Collection, &mut Limit) -> Checked<R>,
+    ) -> Checked<R> {
+        let changes = self.context.state.keyspace.change_count();
+        let result = self.edit_silently(key, kind, edit)?;
+        if changes < self.context.state.keyspace.change_count() {
+            self.context.notify_edit(kind.into(), event, key, []);
+        }
+        Ok(result)
+    }
+
+    /// Changes a collection like [`Writer::edit`], but publishes only that its key is new.
+    pub(super) fn edit_silently<R>(
         &mut self,
         key: &Key,
         kind: ValueType,
@@ -326,11 +349,16 @@ impl<'a, 'c> Writer<'a, 'c> {
         let (result, after) = values.edit(key, kind, self.context.index, |it| (edit(it, limit), it.len()));
         self.context.budget.count_elements(after.abs_diff(before) as u64);
         self.note_added(key, kind, after.saturating_sub(before));
+        if before == 0 && 0 < after {
+            self.context.notify(EventFlag::New, "new", key);
+        }
         result
     }
 
-    /// Replaces whatever a key holds. The key is deleted if there is no value, or if it has expired already.
+    /// Replaces whatever a key holds. The key is deleted if there is no value, or if it has expired already. It publishes only
+    /// that a key is new.
     pub(super) fn put(&mut self, key: &Key, value: Option<Value>, expires_at_ms: Option<u64>) {
+        let is_missing = self.context.notifies() && self.context.state.value_type(key).is_none();
         let Context { index, now_ms, .. } = *self.context;
         let keyspace = &mut self.context.state.keyspace;
         let value = value.filter(|_| expires_at_ms.is_none_or(|at_ms| now_ms < at_ms));
@@ -344,22 +372,79 @@ impl<'a, 'c> Writer<'a, 'c> {
         debug_assert!(keyspace.get(key).is_none(), "{key:?} would be both a stream and a value");
         keyspace.values.set(key, Some(Record { value, expires_at_ms, last_change_index: index }));
         self.note_added(key, kind, len);
+        if is_missing {
+            self.context.notify(EventFlag::New, "new", key);
+        }
+    }
+
+    /// Replaces whatever a key holds like [`Writer::put`], and publishes `events` for the new value, or that the key is deleted.
+    pub(super) fn replace(
+        &mut self,
+        key: &Key,
+        value: Option<Value>,
+        expires_at_ms: Option<u64>,
+        events: &[(EventFlag, &str)],
+    ) {
+        if !self.context.notifies() {
+            return self.put(key, value, expires_at_ms);
+        }
+        let old = self.context.state.value_type(key);
+        self.put(key, value, expires_at_ms);
+        if self.context.state.value_type(key).is_some() {
+            self.notify_overwritten(key, old);
+            events.iter().for_each(|(class, event)| self.context.notify(*class, event, key));
+        } else if old.is_some() {
+            self.context.notify(EventFlag::Generic, "del", key);
+        }
+    }
+
+    /// Deletes a key of any type.
+    pub(super) fn delete(&mut self, key: &Key) {
+        self.replace(key, None, None, &[]);
+    }
+
+    /// Publishes that a key has lost a value of the type `old`, if it had one.
+    pub(super) fn notify_overwritten(&mut self, key: &Key, old: Option<ValueType>) {
+        if old.is_some() {
+            self.context.notify(EventFlag::Overwritten, "overwritten", key);
+            if self.context.state.value_type(key) != old {
+                self.context.notify(EventFlag::TypeChanged, "type_changed", key);
+            }
+        }
     }
 
     /// Stores a collection under the first key, and returns its length.
-    pub(super) fn store(&mut self, collection: Collection) -> Checked<Datum> {
+    pub(super) fn store(&mut self, collection: Collection, event: &str) -> Checked<Datum> {
         let len = collection.len();
         self.context.budget.count_elements(len as u64);
-        self.put(self.key(0)?, Value::from_collection(collection), None);
+        let events = [(collection.kind.into(), event)];
+        self.replace(self.key(0)?, Value::from_collection(collection), None, &events);
         Ok(Datum::count(len))
     }
 
     /// Sets or removes the expiry of an existing key.
     pub(super) fn set_expiry(&mut self, key: &Key, at_ms: Option<u64>) {
-        match at_ms {
-            Some(at_ms) if at_ms <= self.context.now_ms => self.put(key, None, None),
-            _ => self.context.state.keyspace.set_expiry(key, at_ms, self.context.index),
+        if at_ms.is_some_and(|at_ms| at_ms <= self.context.now_ms) {
+            return self.delete(key);
         }
+        self.context.state.keyspace.set_expiry(key, at_ms, self.context.index);
+        self.context.notify(EventFlag::Generic, if at_ms.is_some() { "expire" } else { "persist" }, key);
+    }
+
+    /// Sets or removes the expiry of fields of a hash.
+    pub(super) fn set_field_expiry<'f>(
+        &mut self,
+        key: &Key,
+        fields: impl Iterator<Item = &'f Blob>,
+        at_ms: Option<u64>,
+    ) {
+        self.context.state.keyspace.values.set_field_expiry(key, fields, at_ms, self.context.index);
+    }
+
+    /// Marks an existing key as changed, for WATCH.
+    pub(super) fn touch(&mut self, key: &Key) {
+        let at_ms = self.expiry(key);
+        self.context.state.keyspace.set_expiry(key, at_ms, self.context.index);
     }
 
     pub(super) fn expiry(&self, key: &Key) -> Option<u64> {

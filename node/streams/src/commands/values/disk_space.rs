@@ -73,12 +73,8 @@ impl<'a> Rewrites<'a> {
                 let bytes = sources.iter().map(|source| self.size(source, first)).fold(0, u64::saturating_add);
                 self.put(first, bytes.min(self.state.value_memory().0));
             }
-            (ValueWrite::String(StringWrite::SetRange { offset, .. }), _) => {
-                let text = self.state.keyspace.values.get(first).and_then(|record| record.value.text());
-                let gap = offset.saturating_sub(text.map_or(0, Text::len) as u64);
-                let bytes_max = self.state.limits_in_log().get(ClusterLimit::String);
-                self.put(first, self.string_size(first).saturating_add(gap).min(bytes_max));
-            }
+            (ValueWrite::String(StringWrite::SetRange { offset, .. }), _) => self.extend(first, *offset),
+            (ValueWrite::Bit(write), _) => self.extend(first, write.length() as u64),
             (
                 ValueWrite::String(StringWrite::Append(_) | StringWrite::GetAndExpire(_))
                 | ValueWrite::Key(KeyWrite::Expire(..) | KeyWrite::Persist),
@@ -86,6 +82,14 @@ impl<'a> Rewrites<'a> {
             ) => self.put(first, self.string_size(first)),
             _ => {}
         }
+    }
+
+    /// Adds a change of a string, which zeros may extend up to `offset`.
+    fn extend(&mut self, key: &'a Key, offset: u64) {
+        let text = self.state.keyspace.values.get(key).and_then(|record| record.value.text());
+        let gap = offset.saturating_sub(text.map_or(0, Text::len) as u64);
+        let bytes_max = self.state.limits_in_log().get(ClusterLimit::String);
+        self.put(key, self.string_size(key).saturating_add(gap).min(bytes_max));
     }
 
     fn put(&mut self, key: &'a Key, bytes: u64) {
@@ -97,7 +101,9 @@ impl<'a> Rewrites<'a> {
 
     /// The size of the value of `key` if it is stored under the key `to`. Each of its rows contains that name.
     fn size(&self, key: &Key, to: &Key) -> u64 {
-        let current = self.state.keyspace.values.get(key).map_or(0, |it| whole_bytes(to.as_bytes(), &it.value));
+        let values = &self.state.keyspace.values;
+        let records = values.get(key).into_iter().chain(values.deadlines(key));
+        let current: u64 = records.map(|record| whole_bytes(to.as_bytes(), &record.value)).sum();
         current.max(self.bytes.get(key).copied().unwrap_or(0))
     }
 

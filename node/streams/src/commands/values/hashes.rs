@@ -3,11 +3,14 @@
 use minicbor::{Decode, Encode};
 
 use super::access::{Checked, Limit, Reader, Scan, Writer};
+use super::fields::{delete_fields, set_fields};
 use crate::types::blob::Blob;
 use crate::types::datum::Datum;
+use crate::types::events::EventFlag;
 use crate::types::number::{add_floats, parse_float, parse_integer};
 use crate::types::refusal::ValueError;
 use crate::types::value_type::ValueType;
+use crate::value::collection::Collection;
 use crate::value::pages::Item;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -67,29 +70,44 @@ pub enum HashRead {
 
 impl HashWrite {
     pub(super) fn apply(&self, writer: &mut Writer<'_, '_>) -> Checked<Datum> {
-        writer.edit(writer.key(0)?, ValueType::Hash, |hash, _| match self {
-            HashWrite::Set(pairs) => {
-                Ok(Datum::count(pairs.iter().filter(|(field, value)| hash.set(field, value)).count()))
-            }
-            HashWrite::SetIfAbsent(field, value) => {
-                Ok(Datum::flag(hash.get(field).is_none() && hash.set(field, value)))
-            }
-            HashWrite::Delete(fields) => Ok(Datum::count(fields.iter().filter(|field| hash.remove(field)).count())),
-            HashWrite::Increment(field, by) => {
+        let key = writer.key(0)?;
+        match self {
+            HashWrite::Set(pairs) => set_fields(key, pairs, false, writer).map(Datum::count),
+            HashWrite::Delete(fields) => delete_fields(key, fields.iter(), writer).map(Datum::count),
+            HashWrite::SetIfAbsent(field, value) => edit_field(field, "hset", writer, |hash| {
+                let is_set = hash.get(field).is_none() && hash.set(field, value);
+                Ok((Datum::flag(is_set), is_set))
+            }),
+            HashWrite::Increment(field, by) => edit_field(field, "hincrby", writer, |hash| {
                 let number = hash.get(field).map_or(Some(0), parse_integer).ok_or(ValueError::FieldNotAnInteger)?;
                 let sum = number.checked_add(*by).ok_or(ValueError::Overflow)?;
                 hash.set(field, itoa::Buffer::new().format(sum).as_bytes());
-                Ok(Datum::Integer(sum))
-            }
-            HashWrite::IncrementFloat(field, by) => {
+                Ok((Datum::Integer(sum), true))
+            }),
+            HashWrite::IncrementFloat(field, by) => edit_field(field, "hincrbyfloat", writer, |hash| {
                 let number = hash.get(field).unwrap_or(b"0");
                 parse_float(number).ok_or(ValueError::FieldNotAFloat)?;
                 let sum = add_floats(number, by).ok_or(ValueError::NotFinite)?;
                 hash.set(field, sum.as_bytes());
-                Ok(Datum::bytes(sum.as_bytes()))
-            }
-        })
+                Ok((Datum::bytes(sum.as_bytes()), true))
+            }),
+        }
     }
+}
+
+/// Changes one field, which keeps its expiry. `edit` returns the result, and whether it has set the field.
+fn edit_field(
+    field: &Blob,
+    event: &str,
+    writer: &mut Writer<'_, '_>,
+    edit: impl FnOnce(&mut Collection) -> Checked<(Datum, bool)>,
+) -> Checked<Datum> {
+    let key = writer.key(0)?;
+    let (result, is_set) = writer.edit_silently(key, ValueType::Hash, |hash, _| edit(hash))?;
+    if is_set {
+        writer.context.notify_edit(EventFlag::Hash, event, key, [field]);
+    }
+    Ok(result)
 }
 
 fn pairs<'a>(items: impl Iterator<Item = Item<'a>>, limit: &mut Limit) -> Checked<Vec<(Blob, Blob)>> {

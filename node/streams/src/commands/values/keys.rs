@@ -5,17 +5,18 @@ use minicbor::{Decode, Encode};
 use super::access::{Checked, Expiry, Found, Reader, Scan, Writer};
 use super::copy_stream::StreamCopy;
 use crate::commands::common::apply::Stop;
-use crate::levels;
 use crate::limits::{INTEGER_SET_MEMBERS_MAX, WORK_MAX};
 use crate::state::State;
+use crate::types::blob::Blob;
 use crate::types::change::Change;
 use crate::types::cluster_limits::ClusterLimit;
 use crate::types::datum::Datum;
+use crate::types::events::{EventFlag, KeyspaceEvents};
 use crate::types::names::Key;
 use crate::types::number::parse_integer;
 use crate::types::refusal::{Refusal, ValueError};
 use crate::types::value_type::ValueType;
-use crate::value::record::Value;
+use crate::value::record::{Record, Value};
 
 /// The approximate memory of a stream besides its entries, in bytes.
 const STREAM_MEMORY_BYTES: u64 = 960;
@@ -47,6 +48,9 @@ pub enum KeyWrite {
     /// Changes limits of the cluster. The first such command is the [upgrade](State::is_upgraded), even if it changes none.
     #[n(6)]
     SetLimits(#[n(0)] Vec<(ClusterLimit, u64)>),
+    /// Selects the keyspace notifications of the cluster.
+    #[n(7)]
+    SetEvents(#[n(0)] KeyspaceEvents),
 }
 
 /// The options NX, XX, GT and LT of EXPIRE. All that are set must hold.
@@ -93,6 +97,27 @@ pub enum KeyRead {
         #[n(2)]
         kinds: Option<Vec<ValueType>>,
     },
+    /// For each of these fields of a hash, what [`KeyRead::Expiry`] returns for a key.
+    #[n(6)]
+    FieldExpiries {
+        #[n(0)]
+        fields: Vec<Blob>,
+        #[n(1)]
+        is_relative: bool,
+    },
+}
+
+/// The results for the expiry of a key or a field that is missing, and for one that does not expire.
+pub(super) const MISSING: i64 = -2;
+pub(super) const NO_EXPIRY: i64 = -1;
+
+impl ExpireIf {
+    /// Returns true if the expiry `old` may be replaced by `new_ms`. No expiry counts as the latest one.
+    pub(super) fn holds(self, old: Option<u64>, new_ms: u64) -> bool {
+        let old_ms = old.unwrap_or(u64::MAX);
+        let fails = if old.is_some() { self.has_none } else { self.has_one };
+        !(fails || self.is_later && new_ms <= old_ms || self.is_earlier && old_ms <= new_ms)
+    }
 }
 
 impl KeyWrite {
@@ -109,16 +134,17 @@ impl KeyWrite {
                     return Err(Refusal::invalid(limit.name(), "the value is out of range").into());
                 }
                 writer.context.state.keyspace.values.set_limits(changes);
-                writer.context.state.require_level(levels::VERSION_0_4);
                 return Ok(Datum::Ok);
             }
-            KeyWrite::Expire(expiry, ExpireIf { has_none, has_one, is_later, is_earlier }) => {
+            KeyWrite::SetEvents(events) => {
+                writer.context.state.keyspace.values.set_events(events);
+                return Ok(Datum::Ok);
+            }
+            KeyWrite::Expire(expiry, condition) => {
                 let key = writer.key(0)?;
                 let at_ms = expiry.resolve(writer.context)?;
                 let old = writer.expiry(key);
-                let old_ms = old.unwrap_or(u64::MAX);
-                let fails = if old.is_some() { has_none } else { has_one };
-                let applies = exists(key) && !(fails || is_later && at_ms <= old_ms || is_earlier && old_ms <= at_ms);
+                let applies = exists(key) && condition.holds(old, at_ms);
                 let at_ms = old.filter(|_| crate::mutant!(NewExpiryIgnored)).unwrap_or(at_ms);
                 if applies {
                     writer.set_expiry(key, Some(at_ms));
@@ -141,7 +167,10 @@ impl KeyWrite {
                 let to = writer.key(1)?;
                 let applies = exists(from) && (replace || !exists(to));
                 if applies && from != to {
-                    transfer(from, to, matches!(self, KeyWrite::Copy { .. }), writer)?;
+                    let keeps_source = matches!(self, KeyWrite::Copy { .. });
+                    let old = writer.context.state.value_type(to);
+                    transfer(from, to, keeps_source, writer)?;
+                    notify_transfer(from, to, keeps_source, old, writer);
                 }
                 applies
             }
@@ -155,7 +184,11 @@ fn transfer(from: &Key, to: &Key, keeps_source: bool, writer: &mut Writer<'_, '_
     let expires_at_ms = writer.expiry(from);
     if let Found::Value(value) = writer.find(from) {
         let keeps_rows = !keeps_source || crate::mutant!(CopySharesRows);
-        writer.put(to, Some(if keeps_rows { value } else { value.copied() }), expires_at_ms);
+        let transferred = |value: Value| if keeps_rows { value } else { value.copied() };
+        let deadlines = writer.context.state.keyspace.values.deadlines(from).cloned();
+        writer.put(to, Some(transferred(value)), expires_at_ms);
+        let deadlines = deadlines.map(|record| Record { value: transferred(record.value), ..record });
+        writer.context.state.keyspace.values.set_deadlines(to, deadlines);
         if !keeps_source {
             writer.put(from, None, None);
         }
@@ -175,8 +208,23 @@ fn transfer(from: &Key, to: &Key, keeps_source: bool, writer: &mut Writer<'_, '_
     Ok(())
 }
 
+/// Publishes the events of [`transfer`]. `old` is the type that the target had.
+fn notify_transfer(from: &Key, to: &Key, keeps_source: bool, old: Option<ValueType>, writer: &mut Writer<'_, '_>) {
+    // As in Redis, the target always counts as new. A value has published that already, unless it has replaced another.
+    if old.is_some() || writer.context.state.value_type(to) == Some(ValueType::Stream) {
+        writer.context.notify(EventFlag::New, "new", to);
+    }
+    let events: &[(&str, &Key)] = match keeps_source {
+        true => &[("copy_to", to)],
+        false if from.db() == to.db() => &[("rename_from", from), ("rename_to", to)],
+        false => &[("move_from", from), ("move_to", to)],
+    };
+    events.iter().for_each(|(event, key)| writer.context.notify(EventFlag::Generic, event, key));
+    writer.notify_overwritten(to, old);
+}
+
 /// Redis's names, by its default thresholds. Clients only show them.
-fn encoding(value: &Value) -> &'static str {
+fn encoding(value: &Value, has_deadlines: bool) -> &'static str {
     let Some(collection) = value.collection().filter(|it| it.kind != ValueType::String) else {
         return match value {
             Value::String(bytes) if parse_integer(bytes).is_some() => "int",
@@ -195,6 +243,7 @@ fn encoding(value: &Value) -> &'static str {
         {
             "intset"
         }
+        ValueType::Hash if is_small(512) && has_deadlines => "listpackex",
         ValueType::Hash if is_small(512) => "listpack",
         _ if is_small(128) => "listpack",
         ValueType::SortedSet => "skiplist",
@@ -213,26 +262,43 @@ impl KeyRead {
     ) -> Checked<Datum> {
         let record = || state.keyspace.values.get(key?);
         let stream = || state.keyspace.stream(key?);
+        let deadlines = || state.keyspace.values.deadlines(key?);
+        let shown = |at_ms: u64, is_relative: bool| {
+            let ms = match is_relative {
+                true => at_ms.saturating_sub(now_ms.max(state.clock_ms())),
+                false => state.time_offset().to_unix(at_ms),
+            };
+            // A step of the time can move the latest expiry beyond the range of the reply.
+            i64::try_from(ms).unwrap_or(i64::MAX)
+        };
         Ok(match *self {
             KeyRead::Expiry { is_relative } => {
                 Datum::Integer(match key.and_then(|key| state.keyspace.properties(key)) {
-                    None => -2,
-                    Some(found) => found.expires_at_ms.map_or(-1, |at_ms| {
-                        let ms = if is_relative {
-                            at_ms.saturating_sub(now_ms.max(state.clock_ms()))
-                        } else {
-                            state.time_offset().to_unix(at_ms)
-                        };
-                        // A step of the time can move the latest expiry beyond the range of the reply.
-                        i64::try_from(ms).unwrap_or(i64::MAX)
-                    }),
+                    None => MISSING,
+                    Some(found) => found.expires_at_ms.map_or(NO_EXPIRY, |at_ms| shown(at_ms, is_relative)),
                 })
             }
+            KeyRead::FieldExpiries { ref fields, is_relative } => {
+                let key = key.ok_or_else(|| Refusal::invalid("keys", "the operation needs a key"))?;
+                let found = Found::of(state, key);
+                let hash = found.collection(&[ValueType::Hash])?;
+                let of_field = |field: &Blob| match state.keyspace.values.field_expiry(key, field) {
+                    Some(at_ms) => shown(at_ms, is_relative),
+                    None => hash.get(field).map_or(MISSING, |_| NO_EXPIRY),
+                };
+                let results =
+                    fields.iter().map(|field| reader.limit.count(0).map(|()| Datum::Integer(of_field(field))));
+                Datum::Array(results.collect::<Checked<_>>()?)
+            }
             KeyRead::Encoding => Datum::optional(
-                record().map(|it| encoding(&it.value)).or(stream().map(|_| "stream")).map(str::as_bytes),
+                record()
+                    .map(|it| encoding(&it.value, deadlines().is_some()))
+                    .or(stream().map(|_| "stream"))
+                    .map(str::as_bytes),
             ),
             KeyRead::MemoryUsage => {
-                let of_value = record().zip(key).map(|(record, key)| record.memory_bytes(&key.as_bytes().into()));
+                let of_record = |record: Option<&Record>| Some(record?.memory_bytes(&key?.as_bytes().into()));
+                let of_value = of_record(record()).map(|bytes| bytes + of_record(deadlines()).unwrap_or(0));
                 let of_stream = stream().map(|stream| STREAM_MEMORY_BYTES + stream.entries.counters().bytes);
                 of_value.or(of_stream).map_or(Datum::Null, |bytes| Datum::Integer(bytes.cast_signed()))
             }

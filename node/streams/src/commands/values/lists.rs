@@ -5,6 +5,7 @@ use minicbor::{Decode, Encode};
 use super::access::{Checked, Limit, Reader, Writer, ranks};
 use crate::types::blob::Blob;
 use crate::types::datum::Datum;
+use crate::types::events::EventFlag;
 use crate::types::refusal::ValueError;
 use crate::types::value_type::ValueType::List;
 use crate::value::pages::Pages;
@@ -27,6 +28,11 @@ pub enum End {
 }
 
 impl End {
+    /// Chooses the name of an event by this end.
+    pub(super) fn event(self, front: &'static str, back: &'static str) -> &'static str {
+        if self == End::Front { front } else { back }
+    }
+
     /// The ranks of at most `count` items at this end of `len` items.
     pub(super) fn ranks(self, count: u64, len: usize) -> std::ops::Range<usize> {
         let count = count.min(len as u64) as usize;
@@ -156,7 +162,8 @@ impl ListWrite {
         match *self {
             ListWrite::PopFirst(end, count) => {
                 let Some(key) = writer.first_filled(List)? else { return Ok(Datum::NullArray) };
-                let popped = writer.edit(key, List, |list, limit| pop(&mut list.items, end, count, limit))?;
+                let popped =
+                    writer.edit(key, List, self.event(), |list, limit| pop(&mut list.items, end, count, limit))?;
                 Ok(Datum::Array(vec![Datum::bytes(key.as_bytes()), popped]))
             }
             ListWrite::Move { .. } if writer.len(key, List)? == 0 => Ok(Datum::Null),
@@ -168,7 +175,7 @@ impl ListWrite {
                         push(list, to, element);
                     }
                 };
-                let popped = writer.edit(key, List, |list, limit| {
+                let popped = writer.edit_silently(key, List, |list, limit| {
                     // In one edit, so that a list with one element keeps its expiry.
                     pop(&mut list.items, from, None, limit).inspect(|it| {
                         if key == target {
@@ -177,23 +184,40 @@ impl ListWrite {
                     })
                 })?;
                 if key != target {
-                    writer.edit(target, List, |list, _| {
+                    writer.edit_silently(target, List, |list, _| {
                         put(&mut list.items, &popped);
                         Ok(())
                     })?;
                 }
+                writer.context.notify(EventFlag::List, to.event("lpush", "rpush"), target);
+                writer.context.notify_edit(EventFlag::List, self.event(), key, []);
                 Ok(popped)
             }
             ListWrite::Trim(start, stop) => {
                 let len = writer.len(key, List)?;
                 if 0 < len && ranks(start, stop, len).len() == len {
-                    // As in Redis, WATCH notices a trim that removes nothing. Setting the same expiry marks the key as changed.
-                    writer.set_expiry(key, writer.expiry(key));
+                    // As in Redis, WATCH notices a trim that removes nothing.
+                    writer.touch(key);
+                    writer.context.notify(EventFlag::List, self.event(), key);
                     return Ok(Datum::Ok);
                 }
-                writer.edit(key, List, |list, limit| self.change(&mut list.items, limit))
+                writer.edit(key, List, self.event(), |list, limit| self.change(&mut list.items, limit))
             }
-            _ => writer.edit(key, List, |list, limit| self.change(&mut list.items, limit)),
+            _ => writer.edit(key, List, self.event(), |list, limit| self.change(&mut list.items, limit)),
+        }
+    }
+
+    /// The keyspace notification for the list that it changes first.
+    fn event(&self) -> &'static str {
+        match self {
+            ListWrite::Push { end, .. } => end.event("lpush", "rpush"),
+            ListWrite::Pop(end, _) | ListWrite::PopFirst(end, _) | ListWrite::Move { from: end, .. } => {
+                end.event("lpop", "rpop")
+            }
+            ListWrite::Set(..) => "lset",
+            ListWrite::Insert { .. } => "linsert",
+            ListWrite::Remove(..) => "lrem",
+            ListWrite::Trim(..) => "ltrim",
         }
     }
 

@@ -4,9 +4,11 @@
 //! of a type defines its operations. The numbers of the operations are part of the log, and must never change.
 
 mod access;
+mod bits;
 mod channels;
 mod copy_stream;
 mod disk_space;
+mod fields;
 mod hashes;
 mod keys;
 mod lists;
@@ -19,7 +21,9 @@ use minicbor::{Decode, Encode};
 
 pub use self::access::{Expiry, Scan};
 use self::access::{Found, Reader, Writer, spend_on};
+pub use self::bits::{BitField, BitRange, BitRead, BitStep, BitWrite, Overflow};
 pub use self::channels::ChannelRead;
+pub use self::fields::FieldWrite;
 pub use self::hashes::{HashRead, HashWrite};
 pub use self::keys::{ExpireIf, KeyRead, KeyWrite};
 pub use self::lists::{End, ListRead, ListWrite};
@@ -27,7 +31,7 @@ pub use self::sets::{SetOperation, SetRead, SetWrite};
 pub use self::sorted_sets::{
     AddMembers, Aggregate, Combination, Interval, NameBound, Selection, SortedSetRead, SortedSetWrite,
 };
-pub use self::strings::{NewExpiry, SetIf, StringRead, StringWrite};
+pub use self::strings::{Comparison, NewExpiry, SetIf, StringRead, StringWrite};
 use super::common::apply::{Apply, Context, Stop};
 use super::subscribers::{self, Counts};
 use crate::encoding::digest::Summary;
@@ -97,6 +101,7 @@ operations! {
     /// The operation of [`WriteValues`].
     ValueWrite {
         0 Key(KeyWrite), 1 String(StringWrite), 2 Hash(HashWrite), 3 List(ListWrite), 4 Set(SetWrite), 5 SortedSet(SortedSetWrite),
+        6 Bit(BitWrite), 7 Field(FieldWrite),
     }
 }
 
@@ -104,7 +109,34 @@ operations! {
     /// The operation of [`ReadValues`].
     ValueRead {
         0 Key(KeyRead), 1 String(StringRead), 2 Hash(HashRead), 3 List(ListRead), 4 Set(SetRead), 5 SortedSet(SortedSetRead),
-        6 Channel(ChannelRead),
+        6 Channel(ChannelRead), 7 Bit(BitRead),
+    }
+}
+
+impl ValueWrite {
+    /// The feature level that a node needs to decode the operation.
+    pub(super) fn feature_level(&self) -> u32 {
+        match self {
+            ValueWrite::Key(KeyWrite::SetLimits(_) | KeyWrite::SetEvents(_))
+            | ValueWrite::String(
+                StringWrite::CompareAndSet { .. } | StringWrite::DeleteIf(_) | StringWrite::SetManyAndExpire { .. },
+            )
+            | ValueWrite::Bit(_)
+            | ValueWrite::Field(_) => levels::VERSION_0_4,
+            _ => levels::WITH_VALUES,
+        }
+    }
+}
+
+impl ValueRead {
+    /// The feature level that a node needs to decode the operation.
+    pub(super) fn feature_level(&self) -> u32 {
+        match self {
+            ValueRead::Key(KeyRead::FieldExpiries { .. })
+            | ValueRead::String(StringRead::Digest)
+            | ValueRead::Bit(_) => levels::VERSION_0_4,
+            _ => levels::WITH_VALUES,
+        }
     }
 }
 
@@ -172,9 +204,11 @@ impl Apply for WriteValues {
             ValueWrite::List(operation) => operation.apply(writer)?,
             ValueWrite::Set(operation) => operation.apply(writer)?,
             ValueWrite::SortedSet(operation) => operation.apply(writer)?,
+            ValueWrite::Bit(operation) => operation.apply(writer)?,
+            ValueWrite::Field(operation) => operation.apply(writer)?,
         };
         spend_on(&result, &mut context.budget);
-        context.state.require_level(levels::WITH_VALUES);
+        context.state.require_level(self.operation.feature_level());
         Ok(ValuesWritten(result))
     }
 }
@@ -233,6 +267,7 @@ impl ValuePlan {
             ValueRead::List(operation) => operation.answer(reader)?,
             ValueRead::Set(operation) => operation.answer(reader)?,
             ValueRead::SortedSet(operation) => operation.answer(reader)?,
+            ValueRead::Bit(operation) => operation.answer(reader)?,
             ValueRead::Channel(operation) => operation.answer(&self.subscribers, &mut reader.limit)?,
         };
         reader.settle(&result, budget);

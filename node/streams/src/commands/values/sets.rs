@@ -110,15 +110,14 @@ impl SetWrite {
     pub(super) fn apply(&self, writer: &mut Writer<'_, '_>) -> Checked<Datum> {
         let key = writer.key(0)?;
         match self {
-            SetWrite::Add(members) => {
-                writer.edit(key, Set, |set, _| Ok(Datum::count(members.iter().filter(|it| set.set(it, b"")).count())))
-            }
-            SetWrite::Remove(members) => {
-                writer.edit(key, Set, |set, _| Ok(Datum::count(members.iter().filter(|it| set.remove(it)).count())))
-            }
+            SetWrite::Add(members) => writer.edit(key, Set, "sadd", |set, _| {
+                Ok(Datum::count(members.iter().filter(|it| set.set(it, b"")).count()))
+            }),
+            SetWrite::Remove(members) => writer
+                .edit(key, Set, "srem", |set, _| Ok(Datum::count(members.iter().filter(|it| set.remove(it)).count()))),
             SetWrite::Pop(count) => {
                 let mut random = writer.random(key, writer.len(key, Set)?);
-                let mut members = writer.edit(key, Set, |set, limit| {
+                let mut members = writer.edit(key, Set, "spop", |set, limit| {
                     let count = count.unwrap_or(1).min(set.len() as u64) as i64;
                     let members = set_of(random.choose(set, count).map(|(member, _)| member), limit)?;
                     Ok(members.into_iter().filter(|member| set.remove(member)).collect::<Vec<_>>())
@@ -131,16 +130,21 @@ impl SetWrite {
                 writer.len(target, Set)?;
                 let take =
                     |set: &mut Collection| if key == target { set.get(member).is_some() } else { set.remove(member) };
-                let is_moved = writer.edit(key, Set, |set, _| Ok(take(set)))?;
+                let is_moved = writer.edit(key, Set, "srem", |set, _| Ok(take(set)))?;
                 if is_moved {
-                    writer.edit(target, Set, |set, _| Ok(set.set(member, b"")))?;
+                    writer.edit(target, Set, "sadd", |set, _| Ok(set.set(member, b"")))?;
                 }
                 Ok(Datum::flag(is_moved))
             }
             SetWrite::Store(operation) => {
                 let found = writer.find_from(1);
                 let sets = collections(&found, &[Set])?;
-                writer.store(Collection::from_members(&operation.members(&sets).collect::<Vec<_>>()))
+                let event = match operation {
+                    SetOperation::Union => "sunionstore",
+                    SetOperation::Intersection => "sinterstore",
+                    SetOperation::Difference => "sdiffstore",
+                };
+                writer.store(Collection::from_members(&operation.members(&sets).collect::<Vec<_>>()), event)
             }
         }
     }

@@ -236,7 +236,7 @@ impl AddMembers {
         let mut last = None;
         for (given, member) in &self.members {
             let old = set.score(member);
-            if self.condition.is_some_and(|condition| old.is_some() != (condition == SetIf::Present)) {
+            if self.condition.is_some_and(|condition| !condition.holds(old.is_some())) {
                 continue;
             }
             let score = old.filter(|_| self.increments).map_or(*given, |old| Score(old.0 + given.0));
@@ -291,20 +291,40 @@ fn pair((member, score): (Blob, Score)) -> Vec<Datum> {
 }
 
 impl SortedSetWrite {
+    /// Its keyspace notification.
+    fn event(&self) -> &'static str {
+        match self {
+            SortedSetWrite::Add(add) if add.increments => "zincr",
+            SortedSetWrite::Add(_) => "zadd",
+            SortedSetWrite::Remove(_) => "zrem",
+            SortedSetWrite::RemoveInterval(Interval::Ranks(..)) => "zremrangebyrank",
+            SortedSetWrite::RemoveInterval(Interval::Scores(..)) => "zremrangebyscore",
+            SortedSetWrite::RemoveInterval(Interval::Names(..)) => "zremrangebylex",
+            SortedSetWrite::Pop(end, _) | SortedSetWrite::PopFirst(end, _) => end.event("zpopmin", "zpopmax"),
+            SortedSetWrite::StoreSelection(_) => "zrangestore",
+            SortedSetWrite::StoreCombination(combination) => match combination.operation {
+                SetOperation::Union => "zunionstore",
+                SetOperation::Intersection => "zinterstore",
+                SetOperation::Difference => "zdiffstore",
+            },
+        }
+    }
+
     pub(super) fn apply(&self, writer: &mut Writer<'_, '_>) -> Checked<Datum> {
+        let event = self.event();
         let key = writer.key(0)?;
         match self {
-            SortedSetWrite::Add(add) => writer.edit(key, SortedSet, |set, _| add.apply(set)),
-            SortedSetWrite::Remove(members) => writer.edit(key, SortedSet, |set, _| {
+            SortedSetWrite::Add(add) => writer.edit(key, SortedSet, event, |set, _| add.apply(set)),
+            SortedSetWrite::Remove(members) => writer.edit(key, SortedSet, event, |set, _| {
                 Ok(Datum::count(members.iter().filter(|member| set.remove_member(member)).count()))
             }),
-            SortedSetWrite::RemoveInterval(interval) => writer.edit(key, SortedSet, |set, _| {
+            SortedSetWrite::RemoveInterval(interval) => writer.edit(key, SortedSet, event, |set, _| {
                 let ranks = interval.ranks(set);
                 set.remove_ranks(ranks.clone());
                 Ok(Datum::count(ranks.len()))
             }),
             SortedSetWrite::Pop(end, count) => {
-                let popped = writer.edit(key, SortedSet, |set, limit| pop(set, *end, *count, limit))?;
+                let popped = writer.edit(key, SortedSet, event, |set, limit| pop(set, *end, *count, limit))?;
                 Ok(if count.is_some() {
                     Datum::Scored(popped)
                 } else {
@@ -313,8 +333,10 @@ impl SortedSetWrite {
             }
             SortedSetWrite::PopFirst(end, count) => {
                 let Some(key) = writer.first_filled(SortedSet)? else { return Ok(Datum::NullArray) };
-                let pairs =
-                    writer.edit(key, SortedSet, |set, limit| pop(set, *end, *count, limit))?.into_iter().map(pair);
+                let pairs = writer
+                    .edit(key, SortedSet, event, |set, limit| pop(set, *end, *count, limit))?
+                    .into_iter()
+                    .map(pair);
                 let mut result = vec![Datum::bytes(key.as_bytes())];
                 match count {
                     Some(_) => result.push(Datum::Array(pairs.map(Datum::Array).collect())),
@@ -326,14 +348,14 @@ impl SortedSetWrite {
                 let found = writer.find(writer.key(1)?);
                 let set = found.collection(&[SortedSet])?;
                 let members: Vec<_> = set.items.range(selection.ranks(&set), false).map(with_score).collect();
-                writer.store(Collection::from_scored(&members))
+                writer.store(Collection::from_scored(&members), event)
             }
             SortedSetWrite::StoreCombination(combination) => {
                 let found = writer.find_from(1);
                 let sets = collections(&found, &[SortedSet, Set])?;
                 let mut members = combination.members(&sets);
                 members.iter_mut().for_each(|(score, _)| *score = stored(*score));
-                writer.store(Collection::from_scored(&members))
+                writer.store(Collection::from_scored(&members), event)
             }
         }
     }

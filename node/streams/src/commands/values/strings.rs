@@ -1,11 +1,13 @@
 //! Operations on strings.
 
 use minicbor::{Decode, Encode};
+use xxhash_rust::xxh3::Xxh3;
 
 use super::access::{Checked, Expiry, Reader, Writer};
 use crate::types::blob::Blob;
 use crate::types::cluster_limits::ClusterLimit;
 use crate::types::datum::Datum;
+use crate::types::events::EventFlag;
 use crate::types::names::Key;
 use crate::types::number::{add_floats, parse_float, parse_integer};
 use crate::types::refusal::ValueError;
@@ -55,6 +57,46 @@ pub enum StringWrite {
         #[n(1)]
         bytes: Blob,
     },
+    /// SET with IFEQ, IFNE, IFDEQ or IFDNE. The comparison must hold besides the condition.
+    #[n(8)]
+    CompareAndSet {
+        #[n(0)]
+        value: Blob,
+        #[n(1)]
+        condition: Option<SetIf>,
+        #[n(2)]
+        expiry: NewExpiry,
+        #[n(3)]
+        get: bool,
+        #[n(4)]
+        comparison: Comparison,
+    },
+    /// DELEX. Without a comparison it deletes a key of any type.
+    #[n(9)]
+    DeleteIf(#[n(0)] Option<Comparison>),
+    /// MSETEX, with one value for each key. It sets all keys if the condition holds for each, and otherwise none.
+    #[n(10)]
+    SetManyAndExpire {
+        #[n(0)]
+        values: Vec<Blob>,
+        #[n(1)]
+        condition: Option<SetIf>,
+        #[n(2)]
+        expiry: NewExpiry,
+    },
+}
+
+/// A condition on the current string. A missing one differs from all strings.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Comparison {
+    #[n(0)]
+    pub operand: Blob,
+    /// The operand is a result of DIGEST, and not a string.
+    #[n(1)]
+    pub is_digest: bool,
+    /// It holds if the string is equal, and not if it differs.
+    #[n(2)]
+    pub if_equal: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -88,6 +130,40 @@ pub enum StringRead {
     /// GETRANGE.
     #[n(3)]
     Range(#[n(0)] i64, #[n(1)] i64),
+    #[n(4)]
+    Digest,
+}
+
+const SET: (EventFlag, &str) = (EventFlag::String, "set");
+const EXPIRE: (EventFlag, &str) = (EventFlag::Generic, "expire");
+
+/// The result of DIGEST: 16 hexadecimal digits.
+fn digest(string: Text<'_>) -> String {
+    let mut hasher = Xxh3::new();
+    string.pieces(0..string.len()).for_each(|piece| hasher.update(piece));
+    format!("{:016x}", hasher.digest())
+}
+
+impl Comparison {
+    fn holds(&self, key: &Key, writer: &mut Writer<'_, '_>) -> Checked<bool> {
+        let found = writer.find(key);
+        let is_equal = match found.string()? {
+            None => false,
+            Some(_) if self.is_digest && self.operand.len() != 16 => return Err(ValueError::InvalidDigest.into()),
+            Some(string) if self.is_digest => {
+                writer.count_bytes(string.len());
+                digest(string).as_bytes().eq_ignore_ascii_case(&self.operand)
+            }
+            Some(string) => string.len() == self.operand.len() && string.range(0..string.len()) == self.operand,
+        };
+        Ok(is_equal == self.if_equal)
+    }
+}
+
+impl SetIf {
+    pub(super) fn holds(self, exists: bool) -> bool {
+        exists == (self == SetIf::Present)
+    }
 }
 
 impl NewExpiry {
@@ -100,7 +176,7 @@ impl NewExpiry {
     }
 }
 
-fn check_length(writer: &Writer<'_, '_>, length: u64) -> Checked<()> {
+pub(super) fn check_length(writer: &Writer<'_, '_>, length: u64) -> Checked<()> {
     let bytes_max = writer.context.state.limits_in_log().get(ClusterLimit::String);
     if length <= bytes_max { Ok(()) } else { Err(ValueError::StringTooLong.into()) }
 }
@@ -112,7 +188,7 @@ fn value_of(bytes: Blob, whole_bytes_max: usize, writer: &Writer<'_, '_>) -> Opt
 }
 
 /// APPEND if there is no offset, and otherwise SETRANGE. Returns the new length.
-fn write_part(offset: Option<u64>, part: &[u8], key: &Key, writer: &mut Writer<'_, '_>) -> Checked<Datum> {
+pub(super) fn write_part(offset: Option<u64>, part: &[u8], key: &Key, writer: &mut Writer<'_, '_>) -> Checked<Datum> {
     let found = writer.find(key);
     let old = found.string()?;
     let old_len = old.map_or(0, Text::len);
@@ -126,7 +202,7 @@ fn write_part(offset: Option<u64>, part: &[u8], key: &Key, writer: &mut Writer<'
     if let Some(Text::Chunks(_)) = old {
         drop(found);
         writer.count_bytes(len - old_len + part.len());
-        writer.edit(key, ValueType::String, |chunks, _| {
+        writer.edit_silently(key, ValueType::String, |chunks, _| {
             chunks.write_at(range.start, part);
             Ok(())
         })?;
@@ -141,15 +217,40 @@ fn write_part(offset: Option<u64>, part: &[u8], key: &Key, writer: &mut Writer<'
     Ok(Datum::count(len))
 }
 
+/// Sets all keys of the command if the condition holds for each, and returns true then.
+fn set_many(
+    values: &[Blob],
+    condition: Option<SetIf>,
+    expiry: NewExpiry,
+    writer: &mut Writer<'_, '_>,
+) -> Checked<bool> {
+    values.iter().try_for_each(|value| check_length(writer, value.len() as u64))?;
+    // An invalid time is refused even if the condition does not hold.
+    expiry.resolve(writer, writer.key(0)?)?;
+    let exists = |key| writer.context.state.value_type(key).is_some();
+    if condition.is_some_and(|condition| !writer.keys.iter().all(|key| condition.holds(exists(key)))) {
+        return Ok(false);
+    }
+    let events: &[_] = if matches!(expiry, NewExpiry::Set(_)) { &[EXPIRE, SET] } else { &[SET] };
+    for (key, value) in writer.keys.iter().zip(values) {
+        writer.replace(key, value_of(value.clone(), WHOLE_BYTES_MAX, writer), expiry.resolve(writer, key)?, events);
+    }
+    Ok(true)
+}
+
 impl StringWrite {
     pub(super) fn apply(&self, writer: &mut Writer<'_, '_>) -> Checked<Datum> {
         let key = writer.key(0)?;
         let exists = |key| writer.context.state.value_type(key).is_some();
         match self {
-            StringWrite::Set { value, condition, expiry, get } => {
+            StringWrite::Set { value, condition, expiry, get }
+            | StringWrite::CompareAndSet { value, condition, expiry, get, .. } => {
                 check_length(writer, value.len() as u64)?;
                 let expires_at_ms = expiry.resolve(writer, key)?;
-                let holds = condition.is_none_or(|condition| exists(key) == (condition == SetIf::Present));
+                let mut holds = condition.is_none_or(|condition| condition.holds(exists(key)));
+                if let (true, StringWrite::CompareAndSet { comparison, .. }) = (holds, self) {
+                    holds = comparison.holds(key, writer)?;
+                }
                 let result = match (get, holds) {
                     (true, _) => {
                         let found = writer.find(key);
@@ -159,22 +260,40 @@ impl StringWrite {
                     (false, false) => Datum::Null,
                 };
                 if holds {
-                    writer.put(key, value_of(value.clone(), WHOLE_BYTES_MAX, writer), expires_at_ms);
+                    let events: &[_] = if matches!(expiry, NewExpiry::Set(_)) { &[SET, EXPIRE] } else { &[SET] };
+                    writer.replace(key, value_of(value.clone(), WHOLE_BYTES_MAX, writer), expires_at_ms, events);
                 }
                 Ok(result)
             }
-            StringWrite::SetMany { values, if_all_absent } => {
-                values.iter().try_for_each(|value| check_length(writer, value.len() as u64))?;
-                if *if_all_absent && writer.keys.iter().any(exists) {
-                    return Ok(Datum::flag(false));
-                }
-                for (key, value) in writer.keys.iter().zip(values) {
-                    writer.put(key, value_of(value.clone(), WHOLE_BYTES_MAX, writer), None);
-                }
-                Ok(if *if_all_absent { Datum::flag(true) } else { Datum::Ok })
+            StringWrite::SetMany { values, if_all_absent: true } => {
+                set_many(values, Some(SetIf::Absent), NewExpiry::Remove, writer).map(Datum::flag)
             }
-            StringWrite::Append(part) => write_part(None, part, key, writer),
-            StringWrite::SetRange { offset, bytes } => write_part(Some(*offset), bytes, key, writer),
+            StringWrite::SetMany { values, .. } => set_many(values, None, NewExpiry::Remove, writer).map(|_| Datum::Ok),
+            StringWrite::SetManyAndExpire { values, condition, expiry } => {
+                set_many(values, *condition, *expiry, writer).map(Datum::flag)
+            }
+            StringWrite::Append(part) => {
+                write_part(None, part, key, writer).inspect(|_| writer.context.notify(EventFlag::String, "append", key))
+            }
+            StringWrite::SetRange { offset, bytes } => {
+                let length = write_part(Some(*offset), bytes, key, writer)?;
+                if !bytes.is_empty() {
+                    writer.context.notify(EventFlag::String, "setrange", key);
+                }
+                Ok(length)
+            }
+            StringWrite::DeleteIf(comparison) => {
+                let holds = match (writer.context.state.value_type(key), comparison) {
+                    (None, _) => false,
+                    (Some(_), None) => true,
+                    (Some(ValueType::String), Some(comparison)) => comparison.holds(key, writer)?,
+                    (Some(_), Some(_)) => return Err(ValueError::NotAString.into()),
+                };
+                if holds {
+                    writer.delete(key);
+                }
+                Ok(Datum::flag(holds))
+            }
             _ => self.change(writer.find(key).string()?, key, writer),
         }
     }
@@ -183,9 +302,12 @@ impl StringWrite {
     fn change(&self, old: Option<Text<'_>>, key: &Key, writer: &mut Writer<'_, '_>) -> Checked<Datum> {
         // A string of chunks is too long for a number.
         let number = old.map_or(&b"0"[..], |old| if let Text::Whole(bytes) = old { bytes } else { b"" });
-        let (new, result) = match self {
+        let (new, result, event) = match self {
             StringWrite::Set { .. }
+            | StringWrite::CompareAndSet { .. }
             | StringWrite::SetMany { .. }
+            | StringWrite::SetManyAndExpire { .. }
+            | StringWrite::DeleteIf(_)
             | StringWrite::Append(_)
             | StringWrite::SetRange { .. } => return Ok(Datum::Null),
             StringWrite::GetAndExpire(_) | StringWrite::GetAndDelete if old.is_none() => return Ok(Datum::Null),
@@ -194,22 +316,25 @@ impl StringWrite {
                 let at_ms = expiry.resolve(writer, key)?;
                 if at_ms != writer.expiry(key) {
                     writer.set_expiry(key, at_ms);
+                } else if matches!(expiry, NewExpiry::Set(_)) {
+                    writer.context.notify(EventFlag::Generic, "expire", key);
                 }
                 return Ok(result);
             }
-            StringWrite::GetAndDelete => return writer.limit.string(old).inspect(|_| writer.put(key, None, None)),
+            StringWrite::GetAndDelete => return writer.limit.string(old).inspect(|_| writer.delete(key)),
             StringWrite::Increment(by) => {
                 let number = parse_integer(number).ok_or(ValueError::NotAnInteger)?;
                 let sum = number.checked_add(*by).ok_or(ValueError::Overflow)?;
-                (itoa::Buffer::new().format(sum).into(), Datum::Integer(sum))
+                (itoa::Buffer::new().format(sum).into(), Datum::Integer(sum), "incrby")
             }
             StringWrite::IncrementFloat(by) => {
                 parse_float(number).and(parse_float(by)).ok_or(ValueError::NotAFloat)?;
                 let sum = Blob::from(add_floats(number, by).ok_or(ValueError::NotFinite)?.as_str());
-                (sum.clone(), Datum::Bytes(sum))
+                (sum.clone(), Datum::Bytes(sum), "incrbyfloat")
             }
         };
         writer.put(key, Some(Value::String(new)), writer.expiry(key));
+        writer.context.notify(EventFlag::String, event, key);
         Ok(result)
     }
 }
@@ -224,6 +349,10 @@ impl StringRead {
                 strings.collect::<Checked<_>>().map(Datum::Array)
             }
             StringRead::Length => Ok(Datum::count(first.string()?.map_or(0, Text::len))),
+            StringRead::Digest => Ok(first.string()?.map_or(Datum::Null, |string| {
+                reader.count_bytes(string.len());
+                Datum::bytes(digest(string).as_bytes())
+            })),
             StringRead::Range(start, stop) => {
                 let string = first.string()?;
                 let len = string.map_or(0, Text::len);

@@ -1,10 +1,10 @@
 //! Estimates how long a command takes, so that a node can run a long one on another thread. It affects only timing.
 
-use super::access::{Found, ranks};
+use super::access::{ELEMENT_BYTES, Found, ranks};
 use super::lists::COMPARISONS_PER_ELEMENT;
 use super::{
-    HashRead, ListRead, ListWrite, SetRead, SetWrite, SortedSetRead, SortedSetWrite, ValuePlan, ValueRead, ValueWrite,
-    WriteValues,
+    BitRead, Comparison, HashRead, ListRead, ListWrite, SetRead, SetWrite, SortedSetRead, SortedSetWrite, StringRead,
+    StringWrite, ValuePlan, ValueRead, ValueWrite, WriteValues,
 };
 use crate::commands::Command;
 use crate::limits::PIPELINE_ELEMENTS_MAX;
@@ -16,13 +16,18 @@ use crate::value::record::Value;
 const LARGE_ITEMS: usize = 10_000;
 
 impl State {
-    /// Returns true if a command examines or removes more than `PIPELINE_ELEMENTS_MAX` elements of values.
-    pub fn is_heavy(&self, command: &Command) -> bool {
+    /// Returns true if a command examines or removes more than `PIPELINE_ELEMENTS_MAX` elements of values, including the fields
+    /// that have expired at `now_ms`.
+    pub fn is_heavy(&self, command: &Command, now_ms: u64) -> bool {
         if self.keyspace.values.is_unused() {
             return false;
         }
-        let visits =
-            |operation: &Command| if let Command::WriteValues(write) = operation { self.visits(write) } else { 0 };
+        let values = &self.keyspace.values;
+        let visits = |operation: &Command| {
+            let keys = if values.may_have_expired(now_ms) { operation.keys() } else { Vec::new() };
+            let expired: usize = keys.into_iter().map(|key| values.count_expired_fields(key, now_ms)).sum();
+            expired as u64 + if let Command::WriteValues(write) = operation { self.visits(write) } else { 0 }
+        };
         // A pipeline ends after the request that exceeds this.
         PIPELINE_ELEMENTS_MAX < command.operations_and_effects().map(visits).sum()
     }
@@ -49,9 +54,18 @@ impl State {
                 let sets = values.filter(is_large).filter_map(Value::collection);
                 sets.map(|set| interval.ranks(&set).len() as u64).sum()
             }
+            ValueWrite::String(
+                StringWrite::CompareAndSet { comparison: Comparison { is_digest: true, .. }, .. }
+                | StringWrite::DeleteIf(Some(Comparison { is_digest: true, .. })),
+            ) => values.map(string_elements).sum(),
             _ => 0,
         }
     }
+}
+
+/// The work of examining all bytes of a string.
+fn string_elements(value: &Value) -> u64 {
+    value.text().map_or(0, |string| string.len() as u64 / ELEMENT_BYTES)
 }
 
 impl ValuePlan {
@@ -59,6 +73,11 @@ impl ValuePlan {
     pub(in crate::commands) fn is_heavy(&self) -> bool {
         let values =
             self.found.iter().filter_map(|found| if let Found::Value(value) = found { Some(value) } else { None });
+        if let ValueRead::String(StringRead::Digest) | ValueRead::Bit(BitRead::Count(_) | BitRead::Position(..)) =
+            self.operation
+        {
+            return PIPELINE_ELEMENTS_MAX < values.map(string_elements).sum();
+        }
         let elements: u64 = values.clone().map(|value| value.len() as u64).sum();
         if elements <= PIPELINE_ELEMENTS_MAX {
             return false;

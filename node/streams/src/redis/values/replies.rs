@@ -33,7 +33,7 @@ pub(in crate::redis) fn reply(command: &Command, outcome: &Outcome, _: &mut Payl
 }
 
 /// The reply from `convert`, or the error for a refusal.
-pub(super) fn reply_with(command: &Command, outcome: &Outcome, convert: fn(&Datum) -> Resp) -> Resp {
+pub(super) fn reply_with(command: &Command, outcome: &Outcome, convert: impl FnOnce(&Datum) -> Resp) -> Resp {
     match (command, outcome) {
         (_, Ok(Reply::ValuesWritten(ValuesWritten(result)) | Reply::Answer(Answer::Values(result)))) => convert(result),
         (_, Ok(_)) => encode::mismatched(),

@@ -16,6 +16,16 @@ use crate::types::number::{Score, parse_float};
 /// The default of COUNT in scans.
 const SCAN_COUNT: u32 = 10;
 
+/// An option that sets an expiry: its word, its unit in milliseconds, and its kind.
+pub(super) type TimeOption = (&'static str, i64, fn(i64) -> Expiry);
+
+pub(super) const TIME_OPTIONS: [TimeOption; 4] = [
+    ("EX", 1_000, Expiry::AfterMs),
+    ("PX", 1, Expiry::AfterMs),
+    ("EXAT", 1_000, Expiry::AtMs),
+    ("PXAT", 1, Expiry::AtMs),
+];
+
 /// The execution of a write: `writes!(parser)`, or `writes!(parser, encoder)`.
 macro_rules! writes {
     ($parse:expr) => {
@@ -191,6 +201,12 @@ impl<'r> Request<'r> {
     pub(super) fn at_least(&mut self, min: u64, error: &str) -> Parsed<u64> {
         let found = number(self.next()?).and_then(|number| u64::try_from(number).ok());
         found.filter(|number| min <= *number).ok_or_else(|| ErrorReply::err(error))
+    }
+
+    /// Takes a positive number of 32 bits. `error` is the text for any other argument.
+    pub(super) fn count(&mut self, error: &str) -> Parsed<usize> {
+        let count = i32::try_from(self.at_least(1, error)?).map_err(|_| ErrorReply::err(error))?;
+        Ok(count as usize)
     }
 
     /// Takes the count of a pop, if there is one.

@@ -1,9 +1,9 @@
 //! Commands on strings.
 
 use super::replies::reply_with;
-use super::request::{Request, reads, writes};
-use crate::commands::values::Expiry::{self, AfterMs, AtMs};
-use crate::commands::values::{NewExpiry, SetIf, StringRead, StringWrite};
+use super::request::{Request, TIME_OPTIONS, TimeOption, reads, writes};
+use crate::commands::values::Expiry::AfterMs;
+use crate::commands::values::{Comparison, KeyRead, NewExpiry, SetIf, StringRead, StringWrite};
 use crate::commands::{Command, Outcome};
 use crate::redis::arguments::{ErrorReply, Parsed};
 use crate::redis::encode::Payloads;
@@ -22,6 +22,13 @@ pub(crate) const ROWS: &[CommandSpec] = &[
     spec("decrby", 3, "write denyoom fast @string", writes!(decrby))
         .keys(FIRST, READ_WRITE)
         .docs("string", "1.0.0", "Subtracts from an integer.", "key decrement:integer"),
+    spec("delex", -2, "write fast @string", writes!(delex))
+        .keys(FIRST, WRITE)
+        .docs("string", "8.4.0", "Deletes a key, perhaps only if its string has a value or a digest.",
+            "key [condition(IFEQ ifeq-value|IFNE ifne-value|IFDEQ ifdeq-digest|IFDNE ifdne-digest)]"),
+    spec("digest", 2, "readonly fast @string", reads!(|it| it.key()?.then(StringRead::Digest)))
+        .keys(FIRST, READ)
+        .docs("string", "8.4.0", "Returns a hash of a string.", "key"),
     spec("get", 2, "readonly fast @string", reads!(|it| it.key()?.then(StringRead::Get)))
         .keys(FIRST, READ)
         .docs("string", "1.0.0", "Returns a string.", "key"),
@@ -56,6 +63,11 @@ pub(crate) const ROWS: &[CommandSpec] = &[
     spec("mset", -3, "write denyoom @string", writes!(|it| mset(it, false)))
         .keys(KeyPositions::Pairs, WRITE)
         .docs("string", "1.0.1", "Sets several strings.", "data(key value) ..."),
+    spec("msetex", -4, "write denyoom @string", writes!(msetex))
+        .keys(KeyPositions::CountedPairs, WRITE)
+        .docs("string", "8.4.0", "Sets several strings with one expiry.",
+            "numkeys:integer data(key value) ... [condition(NX|XX)] [expiration(EX seconds:integer|PX \
+             milliseconds:integer|EXAT unix-time-seconds:unix-time|PXAT unix-time-milliseconds:unix-time|KEEPTTL)]"),
     spec("msetnx", -3, "write denyoom @string", writes!(|it| mset(it, true)))
         .keys(KeyPositions::Pairs, WRITE)
         .docs("string", "1.0.1", "Sets several strings if none of their keys exists.", "data(key value) ..."),
@@ -65,8 +77,9 @@ pub(crate) const ROWS: &[CommandSpec] = &[
     spec("set", -3, "write denyoom @string", writes!(set))
         .keys(FIRST, WRITE)
         .docs("string", "1.0.0", "Sets a string.",
-            "key value [condition(NX|XX)] [GET] [expiration(EX seconds:integer|PX milliseconds:integer|EXAT \
-             unix-time-seconds:unix-time|PXAT unix-time-milliseconds:unix-time|KEEPTTL)]"),
+            "key value [condition(NX|XX|IFEQ ifeq-value|IFNE ifne-value|IFDEQ ifdeq-digest|IFDNE ifdne-digest)] [GET] \
+             [expiration(EX seconds:integer|PX milliseconds:integer|EXAT unix-time-seconds:unix-time|PXAT \
+             unix-time-milliseconds:unix-time|KEEPTTL)]"),
     spec("setex", 4, "write denyoom @string", writes!(|it| setex(it, 1_000)))
         .keys(FIRST, WRITE)
         .docs("string", "2.0.0", "Sets a string that expires.", "key seconds:integer value"),
@@ -84,11 +97,9 @@ pub(crate) const ROWS: &[CommandSpec] = &[
         .docs("string", "1.0.0", "Returns a part of a string.", "key start:integer end:integer"),
 ];
 
-/// An option that sets an expiry: its word, its unit in milliseconds, and its kind.
-type TimeOption = (&'static str, i64, fn(i64) -> Expiry);
-
-const TIME_OPTIONS: [TimeOption; 4] =
-    [("EX", 1_000, AfterMs), ("PX", 1, AfterMs), ("EXAT", 1_000, AtMs), ("PXAT", 1, AtMs)];
+/// The options that compare the current string, each with `is_digest` and `if_equal`.
+const COMPARISONS: [(&str, (bool, bool)); 4] =
+    [("IFEQ", (false, true)), ("IFNE", (false, false)), ("IFDEQ", (true, true)), ("IFDNE", (true, false))];
 
 fn plain_set(value: Blob, condition: Option<SetIf>, expiry: NewExpiry, get: bool) -> StringWrite {
     StringWrite::Set { value, condition, expiry, get }
@@ -124,23 +135,67 @@ fn options(
     Ok(Some(NewExpiry::Set(expiry)))
 }
 
+/// Takes NX or XX, unless `condition` is the other one.
+fn take_condition(request: &mut Request<'_>, condition: &mut Option<SetIf>) -> bool {
+    let is_next = |(word, given): &(&str, SetIf)| condition.is_none_or(|it| it == *given) && request.take_word(word);
+    let given = [("NX", SetIf::Absent), ("XX", SetIf::Present)].into_iter().find(is_next);
+    given.inspect(|(_, given)| *condition = Some(*given)).is_some()
+}
+
+fn take_comparison(request: &mut Request<'_>) -> Option<Comparison> {
+    let (is_digest, if_equal) = request.take_one_of(&COMPARISONS)?;
+    Some(Comparison { operand: request.blob().ok()?, is_digest, if_equal })
+}
+
 fn set(request: &mut Request<'_>) -> Parsed<StringWrite> {
     let value = request.key()?.blob()?;
     let mut condition = None;
+    let mut comparison: Option<Comparison> = None;
     let mut get = false;
     let expiry = options(request, ("KEEPTTL", NewExpiry::Keep), |request| {
-        if condition != Some(SetIf::Present) && request.take_word("NX") {
-            condition = Some(SetIf::Absent);
-        } else if condition != Some(SetIf::Absent) && request.take_word("XX") {
-            condition = Some(SetIf::Present);
-        } else if request.take_word("GET") {
+        if request.take_word("GET") {
             get = true;
-        } else {
-            return false;
+            return true;
         }
-        true
+        if take_condition(request, &mut condition) {
+            return true;
+        }
+        // As in Redis, NX and XX may follow a comparison but not precede it, and only the same comparison may be repeated.
+        let Some(given) = take_comparison(request) else { return false };
+        let kind = |comparison: &Comparison| (comparison.is_digest, comparison.if_equal);
+        let is_allowed = condition.is_none() && comparison.as_ref().is_none_or(|before| kind(before) == kind(&given));
+        comparison = Some(given);
+        is_allowed
     })?;
-    Ok(plain_set(value, condition, expiry.unwrap_or(NewExpiry::Remove), get))
+    let expiry = expiry.unwrap_or(NewExpiry::Remove);
+    Ok(match comparison {
+        Some(comparison) => StringWrite::CompareAndSet { value, condition, expiry, get, comparison },
+        None => plain_set(value, condition, expiry, get),
+    })
+}
+
+fn delex(request: &mut Request<'_>) -> Parsed<StringWrite> {
+    match request.key()?.len() {
+        0 => Ok(StringWrite::DeleteIf(None)),
+        2 => {
+            let comparison =
+                take_comparison(request.after_check(|| (KeyRead::Encoding.into(), Some(Resp::Integer(0)))));
+            let invalid = || ErrorReply::err("Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
+            Ok(StringWrite::DeleteIf(Some(comparison.ok_or_else(invalid)?)))
+        }
+        _ => Err(ErrorReply::arity(request.name())),
+    }
+}
+
+fn msetex(request: &mut Request<'_>) -> Parsed<StringWrite> {
+    let count = request.count("invalid numkeys value")?;
+    if request.len() < 2 * count {
+        return Err(ErrorReply::err("wrong number of key-value pairs"));
+    }
+    let values = (0..count).map(|_| request.key()?.blob()).collect::<Parsed<_>>()?;
+    let mut condition = None;
+    let expiry = options(request, ("KEEPTTL", NewExpiry::Keep), |request| take_condition(request, &mut condition))?;
+    Ok(StringWrite::SetManyAndExpire { values, condition, expiry: expiry.unwrap_or(NewExpiry::Remove) })
 }
 
 fn getex(request: &mut Request<'_>) -> Parsed<StringWrite> {
