@@ -298,6 +298,37 @@ fn values_of_version_10_stay_readable() {
     assert_eq!(last, Err(Refusal::LimitReached { limit: ClusterLimit::String, value: 1 << 20 }));
 }
 
+#[test]
+fn expiries_of_fields_and_notifications_of_version_10_stay_readable() {
+    let now = || Fixture::stored(&story_of_fields(), 4);
+    let fixture = fixture("version-10-fields", now);
+    check(&fixture, &story_of_fields());
+    assert!(fixture.outcomes.iter().all(|bytes| decode_outcome(bytes).unwrap().is_ok()));
+    let state = fixture.store().restore();
+    assert_eq!((state.key_count(0), state.timers().next().unwrap().0), (5, 5_000));
+    assert_eq!(state.keyspace_events(), KeyspaceEvents::parse(b"Ex").unwrap());
+    assert_eq!(state.node(1).unwrap().sentinel_address.as_deref(), Some("a:26379"));
+}
+
+/// Every operation on values that is new in 0.4.0, the setting for notifications, and the address of a Sentinel port.
+fn story_of_fields() -> Vec<Proposal> {
+    let requests = "HSETEX h FNX PX 4000 FIELDS 3 a 1 b 2 c 3; HSETEX h FXX KEEPTTL FIELDS 1 a 4; HEXPIREAT h 9 GT FIELDS 1 b; \
+        HPERSIST h FIELDS 1 c; HGETEX h EX 7 FIELDS 1 c; HPTTL h FIELDS 1 a; COPY h copy; HGETDEL h FIELDS 1 b; \
+        MSETEX 2 s 1 t 2 NX EX 60; SET s 3 IFEQ 1; SET s 4 IFDNE 0123456789abcdef; DIGEST s; DELEX t IFNE 2; SETBIT bits 9 1; \
+        BITFIELD bits OVERFLOW SAT INCRBY u4 #1 20 SET i8 16 -1 GET u2 0; GETBIT bits 9; BITCOUNT bits 1 9 BIT; BITPOS bits 0 1";
+    let (peer_address, client_address) = ("a:1".to_owned(), "a:2".to_owned());
+    let events = values::KeyWrite::SetEvents(KeyspaceEvents::parse(b"Ex").unwrap());
+    let commands = [
+        upgrade(),
+        RegisterNode { node_id: 1, incarnation: 7, peer_address, client_address }.into(),
+        RegisterRedisAddress { node_id: 1, address: Some("a:6379".into()), sentinel_address: Some("a:26379".into()) }
+            .into(),
+        WriteValues::internal(Vec::new(), events).into(),
+    ];
+    let commands = commands.into_iter().chain(requests.split("; ").map(|request| redis_command(0, request)));
+    commands.map(|command| Proposal { at_ms: 1_000, request: None, command, bytes_max: 0, users_at: 0 }).collect()
+}
+
 /// Values from before and after the upgrade, whose rows do not contain the name of their key.
 fn story_of_large_values() -> Vec<Proposal> {
     let items =
@@ -346,7 +377,7 @@ fn story_of_redis_addresses() -> Vec<Proposal> {
         Command::from(RegisterNode { node_id, incarnation: 7, peer_address, client_address })
     };
     let address = |node_id, address: Option<&str>| {
-        Command::from(RegisterRedisAddress { node_id, address: address.map(Into::into) })
+        Command::from(RegisterRedisAddress { node_id, address: address.map(Into::into), sentinel_address: None })
     };
     let commands = [
         address(3, Some("c:6379")),

@@ -93,7 +93,7 @@ impl Random {
         let (db, key, other) = (self.below(8) as u8 / 7, self.below(9), self.below(9));
         let (names, ms) = (self.words(150, Random::name), 1 + self.below(400));
         let pairs = self.words(150, |it| format!("{} {}", it.below(50), it.name()));
-        let request = match self.below(40) {
+        let request = match self.below(46) {
             0..3 => format!("RPUSH {key} {names}"),
             3..6 => format!("SADD {key} {names}"),
             6..9 => format!("ZADD {key} {pairs}"),
@@ -119,6 +119,10 @@ impl Random {
             37 => format!("PERSIST {key}"),
             38 if ms < 100 => "FLUSHDB".to_owned(),
             39 if ms < 40 => "FLUSHALL".to_owned(),
+            40..43 => format!("HPEXPIRE {key} {ms} FIELDS 3 {} {} {}", self.below(50), self.below(50), self.below(50)),
+            43 => format!("HSETEX {key} PX {ms} FIELDS {} {pairs}", pairs.split(' ').count() / 2),
+            44 => format!("HPERSIST {key} FIELDS 1 {}", self.below(50)),
+            45 => format!("SETBIT {key} {} 1", 500 * ms),
             _ => format!("DEL {key}"),
         };
         redis_command(db, &request)

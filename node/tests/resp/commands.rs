@@ -159,6 +159,8 @@ fn a_client_that_does_not_read_is_closed_before_others_lack_memory() {
         let mut slow = Vec::new();
         for _ in 0..5 {
             let mut one = Redis::connect(&cluster, 1);
+            // From now on it counts as connected.
+            assert_eq!(one.ask("PING").await, "PONG");
             one.send_lines(&["XRANGE s - +"]).await;
             slow.push(one);
         }

@@ -87,9 +87,72 @@ fn every_node_is_a_sentinel_that_names_the_leader_and_announces_the_next_one() {
     });
 }
 
+fn with_sentinel_port(config: &mut Config) {
+    config.resp.sentinel_listen = Some(format!("n{}:26379", config.node_id));
+    config.resp.sentinel_advertise = Some(format!("outside{}:2637{0}", config.node_id));
+}
+
+fn sentinel(cluster: &Cluster, id: u64) -> Redis {
+    Redis::connect_to(cluster, &format!("n{id}:26379"))
+}
+
+#[test]
+fn the_sentinel_port_has_no_data_and_only_its_own_events() {
+    let (mut cluster, [leader, first, second]) = start(with_sentinel_port);
+    let [mut client, mut subscriber] = [first; 2].map(|id| sentinel(&cluster, id));
+    run(async {
+        assert_eq!(client.ask(GET_ADDRESS).await, format!("[{}]", address(leader)));
+        assert_eq!(client.ask("ROLE").await, r#"["sentinel" ["mymaster"]]"#);
+        assert!(client.ask("INFO").await.contains("redis_mode:sentinel"));
+        until(&mut client, "SENTINEL SENTINELS mymaster", &format!(r#""port" "2637{second}""#)).await;
+        assert_eq!(client.ask("SENTINEL REPLICAS mymaster").await, "[]", "every node says that it is a master");
+        for line in ["GET a", "XADD s * f v", "PUBLISH +switch-master forged", "CONFIG GET *"] {
+            assert!(client.ask(line).await.starts_with("-ERR unknown command"), "{line}");
+        }
+        assert_eq!(subscriber.ask("PSUBSCRIBE *").await, r#"["psubscribe" "*" :1]"#);
+        assert_eq!(Redis::connect(&cluster, first).ask("PUBLISH news secret").await, ":0");
+    });
+    cluster.kill(leader);
+    let next = cluster.leader();
+    run(async {
+        let mut event = String::new();
+        while !event.contains("+switch-master") {
+            event = subscriber.reply().await;
+            assert!(!event.contains("secret"), "{event}");
+        }
+        assert!(event.ends_with(&format!(r#" outside{next} 1637{next}"]"#)), "{event}");
+    });
+}
+
+#[test]
+fn the_sentinel_port_needs_a_login_unless_it_is_open() {
+    for is_open in [false, true] {
+        let cluster = Cluster::start(1, |config| {
+            with_advertised_resp(config);
+            with_sentinel_port(config);
+            config.resp.sentinel_without_auth = is_open;
+            config.security.administrator =
+                Some(Administrator { name: "admin".into(), password: Secret::new("secret") });
+        });
+        run(async {
+            let mut admin = Redis::connect(&cluster, 1);
+            until(&mut admin, "AUTH admin secret", "OK").await;
+            assert_eq!(admin.ask("ACL SETUSER app on >word").await, "OK");
+            let mut client = sentinel(&cluster, 1);
+            for line in [GET_ADDRESS, "INFO", "ROLE"] {
+                assert_eq!(!client.ask(line).await.starts_with("-NOAUTH"), is_open, "{line}");
+            }
+            assert!(client.ask("AUTH app wrong").await.starts_with("-WRONGPASS"));
+            assert_eq!(client.ask_all(&["AUTH app word", GET_ADDRESS]).await[1], format!("[{}]", address(1)));
+            assert_eq!(admin.ask("ACL SETUSER app off").await, "OK");
+            assert_eq!(!client.ask("ROLE").await.starts_with('-'), is_open);
+        });
+    }
+}
+
 #[test]
 fn a_node_that_is_cut_off_fails_the_health_checks_and_names_no_leader() {
-    let (cluster, [leader, first, second]) = start(|_| {});
+    let (cluster, [leader, first, second]) = start(with_sentinel_port);
     let [mut client, mut subscriber] = [leader; 2].map(|id| Redis::connect(&cluster, id));
     run(subscriber.ask("PSUBSCRIBE [-+]sdown"));
     let info = run(client.ask("INFO replication"));
@@ -100,6 +163,7 @@ fn a_node_that_is_cut_off_fails_the_health_checks_and_names_no_leader() {
         let down = format!(r#"["pmessage" "[-+]sdown" "+sdown" "master mymaster outside{leader} 1637{leader}"]"#);
         assert_eq!(subscriber.reply().await, down);
         let info = until(&mut client, "INFO replication", "role:slave").await;
+        assert_eq!(sentinel(&cluster, leader).reply().await, "closed");
         let mut check = Redis::connect(&cluster, leader);
         assert_eq!(
             check.ask_all(&["PING"; 2]).await,

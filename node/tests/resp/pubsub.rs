@@ -21,6 +21,9 @@ fn message(channel: &str, payload: impl std::fmt::Display) -> String {
 /// The reply to PING in subscriber mode. It follows all messages whose PUBLISH has been answered.
 const PONG: &str = r#"["pong" ""]"#;
 
+/// The channel of the notifications about the key `k`.
+const KEYSPACE: &str = "__keyspace@0__:k";
+
 async fn subscriber(cluster: &Cluster, id: u64, channel: &str) -> Redis {
     let mut client = Redis::connect(cluster, id);
     assert_eq!(client.ask(&format!("SUBSCRIBE {channel}")).await, format!(r#"["subscribe" "{channel}" :1]"#));
@@ -37,6 +40,35 @@ async fn until_reply(client: &mut Redis, line: &str, expected: &str) {
     while client.ask(line).await != expected {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+}
+
+#[test]
+fn every_node_delivers_each_keyspace_notification_once_and_in_order() {
+    let (mut cluster, [leader, first, second]) = start(with_resp);
+    let mut client = Redis::connect(&cluster, first);
+    let mut subscribers = run(async {
+        let subscribers = [subscriber(&cluster, first, KEYSPACE).await, subscriber(&cluster, second, KEYSPACE).await];
+        assert_eq!(client.ask("SET k silent").await, "OK");
+        assert_eq!(client.ask("CONFIG SET notify-keyspace-events KA").await, "OK");
+        // The leader runs a script before it proposes its writes.
+        client.send(&request(&["EVAL", "redis.call('append', 'k', 1) return redis.call('del', 'k')", "0"])).await;
+        assert_eq!(client.reply().await, ":1");
+        assert!(client.ask_all(&["MULTI", "SET k v", "SETRANGE k 99999999 v", "EXEC"]).await[3].starts_with('-'));
+        subscribers
+    });
+    cluster.kill(leader);
+    cluster.leader();
+    run(async {
+        assert_eq!(client.ask("HSETEX k PX 50 FIELDS 1 f v").await, ":1");
+        for subscriber in &mut subscribers {
+            for event in ["append", "del", "hset", "hexpire", "hexpired", "del"] {
+                assert_eq!(subscriber.reply().await, message(KEYSPACE, event));
+            }
+            assert_eq!(subscriber.ask("PING").await, PONG);
+        }
+        let setting = Redis::connect(&cluster, second).ask("CONFIG GET notify-keyspace-events").await;
+        assert_eq!(setting, r#"["notify-keyspace-events" "AK"]"#);
+    });
 }
 
 #[test]

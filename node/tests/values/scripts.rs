@@ -12,6 +12,13 @@ async fn eval(client: &mut Redis, script: &str) -> String {
 }
 
 #[test]
+fn a_script_can_read_info() {
+    let (cluster, _, [follower, _]) = three_nodes();
+    let script = "return string.match(redis.call('INFO', 'server'), 'redis_version:(%S+)')";
+    assert_eq!(run(eval(&mut Redis::connect(&cluster, follower), script)), r#""8.10.0""#);
+}
+
+#[test]
 fn effects_scripts_and_functions_survive_a_failover() {
     let (mut cluster, leader, [first, second]) = three_nodes();
     let library =

@@ -9,7 +9,9 @@ use millstream_streams::limits::{STRING_BYTES_MAX, VALUE_GROWTH_BYTES_MAX};
 use millstream_streams::redis::arguments::ErrorReply;
 use millstream_streams::redis::call::{self, Call, Executed, Operation};
 use millstream_streams::redis::{Execution, Resp, Version, dispatch, table};
-use millstream_streams::{Command, Key, NoBlocks, Outcome, Pipeline, Proposal, Refusal, Reply, State, WriteValues};
+use millstream_streams::{
+    Command, FireTimers, Key, NoBlocks, Outcome, Pipeline, Proposal, Refusal, Reply, State, WriteValues,
+};
 
 const FILES: [&str; 6] = [
     include_str!("keys.txt"),
@@ -19,6 +21,9 @@ const FILES: [&str; 6] = [
     include_str!("sets.txt"),
     include_str!("sorted_sets.txt"),
 ];
+/// With commands that are new in 0.4.0.
+const NEWER_FILES: [&str; 3] =
+    [include_str!("field_expiry.txt"), include_str!("conditions.txt"), include_str!("bits.txt")];
 
 struct Machine {
     state: State,
@@ -88,7 +93,8 @@ fn cases(file: &str) -> impl Iterator<Item = (&str, &str)> {
 #[test]
 fn commands_reply_as_in_redis() {
     let mut differences = String::new();
-    for (file, is_upgraded) in FILES.into_iter().flat_map(|file| [(file, false), (file, true)]) {
+    let runs = FILES.into_iter().flat_map(|file| [(file, false), (file, true)]);
+    for (file, is_upgraded) in runs.chain(NEWER_FILES.map(|file| (file, true))) {
         let mut machine = Machine::new();
         if is_upgraded {
             machine.upgrade();
@@ -105,8 +111,9 @@ fn commands_reply_as_in_redis() {
 
 #[test]
 fn every_command_on_values_has_a_case() {
-    let requests: Vec<_> = FILES.into_iter().flat_map(cases).map(|(request, _)| request.to_lowercase() + " ").collect();
-    let groups = ["generic", "string", "hash", "list", "set", "sorted-set"];
+    let requests: Vec<_> =
+        FILES.into_iter().chain(NEWER_FILES).flat_map(cases).map(|(request, _)| request.to_lowercase() + " ").collect();
+    let groups = ["generic", "string", "hash", "list", "set", "sorted-set", "bitmap"];
     for row in
         table::permissions().filter(|row| groups.contains(&row.group) && matches!(row.execution, Execution::Parse(..)))
     {
@@ -126,6 +133,42 @@ fn keys_of_every_type_expire() {
         machine.now_ms += 2;
         assert_eq!(machine.ask("EXISTS k"), ":0", "{request}");
     }
+}
+
+#[test]
+fn fields_expire_one_by_one_and_the_last_one_deletes_the_hash() {
+    let mut machine = Machine::new();
+    machine.upgrade();
+    machine.exec(&["HSET h a 1 b 2", "HPEXPIRE h 10 FIELDS 1 a", "HPEXPIRE h 20 FIELDS 1 b"]).expect("applied");
+    machine.now_ms += 9;
+    assert_eq!(machine.ask("HPTTL h FIELDS 2 a b"), "*2 :1 :11");
+    machine.now_ms += 2;
+    assert_eq!([machine.ask("HGETALL h"), machine.ask("HLEN h")], ["%1 $1 b $1 2", ":1"]);
+    assert_eq!([machine.ask("HSETNX h a 3"), machine.ask("HPEXPIRE h 5 FIELDS 1 a")], [":1", "*1 :1"]);
+    machine.now_ms += 10;
+    assert_eq!(machine.ask("EXISTS h"), ":0");
+}
+
+#[test]
+fn the_timer_deletes_expired_fields_that_no_command_names() {
+    let mut machine = Machine::new();
+    machine.upgrade();
+    let empty = machine.state.value_memory().0;
+    machine.ask(
+        &(0..5_000).fold("HSETEX h PX 10 FIELDS 5000".to_owned(), |request, field| format!("{request} {field} v")),
+    );
+    machine.now_ms += 11;
+    let mut firings = 0;
+    while let Some((due_ms, timer)) = machine.state.timers().map(|(ms, timer)| (ms, timer.clone())).min() {
+        machine.now_ms = machine.now_ms.max(due_ms);
+        assert!(machine.apply(FireTimers { timers: vec![timer] }.into()).0.is_ok());
+        firings += 1;
+        assert!(firings <= 10, "each firing deletes 1,000 fields");
+    }
+    assert_eq!(
+        (machine.state.key_count(0), machine.state.value_memory().0, machine.state.timers().count()),
+        (0, empty, 0)
+    );
 }
 
 #[test]
