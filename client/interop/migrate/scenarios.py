@@ -16,7 +16,7 @@ from data import BINARY, Workload, append, assert_equal, fill, read_all
 from launcher import ENVIRONMENT, HOST, free_port
 from program import FOLLOW, Migration
 from proxy import DelayingProxy
-from servers import Client, ReplyError, Servers, Word, leader_first, url_of, wait_for
+from servers import Client, ReplyError, Server, Servers, Word, leader_first, url_of, wait_for
 
 # The user of docs/moving-from-redis.md.
 READ_ONLY = ("~*", "+@read", "+@connection", "+info", "+time", "+function|list", "+cluster|slots", "+cluster|nodes")
@@ -290,6 +290,27 @@ def the_comparison_finds_each_difference(servers: Servers) -> None:
     assert_equal(client, target)
 
 
+def copies_the_expiry_of_fields(servers: Servers) -> None:
+    source, node, back = servers.redis(), servers.node(), servers.redis()
+    client, fields, later = source.client(), [f"f{number}" for number in range(600)], 4_000_000_000_000
+
+    def expiries(server: Server, key: str) -> object:
+        return server.client()("HPEXPIRETIME", key, "FIELDS", len(fields), *fields)
+
+    for key, names in (("small", fields[:3]), ("large", fields)):
+        client("HSET", key, *(word for name in names for word in (name, "v")))
+        client.pipeline([("HPEXPIREAT", key, later + at, "FIELDS", 1, name) for at, name in enumerate(names[1::2])])
+    client("HSETEX", "expires meanwhile", "PX", 300, "FIELDS", 1, "a", "v")
+    Migration(servers, source.url, node.url).end(0, "equal")
+    assert all(expiries(node, key) == expiries(source, key) for key in ("small", "large"))
+
+    client.pipeline([("HPERSIST", "large", "FIELDS", 1, "f1"), ("HPEXPIREAT", "large", later, "FIELDS", 2, "f2", "f5")])
+    assert Migration(servers, source.url, node.url, "--compare").end(1, "different").keys("different") == {"large"}
+    Migration(servers, source.url, node.url, "--replace").end(0, "equal")
+    Migration(servers, node.url, back.url, "--key", "*").end(0, "equal")
+    assert expiries(back, "large") == expiries(node, "large") == expiries(source, "large")
+
+
 def reports_what_millstream_cannot_store(servers: Servers) -> None:
     source, node = servers.redis("--databases", 20), servers.node()
     client, long_name = source.client(), "n" * 1025
@@ -300,15 +321,14 @@ def reports_what_millstream_cannot_store(servers: Servers) -> None:
     node.client()("CONFIG", "SET", "proto-max-bulk-len", 4 << 20)
     client.pipeline([("SET", long_name, 1), ("SETRANGE", "large string", 4 << 20, "x"), ("SET", "fine", 1)])
     client("RPUSH", "large element", b"x" * (5 << 20))
-    client.pipeline([("HSET", "field expiry", "a", 1), ("HEXPIRE", "field expiry", 5000, "FIELDS", 1, "a")])
     client.pipeline([("ARSET", "array", 0, "a"), ("FUNCTION", "LOAD", LIBRARY), ("SELECT", 17), ("SET", "k", 1)])
-    expected = {*streams, long_name, "large string", "large element", "field expiry", "array", ""}
+    expected = {*streams, long_name, "large string", "large element", "array", ""}
 
     dry_run = Migration(servers, source.url, node.url, "--dry-run").end(1, None)
     assert dry_run.keys("not_copied") == expected and len(dry_run.all("not_copied")) == len(expected) + 1, dry_run.events
     excluded = [word for key in streams for word in ("--exclude", key)]
     assert Migration(servers, source.url, node.url, *excluded).end(1, "incomplete").keys("not_copied") == expected - streams
-    assert set(node.client()("KEYS", "*")) == {b"fine", b"field expiry"}
+    assert set(node.client()("KEYS", "*")) == {b"fine"}
     assert Migration(servers, source.url, node.url).end(1, "different").keys("not_copied") == expected
     node.client()("CONFIG", "SET", "maxmemory", 1000)
     client.pipeline([("SELECT", 0), ("SET", "fine", b"x" * 2000)])
@@ -468,6 +488,7 @@ def tests() -> list[Test]:
         refuses_to_overwrite_other_data,
         protects_writes_of_an_application_that_has_moved,
         the_comparison_finds_each_difference,
+        copies_the_expiry_of_fields,
         reports_what_millstream_cannot_store,
         uses_tls_and_users,
         keeps_the_copies_when_the_source_restarts_empty,

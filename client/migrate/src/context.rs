@@ -39,7 +39,7 @@ pub(crate) struct Context<'a> {
     /// The last copy and its comparison have begun.
     pub(crate) is_final: Cell<bool>,
     pub(crate) timeout: Duration,
-    /// False once the source has shown that it lacks HPEXPIRETIME.
+    /// False if the source is too old for HPEXPIRETIME, or once a server has refused that command as unknown.
     pub(crate) source_may_expire_fields: Cell<bool>,
     /// Limits the number of keys that read large pages at the same time, and with it the memory.
     pub(crate) large_pages: Arc<Semaphore>,

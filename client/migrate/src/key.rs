@@ -13,6 +13,7 @@ use crate::net::commands::{Commands, command, words};
 use crate::net::link::Link;
 use crate::net::reply::Reply;
 use crate::report::{Finding, Subject};
+use crate::writer::now_ms;
 
 /// Bytes of a page that any key may read.
 pub(crate) const SMALL_PAGE_BYTES: usize = 64 << 10;
@@ -22,6 +23,8 @@ pub(crate) const PAGE_BYTES: usize = 1 << 20;
 const REPLY_BYTES_MAX: usize = 8 * PAGE_BYTES;
 /// Items of a page. The server does nothing else while it reads them.
 const PAGE_ITEMS_MAX: usize = 4_000;
+/// The time for reading a hash on both sides, and for the difference of their clocks, in milliseconds.
+const FIELD_TOLERANCE_MS: i64 = 10_000;
 /// Streams whose compared part is remembered. Further ones are compared as a whole in each pass.
 const COMPARED_MAX: usize = 400_000;
 
@@ -31,6 +34,8 @@ pub(crate) struct Key<'a, 'out> {
     pub(crate) database: &'a Database,
     pub(crate) source: Rc<Link>,
     pub(crate) target: &'a Link,
+    /// A field of a hash that expires up to this Unix time, in milliseconds, may be gone on one side before both are read.
+    pub(crate) settled_ms: i64,
     large_pages: OnceCell<Option<OwnedSemaphorePermit>>,
 }
 
@@ -38,7 +43,15 @@ impl<'a, 'out> Key<'a, 'out> {
     pub(crate) fn new(name: &'a [u8], context: &'a Context<'out>, database: &'a Database) -> Self {
         let source = database.source.link_for(name);
         let target = &database.target;
-        Self { name, context, database, source, target, large_pages: OnceCell::new() }
+        Self {
+            name,
+            context,
+            database,
+            source,
+            target,
+            settled_ms: now_ms() + FIELD_TOLERANCE_MS,
+            large_pages: OnceCell::new(),
+        }
     }
 
     pub(crate) fn subject(&self) -> Subject<'a> {

@@ -85,7 +85,7 @@ async fn migrate(options: Options, events: &mut dyn Events) -> Result<(), Error>
         appends_scheduled: options.appends_scheduled,
         is_final: Cell::new(false),
         timeout: options.timeout,
-        source_may_expire_fields: Cell::new(!source.info.is_millstream()),
+        source_may_expire_fields: Cell::new(source.info.has_field_expiry()),
         large_pages: Arc::new(Semaphore::new(LARGE_KEYS)),
         compared: RefCell::default(),
     };

@@ -24,6 +24,7 @@ pub(crate) struct Limits {
     /// Whether pending entries can be without a consumer.
     pub(crate) has_xnack: bool,
     pub(crate) has_xcfgset: bool,
+    pub(crate) has_field_expiry: bool,
 }
 
 impl Limits {
@@ -41,6 +42,7 @@ impl Limits {
             free_value_bytes,
             has_xnack: has((8, 8)),
             has_xcfgset: has((8, 6)),
+            has_field_expiry: server.has_field_expiry(),
         }
     }
 

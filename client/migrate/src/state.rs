@@ -122,9 +122,9 @@ impl State {
     pub(crate) async fn difference(&self, key: &Key<'_, '_>, target: &State) -> Result<Option<String>> {
         let difference = match (&self.content, &target.content) {
             (Content::Stream(source), Content::Stream(target)) => compare::difference(key, source, target).await?,
-            (Content::Value(own), Content::Value(copy)) if own.kind == copy.kind => {
-                (own.digest != copy.digest).then(|| format!("the {} has other contents", own.kind.name()))
-            }
+            (Content::Value(own), Content::Value(copy)) if own.kind == copy.kind => (own.settled_digest
+                != copy.settled_digest)
+                .then(|| format!("the {} has other contents", own.kind.name())),
             _ => Some(format!("type: {} in the source, {} in the target", self.kind(), target.kind())),
         };
         Ok(difference.or_else(|| (self.expiry_ms != target.expiry_ms).then(|| "the expiry differs".to_owned())))
@@ -148,6 +148,7 @@ async fn type_and_expiry(link: &Link, name: &[u8]) -> Result<(Reply, i64)> {
 pub(crate) async fn is_gone(key: &Key<'_, '_>, link: &Link, state: Option<&State>) -> Result<bool> {
     match state {
         None => Ok(true),
+        Some(state) if state.value().is_some_and(Summary::expires_soon) => Ok(true),
         Some(State { expiry_ms: None, .. }) => Ok(false),
         Some(_) => Ok(matches!(link.number(command!["PTTL", key.name]).await?, -2 | 0..=EXPIRY_TOLERANCE_MS)),
     }

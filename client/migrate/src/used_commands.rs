@@ -13,8 +13,8 @@ use crate::net::link::Link;
 use crate::report::{Finding, Subject};
 use crate::retry::retry;
 
-/// Commands that no application needs: `migrate` sends the first, and the nodes of a cluster exchange the second.
-const IGNORED: [&str; 2] = ["hpexpiretime", "restore-asking"];
+/// The nodes of a cluster exchange this command, so no application needs it.
+const IGNORED: &str = "restore-asking";
 
 /// Finds a command of Millstream by its name in INFO or CLIENT LIST, such as `xadd` or `xgroup|create`.
 pub(crate) fn find(name: &str) -> Option<&'static CommandSpec> {
@@ -51,11 +51,7 @@ async fn unsupported(migration: &Migration<'_>) -> Result<BTreeMap<String, u64>>
     for server in migration.writable_servers().await? {
         let [statistics] = server.call(command!["INFO", "commandstats"]).await?;
         for (name, calls) in Info::of(&statistics)?.command_calls() {
-            if 0 < calls
-                && find(name).is_none()
-                && !IGNORED.contains(&name)
-                && !is_administrative(&server, name).await?
-            {
+            if 0 < calls && find(name).is_none() && name != IGNORED && !is_administrative(&server, name).await? {
                 let total = commands.entry(name.to_owned()).or_default();
                 *total = total.saturating_add(calls);
             }

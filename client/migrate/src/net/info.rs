@@ -41,8 +41,21 @@ impl Info {
 
     /// The major and minor version of Redis whose commands the server has.
     pub(crate) fn version(&self) -> (u32, u32) {
-        let mut numbers = self.get("redis_version").unwrap_or_default().split('.').map_while(|it| it.parse().ok());
+        self.version_in("redis_version")
+    }
+
+    fn version_in(&self, name: &str) -> (u32, u32) {
+        let mut numbers = self.get(name).unwrap_or_default().split('.').map_while(|it| it.parse().ok());
         (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0))
+    }
+
+    /// Whether the fields of a hash can expire: since Millstream 0.4.0, Valkey 9.0 and Redis 7.4.
+    pub(crate) fn has_field_expiry(&self) -> bool {
+        let first = [("millstream_version", (0, 4)), ("valkey_version", (9, 0)), ("redis_version", (7, 4))];
+        first
+            .into_iter()
+            .find(|(name, _)| self.get(name).is_some())
+            .is_some_and(|(name, first)| first <= self.version_in(name))
     }
 
     /// Whether the server has CLIENT NO-TOUCH.

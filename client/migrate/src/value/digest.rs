@@ -10,6 +10,11 @@ use crate::error::{Error, Result};
 pub(crate) struct Summary {
     pub(crate) kind: Kind,
     pub(crate) digest: u128,
+    /// The digest without the fields of a hash that expire soon, which one side may have deleted already. It decides the verdict.
+    pub(crate) settled_digest: u128,
+    /// The digest without all fields that expire. It does not change unless the value is written.
+    lasting_digest: u128,
+    pub(crate) has_expiring_fields: bool,
     /// 0 for a string.
     pub(crate) elements: u64,
     pub(crate) bytes: usize,
@@ -18,9 +23,14 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
+    /// Returns true for a hash all of whose fields expire soon.
+    pub(crate) fn expires_soon(&self) -> bool {
+        self.has_expiring_fields && self.settled_digest == Digest::new(self.kind, 0).finish().settled_digest
+    }
+
     /// The digest for a mark. `expiry_ms` is a Unix time.
     pub(crate) fn mark_digest(&self, expiry_ms: Option<i64>) -> u128 {
-        xxh3_128(format!("{:?}", (self.kind.name(), self.digest, expiry_ms)).as_bytes())
+        xxh3_128(format!("{:?}", (self.kind.name(), self.lasting_digest, expiry_ms)).as_bytes())
     }
 }
 
@@ -29,18 +39,30 @@ pub(super) struct Digest {
     summary: Summary,
     /// Of a string or a list.
     sequence: Xxh3Default,
+    /// Fields that expire up to this Unix time in milliseconds are not part of [`Summary::settled_digest`].
+    settled_ms: i64,
 }
 
 impl Digest {
-    pub(super) fn new(kind: Kind) -> Self {
-        let summary =
-            Summary { kind, digest: 0, elements: 0, bytes: 0, largest_element_bytes: 0, is_hyperloglog: false };
-        Self { summary, sequence: Xxh3Default::new() }
+    pub(super) fn new(kind: Kind, settled_ms: i64) -> Self {
+        let summary = Summary {
+            kind,
+            digest: 0,
+            settled_digest: 0,
+            lasting_digest: 0,
+            has_expiring_fields: false,
+            elements: 0,
+            bytes: 0,
+            largest_element_bytes: 0,
+            is_hyperloglog: false,
+        };
+        Self { summary, sequence: Xxh3Default::new(), settled_ms }
     }
 
-    pub(super) fn add(&mut self, strings: &[&[u8]]) -> Result<()> {
+    /// `expiries` has those of the fields of a hash, or is empty.
+    pub(super) fn add(&mut self, strings: &[&[u8]], expiries: &[Option<i64>]) -> Result<()> {
         let summary = &mut self.summary;
-        for element in strings.chunks_exact(summary.kind.width()) {
+        for (at, element) in strings.chunks_exact(summary.kind.width()).enumerate() {
             let first = element[0];
             let bytes = element.iter().map(|string| string.len()).sum();
             if summary.kind == Kind::String {
@@ -57,9 +79,17 @@ impl Digest {
                 Kind::SortedSet => pair(&score(element[1])?.to_le_bytes()),
                 _ => name,
             };
-            match summary.kind {
-                Kind::List => self.sequence.update(&hash.to_le_bytes()),
-                _ => summary.digest = summary.digest.wrapping_add(hash),
+            match (summary.kind, expiries.get(at).copied().flatten()) {
+                (Kind::List, _) => self.sequence.update(&hash.to_le_bytes()),
+                (_, None) => summary.lasting_digest = summary.lasting_digest.wrapping_add(hash),
+                (_, Some(time)) => {
+                    let hash = xxh3_128_with_seed(&hash.to_le_bytes(), time.cast_unsigned());
+                    summary.has_expiring_fields = true;
+                    summary.digest = summary.digest.wrapping_add(hash);
+                    if self.settled_ms < time {
+                        summary.settled_digest = summary.settled_digest.wrapping_add(hash);
+                    }
+                }
             }
             summary.elements += 1;
             summary.bytes += bytes;
@@ -69,7 +99,14 @@ impl Digest {
     }
 
     pub(super) fn finish(self) -> Summary {
-        Summary { digest: self.summary.digest ^ self.sequence.digest128(), ..self.summary }
+        let Summary { digest, settled_digest, lasting_digest, .. } = self.summary;
+        let with_lasting = |expiring: u128| expiring.wrapping_add(lasting_digest) ^ self.sequence.digest128();
+        Summary {
+            digest: with_lasting(digest),
+            settled_digest: with_lasting(settled_digest),
+            lasting_digest: with_lasting(0),
+            ..self.summary
+        }
     }
 }
 
@@ -84,9 +121,9 @@ mod tests {
     use super::*;
 
     fn digest(kind: Kind, pages: &[&[&str]]) -> u128 {
-        let mut digest = Digest::new(kind);
+        let mut digest = Digest::new(kind, 0);
         for page in pages {
-            digest.add(&page.iter().map(|string| string.as_bytes()).collect::<Vec<_>>()).expect("valid");
+            digest.add(&page.iter().map(|string| string.as_bytes()).collect::<Vec<_>>(), &[]).expect("valid");
         }
         digest.finish().digest
     }
@@ -99,6 +136,20 @@ mod tests {
             digest(Kind::SortedSet, &[&["a", "0.10000000000000001", "b", "-0", "c", "inf"]]),
             digest(Kind::SortedSet, &[&["a", "0.1", "b", "0", "c", "inf"]])
         );
+    }
+
+    #[test]
+    fn a_field_that_expires_does_not_change_the_mark_and_at_the_last_moment_not_the_verdict() {
+        let summary = |expiries: &[Option<i64>]| {
+            let mut digest = Digest::new(Kind::Hash, 100);
+            digest.add(&[&b"a"[..], b"1", b"b", b"2"][..2 * expiries.len()], expiries).expect("valid");
+            digest.finish()
+        };
+        let [gone, soon, later] = [&[None][..], &[None, Some(100)], &[None, Some(101)]].map(summary);
+        assert_eq!([soon, later].map(|it| it.mark_digest(None)), [gone.mark_digest(None); 2]);
+        assert_eq!([soon, later].map(|it| it.settled_digest == gone.settled_digest), [true, false]);
+        assert!(gone.digest != soon.digest && soon.digest != later.digest);
+        assert_eq!([summary(&[Some(100)]), soon, gone].map(|it| it.expires_soon()), [true, false, false]);
     }
 
     #[test]

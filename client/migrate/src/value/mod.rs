@@ -3,6 +3,7 @@
 
 mod digest;
 mod elements;
+mod field_expiry;
 mod kind;
 mod list;
 mod list_edits;
@@ -18,7 +19,7 @@ use self::pages::Pages;
 use super::error::{Error, Result};
 use super::key::{Key, SMALL_PAGE_BYTES, Writes};
 use super::mark::Mark;
-use super::net::commands::{Commands, words};
+use super::net::commands::words;
 use super::net::link::Link;
 use super::report::Finding;
 
@@ -28,9 +29,10 @@ const SMALL_ELEMENTS: u64 = 256;
 /// Reads the whole value from one side.
 pub(super) async fn summarize(key: &Key<'_, '_>, link: &Link, kind: Kind) -> Result<Summary> {
     let mut pages = Pages::new(link, kind);
-    let mut digest = Digest::new(kind);
+    let mut digest = Digest::new(kind, key.settled_ms);
     while let Some(page) = pages.next(key).await? {
-        digest.add(&page.strings()?)?;
+        let strings = page.strings()?;
+        digest.add(&strings, &field_expiry::read_if_copied(key, link, kind, &strings).await?)?;
     }
     Ok(digest.finish())
 }
@@ -69,21 +71,26 @@ async fn update(key: &Key<'_, '_>, source: &Summary, expiry_ms: Option<i64>, tar
         Kind::List => list::update(key, &mut writes).await?,
         kind => members::update(key, kind, &mut writes).await?,
     }
+    if source.has_expiring_fields || target.has_expiring_fields {
+        field_expiry::update(key, &mut writes).await?;
+    }
     finish(key, writes, source.kind, None, expiry_ms).await?;
     Ok(true)
 }
 
 async fn replace(key: &Key<'_, '_>, kind: Kind, expiry_ms: Option<i64>) -> Result<()> {
     let mut pages = Pages::new(&key.source, kind);
-    let mut digest = Digest::new(kind);
+    let mut digest = Digest::new(kind, key.settled_ms);
     let mut page_count = 0;
     let mut writes = Writes::new(key, EntryId::MIN);
     writes.commands.add(words!["UNLINK", key.name]);
     while let Some(page) = pages.next(key).await? {
         let strings = page.strings()?;
-        digest.add(&strings)?;
+        let expiries = field_expiry::read_if_copied(key, &key.source, kind, &strings).await?;
+        digest.add(&strings, &expiries)?;
         page_count += 1;
-        elements::add(key, kind, strings, &mut writes).await?;
+        elements::add(key, kind, strings.clone(), &mut writes).await?;
+        field_expiry::write(key, &strings, &expiries, &Vec::new(), &mut writes).await?;
     }
     // Several pages may repeat an element, if the source changes meanwhile. Only the target knows the result then.
     finish(key, writes, kind, (page_count == 1).then(|| digest.finish()), expiry_ms).await
@@ -116,28 +123,18 @@ pub(super) async fn report_omissions(key: &Key<'_, '_>, source: &Summary) -> Res
     if source.is_hyperloglog && key.context.limits.is_millstream() {
         key.report(Finding::Note, "a HyperLogLog is copied as a string, but Millstream has no commands for it")?;
     }
-    let may_expire = &key.context.source_may_expire_fields;
     let mut pages = Pages::new(&key.source, Kind::Hash);
-    let mut expiring = 0;
     while source.kind == Kind::Hash
-        && may_expire.get()
+        && !key.context.limits.has_field_expiry
+        && key.context.source_may_expire_fields.get()
         && let Some(page) = pages.next(key).await?
     {
-        let fields: Vec<&[u8]> = page.strings()?.into_iter().step_by(2).collect();
-        if fields.is_empty() {
-            continue;
+        if field_expiry::read(key, &key.source, &page.strings()?).await?.iter().flatten().any(|time| 0 < *time) {
+            return key.report(
+                Finding::NotCopied,
+                "the expiry of hash fields, which the target lacks; the fields are copied without it",
+            );
         }
-        let mut read = Commands::default();
-        read.add_list(words!["HPEXPIRETIME", key.name, "FIELDS", fields.len()], &fields, &[]);
-        match key.source.call(read).await {
-            // Negative numbers mean that a field has no expiry or is missing.
-            Ok([times]) => expiring += times.element().items()?.filter(|it| !it.encoded().starts_with(b":-")).count(),
-            Err(Error::Rejected(cause)) if cause.contains("ERR unknown command") => may_expire.set(false),
-            Err(error) => return Err(error),
-        }
-    }
-    if 0 < expiring {
-        key.report(Finding::NotCopied, "the expiry of hash fields; the fields are copied without it")?;
     }
     Ok(())
 }
