@@ -22,6 +22,7 @@ x-node: &node
     # How Redis clients find a node; see docs/failover.md. Variables of the same names change these values.
     MILLSTREAM_RESP_MODE: ${MILLSTREAM_RESP_MODE:-standalone}
     MILLSTREAM_SENTINEL_NAME: ${MILLSTREAM_SENTINEL_NAME:-mymaster}
+    MILLSTREAM_SENTINEL_LISTEN: 0.0.0.0:26379
     # For the command line in the containers.
     MILLSTREAM_ENDPOINTS: node-1,node-2,node-3
     MILLSTREAM_USER: admin
@@ -63,22 +64,22 @@ services:
     build: { context: .., dockerfile: deploy/Containerfile }
     command: [--node-id=1, --tls-cert=/etc/millstream/node-1.pem, --tls-key=/etc/millstream/node-1-key.pem]
     volumes: [node-1:/var/lib/millstream, security:/etc/millstream:ro]
-    # For gRPC and Redis clients.
-    ports: [127.0.0.1:7420:7420, 127.0.0.1:7422:7379]
+    # For clients of gRPC, Redis and Sentinel.
+    ports: [127.0.0.1:7420:7420, 127.0.0.1:7422:7379, 127.0.0.1:7425:26379]
     # For Redis clients on this machine. compose.network.yaml has the addresses for those in containers.
-    environment: { <<: *environment, MILLSTREAM_RESP_ADVERTISE: "127.0.0.1:7422" }
+    environment: { <<: *environment, MILLSTREAM_RESP_ADVERTISE: "127.0.0.1:7422", MILLSTREAM_SENTINEL_ADVERTISE: "127.0.0.1:7425" }
   node-2:
     <<: *node
     command: [--node-id=2, --tls-cert=/etc/millstream/node-2.pem, --tls-key=/etc/millstream/node-2-key.pem]
     volumes: [node-2:/var/lib/millstream, security:/etc/millstream:ro]
-    ports: [127.0.0.1:7430:7420, 127.0.0.1:7432:7379]
-    environment: { <<: *environment, MILLSTREAM_RESP_ADVERTISE: "127.0.0.1:7432" }
+    ports: [127.0.0.1:7430:7420, 127.0.0.1:7432:7379, 127.0.0.1:7435:26379]
+    environment: { <<: *environment, MILLSTREAM_RESP_ADVERTISE: "127.0.0.1:7432", MILLSTREAM_SENTINEL_ADVERTISE: "127.0.0.1:7435" }
   node-3:
     <<: *node
     command: [--node-id=3, --tls-cert=/etc/millstream/node-3.pem, --tls-key=/etc/millstream/node-3-key.pem]
     volumes: [node-3:/var/lib/millstream, security:/etc/millstream:ro]
-    ports: [127.0.0.1:7440:7420, 127.0.0.1:7442:7379]
-    environment: { <<: *environment, MILLSTREAM_RESP_ADVERTISE: "127.0.0.1:7442" }
+    ports: [127.0.0.1:7440:7420, 127.0.0.1:7442:7379, 127.0.0.1:7445:26379]
+    environment: { <<: *environment, MILLSTREAM_RESP_ADVERTISE: "127.0.0.1:7442", MILLSTREAM_SENTINEL_ADVERTISE: "127.0.0.1:7445" }
 
 volumes:
   node-1:

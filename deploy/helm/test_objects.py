@@ -27,13 +27,13 @@ def open_ports(pod_labels=None, namespace_labels=None):
 
 node_labels = node["metadata"]["labels"]
 assert matches(policy["podSelector"]["matchLabels"], node_labels)
-assert open_ports(node_labels) == [7379, 7420, 7421]
+assert open_ports(node_labels) == [7379, 7420, 7421, 26379]
 assert open_ports({**node_labels, "app.kubernetes.io/instance": "other"}) == []
-assert open_ports({"team": "shop"}) == [7379, 7420]
+assert open_ports({"team": "shop"}) == [7379, 7420, 26379]
 assert open_ports(namespace_labels={"team": "monitoring"}) == [7480]
 assert open_ports(namespace_labels={"team": "ingress"}) == [7424]
 for job in (scale_down, backup):
-    assert open_ports(job["metadata"]["labels"]) == [7379, 7420]
+    assert open_ports(job["metadata"]["labels"]) == [7379, 7420, 26379]
     assert not matches(objects["Service", "streams-millstream"]["selector"], job["metadata"]["labels"])
 
 for pod in (node, scale_down, backup):
@@ -50,6 +50,7 @@ variables = {variable["name"]: variable.get("value") for variable in node["spec"
 assert matches(
     {
         "MILLSTREAM_RESP_MODE": "cluster",
+        "MILLSTREAM_SENTINEL_LISTEN": "0.0.0.0:26379",
         "MILLSTREAM_SENTINEL_NAME": "007",
         "MILLSTREAM_SENTINEL_WITHOUT_AUTH": "true",
         "MILLSTREAM_RESP_ADVERTISE": "$(POD_NAME).example.net:6379",
@@ -60,7 +61,7 @@ assert matches(
 ), variables
 
 # The Service for clients is a load balancer here, which must not publish the console.
-assert [port["port"] for port in objects["Service", "streams-millstream"]["ports"]] == [7420, 7379]
+assert [port["port"] for port in objects["Service", "streams-millstream"]["ports"]] == [7420, 7379, 26379]
 console = objects["Service", "streams-millstream-console"]
 assert (console["type"], console["sessionAffinity"]) == ("ClusterIP", "ClientIP"), console
 assert matches(console["selector"], node_labels)

@@ -8,7 +8,8 @@
 #
 # Node N listens for clients at base + 10 (N-1), for peers one port above, and for Redis clients two ports above; the
 # caller may set CLUSTER_FIRST_REDIS_PORT to have node 1 listen for these elsewhere. If it sets CLUSTER_CONSOLE=true, a
-# node serves the console four ports above. CLUSTER_DIR holds, for each node:
+# node serves the console four ports above, and with CLUSTER_SENTINEL=true a Sentinel five ports above. CLUSTER_DIR holds,
+# for each node:
 #   N/        its data
 #   N.log     what it said
 #   N.pid     its process id, while it runs
@@ -22,6 +23,7 @@ CLUSTER_NODES=(1 2 3)
 CLUSTER_PIDS=() # by node id; unset while a node is down
 CLUSTER_FIRST_REDIS_PORT=${CLUSTER_FIRST_REDIS_PORT:-}
 CLUSTER_CONSOLE=false
+CLUSTER_SENTINEL=false
 CLUSTER_NODE_PROGRAM= # if the caller sets it, the nodes run this program instead of the release build
 CLUSTER_STATUS=() # one line of JSON for each member, and for each node that was removed
 
@@ -132,11 +134,13 @@ cluster_http_address() { printf '%s:%d' "$CLUSTER_HOST" $((CLUSTER_BASE_PORT + 1
 
 cluster_console_port() { printf '%d' $((CLUSTER_BASE_PORT + 10 * ($1 - 1) + 4)); }
 
-# Prints why one of the nodes in the arguments cannot serve the console; succeeds if there is a reason.
-cluster_console_conflict() {
+cluster_sentinel_port() { printf '%d' $((CLUSTER_BASE_PORT + 10 * ($1 - 1) + 5)); }
+
+# Prints why one of the nodes after $1 cannot serve $1, which is console or sentinel; succeeds if there is a reason.
+cluster_port_conflict() {
   local node port
-  for node in "$@"; do
-    port=$(cluster_console_port "$node")
+  for node in "${@:2}"; do
+    port=$("cluster_$1_port" "$node")
     if ((port > 65535)); then
       printf 'port %d does not exist' "$port"
     elif [[ $port == "$CLUSTER_FIRST_REDIS_PORT" ]]; then
@@ -152,14 +156,21 @@ cluster_console_conflict() {
 }
 
 cluster_start_node() {
-  local node=$1 http=none console_flags=() conflict
+  local node=$1 http=none optional_flags=() conflict
   if [[ ${CLUSTER_HTTP:-} == 1 ]]; then http=$(cluster_http_address "$node"); fi
   if $CLUSTER_CONSOLE; then
     # Another program may have taken the port while the node was down.
-    if conflict=$(cluster_console_conflict "$node"); then
+    if conflict=$(cluster_port_conflict console "$node"); then
       cluster_say "node $node runs without the console: $conflict"
     else
-      console_flags=(--console-listen "$CLUSTER_HOST:$(cluster_console_port "$node")")
+      optional_flags=(--console-listen "$CLUSTER_HOST:$(cluster_console_port "$node")")
+    fi
+  fi
+  if $CLUSTER_SENTINEL; then
+    if conflict=$(cluster_port_conflict sentinel "$node"); then
+      cluster_say "node $node runs without the Sentinel port: $conflict"
+    else
+      optional_flags+=(--sentinel-listen "$CLUSTER_HOST:$(cluster_sentinel_port "$node")")
     fi
   fi
   rm -f "$CLUSTER_DIR/$node.start" "$CLUSTER_DIR/$node.kill"
@@ -171,7 +182,7 @@ cluster_start_node() {
     --advertise "$CLUSTER_HOST:$(cluster_client_port "$node")" \
     --peer-advertise "$CLUSTER_HOST:$(cluster_peer_port "$node")" \
     --initial-members "$(cluster_initial_members)" \
-    --http-listen "$http" ${console_flags[@]+"${console_flags[@]}"} \
+    --http-listen "$http" ${optional_flags[@]+"${optional_flags[@]}"} \
     </dev/null >>"$CLUSTER_DIR/$node.log" 2>&1 &
   CLUSTER_PIDS[node]=$!
   printf '%s\n' "$!" >"$CLUSTER_DIR/$node.pid"

@@ -10,7 +10,8 @@ usage() {
 Usage: deploy/local/run.sh [--demo | --traffic] [--redis] [--no-console] [--data-dir DIR] [--base-port PORT]
 
 Builds Millstream in release mode and runs three nodes on loopback in the foreground. Ctrl-C stops them; their data
-stay, and the next start goes on with them. Each node serves the console for browsers, except with --demo.
+stay, and the next start goes on with them. Each node serves the console for browsers and a
+Sentinel, except with --demo.
 
   --demo            run the order pipeline on a new cluster, kill and restart its leader on the way, verify, and exit
   --traffic         run the order pipeline until Ctrl-C, to have something to watch in the console. It writes to the
@@ -94,7 +95,8 @@ trap 'exit 143' TERM
 
 if $demo || $traffic; then cluster_build --example order_pipeline; else cluster_build; fi
 if $wipe && ! cluster_taken_port >/dev/null; then rm -rf "$default_dir"; fi
-if $console && ! $demo && ! conflict=$(cluster_console_conflict "${CLUSTER_NODES[@]}"); then CLUSTER_CONSOLE=true; fi
+if $console && ! $demo && ! conflict=$(cluster_port_conflict console "${CLUSTER_NODES[@]}"); then CLUSTER_CONSOLE=true; fi
+if ! $demo; then CLUSTER_SENTINEL=true; fi
 cluster_start
 cluster_say "waiting for the nodes to agree (logs: $CLUSTER_DIR/N.log)"
 cluster_wait_agreed 60
@@ -127,6 +129,7 @@ Talk to them with:
 or with any client for Redis Streams, at $(cluster_redis_endpoints):
   redis-cli -p $(cluster_redis_port "${CLUSTER_NODES[0]}") XADD greetings '*' name Zoë text hello
   redis-cli -p $(cluster_redis_port "${CLUSTER_NODES[0]}") XRANGE greetings - +
+Clients of Sentinel ask at the ports $(for node in "${CLUSTER_NODES[@]}"; do cluster_sentinel_port "$node"; echo; done | paste -s -d , -).
 Process ids are in $CLUSTER_DIR/N.pid. Ctrl-C stops the nodes; their data stay."
 if $traffic; then
   "$(cluster_binary examples/order_pipeline)" --continuous --endpoints "$(cluster_endpoints)" --orders "$orders" </dev/null &

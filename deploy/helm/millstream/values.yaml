@@ -49,6 +49,10 @@ extraEnv: []
 redis:
   # standalone, one-primary or cluster. Sentinel works in each mode.
   mode: standalone
+  # Port 26379 of each node is only a Sentinel. An image before 0.4.0 does not open it.
+  sentinelPort: true
+  # The address at which clients reach that port of a node. Default: the host of `advertise`, with port 26379.
+  sentinelAdvertise: ""
   sentinelName: mymaster
   # Clients of Sentinel need no login to find the leader.
   sentinelWithoutAuth: false

@@ -115,6 +115,14 @@ The values of `redis` that differ from the defaults of a node. They are variable
 - name: MILLSTREAM_SENTINEL_NAME
   value: {{ quote $redis.sentinelName }}
 {{- end }}
+{{- if $redis.sentinelPort }}
+- name: MILLSTREAM_SENTINEL_LISTEN
+  value: 0.0.0.0:26379
+{{- end }}
+{{- with $redis.sentinelAdvertise }}
+- name: MILLSTREAM_SENTINEL_ADVERTISE
+  value: {{ quote . }}
+{{- end }}
 {{- if $redis.sentinelWithoutAuth }}
 - name: MILLSTREAM_SENTINEL_WITHOUT_AUTH
   value: "true"

@@ -16,7 +16,7 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "millstream.selectorLabels" . | nindent 14 }}
-    - ports: [{ port: 7420 }, { port: 7379 }]
+    - ports: [{ port: 7420 }, { port: 7379 }{{ if (.Values.redis).sentinelPort }}, { port: 26379 }{{ end }}]
       {{- with .Values.networkPolicy.clients }}
       from:
         - podSelector:

@@ -19,6 +19,11 @@ spec:
     - name: redis
       port: 7379
       targetPort: redis
+    {{- if (.Values.redis).sentinelPort }}
+    - name: sentinel
+      port: 26379
+      targetPort: sentinel
+    {{- end }}
 ---
 # Gives each pod a name of its own.
 apiVersion: v1
@@ -40,6 +45,10 @@ spec:
       port: 7421
     - name: redis
       port: 7379
+    {{- if (.Values.redis).sentinelPort }}
+    - name: sentinel
+      port: 26379
+    {{- end }}
 {{- if (.Values.console).enabled }}
 ---
 # Separate from the Service for clients, whose type may make it public, and whose connections should not stick to a node.

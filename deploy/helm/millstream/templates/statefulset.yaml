@@ -104,6 +104,10 @@ spec:
               containerPort: 7421
             - name: redis
               containerPort: 7379
+            {{- if (.Values.redis).sentinelPort }}
+            - name: sentinel
+              containerPort: 26379
+            {{- end }}
             - name: http
               containerPort: 7480
             {{- if (.Values.console).enabled }}
