@@ -27,6 +27,7 @@ DETAILS = {b"radix-tree-keys", b"radix-tree-nodes"}
 UNORDERED = {b"KEYS", b"SMEMBERS", b"SUNION", b"SINTER", b"SDIFF", b"SPOP", b"HKEYS", b"HVALS"}
 ONLY_TYPES = {b"RANDOMKEY", b"SRANDMEMBER", b"HRANDFIELD", b"ZRANDMEMBER", b"MEMORY", b"OBJECT"}
 EXPIRIES = {b"PTTL": "time", b"PEXPIRETIME": "time", b"TTL": "seconds", b"EXPIRETIME": "seconds"}
+FIELD_EXPIRIES = {b"H" + name: how for name, how in EXPIRIES.items()}
 
 
 @dataclass
@@ -107,6 +108,8 @@ def view(command: list[bytes], reply: Reply) -> View:
         if words[:2] == [b"CLIENT", b"ID"] and reply.kind == b":":
             return Leaf("detail", reply)
         return exact(reply)
+    if name in FIELD_EXPIRIES:
+        return Node(reply.kind, [Leaf(FIELD_EXPIRIES[name], item) for item in reply.items])
     if name == b"XPENDING":
         return rows(reply, 2) if len(command) > 3 else exact(reply)
     if words[:2] == [b"XINFO", b"STREAM"]:

@@ -4,7 +4,8 @@ run.sh in this folder starts it. A --seed always generates the same sequences. E
 with the shortest sequence found that causes it, followed by a summary. The exit code is not 0 if there is a difference
 that stated.py does not explain, or if a check of table.py fails.
 
-generate.py makes the sequences about streams, value_sequence.py those about values and scripts, pubsub.py the others.
+generate.py makes the sequences about streams, value_sequence.py those about values and scripts, notifications.py and
+pubsub.py the others.
 """
 
 import argparse
@@ -15,6 +16,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import notifications
 import pubsub
 import stated
 import table
@@ -26,7 +28,7 @@ from shrink import shrink
 from steps import Broken, Step, describe
 from value_sequence import ValueSequence
 
-PAGES = [Path(__file__).resolve().parents[4] / "docs" / name for name in ("conformance.md", "redis.md")]
+PAGES = [Path(__file__).resolve().parents[4] / "docs" / name for name in ("conformance.md", "redis.md", "values.md")]
 
 
 @dataclass
@@ -79,6 +81,8 @@ def sequence(options: argparse.Namespace, number: int, version: stated.Version, 
     has_values = has_strings and options.plant not in STREAM_PLANTS
     if has_values and number % 12 == 5:
         return pubsub.sequence(chance, options.commands)
+    if has_values and number % 12 == 10:
+        return notifications.sequence(chance, version, options.commands)
     if has_values and number % 3:
         return ValueSequence(chance, version, is_one_node=len(options.against) == 1).make(options.commands)
     made = Sequence(chance, version, has_strings, is_one_node=len(options.against) == 1)

@@ -12,7 +12,8 @@ Usage: client/interop/redis/differential/run.sh [--seconds N] [--against HOST:PO
                                                 [--redis-server PROGRAM] [option of differential.py ...]
 
 Starts a redis-server and a node on loopback, sends both the same random commands for N seconds (60), and prints the
-differences between their replies. Fails if there is one that stated.py does not explain.
+differences between their replies. Fails if there is one that stated.py does not explain. Then compares 20,000 random
+Lua programs with lua.py.
 
   --against HOST:PORT  compare with this server instead of a node. ITS DATA ARE DELETED (FLUSHALL)
   --nodes 3            start three nodes instead of one, and send commands to two of them
@@ -26,6 +27,7 @@ against=
 self_test=false
 options=()
 seconds=60
+seed=1
 nodes=1
 while (($# > 0)); do
   case $1 in
@@ -41,6 +43,7 @@ while (($# > 0)); do
         --seconds) seconds=$2 ;;
         --nodes) nodes=$2 ;;
         --redis-server) SERVERS_REDIS=$2 ;;
+        --seed) seed=$2 ;&
         *) options+=("$1" "$2") ;;
       esac
       shift
@@ -116,5 +119,7 @@ fi
 status=0
 compare --against "$against" --seconds "$seconds" "${options[@]}" || status=$?
 if ((status > 1)); then exit "$status"; fi
-printf '%d passed, %d failed\n' $((1 - status)) "$status"
-exit "$status"
+PYTHONDONTWRITEBYTECODE=1 timeout 400 python3 -u "$here/lua.py" --redis "$SERVERS_HOST:$redis" --against "${against%%,*}" \
+  --seed "$seed" || ((status += 1))
+printf '%d passed, %d failed\n' $((2 - status)) "$status"
+exit $((status > 0))

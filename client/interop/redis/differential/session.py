@@ -22,7 +22,7 @@ Plant = Callable[[list[bytes], Reply], Reply]
 CONNECTIONS = 3
 # The settings that a sequence may change on its first connection, with their initial values.
 SETTINGS = [(b"stream-node-max-entries", b"100"), (b"stream-idmp-duration", b"100"), (b"stream-idmp-maxsize", b"100")]
-SETTINGS += [(b"maxmemory", b"0")]
+SETTINGS += [(b"maxmemory", b"0"), (b"notify-keyspace-events", b"")]
 
 CONTAINERS = {b"XGROUP", b"XINFO", b"CLIENT", b"COMMAND", b"OBJECT", b"CONFIG", b"MEMORY", b"SCRIPT", b"FUNCTION", b"PUBSUB"}
 KNOWN = set(STREAM_COMMANDS) | CONTAINERS

@@ -317,14 +317,14 @@ def names_after(asked: Asked) -> str | None:
     return EXPLAINED
 
 
-NAME_REFUSED = re.compile(rb"-ERR a name of \d+ bytes is longer than 1024\r\n")
+NAME_REFUSED = re.compile(rb"-(ERR|EXECABORT Transaction discarded because of:) a name of \d+ bytes is longer than 1024\r\n")
 
 
 def names(asked: Asked) -> str | None:
     """Long names, which every command refuses here."""
     if not NAME_REFUSED.fullmatch(asked.difference.got) or asked.difference.path:
         return None
-    if not any(len(word) > 1024 for word in asked.command[1:]):
+    if not any(len(word) > 1024 for command in asked.transaction or [asked.command] for word in command[1:]):
         return None
     # The data differ from now on, unless Redis also refuses the command or finds nothing.
     nothing = (b":0\r\n", b"*0\r\n", b"$-1\r\n", b"*-1\r\n", b"_\r\n", b"+none\r\n")
@@ -355,6 +355,15 @@ def negative_zero(asked: Asked) -> str | None:
     return asked.settled() if is_sorted_set and {asked.difference.expected, asked.difference.got} in zeros else None
 
 
+def exact_sums(asked: Asked) -> str | None:
+    """A sum is exact here, while Redis rounds it to 64 binary digits."""
+    if not any(command[0].upper().endswith(b"INCRBYFLOAT") for command in asked.transaction or [asked.command]):
+        return None
+    expected, got = (LARGE_NUMBER.fullmatch(reply) for reply in (asked.difference.expected, asked.difference.got))
+    return APART if expected and got and float(expected[1]) == float(got[1]) else None
+
+
+LARGE_NUMBER = re.compile(rb"\$\d+\r\n(-?\d{17,}(\.\d+)?)\r\n")
 OF_GROUPS = {b"XACK", b"XACKDEL", b"XGROUP", b"XREADGROUP", b"XCLAIM", b"XAUTOCLAIM", b"XSETID"}
 OF_GROUPS |= {b"XNACK", b"XCFGSET", b"XIDMPRECORD"}
 DELETIONS = {b"DEL", b"UNLINK", b"FLUSHALL", b"FLUSHDB"}
@@ -429,6 +438,7 @@ RULES = [
     Rule("names of streams, groups and consumers", "names of streams, groups and consumers", NEVER, names),
     Rule("bytes of names in errors", "names of streams, groups and consumers", NEVER, bytes_in_errors),
     Rule("WRONGTYPE or another error", "WRONGTYPE", NEVER, first_error),
+    Rule("sums of large numbers", "INCRBYFLOAT, HINCRBYFLOAT", NEVER, exact_sums),
     Rule("the score -0", "scores", NEVER, negative_zero),
     Rule("what ~ removes after deletions", "XADD MAXLEN `~`", NEVER, blocks),
     Rule("CLAIM after a history id", "XREADGROUP CLAIM", NEVER, claim_after_history),

@@ -8,10 +8,11 @@ import values
 from resp import Connection, Reply
 
 # Groups of COMMAND DOCS.
-GROUPS = {b"generic", b"string", b"hash", b"list", b"set", b"sorted-set", b"scripting", b"pubsub"}
+GROUPS = {b"generic", b"string", b"hash", b"list", b"set", b"sorted-set", b"scripting", b"pubsub", b"bitmap"}
 CATEGORIES = [b"keyspace", b"string", b"hash", b"list", b"set", b"sortedset", b"scripting", b"pubsub", b"blocking", b"read"]
+CATEGORIES += [b"bitmap"]
 # The commands of Redis 7.2 in these groups that Millstream does not offer.
-ABSENT = {b"dump", b"restore", b"migrate", b"sort", b"sort_ro", b"lcs", b"script|debug"}
+ABSENT = {b"dump", b"restore", b"migrate", b"sort", b"sort_ro", b"lcs", b"bitop", b"script|debug"}
 # Their replies describe the server, so they are not compared.
 NOT_GENERATED = {b"wait", b"waitaof", b"object|help", b"script|help", b"function|help", b"pubsub|help"}
 # Users that may read some keys of values.KEYS and write others.
@@ -55,6 +56,8 @@ def permission_problems(redis: Connection, other: Connection) -> list[str]:
     samples = [commands.expand(pattern) for patterns in values.PATTERNS.values() for pattern in patterns for _ in range(6)]
     # In Redis, the pattern * does not match the empty key.
     samples = [sample for sample in samples if b"" not in sample]
+    # See docs/security.md.
+    samples = [sample for sample in samples if sample[0].upper() != b"BITFIELD" or {b"SET", b"INCRBY"} & set(sample)]
     problems = []
     for user, rules in USERS.items():
         for server in (redis, other):

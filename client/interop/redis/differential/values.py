@@ -9,6 +9,9 @@ from grammar import expand
 EXPIRY = "EX <seconds>|PX <ms>|EXAT <at>|PXAT <at_ms>"
 SCAN = "0 [MATCH <pattern>] COUNT 1000"
 LIMIT = "[LIMIT <index> <index>]"
+FIELD_EXPIRY = "(HEXPIRE <hash> <seconds>|HPEXPIRE <hash> <ms>|HEXPIREAT <hash> <at>|HPEXPIREAT <hash> <at_ms>)"
+CONDITION = "(IFEQ|IFNE) <value>|(IFDEQ|IFDNE) <digest>"
+BITS = "<bit_type> <bit_offset>"
 COMBINE = "[WEIGHTS <weights>] [AGGREGATE (SUM|MIN|MAX)]"
 
 # In the notation of grammar.py. The first pattern of each type adds data, and is chosen more often.
@@ -38,6 +41,13 @@ PATTERNS = {
         "INCRBYFLOAT <string> <increment>",
         "(GETRANGE|SUBSTR) <string> <index> <index>",
         "SETRANGE <string> <count> <value>",
+        f"SET <string> <value> ({CONDITION}) [GET] [{EXPIRY}|KEEPTTL] [[NX|XX|{CONDITION}]]",
+        f"(DELEX <string> [{CONDITION}]|DIGEST <string>)",
+        f"MSETEX (1|2 <string> <value>) <string> <value> [NX|XX] [{EXPIRY}|KEEPTTL]",
+        "(SETBIT <string> <bit_offset> (0|1|1|<count>)|GETBIT <string> <bit_offset>)",
+        "(BITCOUNT <string> [<index> <index> [BYTE|BIT]]|BITPOS <string> (0|1) [<index> [<index> [BYTE|BIT]]])",
+        f"BITFIELD <string> ([OVERFLOW (WRAP|SAT|FAIL)] (GET {BITS}|(SET|INCRBY) {BITS} <integer>))...",
+        f"BITFIELD_RO <string> [(GET {BITS}|GET {BITS}|SET {BITS} 1)...]",
     ],
     "hash": [
         "(HSET|HMSET) <hash> (<member> <value>)...",
@@ -49,6 +59,11 @@ PATTERNS = {
         "HINCRBYFLOAT <hash> <member> <increment>",
         "HRANDFIELD <hash> [<index> [WITHVALUES]]",
         f"HSCAN <hash> {SCAN} [NOVALUES]",
+        f"{FIELD_EXPIRY} [NX|XX|GT|LT] FIELDS <members>",
+        f"{FIELD_EXPIRY} FIELDS <members> [NX|XX|GT|LT]",
+        "(HTTL|HPTTL|HEXPIRETIME|HPEXPIRETIME|HPERSIST|HGETDEL) <hash> FIELDS <members>",
+        f"HGETEX <hash> [{EXPIRY}|PERSIST] FIELDS <members>",
+        f"HSETEX <hash> [FNX|FXX] [{EXPIRY}|KEEPTTL] FIELDS (1|2 <member> <value>) <member> <value>",
     ],
     "list": [
         "(LPUSH|RPUSH) <list> <member>...",
@@ -128,6 +143,10 @@ WORDS = {
     "name_bound": (b"- + - + [a [b (b (d [e [1 (10", b"[ ( '' a +a -a [\xff"),
     "index": (b"0 0 1 2 3 -1 -1 -2 -4 7 -9", b"100 -100 64 -65 130 1000 " + EXTREMES),
     "count": (b"0 1 1 2 3 5", b"-1 70 200 " + EXTREMES),
+    # The digests of `v` and `hello`.
+    "digest": (b"f7042be43fb80714 9555e8555c62dcfd", b"F7042BE43FB80714 0 x ''"),
+    "bit_type": (b"u1 u8 i8 i5 u16 i32 u63 i64", b"u64 i65 u0 I8 x8 ''"),
+    "bit_offset": (b"0 1 7 8 13 100 #0 #1 #3", b"-1 #-1 # x '' 4294967296 30000 " + EXTREMES),
     "db": (b"0 0 1 15", b"16 -1 x 4294967296"),
     "timeout": (b"0.001 0.002", b"-1 x '' inf nan 1e30 -0.1 1e-3"),
     "pattern": (b"* * a* ?1 [a-e]* *\xff*", b"'' [^a] \\a 1*"),
@@ -140,6 +159,7 @@ JUNK = OPTIONS.split() + [b"0", b"1", b"-1", b"2", b"x", b"", b"1.5", I64_MAX, I
 
 # Keys with a shorter life could expire during a run, in seconds or milliseconds.
 LIFE_MIN = 1_000_000
+LIFE_SECOND = {b"EXPIRE", b"PEXPIRE", b"SETEX", b"PSETEX", b"HEXPIRE", b"HPEXPIRE"}
 TIMEOUT_FIRST = {b"BLMPOP", b"BZMPOP"}
 TIMEOUT_LAST = {b"BLPOP", b"BRPOP", b"BRPOPLPUSH", b"BLMOVE", b"BZPOPMIN", b"BZPOPMAX"}
 
@@ -155,6 +175,7 @@ class ValueCommands:
         self.placeholders: dict[str, Callable[[], list[bytes]]] = {
             "seconds": self.life,
             "ms": self.life,
+            "members": self.counted_members,
             "key": lambda: self.key(self.chance.choice(self.kinds)),
             "weights": lambda: [self.chance.choice((b"1", b"2", b"0", b"-1", b"0.5", b"inf")) for _ in range(self.counted)],
         }
@@ -208,6 +229,10 @@ class ValueCommands:
         kinds = ("zset", "zset", "set") if kind == "zset" else (kind,)
         return [b"%d" % self.counted, *(self.key(self.chance.choice(kinds))[0] for _ in range(self.counted))]
 
+    def counted_members(self) -> list[bytes]:
+        count = self.chance.randint(1, 3)
+        return [b"%d" % count, *(self.word("member")[0] for _ in range(count))]
+
     def life(self) -> list[bytes]:
         """A relative expiry. Two of them are almost never close, so that GT and LT do not depend on the speed of the run."""
         if self.chance.random() < 0.9:
@@ -229,7 +254,7 @@ def bounded(arguments: list[bytes]) -> list[bytes]:
     name = safe[0].upper()
     for at, word in enumerate(safe[1:], 1):
         before = safe[at - 1].upper()
-        is_life = before in (b"EX", b"PX") or (at == 2 and name in (b"EXPIRE", b"PEXPIRE", b"SETEX", b"PSETEX"))
+        is_life = before in (b"EX", b"PX") or (at == 2 and name in LIFE_SECOND)
         if is_life and word.isdigit() and is_between(word, 1, LIFE_MIN):
             safe[at] = b"%d" % (LIFE_MIN + int(word))
         is_timeout = (at == 1 and name in TIMEOUT_FIRST) or (at == len(safe) - 1 and name in TIMEOUT_LAST)
@@ -244,6 +269,11 @@ def bounded(arguments: list[bytes]) -> list[bytes]:
                 safe[at] = b"10000"
         if cursor < len(safe):
             safe[cursor + 1 : cursor + 1] = [b"COUNT", b"10000"]
+    # Redis sends two replies if the digest is invalid.
+    if name == b"SET" and {b"IFDEQ", b"IFDNE"} & {word.upper() for word in safe}:
+        words = [b"", *(word.upper() for word in safe)]
+        pairs = zip(words, safe, strict=False)
+        safe = [word.ljust(16, b"0")[:16] if before in (b"IFDEQ", b"IFDNE") else word for before, word in pairs]
     # Redis truncates this index to 32 bits in a small list.
     if name == b"LSET":
         safe = [b"2147483647" if word in (I64_MAX, I64_MIN) else word for word in safe]
