@@ -1,13 +1,14 @@
-"""The command line of run.sh. As a program, this file only checks it."""
+"""The command line of run.sh. As a program, this file checks it and prints the libraries of Debian that the cases need."""
 
 import argparse
 
-from cases import CASES, MONITORING, PLAIN, SECURE
+from cases import CASES, MONITORING, PLAIN, SECURE, debian_libraries
 
 DESCRIPTION = """Runs a producer and a blocked consumer with each Redis client, while the leader, to which they are connected, is
 killed, frozen and cut off from the other nodes. Prints the times without service. Fails if an acknowledged entry is lost or not
 delivered, if a client does not continue, or if a kill interrupts it for more than 5 s."""
 EPILOG = """Needs Linux, Python 3.11, cargo, micromamba, and apt-get unless haproxy and prometheus-redis-exporter are installed.
+The php-ruby cases need Debian 12. Elsewhere they are skipped, and the exit code is 77.
 MILLSTREAM_NO_BUILD=1 uses the release programs that exist. MILLSTREAM_NODE names another node, with millstream in its folder."""
 
 
@@ -29,9 +30,9 @@ def parse() -> argparse.Namespace:
     if not arguments.cases and arguments.secure:
         arguments.cases = ["sentinel-secure", "cluster-secure"] if arguments.quick else list(SECURE)
     elif not arguments.cases:
-        arguments.cases = [*(["sentinel", "cluster"] if arguments.quick else PLAIN), MONITORING]
+        arguments.cases = [*(["sentinel", "redis-port", "cluster"] if arguments.quick else PLAIN), MONITORING]
     return arguments
 
 
 if __name__ == "__main__":
-    parse()
+    print(*{library for name in parse().cases for library in debian_libraries(name)})

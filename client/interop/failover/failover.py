@@ -14,8 +14,14 @@ from workload import Workload
 
 # The permissions in docs/failover.md.
 PERMISSIONS = "~orders:* +@stream +@connection +@transaction -@dangerous +info"
-SENTINEL_PERMISSIONS = "+subscribe +psubscribe"
-CLUSTER_PERMISSIONS = "+cluster|slots +cluster|info"
+SENTINEL_PERMISSIONS = "+role"
+REDIS_PORT_PERMISSIONS = "+subscribe +psubscribe"
+CLUSTER_PERMISSIONS = "+cluster|slots +cluster|shards +cluster|nodes +cluster|info"
+
+
+def wants_replica(client: Client, command: str) -> bool:
+    """Returns true if the connection that has sent this command must be one to a follower."""
+    return client.discovery == "replica" and command != "xadd"
 
 
 class Failover:
@@ -29,6 +35,8 @@ class Failover:
         if case.is_secure:
             password = secrets.token_hex(16)
             further = CLUSTER_PERMISSIONS if case.mode == "cluster" else SENTINEL_PERMISSIONS
+            if case.sentinel_at_redis_port:
+                further += f" {REDIS_PORT_PERMISSIONS}"
             admin.execute_command("ACL", "SETUSER", "shop", "on", f">{password}", *PERMISSIONS.split(), *further.split())
             login = {"username": "shop", "password": password}
             settings |= {"ca": str(self._nodes.ca), "login": login, "sentinelLogin": {} if case.sentinel_without_auth else login}
@@ -76,14 +84,18 @@ class Failover:
             return [(HOST, self._haproxy.ports[client.discovery])]
         # The leader is first, so that it is also the Sentinel of the producer.
         leader = self._nodes.leader()
-        return [self._nodes.advertised[node] for node in sorted(IDS, key=lambda node: node != leader)]
+        addresses = self._nodes.sentinels if client.uses_sentinel else self._nodes.advertised
+        return [addresses[node] for node in sorted(IDS, key=lambda node: node != leader)]
 
     def _await_service(self, entries: int, since: float) -> None:
         for workload in self._workloads:
             wait_for(f"{workload.client.name} to work", lambda it=workload: it.has_served(entries, since), 40)
 
     def _move_clients_to_leader(self) -> int | None:
-        """Returns the leader if all producers and consumers use it. Otherwise it makes the others connect again."""
+        """Returns the leader if all producers and consumers use it, except those that want a replica and have one.
+
+        Otherwise it makes the others connect again.
+        """
         leader = self._nodes.leader()
         expected = set(IDS) if self._case.mode == "standalone" else {leader}
         if any(self._haproxy.nodes_in_use(name) != (expected if name == "role" else set(IDS)) for name in self._sections):
@@ -91,13 +103,16 @@ class Failover:
         self._await_service(2, time.time())
         is_done = True
         for workload in self._workloads:
-            elsewhere = [(node, row) for node in IDS if node != leader for row in self._connections(node, workload.client)]
-            if workload.client.uses_haproxy:
-                for node, row in elsewhere:
+            client = workload.client
+            rows = [(node, row) for node in IDS for row in self._connections(node, client)]
+            misplaced = [(node, row) for node, row in rows if (node == leader) == wants_replica(client, row["cmd"])]
+            if client.uses_haproxy:
+                for node, row in misplaced:
                     self._nodes.admin[node].client_kill_filter(_id=row["id"])
-            elif elsewhere:
+            elif misplaced:
                 workload.restart()
-            is_done &= not elsewhere and bool(self._connections(leader, workload.client))
+            used = {node for node, _ in rows}
+            is_done &= not misplaced and leader in used and (client.discovery != "replica" or used != {leader})
         return leader if is_done else None
 
     def _connections(self, node: int, client: Client) -> list[dict[str, str]]:

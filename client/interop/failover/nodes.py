@@ -46,6 +46,12 @@ class Nodes:
         self.http_ports = {node: free_port() for node in IDS}
         self.nat = {node: self._forward(Forwarder(port)) for node, port in self.ports.items() if case.has_nat}
         self.advertised = {node: ("localhost", self.nat[node].port) if self.nat else (HOST, self.ports[node]) for node in IDS}
+        sentinel_ports = {node: free_port() for node in IDS if case.has_sentinel_port}
+        # The addresses that clients of Sentinel get.
+        self.sentinels = self.advertised | {
+            node: ("localhost", self._forward(Forwarder(port)).port) if self.nat else (HOST, port)
+            for node, port in sentinel_ports.items()
+        }
         self.ca = folder / "certs/ca.pem" if case.is_secure else None
 
         self._peer_forwarders: dict[int, Forwarder] = {}
@@ -67,6 +73,10 @@ class Nodes:
             ]
             for node in IDS
         }
+        for node, port in sentinel_ports.items():
+            self._flags[node].append(f"--sentinel-listen={HOST}:{port}")
+            if self.nat:
+                self._flags[node].append("--sentinel-advertise={}:{}".format(*self.sentinels[node]))
         self.processes = {node: self._start(node) for node in IDS}
         # Connections of the administrator.
         options = {"protocol": 2, "decode_responses": True, "socket_timeout": 20, "retry": Retry(NoBackoff(), 0), **login}

@@ -6,8 +6,8 @@ set -euo pipefail
 suite=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # find_node reads requirements-node.txt in this folder.
 here=$suite/../redis
-# shellcheck source=SCRIPTDIR/../redis/install.sh
-source "$here/install.sh"
+# shellcheck source=SCRIPTDIR/../frameworks/install.sh
+source "$suite/../frameworks/install.sh"
 # shellcheck source=SCRIPTDIR/../redis/differential/servers.sh
 source "$here/differential/servers.sh"
 
@@ -46,16 +46,36 @@ find_debian_programs() {
   export LD_LIBRARY_PATH
 }
 
+# Installs the library $1 of Debian 12, and writes the command of its program to $work/$1.command, one word in each line. On another
+# system, it writes the reason to $work/$1.missing.
+prepare_debian_library() {
+  # The functions expect a name in their own folder for the language.
+  if case $1 in
+    phpredis) prepare_php ../../failover/php/with_phpredis ;;
+    redis-rb) prepare_ruby ../../failover/ruby/with_redis_rb ;;
+  esac; then
+    printf '%s\n' "${command[@]}" >"$work/$1.command"
+  else
+    printf '%s' "$missing" >"$work/$1.missing"
+  fi
+}
+
 export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$suite/../common
 python_install "$suite/requirements.txt"
 python=$python_folder/bin/python
 # Wrong arguments and --help end the script before the build.
-"$python" "$suite/arguments.py" "$@"
-for argument; do [[ $argument != -h && $argument != --help ]] || exit 0; done
+for argument; do
+  if [[ $argument == -h || $argument == --help ]]; then
+    "$python" "$suite/arguments.py" --help
+    exit
+  fi
+done
+debian_libraries=$("$python" "$suite/arguments.py" "$@")
 
 find_node
 node_copy "$suite/node" "$work/node"
 find_debian_programs
+for library in $debian_libraries; do prepare_debian_library "$library"; done
 servers_find_redis
 servers_build
 

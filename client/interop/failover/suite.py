@@ -11,9 +11,10 @@ from pathlib import Path
 import arguments
 import monitoring
 import redis
-from cases import CASES, FAULTS, MONITORING, Case, Client, shortened
+from cases import CASES, FAULTS, MONITORING, Case, Client, debian_libraries, shortened
 from failover import Failover
 from support import Failure, check
+from workload import MISSING
 
 # The seconds without service by case and client, and then by fault.
 Times = dict[tuple[str, Client], dict[str, float]]
@@ -58,7 +59,11 @@ def main() -> int:
     began = time.monotonic()
     times: Times = {}
     failures = []
+    skipped = []
     for name in dict.fromkeys(options.cases):
+        if reasons := [MISSING[library] for library in sorted(debian_libraries(name)) if library in MISSING]:
+            skipped.append(f"skipped: {name}: {reasons[0]}")
+            continue
         print(f"--- {name}")
         folder = Path(os.environ["FAILOVER_WORK"]) / name
         folder.mkdir()
@@ -75,8 +80,9 @@ def main() -> int:
                 print_logs(folder)
     if times:
         print_table(times)
-    print("", *failures, f"{len(options.cases)} cases in {time.monotonic() - began:.0f} s; {len(failures)} failed", sep="\n")
-    return 1 if failures else 0
+    summary = f"{len(options.cases) - len(skipped)} cases in {time.monotonic() - began:.0f} s; {len(failures)} failed"
+    print("", *skipped, *failures, summary, sep="\n")
+    return 1 if failures else 77 if skipped else 0
 
 
 if __name__ == "__main__":

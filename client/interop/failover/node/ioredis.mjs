@@ -11,11 +11,12 @@ const options = {
   ...recommended({ socketTimeout: 3000, connectTimeout: 1000 }),
 };
 
-/** @param {import('./program.mjs').Address[]} addresses */
-const withSentinel = (addresses) =>
+/** @type {(addresses: import('./program.mjs').Address[], isConsumer: boolean) => Redis} */
+const withSentinel = (addresses, isConsumer) =>
   new Redis({
     sentinels: addresses,
     name: 'mymaster',
+    role: isConsumer && settings.discovery === 'replica' ? 'slave' : 'master',
     sentinelUsername: settings.sentinelLogin?.username,
     sentinelPassword: settings.sentinelLogin?.password,
     sentinelTLS: tls,
@@ -29,8 +30,8 @@ const keepName = (host, done) => done(null, host);
 /** @param {import('./program.mjs').Address[]} addresses */
 const withCluster = (addresses) => new Cluster(addresses, { redisOptions: options, ...(tls && { dnsLookup: keepName }) });
 
-await run(async (addresses) => {
-  const client = settings.discovery === 'sentinel' ? withSentinel(addresses) : withCluster(addresses);
+await run(async (addresses, isConsumer) => {
+  const client = settings.discovery === 'cluster' ? withCluster(addresses) : withSentinel(addresses, isConsumer);
   client.on('error', reportError);
   return {
     add: () => client.xadd(stream, '*', 'customer', 'Ada'),

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
  * @typedef {object} Settings
  * @property {string} name
  * @property {string} stream
- * @property {'sentinel' | 'cluster'} discovery
+ * @property {'sentinel' | 'replica' | 'cluster'} discovery
  * @property {[string, number][]} addresses
  * @property {boolean} hasDefaultSettings
  * @property {string} [ca]
@@ -79,7 +79,7 @@ async function repeat(step, connect) {
 
 /**
  * Runs the producer and the consumer, each with a client of its own, until the process is killed.
- * @param {(addresses: Address[]) => Promise<Connection>} connect
+ * @param {(addresses: Address[], isConsumer: boolean) => Promise<Connection>} connect
  */
 export const run = (connect) =>
-  Promise.all([repeat(produce, () => connect(addresses)), repeat(consume, () => connect(addresses.toReversed()))]);
+  Promise.all([repeat(produce, () => connect(addresses, false)), repeat(consume, () => connect(addresses.toReversed(), true))]);

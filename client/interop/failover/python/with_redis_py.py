@@ -14,16 +14,17 @@ STREAM = SETTINGS["stream"]
 Client = redis.Redis | RedisCluster
 
 
-def connect(addresses: Addresses) -> Client:
+def connect(addresses: Addresses, is_consumer: bool) -> Client:
     def timeouts(seconds: float) -> dict[str, float]:
         return {} if SETTINGS["hasDefaultSettings"] else {"socket_timeout": seconds, "socket_connect_timeout": 1}
 
     tls = {"ssl": True, "ssl_ca_certs": SETTINGS["ca"]} if "ca" in SETTINGS else {}
     options = {"client_name": SETTINGS["name"], "decode_responses": True, **timeouts(3), **tls, **SETTINGS.get("login", {})}
     match SETTINGS["discovery"]:
-        case "sentinel":
+        case "sentinel" | "replica":
             sentinel = Sentinel(addresses, sentinel_kwargs={**timeouts(1), **tls, **SETTINGS.get("sentinelLogin", {})})
-            return sentinel.master_for("mymaster", **options)
+            wants_replica = is_consumer and SETTINGS["discovery"] == "replica"
+            return (sentinel.slave_for if wants_replica else sentinel.master_for)("mymaster", **options)
         case "cluster":
             return RedisCluster(startup_nodes=[ClusterNode(*address) for address in addresses], **options)
         case _:
@@ -48,7 +49,7 @@ def repeat(step: Callable[[Client], None], addresses: Addresses) -> None:
     client = None
     while True:
         try:
-            client = client or connect(addresses)
+            client = client or connect(addresses, is_consumer=step is consume)
             step(client)
         except (redis.RedisError, RedisClusterException) as error:
             report("error", f"{type(error).__name__}: {error}")
