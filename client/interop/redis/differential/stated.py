@@ -324,7 +324,7 @@ def names(asked: Asked) -> str | None:
     """Long names, which every command refuses here."""
     if not NAME_REFUSED.fullmatch(asked.difference.got) or asked.difference.path:
         return None
-    if not any(len(word) > 1024 for command in asked.transaction or [asked.command] for word in command[1:]):
+    if not asked.is_named(b"EXEC") and not any(len(word) > 1024 for word in asked.command[1:]):
         return None
     # The data differ from now on, unless Redis also refuses the command or finds nothing.
     nothing = (b":0\r\n", b"*0\r\n", b"$-1\r\n", b"*-1\r\n", b"_\r\n", b"+none\r\n")
@@ -357,7 +357,7 @@ def negative_zero(asked: Asked) -> str | None:
 
 def exact_sums(asked: Asked) -> str | None:
     """A sum is exact here, while Redis rounds it to 64 binary digits."""
-    if not any(command[0].upper().endswith(b"INCRBYFLOAT") for command in asked.transaction or [asked.command]):
+    if not asked.command[0].upper().endswith(b"INCRBYFLOAT"):
         return None
     expected, got = (LARGE_NUMBER.fullmatch(reply) for reply in (asked.difference.expected, asked.difference.got))
     return APART if expected and got and float(expected[1]) == float(got[1]) else None
