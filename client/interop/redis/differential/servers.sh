@@ -122,7 +122,7 @@ servers_start_nodes() {
   cluster_pick_base_port "$SERVERS_NEXT"
   if [[ ${SERVERS_CONSOLES:-} == 1 ]]; then
     CLUSTER_CONSOLE=true
-    ! cluster_console_conflict "${CLUSTER_NODES[@]}" >/dev/null || servers_fail "a port of the consoles is taken" || return
+    ! cluster_port_conflict console "${CLUSTER_NODES[@]}" >/dev/null || servers_fail "a port of the consoles is taken" || return
   fi
   cluster_start
   SERVERS_PIDS+=("${CLUSTER_PIDS[@]}")
