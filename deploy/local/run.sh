@@ -21,9 +21,9 @@ Sentinel, except with --demo.
   --data-dir DIR    where data, logs and pid files go   [env MILLSTREAM_LOCAL_DIR; millstream-data/local, with --traffic
                     millstream-data/traffic, with --demo millstream-data/demo, which is emptied first]
   --base-port PORT  clients reach the nodes at PORT, PORT+10 and PORT+20, peers one port above, Redis clients two ports
-                    above, browsers four ports above   [env MILLSTREAM_LOCAL_PORT; 7420]
+                    above, browsers four and clients of Sentinel five ports above   [env MILLSTREAM_LOCAL_PORT; 7420]
 
-The Redis ports also answer as Sentinels for "mymaster". For cluster clients, set MILLSTREAM_RESP_MODE=cluster.
+The Sentinels know the leader as "mymaster". For cluster clients, set MILLSTREAM_RESP_MODE=cluster.
 TEXT
 }
 
