@@ -68,6 +68,7 @@ pub use requests::diagnostics::*;
 pub use requests::groups::*;
 pub use requests::pending::*;
 pub use requests::policies::*;
+pub use requests::policy_options::*;
 pub use requests::reads::*;
 pub use requests::scheduled::*;
 pub use requests::settings::*;

@@ -70,6 +70,7 @@ async fn every_rpc_has_a_method() {
     let _ = client.schedule(Schedule::at("s", 1).field("f", "v")).await;
     let _ = client.list_scheduled(ListScheduled::of("s")).await;
     let _ = client.cancel_scheduled("s", [id]).await;
+    let _ = client.run_scheduled("s", [id]).await;
     let _ = client.explain_group("s", "g").await;
     let _ = client.report(Report::worst_first()).await;
     let shutdown = tokio::time::sleep(Duration::from_secs(1));

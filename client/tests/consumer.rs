@@ -131,3 +131,19 @@ async fn an_invalid_concurrency_is_refused_before_any_call() {
     }
     assert!(cluster.connects().is_empty());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_handler_chooses_the_delay_of_its_retry() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.provide(&["a", "b"]);
+    let handler = async |delivery: Delivery| {
+        let delay = if delivery.token == 1 { Duration::from_secs(90) } else { Duration::MAX };
+        Err(Failure::retry_after(delay, "busy"))
+    };
+    let consumer = consumer(&cluster.client(&["a:1"]));
+    assert_eq!(counts(consumer.run_until(sleep(LEASE), handler).await), [0, 2, 0, 0, 0, 0]);
+    assert_eq!(
+        cluster.consume_messages(),
+        ["Fail 1 after 90000 ms: busy", "Fail 2 after 2592000000 ms: busy", "drain"]
+    );
+}

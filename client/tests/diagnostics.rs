@@ -67,3 +67,10 @@ async fn an_older_node_is_named_as_the_cause() {
     let other = client.explain_group("s", "g").await.expect_err("refused");
     assert!(other.to_string().contains("not by a node"), "{other}");
 }
+
+#[test]
+fn each_finding_has_the_name_of_its_protobuf_value() {
+    for finding in (1..).map_while(|number| millstream_client::proto::Finding::try_from(number).ok()) {
+        assert_eq!(format!("FINDING_{}", Finding::from(finding).name().to_uppercase()), finding.as_str_name());
+    }
+}

@@ -379,6 +379,7 @@ mod tests {
             }
             (plan.load.resp_one_in, plan.load.pipeliners, plan.load.job_workers) = (0, 0, 0);
             plan.load.value_clients = 0;
+            plan.load.has_job_options = false;
             assert_eq!(plan.load, load);
             let words = |steps: &[Step]| serde_json::to_string(steps).expect("plain data");
             assert_eq!(words(&plan.steps), words(&drawn), "seed {seed}");

@@ -3,6 +3,8 @@
 use std::sync::LazyLock;
 use std::time::SystemTime;
 
+use millstream_units::time::{self, Zone};
+
 /// The current time; 0 if the clock is before the epoch.
 pub(crate) fn now_ms() -> u64 {
     let elapsed = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
@@ -13,4 +15,9 @@ pub(crate) fn now_ms() -> u64 {
 pub(crate) fn start_ms() -> u64 {
     static START_MS: LazyLock<u64> = LazyLock::new(now_ms);
     *START_MS
+}
+
+/// A time as a local date, for messages.
+pub(crate) fn date(unix_ms: u64) -> String {
+    time::format(unix_ms, Zone::Local)
 }

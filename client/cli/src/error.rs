@@ -43,7 +43,7 @@ pub(crate) enum CliError {
     BackupNotRead,
     #[error(
         "the group needs a policy with a lease. Set one with `millstream policy set STREAM GROUP --lease 30s`, \
-         and repeat the settings that `millstream policy show STREAM GROUP` prints"
+         or add a lease to its policy with `millstream policy update STREAM GROUP --lease 30s`"
     )]
     NoLease,
     /// `consume` got a second signal.

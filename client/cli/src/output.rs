@@ -1,10 +1,12 @@
 //! Output: text for people, JSON lines for programs.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
 use millstream_client::{DeliveredEntry, Entry, EntryId, Redelivery, Removal};
 use millstream_escape::{self as escape, bytes_as_json, bytes_as_text};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
@@ -21,6 +23,15 @@ pub(crate) enum Format {
 /// Writes a line to stderr. Unlike `eprintln!`, it does not panic if stderr is closed.
 pub(crate) fn say(message: impl fmt::Display) {
     let _ = writeln!(io::stderr(), "{}", escape::lines(&message.to_string()));
+}
+
+/// Writes a warning to stderr, unless it was written before: the lines of a batch often repeat an argument.
+pub(crate) fn warn(message: impl fmt::Display) {
+    static WRITTEN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let line = format!("millstream: warning: {message}");
+    if WRITTEN.lock().insert(line.clone()) {
+        say(line);
+    }
 }
 
 /// Returns when stdout is a pipe or a socket whose reader has closed it.

@@ -10,9 +10,12 @@ use millstream_units::time::{self, Direction, Time, Zone};
 use millstream_units::{Error, size};
 
 use crate::clock;
+use crate::output::warn;
 
 /// The default client port of a node.
 const PORT: u16 = 7420;
+/// A time in 1973 in milliseconds since the Unix epoch. It is larger than a plausible time in seconds.
+const MS_MIN: u64 = 100_000_000_000;
 
 /// `host:port`, or `host` for port 7420, with the scheme and `user:password@` before it. Surrounding spaces are ignored.
 pub(crate) fn endpoint(text: &str) -> Result<String, String> {
@@ -79,8 +82,6 @@ fn time(text: &str, forms: &str) -> Result<Time, String> {
 /// A time, as the id with `seq` in its millisecond. An id is accepted only if its first part is a plausible time, so
 /// that `10` is reported as a number without a unit.
 fn time_as_id(text: &str, seq: u64, direction: Direction) -> Result<EntryId, String> {
-    // This is a time in 1973, and larger than a time in seconds since the epoch.
-    const MS_MIN: u64 = 100_000_000_000;
     if let Ok(id) = EntryId::parse_with_seq(text, seq)
         && MS_MIN <= id.ms
     {
@@ -131,6 +132,12 @@ fn position_or(text: &str, others: &str) -> Result<EntryId, String> {
 pub(crate) fn unix_ms(text: &str) -> Result<u64, String> {
     const FORMS: &str = "milliseconds since the Unix epoch, or a date such as 2026-12-26T09:15";
     if let Ok(ms) = text.parse() {
+        if (MS_MIN / 1_000..MS_MIN).contains(&ms) {
+            let date = clock::date(ms);
+            warn(format_args!(
+                "{ms} is milliseconds since the Unix epoch and means {date}; for seconds, write {ms}000"
+            ));
+        }
         return Ok(ms);
     }
     match time(text, FORMS)? {
@@ -265,10 +272,17 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// A time for an argument that Redis has too. A plain number is whole milliseconds, as in Redis.
+/// A time for an argument that Redis has too. A plain number is whole milliseconds, as in Redis. It causes a warning,
+/// because it is often meant as seconds.
 pub(crate) fn milliseconds(text: &str) -> Result<Duration, String> {
     let time = match duration::parse(text) {
-        Err(Error::MissingUnit) => duration::parse_whole(text, Unit::Milliseconds).map(Duration::from_millis),
+        Err(Error::MissingUnit) => duration::parse_whole(text, Unit::Milliseconds).map(|ms| {
+            if 0 < ms {
+                let time = duration::exact(ms);
+                warn(format_args!("{ms} has no unit, so it is milliseconds: write {time}, or {ms}s for seconds"));
+            }
+            Duration::from_millis(ms)
+        }),
         time => time,
     };
     time.map_err(|error| error.expected(&format!("milliseconds, or a time {UNITS}")))
@@ -282,7 +296,8 @@ pub(crate) fn days(text: &str) -> Result<u32, String> {
     }
 }
 
-/// A time in whole milliseconds. A plain number is refused, because a wrong unit would delete entries.
+/// A time in whole milliseconds. A plain number is refused, because a wrong unit would do harm, such as
+/// deleting entries.
 pub(crate) fn age(text: &str) -> Result<Duration, String> {
     let ms = duration::parse(text).and_then(|time| Unit::Milliseconds.count(time));
     ms.map(Duration::from_millis).map_err(|error| error.expected(&format!("a time with a unit, {UNITS}")))

@@ -366,7 +366,7 @@ async fn every_time_may_have_a_unit() {
     let node = cluster.start_tcp().await;
     for args in [
         &["read", "orders=0", "--block", "6s"][..],
-        &["read-group", "g", "ada", "orders=>", "--claim", "5m", "--block", "250"],
+        &["read-group", "g", "ada", "orders=>", "--claim", "5m", "--block", "250ms"],
         &["pending", "orders", "g", "--min-idle", "5min"],
         &["claim", "orders", "g", "ada", "1h", "1-1", "--idle", "1.5s"],
     ] {
@@ -594,7 +594,7 @@ async fn truncated_results_are_marked() {
         (&["claim", "orders", "g", "ada", "0", "1-1", "1-2"], "(more)", r#"{"more":true}"#),
         (&["pending", "orders", "g", "-", "+", "10"], "(more)", r#"{"more":true}"#),
         (
-            &["pending", "orders", "g", "(1-1", "+", "10", "--min-idle", "5"],
+            &["pending", "orders", "g", "(1-1", "+", "10", "--min-idle", "5ms"],
             "(more, from 1-5)",
             r#"{"more":true,"next_start":"1-5"}"#,
         ),

@@ -160,6 +160,7 @@ rpcs! {
         "Schedule" ScheduleRequest => ScheduleResponse: mutation;
         "ListScheduled" ListScheduledRequest => ListScheduledResponse: query;
         "CancelScheduled" CancelScheduledRequest => CancelScheduledResponse: mutation;
+        "RunScheduled" RunScheduledRequest => RunScheduledResponse: mutation;
     }
     "millstream.v1.DiagnosticsService" pb {
         "Explain" ExplainRequest => ExplainResponse: query;

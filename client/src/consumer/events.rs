@@ -120,7 +120,7 @@ impl Reporter {
             ConsumerEvent::Disconnected { address, error } => tracing::warn!(address, %error, "cannot consume"),
             ConsumerEvent::Settled { action, .. } => match action {
                 SettleAction::Ack => totals.acknowledged += 1,
-                SettleAction::Fail(_) => totals.failed += 1,
+                SettleAction::Fail(_) | SettleAction::FailWithDelay(..) => totals.failed += 1,
                 SettleAction::Reject(_) => totals.rejected += 1,
                 SettleAction::Release => totals.released += 1,
                 SettleAction::Extend => {}

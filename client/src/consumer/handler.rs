@@ -71,6 +71,13 @@ impl Failure {
         Self(SettleAction::Fail(cut(&reason)))
     }
 
+    /// Like [`retry`](Self::retry), but the entry waits for `delay` instead of its backoff, as with Retry-After in HTTP.
+    /// The delay is shortened to [`SettleAction::DELAY_MAX`]. Nodes before 0.4.0 use the backoff.
+    pub fn retry_after(delay: Duration, reason: impl fmt::Display) -> Self {
+        // The delay often comes from another service, and a refused settlement would end the consumer.
+        Self(SettleAction::FailWithDelay(cut(&reason), delay.min(SettleAction::DELAY_MAX)))
+    }
+
     /// The entry is not delivered again. It becomes a dead letter; without a dead-letter stream it stays pending.
     pub fn reject(reason: impl fmt::Display) -> Self {
         Self(SettleAction::Reject(cut(&reason)))

@@ -236,6 +236,13 @@ impl Nack {
         self.0.force = true;
         self
     }
+
+    /// Names the consumer that releases the entries. In a group with a policy, an entry whose lease has expired at another
+    /// consumer is released only if this is its current consumer, or with [`force`](Self::force).
+    pub fn consumer(mut self, consumer: impl Into<String>) -> Self {
+        self.0.consumer = Some(consumer.into());
+        self
+    }
 }
 
 /// The result of a release (XNACK).

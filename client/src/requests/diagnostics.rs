@@ -80,6 +80,16 @@ named_enum! {
         Behind = "behind",
         /// The group has a lag and does not read, or a consumer has kept an entry for long.
         Stuck = "stuck",
+        /// The group has passed the entry, because it does not match the filter.
+        Filtered = "filtered",
+        /// The group has passed the entry and will read it later, because enough entries with its key or value wait.
+        Deferred = "deferred",
+        /// The entry or the group waits for the rate limit.
+        RateLimited = "rate_limited",
+        /// The entry or the group waits because the circuit breaker is open.
+        CircuitOpen = "circuit_open",
+        /// The position of the group is after the end of the stream, so it skips new entries.
+        Skipping = "skipping",
     }
 }
 

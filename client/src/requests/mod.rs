@@ -11,6 +11,7 @@ mod messages;
 mod pages;
 pub(crate) mod pending;
 pub(crate) mod policies;
+pub(crate) mod policy_options;
 pub(crate) mod reads;
 pub(crate) mod scheduled;
 pub(crate) mod settings;

@@ -1,13 +1,15 @@
 //! The policy of a consumer group, pauses, and the return of dead letters.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_proto::v1 as pb;
 
+use crate::call::retry;
 use crate::types::{Response, bound, id, ms, receipt};
-use crate::{Client, EntryId, Error, Receipt};
+use crate::{CircuitBreaker, Client, EntryId, Error, ErrorReason, FieldCondition, PolicyOption, RateLimit, Receipt};
 
 /// How the server retries, limits and orders the deliveries of a group (XGROUP POLICY). Each setting is optional. A
 /// number must be at least 1, and times count in whole milliseconds.
@@ -29,6 +31,23 @@ pub struct Policy {
     pub max_in_flight: Option<u64>,
     /// Maximum number of entries that one consumer has.
     pub max_in_flight_per_consumer: Option<u64>,
+    /// Shortens each backoff by up to this many percent, 1 to 100, so that entries that failed together are not retried
+    /// together. Requires a backoff.
+    pub jitter_percent: Option<u64>,
+    /// Stops the deliveries while they all fail.
+    pub circuit_breaker: Option<CircuitBreaker>,
+    /// The group receives only entries that meet all of these conditions, at most 16. The others count as acknowledged.
+    pub filter: Vec<FieldCondition>,
+    /// Limits the deliveries per period.
+    pub rate_limit: Option<RateLimit>,
+    /// The name of a field. Entries with a greater number in it are delivered first; those without a number have the
+    /// priority 0.
+    pub priority_field: Option<Bytes>,
+    /// The name of a field. Its values take turns, so that the backlog of one does not delay the others.
+    pub fairness_field: Option<Bytes>,
+    /// How many entries of one ordering key, or with one value and priority, may wait as pending entries: 1 to 1,000,
+    /// which is the default. Further ones are [deferred](PolicyInfo::deferred).
+    pub lookahead: Option<u64>,
 }
 
 /// The exponential backoff of a [`Policy`].
@@ -81,6 +100,75 @@ impl Policy {
     pub fn max_in_flight_per_consumer(self, entries: u64) -> Self {
         Self { max_in_flight_per_consumer: Some(entries), ..self }
     }
+
+    /// Sets the [jitter](field@Self::jitter_percent) of the backoff.
+    pub fn jitter_percent(self, percent: u64) -> Self {
+        Self { jitter_percent: Some(percent), ..self }
+    }
+
+    /// Sets a [`CircuitBreaker`] that opens after `failures` consecutive failures, and then tries one entry after each
+    /// `pause`.
+    pub fn circuit_breaker(self, failures: u64, pause: Duration) -> Self {
+        Self { circuit_breaker: Some(CircuitBreaker { failures, pause }), ..self }
+    }
+
+    /// Adds a condition to the [filter](field@Self::filter).
+    pub fn filter(mut self, condition: FieldCondition) -> Self {
+        self.filter.push(condition);
+        self
+    }
+
+    /// Sets the [rate limit](field@Self::rate_limit).
+    pub fn rate_limit(self, limit: RateLimit) -> Self {
+        Self { rate_limit: Some(limit), ..self }
+    }
+
+    /// Sets the [field with the priority](field@Self::priority_field).
+    pub fn priority_field(self, field: impl Into<Bytes>) -> Self {
+        Self { priority_field: Some(field.into()), ..self }
+    }
+
+    /// Sets the [field whose values take turns](field@Self::fairness_field).
+    pub fn fairness_field(self, field: impl Into<Bytes>) -> Self {
+        Self { fairness_field: Some(field.into()), ..self }
+    }
+
+    /// Sets the [lookahead](field@Self::lookahead).
+    pub fn lookahead(self, entries: u64) -> Self {
+        Self { lookahead: Some(entries), ..self }
+    }
+
+    /// The options that are set.
+    pub fn options(&self) -> Vec<PolicyOption> {
+        let mut options = Vec::new();
+        for (option, is_set) in [
+            (PolicyOption::Lease, self.lease.is_some()),
+            (PolicyOption::Backoff, self.backoff.is_some()),
+            (PolicyOption::MaxDeliveries, self.max_deliveries.is_some()),
+            (PolicyOption::DeadLetterStream, self.dead_letter_stream.is_some()),
+            (PolicyOption::OrderingKey, self.ordering_key.is_some()),
+            (PolicyOption::MaxInFlight, self.max_in_flight.is_some()),
+            (PolicyOption::MaxInFlightPerConsumer, self.max_in_flight_per_consumer.is_some()),
+            (PolicyOption::Jitter, self.jitter_percent.is_some()),
+            (PolicyOption::CircuitBreaker, self.circuit_breaker.is_some()),
+            (PolicyOption::Filter, !self.filter.is_empty()),
+            (PolicyOption::RateLimit, self.rate_limit.is_some()),
+            (PolicyOption::PriorityField, self.priority_field.is_some()),
+            (PolicyOption::FairnessField, self.fairness_field.is_some()),
+            (PolicyOption::Lookahead, self.lookahead.is_some()),
+        ] {
+            if is_set {
+                options.push(option);
+            }
+        }
+        options
+    }
+}
+
+/// The refusal that a node gives for an invalid field.
+fn invalid(field: &str, problem: &str) -> Error {
+    let metadata = BTreeMap::from([("field".to_owned(), field.to_owned()), ("problem".to_owned(), problem.to_owned())]);
+    Error::Refused { reason: ErrorReason::InvalidArgument, message: format!("{field}: {problem}"), metadata }
 }
 
 fn to_policy(policy: Policy) -> pb::Policy {
@@ -92,6 +180,15 @@ fn to_policy(policy: Policy) -> pb::Policy {
         ordering_key: policy.ordering_key,
         max_in_flight: policy.max_in_flight,
         max_in_flight_per_consumer: policy.max_in_flight_per_consumer,
+        jitter_percent: policy.jitter_percent,
+        circuit_breaker: policy
+            .circuit_breaker
+            .map(|breaker| pb::CircuitBreaker { failures: breaker.failures, pause_ms: ms(breaker.pause) }),
+        filter: policy.filter.into_iter().map(FieldCondition::into_message).collect(),
+        rate_limit: policy.rate_limit.map(RateLimit::into_message),
+        priority_field: policy.priority_field,
+        fairness_field: policy.fairness_field,
+        lookahead: policy.lookahead,
     }
 }
 
@@ -105,6 +202,15 @@ fn policy(policy: pb::Policy) -> Policy {
         ordering_key: policy.ordering_key,
         max_in_flight: policy.max_in_flight,
         max_in_flight_per_consumer: policy.max_in_flight_per_consumer,
+        jitter_percent: policy.jitter_percent,
+        circuit_breaker: policy
+            .circuit_breaker
+            .map(|breaker| CircuitBreaker { failures: breaker.failures, pause: time(breaker.pause_ms) }),
+        filter: policy.filter.into_iter().map(FieldCondition::from_message).collect(),
+        rate_limit: policy.rate_limit.map(RateLimit::from_message),
+        priority_field: policy.priority_field,
+        fairness_field: policy.fairness_field,
+        lookahead: policy.lookahead,
     }
 }
 
@@ -143,6 +249,15 @@ pub struct PolicyInfo {
     pub dead_lettered: u64,
     /// Dead letters that were returned to the group since then.
     pub redriven: u64,
+    /// Entries that the filter has skipped since then.
+    pub filtered: u64,
+    /// Entries that the group has passed and will read later, because enough entries with their key or value wait. They
+    /// are not pending, and count in the lag.
+    pub deferred: u64,
+    /// The circuit breaker is open.
+    pub circuit_open: bool,
+    /// The rate limit holds entries back: those of the group, or those of at least one value.
+    pub rate_limited: bool,
 }
 
 impl Response for pb::GetPolicyResponse {
@@ -161,6 +276,10 @@ impl Response for pb::GetPolicyResponse {
             leases_expired: self.leases_expired,
             dead_lettered: self.dead_lettered,
             redriven: self.redriven,
+            filtered: self.filtered,
+            deferred: self.deferred,
+            circuit_open: self.circuit_open,
+            rate_limited: self.rate_limited,
         }
     }
 }
@@ -247,15 +366,72 @@ impl Response for pb::RedriveResponse {
 
 impl Client {
     /// Replaces the policy of a group. The user needs permission to write to the dead-letter stream. An invalid policy
-    /// is refused with INVALID_ARGUMENT or LIMIT_EXCEEDED, and changes nothing.
+    /// is refused with INVALID_ARGUMENT or LIMIT_EXCEEDED, and changes nothing. So is an option that the node does not
+    /// know, because it is older than version 0.4.0.
     pub async fn set_policy(
         &self,
         stream: impl Into<String>,
         group: impl Into<String>,
         policy: Policy,
     ) -> Result<Receipt, Error> {
+        if policy.options().into_iter().any(PolicyOption::needs_0_4) {
+            self.require_0_4("policy").await?;
+        }
         let policy = Some(to_policy(policy));
-        self.send(pb::SetPolicyRequest { stream: stream.into(), group: group.into(), policy, request: None }).await
+        self.send(pb::SetPolicyRequest { stream: stream.into(), group: group.into(), policy, ..Default::default() })
+            .await
+    }
+
+    /// Sets the options that `changes` has, removes those in `remove`, and keeps the others. An option is replaced as a
+    /// whole, for example the filter with all its conditions.
+    ///
+    /// Errors: those of [`set_policy`](Self::set_policy); INVALID_ARGUMENT if no option is named, if one is both set and
+    /// removed, or if the node is older than version 0.4.0.
+    pub async fn update_policy(
+        &self,
+        stream: impl Into<String>,
+        group: impl Into<String>,
+        changes: Policy,
+        remove: &[PolicyOption],
+    ) -> Result<Receipt, Error> {
+        let set = changes.options();
+        let mut update: Vec<i32> = set.iter().map(|option| option.message().into()).collect();
+        for option in remove {
+            if set.contains(option) {
+                return Err(invalid("update", "an option cannot be both set and removed"));
+            }
+            let number = option.message().into();
+            if !update.contains(&number) {
+                update.push(number);
+            }
+        }
+        // A request without options would replace the whole policy.
+        if update.is_empty() {
+            return Err(invalid("update", "at least one option is needed"));
+        }
+        self.require_0_4("update").await?;
+        let policy = Some(to_policy(changes));
+        self.send(pb::SetPolicyRequest { stream: stream.into(), group: group.into(), policy, request: None, update })
+            .await
+    }
+
+    /// Refuses `field` if the node is older than 0.4.0: it would ignore what it does not know, and store another policy.
+    ///
+    /// The version in the status needs a permission of its own. An empty request for a call of 0.4.0 needs none, and
+    /// changes nothing.
+    async fn require_0_4(&self, field: &str) -> Result<(), Error> {
+        match self.call(pb::RunScheduledRequest::default()).await {
+            Err(error) if retry::is_unimplemented(&error) => {
+                Err(invalid(field, "needs version 0.4.0 or later on all nodes"))
+            }
+            Ok(_)
+            | Err(Error::Refused {
+                reason: ErrorReason::InvalidArgument | ErrorReason::LimitExceeded | ErrorReason::PermissionDenied,
+                ..
+            }) => Ok(()),
+            Err(Error::OutcomeUnknown { message }) => Err(Error::Unavailable { reason: None, message }),
+            Err(error) => Err(error),
+        }
     }
 
     /// Removes the policy of a group. This is refused while pending entries depend on it.
@@ -277,7 +453,7 @@ impl Client {
         self.send(pb::PauseGroupRequest { stream: stream.into(), group: group.into(), request: None }).await
     }
 
-    /// Continues the deliveries of a paused group.
+    /// Continues the deliveries of a paused group, and closes its circuit breaker.
     pub async fn resume_group(
         &self,
         stream: impl Into<String>,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::Stream;
 use millstream_proto::v1 as pb;
+use millstream_proto::v1::idempotency::KeyChoice;
 use millstream_proto::v1::schedule_request::Due;
 
 use super::pages;
@@ -34,6 +35,22 @@ impl Schedule {
         self
     }
 
+    /// Schedules the entry only if `producer` has not scheduled one with this key; see [`Scheduled::duplicate`]. The key
+    /// is remembered until the stream's idempotency duration after the entry is due. Nodes before 0.4.0 ignore it.
+    pub fn idempotency(self, producer: impl Into<Bytes>, key: impl Into<Bytes>) -> Self {
+        self.idempotent(producer.into(), KeyChoice::Key(key.into()))
+    }
+
+    /// Like [`idempotency`](Self::idempotency), with a key derived from the fields, whatever their order.
+    pub fn idempotent_by_content(self, producer: impl Into<Bytes>) -> Self {
+        self.idempotent(producer.into(), KeyChoice::FromFields(true))
+    }
+
+    fn idempotent(mut self, producer_id: Bytes, key: KeyChoice) -> Self {
+        self.0.idempotency = Some(pb::Idempotency { producer_id, key_choice: Some(key) });
+        self
+    }
+
     fn new(stream: String, due: Due) -> Self {
         Self(pb::ScheduleRequest { stream, due: Some(due), ..Default::default() })
     }
@@ -45,6 +62,8 @@ impl Schedule {
 pub struct Scheduled {
     /// Identifies the entry until it is appended. `ms` is the time at which it is due.
     pub ticket: EntryId,
+    /// The idempotency key was used before: nothing was scheduled, and `ticket` is that of the first call.
+    pub duplicate: bool,
     /// The position of the command in the log.
     pub receipt: Receipt,
 }
@@ -53,7 +72,7 @@ impl Response for pb::ScheduleResponse {
     type Value = Scheduled;
 
     fn value(self) -> Scheduled {
-        Scheduled { ticket: id(self.ticket), receipt: receipt(self.receipt) }
+        Scheduled { ticket: id(self.ticket), duplicate: self.duplicate, receipt: receipt(self.receipt) }
     }
 }
 
@@ -133,6 +152,25 @@ impl Response for pb::CancelScheduledResponse {
     }
 }
 
+/// The result of appending scheduled entries early (XSCHEDULE RUN).
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ScheduledAppended {
+    /// The ids of the appended entries, in the order of the request.
+    pub ids: Vec<EntryId>,
+    /// The position of the command in the log.
+    pub receipt: Receipt,
+}
+
+impl Response for pb::RunScheduledResponse {
+    type Value = ScheduledAppended;
+
+    fn value(self) -> ScheduledAppended {
+        let ids = self.ids.into_iter().map(|appended| id(Some(appended))).collect();
+        ScheduledAppended { ids, receipt: receipt(self.receipt) }
+    }
+}
+
 impl Client {
     /// Stores an entry that the server appends when it is due. A missing stream is created. The call is refused with
     /// LIMIT_EXCEEDED if the scheduled entries of the stream would exceed 128 MiB.
@@ -167,5 +205,14 @@ impl Client {
         tickets: impl IntoIterator<Item = EntryId>,
     ) -> Result<ScheduledCancelled, Error> {
         self.send(pb::CancelScheduledRequest { stream: stream.into(), tickets: to_ids(tickets), request: None }).await
+    }
+
+    /// Appends 1 to 10,000 scheduled entries now, with at most 16 MiB together. Unknown tickets are ignored.
+    pub async fn run_scheduled(
+        &self,
+        stream: impl Into<String>,
+        tickets: impl IntoIterator<Item = EntryId>,
+    ) -> Result<ScheduledAppended, Error> {
+        self.send(pb::RunScheduledRequest { stream: stream.into(), tickets: to_ids(tickets), request: None }).await
     }
 }

@@ -1,11 +1,14 @@
 //! The results of deliveries, and extensions of their leases.
 
+use std::time::Duration;
+
 use millstream_proto::v1 as pb;
 
-use crate::types::{Response, receipt, to_id};
+use crate::types::{Response, ms, receipt, to_id};
 use crate::{Client, EntryId, Error, Receipt};
 
-/// What a consumer reports about a delivery. A reason has at most [`SettleAction::REASON_BYTES_MAX`] bytes.
+/// What a consumer reports about a delivery. A reason is shortened to [`SettleAction::REASON_BYTES_MAX`] bytes; nodes
+/// before 0.4.0 refuse a longer one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SettleAction {
@@ -21,21 +24,27 @@ pub enum SettleAction {
     /// The delivery has failed for this reason, and the entry must not be delivered again. It becomes a dead letter;
     /// without a dead-letter stream it stays pending.
     Reject(String),
+    /// Like `Fail`, but the entry waits for this time instead of its backoff: at most [`SettleAction::DELAY_MAX`]. The
+    /// group must have a policy. Nodes before 0.4.0 use the backoff.
+    FailWithDelay(String, Duration),
 }
 
 impl SettleAction {
     /// The server's limit for a reason.
     pub const REASON_BYTES_MAX: usize = 1_024;
+    /// The server's limit for the delay of a failure: 30 days.
+    pub const DELAY_MAX: Duration = Duration::from_secs(30 * 86_400);
 
     pub(crate) fn settlement(self, id: EntryId, token: u64) -> pb::Settlement {
+        let delay_ms = if let Self::FailWithDelay(_, delay) = &self { Some(ms(*delay)) } else { None };
         let (action, reason) = match self {
             Self::Ack => (pb::SettleAction::Ack, String::new()),
             Self::Extend => (pb::SettleAction::Extend, String::new()),
             Self::Release => (pb::SettleAction::Release, String::new()),
-            Self::Fail(reason) => (pb::SettleAction::Fail, reason),
+            Self::Fail(reason) | Self::FailWithDelay(reason, _) => (pb::SettleAction::Fail, reason),
             Self::Reject(reason) => (pb::SettleAction::Reject, reason),
         };
-        pb::Settlement { id: Some(to_id(id)), token, action: action.into(), reason }
+        pb::Settlement { id: Some(to_id(id)), token, action: action.into(), reason, delay_ms }
     }
 }
 

@@ -22,6 +22,8 @@ pub(super) struct Deliveries {
     /// The messages of all calls of Consume, except their starts.
     messages: Vec<String>,
     policy: Option<pb::Policy>,
+    /// The options that the last request of SetPolicy has named in `update`.
+    update: Vec<pb::PolicyOption>,
     /// The `Debug` text of each request of Redrive and Schedule.
     requests: Vec<String>,
 }
@@ -43,6 +45,12 @@ impl Cluster {
     /// `drain`, and `Action token reason` for each settlement, in the order of their arrival.
     pub(crate) fn consume_messages(&self) -> Vec<String> {
         self.world().deliveries.messages.clone()
+    }
+
+    /// The policy and the field `update` of the last request of SetPolicy.
+    pub(crate) fn policy_request(&self) -> (Option<pb::Policy>, Vec<pb::PolicyOption>) {
+        let deliveries = &self.world().deliveries;
+        (deliveries.policy.clone(), deliveries.update.clone())
     }
 
     pub(crate) fn delivery_requests(&self) -> Vec<String> {
@@ -97,9 +105,10 @@ impl Node {
     }
 
     fn record(&self, settlement: &pb::Settlement) -> pb::SettlementResult {
-        let pb::Settlement { id, token, action, ref reason } = *settlement;
+        let pb::Settlement { id, token, action, ref reason, delay_ms } = *settlement;
+        let delay = delay_ms.map(|ms| format!("after {ms} ms: ")).unwrap_or_default();
         let deliveries = &mut self.cluster.world().deliveries;
-        deliveries.messages.push(format!("{:?} {token} {reason}", settlement.action()).trim_end().to_owned());
+        deliveries.messages.push(format!("{:?} {token} {delay}{reason}", settlement.action()).trim_end().to_owned());
         pb::SettlementResult { id, token, action, accepted: !deliveries.lost.contains(&token) }
     }
 }
@@ -124,11 +133,20 @@ macro_rules! answers {
 impl DeliveryService for Node {
     answers! {
         set_policy(request: SetPolicyRequest, state) -> SetPolicyResponse {
+            state.update = request.update().collect();
             state.policy = request.policy;
             pb::SetPolicyResponse::default()
         }
         get_policy(_request: GetPolicyRequest, state) -> GetPolicyResponse {
-            pb::GetPolicyResponse { policy: state.policy.clone(), in_flight: 1, dead_lettered: 2, ..Default::default() }
+            pb::GetPolicyResponse {
+                policy: state.policy.clone(),
+                in_flight: 1,
+                dead_lettered: 2,
+                filtered: 3,
+                deferred: 4,
+                circuit_open: true,
+                ..Default::default()
+            }
         }
         pause_group(_request: PauseGroupRequest, _state) -> PauseGroupResponse {
             pb::PauseGroupResponse { changed: true, ..Default::default() }
@@ -147,7 +165,7 @@ impl DeliveryService for Node {
         }
         schedule(request: ScheduleRequest, state) -> ScheduleResponse {
             state.requests.push(format!("{request:?}"));
-            pb::ScheduleResponse { ticket: id(3), ..Default::default() }
+            pb::ScheduleResponse { ticket: id(3), duplicate: request.idempotency.is_some(), ..Default::default() }
         }
         // 1-1 and 1-2, each on its own page.
         list_scheduled(request: ListScheduledRequest, _state) -> ListScheduledResponse {
@@ -157,6 +175,11 @@ impl DeliveryService for Node {
         }
         cancel_scheduled(request: CancelScheduledRequest, _state) -> CancelScheduledResponse {
             pb::CancelScheduledResponse { cancelled: request.tickets.len() as u64, ..Default::default() }
+        }
+        // The id of each entry is a millisecond after its ticket.
+        run_scheduled(request: RunScheduledRequest, _state) -> RunScheduledResponse {
+            let ids = request.tickets.iter().map(|ticket| pb::EntryId { ms: ticket.ms + 1, seq: ticket.seq }).collect();
+            pb::RunScheduledResponse { ids, ..Default::default() }
         }
     }
 

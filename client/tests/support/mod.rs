@@ -449,7 +449,7 @@ impl StreamService for Node {
 impl ConsumerGroupService for Node {
     methods! {
         create_group(CreateGroupRequest) -> CreateGroupResponse = |_world| pb::CreateGroupResponse::default(); request,
-        set_group_position(SetGroupPositionRequest) -> SetGroupPositionResponse,
+        set_group_position(SetGroupPositionRequest) -> SetGroupPositionResponse = |_world| Default::default(); request,
         delete_group(DeleteGroupRequest) -> DeleteGroupResponse = |_world| pb::DeleteGroupResponse::default(); request,
         create_consumer(CreateConsumerRequest) -> CreateConsumerResponse = |_world| Default::default(); request,
         delete_consumer(DeleteConsumerRequest) -> DeleteConsumerResponse,

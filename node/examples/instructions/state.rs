@@ -136,6 +136,7 @@ pub(crate) fn nack() {
         delivery_count: None,
         force: false,
         skip_released: None,
+        consumer: None,
     });
 }
 

@@ -1,18 +1,19 @@
 //! The unary calls of `millstream.v1.DeliveryService`.
 
-use bytes::Bytes;
 use millstream_proto::v1 as pb;
-use millstream_streams::limits::{IDS_MAX, REASON_BYTES_MAX};
+use millstream_streams::limits::IDS_MAX;
 use millstream_streams::{
-    Answer, Backoff, CancelScheduled, Command, Due, EntryId, Fields, PauseGroup, Policy, Query, Redrive, Reply,
-    ScheduleEntry, SetPolicy, Settle, SettleAction, Settlement,
+    Answer, CancelScheduled, Command, Due, EntryId, Fields, PauseGroup, Query, Redrive, Reply, RunScheduled,
+    ScheduleEntry, SetPolicy, Settle, SettleAction, Settlement, shortened_reason,
 };
 
 use super::call::{Call, Rpcs, call, query_call, write_call};
 use super::errors::{ApiError, Result};
 use super::parse::{
-    PAGE_DEFAULT, consumer, count, fields, group, id, range_end, range_start, stream, stream_in, unknown_value, unset,
+    PAGE_DEFAULT, consumer, count, fields, group, id, idempotency, range_end, range_start, stream, stream_in,
+    unknown_value, unset,
 };
+use super::policy;
 use super::response::{self, Payloads};
 use crate::config::Limits;
 
@@ -26,33 +27,22 @@ pub(super) const RPCS: Rpcs = &[
     ("Schedule", call::<pb::ScheduleRequest>),
     ("ListScheduled", call::<pb::ListScheduledRequest>),
     ("CancelScheduled", call::<pb::CancelScheduledRequest>),
+    ("RunScheduled", call::<pb::RunScheduledRequest>),
 ];
 
 impl Call for pb::SetPolicyRequest {
     write_call!("set_policy", pb::SetPolicyResponse);
 
     fn command(self, _: &Limits) -> Result<Command> {
-        let policy = self.policy.map(policy).transpose()?;
-        Ok(SetPolicy { stream: stream(&self.stream)?, group: group(&self.group)?, policy }.into())
+        let policy = self.policy.map(policy::parse).transpose()?;
+        let update = policy::options(&self.update)?;
+        Ok(SetPolicy { stream: stream(&self.stream)?, group: group(&self.group)?, policy, update }.into())
     }
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::SetPolicyResponse> {
         let Reply::PolicySet(_) = reply else { return Err(ApiError::mismatched()) };
         Ok(pb::SetPolicyResponse::default())
     }
-}
-
-fn policy(policy: pb::Policy) -> Result<Policy> {
-    let dead_letter_stream = policy.dead_letter_stream.map(|name| stream_in("policy.dead_letter_stream", &name));
-    Ok(Policy {
-        lease_ms: policy.lease_ms,
-        backoff: policy.backoff.map(|pb::Backoff { min_ms, max_ms }| Backoff { min_ms, max_ms }),
-        max_deliveries: policy.max_deliveries,
-        dead_letter_stream: dead_letter_stream.transpose()?,
-        ordering_key: policy.ordering_key.map(Vec::from),
-        max_in_flight: policy.max_in_flight,
-        max_in_flight_per_consumer: policy.max_in_flight_per_consumer,
-    })
 }
 
 impl Call for pb::GetPolicyRequest {
@@ -64,18 +54,9 @@ impl Call for pb::GetPolicyRequest {
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::GetPolicyResponse> {
         let Reply::Answer(Answer::Policy(info)) = reply else { return Err(ApiError::mismatched()) };
-        let policy = info.policy.map(|policy| pb::Policy {
-            lease_ms: policy.lease_ms,
-            backoff: policy.backoff.map(|Backoff { min_ms, max_ms }| pb::Backoff { min_ms, max_ms }),
-            max_deliveries: policy.max_deliveries,
-            dead_letter_stream: policy.dead_letter_stream.map(|name| name.to_string()),
-            ordering_key: policy.ordering_key.map(Bytes::from),
-            max_in_flight: policy.max_in_flight,
-            max_in_flight_per_consumer: policy.max_in_flight_per_consumer,
-        });
         Ok(pb::GetPolicyResponse {
             header: None,
-            policy,
+            policy: info.policy.map(policy::message),
             paused: info.paused,
             in_flight: info.in_flight,
             ready: info.ready,
@@ -86,6 +67,10 @@ impl Call for pb::GetPolicyRequest {
             leases_expired: info.counters.leases_expired,
             dead_lettered: info.counters.dead_lettered,
             redriven: info.counters.redriven,
+            filtered: info.counters.filtered.unwrap_or(0),
+            deferred: info.deferred.unwrap_or(0),
+            circuit_open: info.is_circuit_open.is_some(),
+            rate_limited: info.is_rate_limited.is_some(),
         })
     }
 }
@@ -156,20 +141,17 @@ pub(super) fn settlements(settlements: Vec<pb::Settlement>) -> Result<Vec<Settle
     check_length("settlements", settlements.len())?;
     let convert = |(i, settlement): (usize, pb::Settlement)| {
         let field = |name| format!("settlements[{i}].{name}");
-        if REASON_BYTES_MAX < settlement.reason.len() {
-            return Err(ApiError::too_large(field("reason"), REASON_BYTES_MAX as u64, "bytes"));
-        }
         let action = match pb::SettleAction::try_from(settlement.action) {
             Ok(pb::SettleAction::Unspecified) => return Err(ApiError::invalid(field("action"), "must be set")),
             Ok(pb::SettleAction::Ack) => SettleAction::Ack,
             Ok(pb::SettleAction::Extend) => SettleAction::Extend,
             Ok(pb::SettleAction::Release) => SettleAction::Release,
-            Ok(pb::SettleAction::Fail) => SettleAction::Fail(settlement.reason),
-            Ok(pb::SettleAction::Reject) => SettleAction::Reject(settlement.reason),
+            Ok(pb::SettleAction::Fail) => SettleAction::Fail(shortened_reason(&settlement.reason)),
+            Ok(pb::SettleAction::Reject) => SettleAction::Reject(shortened_reason(&settlement.reason)),
             Err(_) => return Err(unknown_value(field("action"))),
         };
         let id = settlement.id.map(id).ok_or_else(|| ApiError::invalid(field("id"), "must be set"))?;
-        Ok(Settlement { id, token: settlement.token.checked_sub(1), action })
+        Ok(Settlement { id, token: settlement.token.checked_sub(1), action, delay_ms: settlement.delay_ms })
     };
     settlements.into_iter().enumerate().map(convert).collect()
 }
@@ -215,12 +197,14 @@ impl Call for pb::ScheduleRequest {
         };
         let stream = stream(&self.stream)?;
         let fields = fields(&self.fields, limits.entry_bytes_max)?;
-        Ok(ScheduleEntry { stream, due, fields }.into())
+        let idempotency = self.idempotency.map(idempotency).transpose()?;
+        Ok(ScheduleEntry { stream, due, fields, idempotency }.into())
     }
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::ScheduleResponse> {
         let Reply::EntryScheduled(scheduled) = reply else { return Err(ApiError::mismatched()) };
-        Ok(pb::ScheduleResponse { ticket: Some(response::id(scheduled.ticket)), ..Default::default() })
+        let ticket = Some(response::id(scheduled.ticket));
+        Ok(pb::ScheduleResponse { ticket, duplicate: scheduled.duplicate.is_some(), ..Default::default() })
     }
 }
 
@@ -257,5 +241,19 @@ impl Call for pb::CancelScheduledRequest {
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::CancelScheduledResponse> {
         let Reply::ScheduledCancelled(done) = reply else { return Err(ApiError::mismatched()) };
         Ok(pb::CancelScheduledResponse { cancelled: done.cancelled, ..Default::default() })
+    }
+}
+
+impl Call for pb::RunScheduledRequest {
+    write_call!("run_scheduled", pb::RunScheduledResponse);
+
+    fn command(self, _: &Limits) -> Result<Command> {
+        check_length("tickets", self.tickets.len())?;
+        Ok(RunScheduled { stream: stream(&self.stream)?, tickets: self.tickets.into_iter().map(id).collect() }.into())
+    }
+
+    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::RunScheduledResponse> {
+        let Reply::ScheduledRun(run) = reply else { return Err(ApiError::mismatched()) };
+        Ok(pb::RunScheduledResponse { ids: run.ids.into_iter().map(response::id).collect(), ..Default::default() })
     }
 }

@@ -238,6 +238,7 @@ impl Call for pb::NackRequest {
             delivery_count: self.delivery_count,
             force: self.force,
             skip_released: None,
+            consumer: self.consumer.as_deref().map(consumer).transpose()?,
         };
         Ok(nack.into())
     }

@@ -21,6 +21,7 @@ mod errors;
 mod groups;
 mod health;
 mod parse;
+mod policy;
 mod response;
 mod router;
 mod sessions;

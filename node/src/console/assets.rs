@@ -9,11 +9,13 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 /// Name, media type and content.
-const ASSETS: [(&str, &str, &str); 5] = [
+const ASSETS: [(&str, &str, &str); 7] = [
     ("console.css", "text/css; charset=utf-8", include_str!("assets/console.css")),
     ("theme.js", SCRIPT, include_str!("assets/theme.js")),
     ("live.js", SCRIPT, include_str!("assets/live.js")),
     ("charts.js", SCRIPT, include_str!("assets/charts.js")),
+    ("tables.js", SCRIPT, include_str!("assets/tables.js")),
+    ("times.js", SCRIPT, include_str!("assets/times.js")),
     ("icon.svg", "image/svg+xml", include_str!("assets/icon.svg")),
 ];
 

@@ -27,22 +27,33 @@ impl Frame {
 }
 
 /// The message for the parameters `done` and `count`. They are a code and a number, so a link cannot put its own text on a page.
+/// The code ends in `-some` if the action has left out a part.
 pub(super) fn notice(done: &str, count: u64) -> Option<String> {
-    Some(match (done, count) {
+    let action = done.strip_suffix("-some").unwrap_or(done);
+    let entries = counted(count, "entry was", "entries were");
+    let letters = counted(count, "dead letter was", "dead letters were");
+    let result = match (action, count) {
         ("append", _) => "The entry was appended.".to_owned(),
         ("acknowledge" | "release", 0) => "Nothing changed: no consumer had the entry any more.".to_owned(),
         ("acknowledge", _) => "The entry was acknowledged.".to_owned(),
         ("release", _) => "The entry was released.".to_owned(),
-        ("redrive", _) => format!("{} returned to the group.", counted(count, "dead letter was", "dead letters were")),
-        ("redrive-some", _) => format!(
-            "{} returned to the group. Others remain: there were too many, or their entries are pending or lost.",
-            counted(count, "dead letter was", "dead letters were")
-        ),
+        ("release-all", _) => format!("{entries} released."),
+        ("redrive", _) => format!("{letters} returned to the group."),
+        ("discard", _) => format!("{letters} discarded."),
+        ("run", _) => format!("{entries} appended."),
+        ("cancel", _) => format!("{entries} cancelled."),
         ("pause", _) => "The group is paused.".to_owned(),
         ("resume", _) => "The group delivers entries again.".to_owned(),
         ("policy", _) => "The policy was changed.".to_owned(),
+        ("retention", _) => "The retention was changed.".to_owned(),
         ("move", _) => "The group was moved.".to_owned(),
-        ("trim", _) => format!("{} deleted.", counted(count, "entry was", "entries were")),
+        ("trim", _) => format!("{entries} deleted."),
         _ => return None,
-    })
+    };
+    let rest = match done {
+        "redrive-some" => " Others remain: too many redriven entries wait, or their entries are pending or lost.",
+        _ if action != done => " Others may remain. Repeat the action for them.",
+        _ => "",
+    };
+    Some(result + rest)
 }

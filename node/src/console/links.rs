@@ -1,6 +1,6 @@
 //! The addresses of the pages. Names are parameters and not parts of a path, because they can be anything, such as `..`.
 
-use millstream_streams::{EntryId, GroupName, Key, StreamName};
+use millstream_streams::{ConsumerName, EntryId, GroupName, Key, StreamName};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b':');
@@ -38,6 +38,11 @@ pub(super) fn key(key: &Key) -> String {
 /// The form of an action on one entry of a group.
 pub(super) fn entry_action(action: &str, stream: &StreamName, of: &GroupName, id: &EntryId) -> String {
     to(&group(&to("/action", &[("do", action)]), stream, of), &[("id", &id.to_string())])
+}
+
+/// The form that releases all entries of a consumer.
+pub(super) fn release_all(stream: &StreamName, of: &GroupName, consumer: &ConsumerName) -> String {
+    to(&group("/action?do=release-all", stream, of), &[("consumer", consumer.as_str())])
 }
 
 /// A name as the value of a form field. Browsers change line ends there, so names with control characters are escaped.

@@ -6,11 +6,14 @@
 //! - [`guard`] refuses requests for other hosts and from other sites, and adds the security headers.
 //! - [`visit`] finds the user of a request among the [`sessions`], and turns a page or a [`failure`] into a response.
 //! - [`pages`] has a file for each page, and [`actions`] has the forms that change something. Their HTML is in `templates/`.
-//! - [`parameters`] and [`position`] parse what users send. [`links`], [`text`] and [`json`] produce what they see.
+//! - [`parameters`], [`filters`] and [`position`] parse what users send.
+//! - [`links`], [`text`], [`json`], [`reason`] and [`retention`] produce what they see, and [`download`] what they save.
 
 mod actions;
 mod assets;
+mod download;
 mod failure;
+mod filters;
 mod frame;
 mod guard;
 mod json;
@@ -18,6 +21,8 @@ mod links;
 mod pages;
 mod parameters;
 mod position;
+mod reason;
+mod retention;
 mod sessions;
 mod text;
 mod visit;
@@ -65,12 +70,14 @@ pub(crate) fn handler(
         .route("/cluster", get(page(|visit| Box::pin(cluster::show(visit)))))
         .route("/streams", get(page(|visit| Box::pin(streams::show(visit)))))
         .route("/stream", get(page(|visit| Box::pin(entries::show(visit)))))
+        .route("/stream/download", get(page(|visit| Box::pin(download::entries(visit)))))
         .route("/stream/entry", get(page(|visit| Box::pin(entry::show(visit)))))
         .route("/stream/groups", get(page(|visit| Box::pin(groups::show(visit)))))
         .route("/stream/scheduled", get(page(|visit| Box::pin(scheduled::show(visit)))))
         .route("/group", get(page(|visit| Box::pin(group::show(visit)))))
         .route("/group/policy", get(page(|visit| Box::pin(policy::show(visit)))))
         .route("/group/dead-letters", get(page(|visit| Box::pin(dead_letters::show(visit)))))
+        .route("/group/dead-letters/download", get(page(|visit| Box::pin(download::dead_letters(visit)))))
         .route("/keys", get(page(|visit| Box::pin(keys::show(visit)))))
         .route("/key", get(page(|visit| Box::pin(key::show(visit)))))
         .route(

@@ -1,9 +1,12 @@
 //! The parameters of an address, and the fields of a form.
 
-use millstream_streams::{EntryId, GroupName, StreamName};
+use millstream_streams::{ConsumerName, EntryId, GroupName, StreamName};
 
 use super::failure::{Failure, Result, sentence};
 use super::links;
+
+/// The rows that can be selected for one action. A page has fewer.
+const SELECTED_MAX: usize = 100;
 
 #[derive(Debug, Default)]
 pub(super) struct Parameters(pub(super) Vec<(String, String)>);
@@ -44,8 +47,23 @@ impl Parameters {
     }
 
     pub(super) fn optional_id(&self, name: &str) -> Result<Option<EntryId>> {
-        let invalid = |_| Failure::invalid("An entry id has the form 1798251419880-0.");
-        self.get(name).map(|text| EntryId::parse_with_seq(text.trim(), 0).map_err(invalid)).transpose()
+        self.get(name).map(parse_id).transpose()
+    }
+
+    /// The ids of the selected rows, in ascending order and without repetitions.
+    pub(super) fn ids(&self) -> Result<Vec<EntryId>> {
+        let mut ids = self.all("id").map(parse_id).collect::<Result<Vec<_>>>()?;
+        ids.sort_unstable();
+        ids.dedup();
+        if SELECTED_MAX < ids.len() {
+            return Err(Failure::invalid(format!("Select at most {SELECTED_MAX} rows.")));
+        }
+        Ok(ids)
+    }
+
+    pub(super) fn consumer(&self) -> Result<ConsumerName> {
+        let text = self.all("consumer").next().ok_or_else(|| missing("consumer"))?;
+        ConsumerName::new(text).map_err(|error| Failure::invalid(sentence(error)))
     }
 
     pub(super) fn id(&self) -> Result<EntryId> {
@@ -64,10 +82,14 @@ impl Parameters {
 
     /// The address of `path` with the parameters whose names are in `kept`, followed by `added`.
     pub(super) fn link(&self, path: &str, kept: &[&str], added: &[(&str, &str)]) -> String {
-        let kept = kept.iter().filter_map(|name| Some((*name, self.all(name).next()?)));
-        let kept = kept.filter(|(name, value)| *name == "group" || !value.is_empty());
+        let kept = kept.iter().flat_map(|name| self.all(name).map(|value| (*name, value)));
+        let kept = kept.filter(|(name, value)| matches!(*name, "group" | "consumer") || !value.is_empty());
         links::to(path, &kept.chain(added.iter().copied()).collect::<Vec<_>>())
     }
+}
+
+fn parse_id(text: &str) -> Result<EntryId> {
+    EntryId::parse_with_seq(text.trim(), 0).map_err(|_| Failure::invalid("An entry id has the form 1798251419880-0."))
 }
 
 fn missing(name: &str) -> Failure {

@@ -12,6 +12,9 @@ const PREVIEW_BYTES: usize = 120;
 /// A list shows at most this many fields of an entry.
 const PREVIEW_FIELDS: usize = 8;
 
+/// What [`value`] returns for no bytes.
+pub(super) const EMPTY: &str = "\"\"";
+
 /// A number, or a reference to one. Templates pass either.
 pub(super) trait Number: askama::PrimitiveType<Value = u64> {}
 impl<T: askama::PrimitiveType<Value = u64>> Number for T {}
@@ -64,6 +67,11 @@ pub(super) fn name(name: &impl AsRef<str>) -> String {
         text if text.trim().is_empty() => format!("{text:?}"),
         text => escape(text.as_bytes(), false),
     }
+}
+
+/// A whole name or value of a field, on one line. An empty one needs some text, because it could not be seen.
+pub(super) fn value(bytes: &[u8]) -> String {
+    if bytes.is_empty() { EMPTY.to_owned() } else { escape(bytes, false) }
 }
 
 /// One line with at most `max` bytes of a value.

@@ -246,19 +246,28 @@ fn policy_families(groups: &[([(&'static str, String); 2], PolicyInfo)]) -> Vec<
         let rows = groups.iter().map(|(labels, info)| (labels.clone(), Value::Count(count(&info.counters))));
         Family::counter(name, help).rows(rows)
     };
+    let gauge = |name, help, value: fn(&PolicyInfo) -> f64| {
+        Family::gauge(name, help).rows(groups.iter().map(|(labels, info)| (labels.clone(), value(info))))
+    };
     let stages = groups.iter().flat_map(|([stream, group], info)| {
         let PolicyInfo { in_flight, ready, in_backoff, held, dead, .. } = *info;
         [("in_flight", in_flight), ("ready", ready), ("in_backoff", in_backoff), ("held", held), ("dead", dead)]
             .map(|(stage, count)| ([stream.clone(), group.clone(), ("stage", stage.to_owned())], count as f64))
     });
     vec![
-        Family::gauge("group_paused", "Whether a group is paused")
-            .rows(groups.iter().map(|(labels, info)| (labels.clone(), f64::from(info.paused)))),
+        gauge("group_paused", "Whether a group is paused", |it| it.paused.into()),
+        gauge("group_circuit_open", "Whether the circuit breaker of a group is open", |it| {
+            it.is_circuit_open.unwrap_or(false).into()
+        }),
+        gauge("group_deferred_entries", "Entries that a group has passed and will read later", |it| {
+            it.deferred.unwrap_or(0) as f64
+        }),
         Family::gauge("group_stage_entries", "Pending entries of a group with a policy, by what they wait for")
             .rows(stages),
         counter("group_failed_deliveries", "Deliveries that have failed, including expired leases", |it| it.failed),
         counter("group_expired_leases", "Deliveries that were not acknowledged in time", |it| it.leases_expired),
         counter("group_dead_letters", "Entries that were appended to the dead-letter stream", |it| it.dead_lettered),
         counter("group_redriven", "Dead letters that were returned to a group", |it| it.redriven),
+        counter("group_filtered", "Entries that the filter of a group has skipped", |it| it.filtered.unwrap_or(0)),
     ]
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use millstream_streams::{Blocks, ClusterLimits, NodeRecord, State};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -49,6 +49,7 @@ pub(crate) struct Shared {
     users_changed_at: AtomicU64,
     /// Copied from the state. `None` before its upgrade.
     limits: RwLock<Option<ClusterLimits>>,
+    has_policies: AtomicBool,
     pub(crate) failure: Arc<NodeFailure>,
 }
 
@@ -113,6 +114,7 @@ impl Shared {
         let applied = watch::Sender::new(machine.applied_index());
         let users = Users::of(&machine.state);
         let limits = RwLock::new(limits_of(&machine.state));
+        let has_policies = AtomicBool::new(machine.state.has_policies());
         let state_dir = Arc::new(state_dir);
         let failure = Arc::new(NodeFailure::new(world.clone(), state_dir.clone()));
         let blocks = StoredBlocks::new(store).reporting_to(Arc::downgrade(&failure));
@@ -135,6 +137,7 @@ impl Shared {
             users_changed_at: AtomicU64::new(users.changed_at),
             users: watch::Sender::new(Arc::new(users)),
             limits,
+            has_policies,
             failure,
         });
         shared.refresh_identities();
@@ -218,10 +221,16 @@ impl Shared {
         *self.limits.read()
     }
 
+    /// See [`State::has_policies`].
+    pub(crate) fn has_policies(&self) -> bool {
+        self.has_policies.load(Ordering::Acquire)
+    }
+
     /// Copies the users and the limits from the state. The caller holds its lock, so that no query sees a state
     /// that is newer than the permissions.
     pub(crate) fn refresh_settings(&self, state: &State) {
         *self.limits.write() = limits_of(state);
+        self.has_policies.store(state.has_policies(), Ordering::Release);
         if state.users_changed_at() != self.users_changed_at() {
             self.users.send_replace(Arc::new(Users::of(state)));
             self.users_changed_at.store(state.users_changed_at(), Ordering::Release);

@@ -215,7 +215,7 @@ impl Connection {
 
     fn subscribe(&mut self, found: &CommandSpec, kind: SubscriptionKind, names: &[Bytes]) -> Parsed<Vec<Resp>> {
         let names = names.iter().map(|name| pubsub::channel(name)).collect::<Parsed<Vec<_>>>()?;
-        let added = names.iter().filter(|name| !self.subscriber.names(kind).contains(name)).count();
+        let added = names.iter().filter(|name| !self.subscriber.names(kind).contains(*name)).count();
         if SUBSCRIPTIONS_MAX < self.subscriptions() + added {
             return Err(ErrorReply::err(format!(
                 "a client of Sentinel may have {SUBSCRIPTIONS_MAX} subscriptions at most in Millstream"

@@ -59,8 +59,8 @@ use crate::replica::{Committed, Freshness, LeaderHint, Leadership, Replica};
 use crate::transport::Tls;
 use crate::watch::Full;
 use coalesce_queue::CoalesceQueue;
-pub(crate) use diagnostics::{ClusterView, Explanation, NodeView, Report, Searched, words};
-use diagnostics::{ReportCache, Trends};
+pub(crate) use diagnostics::{Amount, ClusterView, Examined, Explanation, NodeView, Report, words};
+use diagnostics::{LetterCounts, ReportCache, Trends};
 pub(crate) use leader::LeaderCalls;
 use limit_refusals::LimitWarnings;
 pub(crate) use login::Login;
@@ -160,6 +160,7 @@ pub(crate) struct Service {
     limit_warnings: Arc<LimitWarnings>,
     reports: Arc<ReportCache>,
     trends: Arc<Trends>,
+    letter_counts: Arc<LetterCounts>,
     /// The TLS settings of the ports.
     certificates: Arc<[Arc<Tls>]>,
 }
@@ -188,6 +189,7 @@ impl Service {
             limit_warnings: Arc::default(),
             reports: Arc::default(),
             trends: Arc::new(Trends::new()),
+            letter_counts: Arc::new(LetterCounts::new()),
             certificates: Arc::new([]),
         }
     }

@@ -162,6 +162,7 @@ fn main() {
                 delivery_count: None,
                 force: false,
                 skip_released: None,
+                consumer: None,
             };
             propose(2 * ROUNDS, None, nack)
         })

@@ -91,14 +91,36 @@ pub const COPIED_BYTES_MAX: u64 = 4 << 20;
 pub const APPEND_RETRY_MS: u64 = 30_000;
 /// The longest lease and the longest backoff, in milliseconds: 30 days.
 pub const POLICY_MS_MAX: u64 = 30 * 86_400_000;
-/// Entries of one group that are held back because an earlier entry has the same ordering key. At this number the group reads
-/// no new entries.
+/// Entries of one group that are held back for their ordering keys, or wait for their turns. At this number the group reads no
+/// new entries.
 pub const HELD_ENTRIES_MAX: u64 = 100_000;
+/// Such entries with one ordering key, or with one value and priority. Further ones are deferred.
+pub const LOOKAHEAD_MAX: u64 = 1_000;
+/// Ordering keys or values of one group with deferred entries. Each check for available entries examines all of them.
+pub const DEFERRED_PARTITIONS_MAX: usize = 100;
+/// The cost of making an entry pending before its turn, in work units.
+pub const LOOKAHEAD_WORK: u64 = 4;
+/// Skipping an entry costs one work unit, and another one for each this many bytes.
+pub const SCAN_BYTES_PER_WORK: u64 = 128;
+/// Conditions of a filter.
+pub const FILTER_CONDITIONS_MAX: u64 = 16;
+/// Values of one condition.
+pub const FILTER_VALUES_MAX: u64 = 1_000;
+/// Bytes of all names and values of a filter: 16 KiB.
+pub const FILTER_BYTES_MAX: u64 = 16 << 10;
+/// Entries per period of a rate limit.
+pub const RATE_ENTRIES_MAX: u64 = 1_000_000_000;
+/// A delivery that a rate limit allows may be this many milliseconds late without lowering the rate.
+pub const RATE_TOLERANCE_MS: u64 = 40;
+/// Values whose use of a rate limit one group remembers. Beyond that it forgets the one whose next delivery is due first.
+pub const RATE_VALUES_MAX: usize = 100_000;
+/// Bytes of the scheduled entries that one command appends early: 16 MiB.
+pub const RUN_SCHEDULED_BYTES_MAX: u64 = 16 << 20;
 /// The cost of holding an entry back, in work units (see [`WORK_MAX`]).
 pub const HOLD_WORK: u64 = 20;
-/// Bytes of the reason for a failed delivery.
+/// Bytes of the reason for a failed delivery. The APIs shorten a longer one.
 pub const REASON_BYTES_MAX: usize = 1_024;
-/// Bytes of the redriven entries of one group that are not acknowledged yet: 64 MiB. They stay in memory.
+/// Bytes of the redriven and of the trimmed entries of one group that are not acknowledged yet: 64 MiB. They stay in memory.
 pub const REDRIVEN_BYTES_MAX: u64 = 64 << 20;
 /// Bytes of the scheduled entries of one stream: 128 MiB. They stay in memory.
 pub const SCHEDULED_BYTES_MAX: u64 = 128 << 20;

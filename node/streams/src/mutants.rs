@@ -224,6 +224,26 @@ table! {
     KeyFreedByFailure: "the policy is kept", ["leader_fails_with_leases_and_dead_letters"];
     /// The limit in flight for one consumer has no effect.
     ConsumerLimitIgnored: "the policy is kept", ["leader_fails_with_leases_and_dead_letters"];
+    /// A consumer that reads its own pending entries uses up their deliveries.
+    RepetitionCounts: "outcomes are the model's", ["leader_fails_with_all_options_of_a_policy"];
+    /// Entries whose leases have expired are delivered in one batch again.
+    SuspectsDeliveredTogether: "outcomes are the model's", ["leader_fails_with_all_options_of_a_policy"];
+    /// A release ends the delivery to a later consumer, or a backoff.
+    LateReleaseAccepted: "outcomes are the model's", ["leader_fails_with_all_options_of_a_policy"];
+    /// The delay of a failure has no effect.
+    RetryDelayIgnored: "outcomes are the model's", ["leader_fails_with_all_options_of_a_policy"];
+    /// An open circuit breaker does not pause between its probes.
+    OpenCircuitDelivers: "outcomes are the model's", ["leader_fails_with_all_options_of_a_policy"];
+    /// A filter accepts every value for a prefix.
+    FilterIgnoresPrefix: "outcomes are the model's", ["leader_fails_with_all_options_of_a_policy"];
+    /// A rate limit counts reads instead of entries.
+    RateCountsReads: "outcomes are the model's", ["leader_fails_with_all_options_of_a_policy"];
+    /// Entries with a lower priority are delivered first.
+    LowestPriorityFirst: "outcomes are the model's", ["leader_fails_with_all_options_of_a_policy"];
+    /// The values of the field for fairness do not take turns.
+    FirstValueKeepsTurn: "outcomes are the model's", ["leader_fails_with_all_options_of_a_policy"];
+    /// A new entry becomes pending before the deferred ones of its partition.
+    DeferredEntriesOvertaken: "outcomes are the model's", ["leader_fails_with_all_options_of_a_policy"];
     /// A paused group delivers entries.
     PauseIgnored: "the policy is kept", ["leader_fails_with_leases_and_dead_letters"];
     /// The token of an earlier delivery settles the current one.

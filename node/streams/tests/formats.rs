@@ -310,6 +310,32 @@ fn expiries_of_fields_and_notifications_of_version_10_stay_readable() {
     assert_eq!(state.node(1).unwrap().sentinel_address.as_deref(), Some("a:26379"));
 }
 
+#[test]
+fn policies_of_version_10_stay_readable() {
+    let now = || Fixture::stored(&story_of_policy_options(), 4);
+    let fixture = fixture("version-10-policies", now);
+    check(&fixture, &story_of_policy_options());
+    assert!(fixture.outcomes.iter().all(|bytes| decode_outcome(bytes).unwrap().is_ok()));
+    let state = fixture.store().restore();
+    let info = state.policy_info(&StreamName::new("s").unwrap(), &GroupName::new("g").unwrap()).unwrap();
+    assert_eq!((info.deferred, info.counters.filtered), (Some(2), Some(1)));
+    assert_eq!((info.is_circuit_open, info.is_rate_limited), (Some(true), Some(true)));
+}
+
+/// Every option of a policy that is new in 0.4.0, a kept entry, and the new commands on scheduled entries.
+fn story_of_policy_options() -> Vec<Proposal> {
+    let requests = "XGROUP CREATE s g 0 MKSTREAM; XGROUP POLICY s g BACKOFF 10 20 JITTER 50 BREAKER 1 500 FILTER t IN 2 a b \
+        FILTER t PREFIX a FILTER p EXISTS RATE 1 1000 RATEBY t BURST 1 PRIORITY p; XGROUP POLICY s g UPDATE FAIRBY t LOOKAHEAD 2; \
+        XADD s 1 t a p 1; XADD s 2 t a p 1; XADD s 3 t a p 1; XADD s 4 t a p 1; XADD s 5 t c p 1; \
+        XREADGROUP GROUP g ada STREAMS s >; XFAIL s g ada busy DELAY 70 1; XTRIM s MINID 2; XINFO POLICY s g; \
+        XSCHEDULE ADD s IDMP shop 1 DELAY 9 t a; XSCHEDULE ADD s IDMP shop 1 DELAY 9 t a; XSCHEDULE RUN s 1009-1";
+    let Command::Nack(nack) = redis_command(0, "XNACK s g FAIL IDS 1 1") else { panic!() };
+    let nack = Nack { consumer: ConsumerName::new("ada").ok(), ..nack }.into();
+    let commands = requests.split("; ").map(|request| redis_command(0, request));
+    let commands = [upgrade()].into_iter().chain(commands).chain([nack]);
+    commands.map(|command| Proposal { at_ms: 1_000, request: None, command, bytes_max: 0, users_at: 0 }).collect()
+}
+
 /// Every operation on values that is new in 0.4.0, the setting for notifications, and the address of a Sentinel port.
 fn story_of_fields() -> Vec<Proposal> {
     let requests = "HSETEX h FNX PX 4000 FIELDS 3 a 1 b 2 c 3; HSETEX h FXX KEEPTTL FIELDS 1 a 4; HEXPIREAT h 9 GT FIELDS 1 b; \
@@ -468,6 +494,7 @@ fn story_of_policies() -> Vec<Proposal> {
         ordering_key: Some(b"key".to_vec()),
         max_in_flight: Some(20),
         max_in_flight_per_consumer: Some(10),
+        ..Policy::default()
     });
     let read = ReadGroup {
         group: workers(),
@@ -480,7 +507,7 @@ fn story_of_policies() -> Vec<Proposal> {
         claim_min_idle_ms: None,
     };
     let settle = |settlements: &[(u64, Option<u64>, SettleAction)]| {
-        let settlement = |(ms, token, action)| Settlement { id: id(ms, 0), token, action };
+        let settlement = |(ms, token, action)| Settlement { id: id(ms, 0), token, action, delay_ms: None };
         let settlements = settlements.iter().cloned().map(settlement).collect();
         Settle { stream: jobs(), group: workers(), consumer: consumer("alice"), settlements }.into()
     };
@@ -490,7 +517,7 @@ fn story_of_policies() -> Vec<Proposal> {
         Timer::DeadLetters { stream: jobs(), group: workers() },
         Timer::Schedule(jobs()),
     ];
-    let schedule = |due| ScheduleEntry { stream: jobs(), due, fields: job(9) }.into();
+    let schedule = |due| ScheduleEntry { stream: jobs(), due, fields: job(9), idempotency: None }.into();
     let (position, start, end) = (GroupPosition::End, EntryId::MIN, EntryId::MAX);
     let mut first: Vec<Command> = vec![
         CreateGroup {
@@ -502,8 +529,8 @@ fn story_of_policies() -> Vec<Proposal> {
             defaults: None,
         }
         .into(),
-        SetPolicy { stream: jobs(), group: workers(), policy: None }.into(),
-        SetPolicy { stream: jobs(), group: workers(), policy }.into(),
+        SetPolicy { stream: jobs(), group: workers(), policy: None, update: None }.into(),
+        SetPolicy { stream: jobs(), group: workers(), policy, update: None }.into(),
     ];
     first.extend(
         [1, 2, 3, 4, 5, 6, 6]
@@ -610,8 +637,17 @@ fn story_of_settings() -> Vec<Proposal> {
     for skip_released in [Some(true), None] {
         let (stream, group, ids) = (orders.clone(), billing.clone(), vec![id(5, 0), id(5, 0)]);
         commands.push(
-            Nack { stream, group, ids, mode: NackMode::Silent, delivery_count: None, force: true, skip_released }
-                .into(),
+            Nack {
+                stream,
+                group,
+                ids,
+                mode: NackMode::Silent,
+                delivery_count: None,
+                force: true,
+                skip_released,
+                consumer: None,
+            }
+            .into(),
         );
     }
     commands
@@ -630,6 +666,7 @@ fn the_stories_are_complete() {
         story_of_policies(),
         story_of_redis_addresses(),
         story_of_time_steps(),
+        story_of_policy_options(),
     ]
     .concat();
     let of_values = story_of_values();
@@ -824,6 +861,7 @@ fn story() -> Vec<Proposal> {
         delivery_count,
         force: true,
         skip_released: None,
+        consumer: None,
     };
     say(None, nack(NackMode::Silent, None, &ids[0..1]).into());
     say(None, nack(NackMode::Fail, Some(7), &ids[1..2]).into());
@@ -971,6 +1009,7 @@ fn rest(say: &mut impl FnMut(Option<RequestId>, Command)) {
         delivery_count: None,
         force: false,
         skip_released: None,
+        consumer: None,
     };
     say(None, nack.into());
 }

@@ -144,7 +144,7 @@ fn nack() -> impl Strategy<Value = Command> {
     let skip_released = select(vec![None, Some(true)]);
     (stream(), group(), ids(), mode, prop::option::of(0u64..9), any::<bool>(), skip_released).prop_map(
         |(stream, group, ids, mode, delivery_count, force, skip_released)| {
-            Nack { stream, group, ids, mode, delivery_count, force, skip_released }.into()
+            Nack { stream, group, ids, mode, delivery_count, force, skip_released, consumer: None }.into()
         },
     )
 }
@@ -161,6 +161,7 @@ fn group_policy() -> impl Strategy<Value = Policy> {
             ordering_key: is_ordered.then(|| b"n".to_vec()),
             max_in_flight,
             max_in_flight_per_consumer,
+            ..Policy::default()
         },
     )
 }
@@ -183,16 +184,17 @@ fn fire_deliveries(stream: StreamName, group: GroupName) -> Command {
 
 /// The commands for policies and scheduled entries that are allowed in a batch.
 fn policy_operation() -> impl Strategy<Value = Command> {
-    let settlement = (id(), settle_action()).prop_map(|(id, action)| Settlement { id, token: None, action });
+    let settlement =
+        (id(), settle_action()).prop_map(|(id, action)| Settlement { id, token: None, action, delay_ms: None });
     prop_oneof![
         6 => (stream(), group(), prop::option::weighted(0.9, group_policy()))
-            .prop_map(|(stream, group, policy)| SetPolicy { stream, group, policy }.into()),
+            .prop_map(|(stream, group, policy)| SetPolicy { stream, group, policy, update: None }.into()),
         1 => (stream(), group(), any::<bool>()).prop_map(|(stream, group, paused)| PauseGroup { stream, group, paused }.into()),
         3 => (stream(), group(), consumer(), prop::collection::vec(settlement, 0..30))
             .prop_map(|(stream, group, consumer, settlements)| Settle { stream, group, consumer, settlements }.into()),
         2 => (stream(), group(), 0u32..4).prop_map(|(stream, group, count)| redrive(stream, group, count)),
         2 => (stream(), 0u64..60, fields())
-            .prop_map(|(stream, due_ms, fields)| ScheduleEntry { stream, due: Due::AtMs(due_ms), fields }.into()),
+            .prop_map(|(stream, due_ms, fields)| ScheduleEntry { stream, due: Due::AtMs(due_ms), fields, idempotency: None }.into()),
         1 => (stream(), ids()).prop_map(|(stream, tickets)| CancelScheduled { stream, tickets }.into()),
     ]
 }
@@ -221,19 +223,30 @@ fn job_command(state: &State, (kind, number, consumer, action): (u8, u64, Consum
             ReadGroup { group, consumer, streams, count, no_ack: false, bytes_max: 0, total_max: 0, claim_min_idle_ms }
                 .into()
         }
-        12..17 => {
-            Settle { stream, group, consumer: owner, settlements: vec![Settlement { id, token: None, action }] }.into()
+        12..17 => Settle {
+            stream,
+            group,
+            consumer: owner,
+            settlements: vec![Settlement { id, token: None, action, delay_ms: None }],
         }
+        .into(),
         17 => Ack { stream, group, ids }.into(),
-        18 => {
-            Nack { stream, group, ids, mode: NackMode::Fail, delivery_count: None, force: false, skip_released: None }
-                .into()
+        18 => Nack {
+            stream,
+            group,
+            ids,
+            mode: NackMode::Fail,
+            delivery_count: None,
+            force: false,
+            skip_released: None,
+            consumer: None,
         }
+        .into(),
         19 => AutoClaim { stream, group, consumer, min_idle_ms: 3, start: EntryId::MIN, count, ids_only }.into(),
         20 => DeleteConsumer { stream, group, consumer }.into(),
         21 => PauseGroup { stream, group, paused: ids_only }.into(),
         22 => redrive(stream, group, count),
-        23 => ScheduleEntry { stream, due: Due::AfterMs(number), fields }.into(),
+        23 => ScheduleEntry { stream, due: Due::AfterMs(number), fields, idempotency: None }.into(),
         _ => fire_deliveries(stream, group),
     }
 }
@@ -550,7 +563,7 @@ proptest! {
         let (position, entries_read) = (GroupPosition::End, None);
         let create = CreateGroup { stream: stream.clone(), group: group.clone(), position, create_stream: true, entries_read, defaults: None };
         prop_assert_eq!(run(&mut state, create.into()), Ok(()));
-        prop_assert_eq!(run(&mut state, SetPolicy { stream, group, policy: Some(policy) }.into()), Ok(()));
+        prop_assert_eq!(run(&mut state, SetPolicy { stream, group, policy: Some(policy), update: None }.into()), Ok(()));
         for step in steps {
             let command = job_command(&state, step);
             prop_assert_eq!(run(&mut state, command), Ok(()));

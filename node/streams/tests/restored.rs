@@ -53,7 +53,8 @@ impl Replica {
     }
 
     fn acknowledge(&mut self, stream: &str, id: u64, token: u64) -> bool {
-        let settlements = vec![Settlement { id: EntryId::new(id, 0), token: Some(token), action: SettleAction::Ack }];
+        let settlements =
+            vec![Settlement { id: EntryId::new(id, 0), token: Some(token), action: SettleAction::Ack, delay_ms: None }];
         let (stream, group, consumer) = (stream.parse().unwrap(), "g".parse().unwrap(), "ada".parse().unwrap());
         match self.apply(Settle { stream, group, consumer, settlements }.into()) {
             Reply::Settled(settled) => settled.accepted[0],

@@ -81,10 +81,87 @@ fn an_invalid_form_is_shown_again_and_changes_nothing() {
             ("move", "to=end&place=10m", 400, &["leave that field empty"]),
             ("redrive", "", 400, &["no dead-letter stream"]),
             ("acknowledge", "", 400, &["lacks the parameter"]),
+            ("discard&selected=1", "", 400, &["Nothing is selected"]),
+            ("cancel", "", 400, &["Nothing is selected"]),
+            ("release-all", "", 400, &["lacks the parameter"]),
+            ("retention", "age=7", 400, &["with a unit"]),
+            ("retention", "size=much", 400, &["such as 1GiB"]),
+            ("policy", "failures=5", 400, &["needs both"]),
+            ("policy", "rate-field=tenant", 400, &["needs both"]),
+            ("policy", "filter-field=a&filter-test=prefix&filter-values=x%0D%0Ay", 400, &["needs one", "x\ny"]),
             ("delete", "", 404, &["no such action"]),
         ] {
             browser.post(&format!("/action?do={action}&stream=s&group=g"), form).await.check(status, parts);
         }
         assert_eq!(redis.ask_all(&state).await, before);
+    });
+}
+
+#[test]
+fn a_trim_and_a_move_show_their_numbers_first() {
+    let cluster = Cluster::start(1, with_console);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let browser = Browser::new(&cluster, 1);
+        let lines: Vec<_> = (1..=250).map(|ms| format!("XADD s {ms} a b")).collect();
+        redis.ask_all(&lines.iter().map(String::as_str).collect::<Vec<_>>()).await;
+        prepare(redis, &["XGROUP CREATE s g 120"]).await;
+        for (action, form, parts) in [
+            ("trim", "before=151&delete=all", &["deletes 150 entries of 250.", "has not read 30 entries"][..]),
+            ("trim", "length=0&delete=acknowledged", &["deletes 120 entries of 250, except"]),
+            ("retention", "length=240&first=31&references=keep", &["deletes 30 entries of 250."]),
+            ("move", "to=start", &["reads 120 entries again"]),
+            ("move", "to=end", &["skips 130 entries"]),
+            ("move", "to=place&place=2999-01-01", &["skips 130 entries", "in the future"]),
+        ] {
+            browser.post(&format!("/action?do={action}&stream=s&group=g"), form).await.check(200, parts);
+        }
+        // The review of one input does not confirm another one.
+        let review = browser.post("/action?do=trim&stream=s", "length=249&delete=all").await;
+        let changed = format!("length=0&delete=all&reviewed={}", review.hidden("reviewed"));
+        browser.post("/action?do=trim&stream=s", &changed).await.check(200, &["deletes 250 entries"]);
+        assert_eq!(redis.ask("XLEN s").await, ":250");
+        assert!(redis.ask("XINFO GROUPS s").await.contains("\"120-0\""));
+    });
+}
+
+#[test]
+fn all_entries_of_one_consumer_are_released() {
+    let cluster = Cluster::start(1, with_console);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let browser = Browser::new(&cluster, 1);
+        prepare(redis, &["XADD s 1 a b", "XADD s 2 a b", "XADD s 3 a b", "XGROUP CREATE s g 0"]).await;
+        // Entry 1 reaches its consumer after an expired lease, so only a release in that consumer's name counts.
+        prepare(redis, &["XGROUP POLICY s g LEASE 1", "XREADGROUP GROUP g old COUNT 1 STREAMS s >"]).await;
+        while !redis.ask("XPENDING s g - + 1 old").await.starts_with("[]") {}
+        prepare(redis, &["XGROUP POLICY s g LEASE 600000", "XREADGROUP GROUP g ada COUNT 1 STREAMS s >"]).await;
+        prepare(redis, &["XREADGROUP GROUP g grace COUNT 1 STREAMS s >", "XREADGROUP GROUP g grace STREAMS s >"]).await;
+        let release = "do=release-all&stream=s&group=g&consumer=";
+        let page = browser.act_after(&format!("{release}grace"), "", &["affects 2 entries"]).await;
+        page.check(200, &["2 entries were released"]);
+        let page = browser.act_after(&format!("{release}ada"), "", &["affects 1 entry"]).await;
+        page.check(200, &["1 entry was released"]);
+        browser.act_after(release, "", &["affects 0 entries"]).await.check(200, &["0 entries were released"]);
+    });
+}
+
+#[test]
+fn scheduled_entries_are_cancelled_or_run() {
+    let cluster = Cluster::start(1, with_console);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let browser = Browser::new(&cluster, 1);
+        let mut ids = Vec::new();
+        for name in ["first", "second", "third"] {
+            let ticket = redis.ask(&format!("XSCHEDULE ADD s DELAY 3600000 name {name}")).await;
+            ids.push(format!("id={}", ticket.trim_matches('"')));
+        }
+        let page = browser.act_after(&format!("do=cancel&stream=s&{}", ids[0]), "", &["affects 1 scheduled"]).await;
+        page.check(200, &["1 entry was cancelled", "second", "third"]);
+        let both = format!("do=run&stream=s&{}&{}", ids[0], ids[2]);
+        browser.act_after(&both, "", &["affects 1 scheduled"]).await.check(200, &["1 entry was appended", "second"]);
+        assert!(redis.ask("XRANGE s - +").await.ends_with(r#"["name" "third"]]]"#));
+        assert_eq!(redis.ask("XLEN s").await, ":1");
     });
 }

@@ -1,8 +1,10 @@
 //! The console over HTTP. `client/interop/console` tests it in a browser.
 
 mod actions;
+mod dead_letters;
 mod pages;
 mod protection;
+mod settings;
 
 use millstream_node::config::Config;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -31,6 +33,12 @@ impl Page {
     fn next(&self) -> Option<String> {
         let (_, rest) = self.body.split_once("rel=\"next\" href=\"")?;
         Some(rest.split_once('"')?.0.replace("&#38;", "&"))
+    }
+
+    /// The value of a hidden field.
+    fn hidden(&self, name: &str) -> &str {
+        let rest = self.body.split_once(&format!("type=\"hidden\" name=\"{name}\" value=\""));
+        rest.and_then(|(_, rest)| rest.split('"').next()).unwrap_or_default()
     }
 
     #[track_caller]
@@ -82,10 +90,21 @@ impl<'a> Browser<'a> {
         self.send(&format!("POST {link}"), &headers, form).await
     }
 
+    /// Executes an action whose form shows `impact`, and returns the page to which it leads.
+    async fn act_after(&self, parameters: &str, form: &str, impact: &[&str]) -> Page {
+        let link = format!("/action?{parameters}");
+        let mut shown = self.get(&link).await;
+        if shown.check(200, &["<form class=\"card form"]).body.contains(">Continue</button>") {
+            shown = self.post(&link, form).await;
+        }
+        shown.check(200, impact);
+        let form = format!("{form}&reviewed={}&last={}", shown.hidden("reviewed"), shown.hidden("last"));
+        self.get(self.post(&link, &form).await.check(303, &[]).header("location")).await
+    }
+
     /// Executes an action, and returns the page to which it leads.
     async fn act(&self, parameters: &str, form: &str) -> Page {
-        self.get(&format!("/action?{parameters}")).await.check(200, &["<form class=\"card form\""]);
-        self.get(self.post(&format!("/action?{parameters}"), form).await.check(303, &[]).header("location")).await
+        self.act_after(parameters, form, &[]).await
     }
 
     async fn log_in(&mut self, user: &str, password: &str) -> Page {

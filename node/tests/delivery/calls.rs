@@ -2,6 +2,7 @@
 
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::delivery_service_client::DeliveryServiceClient;
+use millstream_proto::v1::field_condition::Test;
 
 use crate::api::support::{Node, check_refused, field, id};
 
@@ -11,10 +12,17 @@ async fn a_policy_is_returned_as_set_and_an_invalid_one_changes_nothing() {
     node.clients.create_group("s", "g").await;
     let client = DeliveryServiceClient::new(node.clients.channel.clone());
     let set = async |policy: &pb::Policy| {
-        let request =
-            pb::SetPolicyRequest { stream: "s".into(), group: "g".into(), policy: Some(policy.clone()), request: None };
+        let request = pb::SetPolicyRequest {
+            stream: "s".into(),
+            group: "g".into(),
+            policy: Some(policy.clone()),
+            ..Default::default()
+        };
         client.clone().set_policy(request).await
     };
+    let condition = |test| pb::FieldCondition { field: "type".into(), test };
+    let one_of = Test::OneOf(pb::FieldValues { values: vec!["a".into(), "b".into()] });
+    let tests = [Test::Equals("a".into()), one_of, Test::Prefix("".into()), Test::Exists(true)];
     let policy = pb::Policy {
         lease_ms: Some(1),
         backoff: Some(pb::Backoff { min_ms: 2, max_ms: 3 }),
@@ -23,6 +31,13 @@ async fn a_policy_is_returned_as_set_and_an_invalid_one_changes_nothing() {
         ordering_key: Some("customer".into()),
         max_in_flight: Some(5),
         max_in_flight_per_consumer: Some(6),
+        jitter_percent: Some(7),
+        circuit_breaker: Some(pb::CircuitBreaker { failures: 8, pause_ms: 9 }),
+        filter: tests.map(Some).map(condition).into(),
+        rate_limit: Some(pb::RateLimit { entries: 11, period_ms: 12, field: Some("tenant".into()), burst: Some(10) }),
+        priority_field: Some("priority".into()),
+        fairness_field: Some("tenant".into()),
+        lookahead: Some(13),
     };
     set(&policy).await.expect("set");
     let before = node.trace();
@@ -32,6 +47,9 @@ async fn a_policy_is_returned_as_set_and_an_invalid_one_changes_nothing() {
         ("policy.max_deliveries", pb::Policy { dead_letter_stream: None, ..policy.clone() }),
         ("policy.dead_letter_stream", pb::Policy { dead_letter_stream: Some("s".into()), ..policy.clone() }),
         ("policy.dead_letter_stream", pb::Policy { dead_letter_stream: Some(String::new()), ..policy.clone() }),
+        ("policy.jitter_percent", pb::Policy { backoff: None, ..policy.clone() }),
+        ("policy.filter[0].test", pb::Policy { filter: vec![condition(None)], ..policy.clone() }),
+        ("policy.rate_limit.field", pb::Policy { fairness_field: Some("user".into()), ..policy.clone() }),
     ] {
         check_refused(set(&invalid).await, "INVALID_ARGUMENT", &[("field", field)]);
     }
@@ -48,7 +66,8 @@ async fn a_policy_is_returned_as_set_and_an_invalid_one_changes_nothing() {
 async fn scheduled_entries_are_listed_in_pages_and_cancelled() {
     let node = Node::start(|_| ()).await;
     let mut client = DeliveryServiceClient::new(node.clients.channel.clone());
-    let schedule = |due| pb::ScheduleRequest { stream: "s".into(), fields: vec![field("f", "v")], due, request: None };
+    let schedule =
+        |due| pb::ScheduleRequest { stream: "s".into(), fields: vec![field("f", "v")], due, ..Default::default() };
     check_refused(client.schedule(schedule(None)).await, "INVALID_ARGUMENT", &[("field", "due")]);
     let too_late = Some(pb::schedule_request::Due::UnixMs(u64::MAX));
     check_refused(client.schedule(schedule(too_late)).await, "LIMIT_EXCEEDED", &[("field", "delay_ms")]);

@@ -27,7 +27,8 @@ fn start(max_entries: u32, max_bytes: u64) -> Sent {
 
 fn settle(entry: &pb::LeasedEntry, action: pb::SettleAction, reason: &str) -> Sent {
     let id = entry.entry.as_ref().and_then(|entry| entry.id);
-    let settlement = pb::Settlement { id, token: entry.token, action: action.into(), reason: reason.into() };
+    let settlement =
+        pb::Settlement { id, token: entry.token, action: action.into(), reason: reason.into(), delay_ms: None };
     Sent::Settle(pb::Settlements { settlements: vec![settlement] })
 }
 
@@ -223,8 +224,8 @@ fn invalid_messages_end_the_call_with_a_reason() {
         redis.ask("XGROUP POLICY s g LEASE 60000").await;
         let mut call = Call::start(&cluster, 1, 0, 0).await;
         let entry = call.receive(1, 0).await.0.remove(0);
-        call.send(settle(&entry, Fail, &"x".repeat(1_025)));
-        check_refused(call.next().await, "LIMIT_EXCEEDED", &[("field", "settlements[0].reason")]);
+        call.send(settle(&entry, pb::SettleAction::Unspecified, ""));
+        check_refused(call.next().await, "INVALID_ARGUMENT", &[("field", "settlements[0].action")]);
         assert!(redis.ask("XINFO POLICY s g").await.contains(r#""in-flight" :1"#));
 
         let mut call = Call::start(&cluster, 1, 0, 0).await;

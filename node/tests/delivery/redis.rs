@@ -47,6 +47,37 @@ fn a_read_loop_gets_retries_and_a_dead_letter_across_a_failover() {
 }
 
 #[test]
+fn xnack_counts_for_the_consumer_that_last_read_on_its_connection() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let [mut ada, mut bob] = [(); 2].map(|()| Redis::connect(&cluster, 1));
+        create_group(&mut ada, "LEASE 1").await;
+        ada.ask("XADD s 1 f v").await;
+        assert_eq!(ada.ask(READ).await, delivery(&["1-0"]));
+        while !ada.ask("XINFO POLICY s g").await.contains(r#""leases-expired" :1"#) {}
+        assert_eq!(ada.ask("XGROUP POLICY s g UPDATE LEASE 600000").await, "OK");
+        assert_eq!(bob.ask(&READ.replace("ada", "bob")).await, delivery(&["1-0"]));
+        assert_eq!(ada.ask("XNACK s g FAIL IDS 1 1").await, ":0");
+        assert_eq!(bob.ask("XNACK s g FAIL IDS 1 1").await, ":1");
+    });
+}
+
+#[test]
+fn a_blocked_reader_gets_the_entries_that_the_filter_and_the_rate_limit_let_through() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        create_group(&mut client, "FILTER f EQ v RATE 1 50 BURST 1").await;
+        client.ask_all(&["XADD s 1 f v", "XADD s 2 f other", "XADD s 3 f v"]).await;
+        assert_eq!(client.ask(READ).await, delivery(&["1-0"]));
+        assert_eq!(client.ask(READ).await, delivery(&["3-0"]));
+        let info = client.ask("XINFO POLICY s g").await;
+        assert!(info.contains(r#""filter" [["f" "IN" "v"]] "rate" :1 "rate-period" :50"#), "{info}");
+        assert!(info.contains(r#""filtered" :1"#), "{info}");
+    });
+}
+
+#[test]
 fn a_consumer_at_its_limit_passes_the_entry_to_the_next_reader() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
@@ -98,7 +129,8 @@ fn a_read_continues_behind_more_held_entries_than_one_command_examines() {
         let read = "XREADGROUP GROUP g ada COUNT 1 STREAMS s >";
         assert_eq!(client.ask(read).await, r#"[["s" [["1-0" ["key" "a"]]]]]"#);
         assert_eq!(client.ask(read).await, delivery(&["2-0"]));
-        assert!(client.ask("XINFO POLICY s g").await.contains(r#""held" :12000"#));
+        let info = client.ask("XINFO POLICY s g").await;
+        assert!(info.contains(r#""held" :1000 "#) && info.contains(r#""deferred" :11000 "#), "{info}");
     });
 }
 

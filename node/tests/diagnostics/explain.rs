@@ -17,7 +17,7 @@ fn about(id: Option<u64>) -> pb::ExplainRequest {
 }
 
 /// Explains the entry `id`-0 of the group `g` of the stream `s`, or the group, and checks the finding and parts of the text.
-async fn check(cluster: &Cluster, id: Option<u64>, finding: Finding, parts: &[&str]) -> pb::ExplainResponse {
+pub(super) async fn check(cluster: &Cluster, id: Option<u64>, finding: Finding, parts: &[&str]) -> pb::ExplainResponse {
     let node = cluster.running().last().copied().expect("a node");
     let explained = client(cluster, node).explain(about(id)).await.expect("explained").into_inner();
     let text = format!("{} {}", explained.sentences.join(" "), explained.next_step);
@@ -148,7 +148,8 @@ fn a_group_without_a_lag_names_what_its_pending_entries_wait_for() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let (redis, old) = (&mut Redis::connect(&cluster, 1), ms_ago(120));
-        prepare(redis, &[&format!("XADD s {old} customer a"), "XADD s * customer a", "XGROUP CREATE s g 0"]).await;
+        prepare(redis, &[&format!("XADD s {old} customer a"), &format!("XADD s {old}-1 customer a")]).await;
+        prepare(redis, &["XGROUP CREATE s g 0"]).await;
         prepare(
             redis,
             &["XGROUP POLICY s g BACKOFF 600000 600000 ORDERBY customer", "XREADGROUP GROUP g ada STREAMS s >"],
@@ -184,5 +185,24 @@ fn the_last_failure_is_known_during_the_next_delivery() {
         prepare(redis, &["XGROUP POLICY s g NONE", "XGROUP POLICY s g LEASE 600000"]).await;
         let explained = check(&cluster, Some(1), Finding::InFlight, &["2 deliveries"]).await;
         assert!(!explained.sentences.join(" ").contains("timeout"));
+    });
+}
+
+#[test]
+fn a_dead_letter_is_not_called_acknowledged_after_a_change_of_the_policy() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["XADD s 1 a b", "XGROUP CREATE s g 0", "XGROUP POLICY s g DEADLETTER dead"]).await;
+        prepare(redis, &["XREADGROUP GROUP g ada STREAMS s >", "XFAIL s g ada why FATAL 1"]).await;
+        prepare(redis, &["XREAD BLOCK 0 STREAMS dead 0"]).await;
+        for policy in ["XGROUP POLICY s g LEASE 60000", "XGROUP POLICY s g DEADLETTER other"] {
+            prepare(redis, &[policy]).await;
+            let explained = check(&cluster, Some(1), Finding::Acknowledged, &["may be a dead letter"]).await;
+            assert!(!explained.sentences.join(" ").contains("was acknowledged"));
+            assert!(!explained.next_step.contains("Nothing to do"));
+        }
+        prepare(redis, &["XGROUP POLICY s g NONE", "XGROUP POLICY s g DEADLETTER dead"]).await;
+        check(&cluster, Some(1), Finding::DeadLettered, &["\"why\""]).await;
     });
 }

@@ -2,6 +2,7 @@
 
 mod explain;
 mod report;
+mod waiting;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -144,3 +144,45 @@ fn a_stream_in_another_database_is_listed_by_the_permission_for_its_name() {
         }
     });
 }
+
+#[test]
+fn dead_letters_are_counted_in_their_stream() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let fail = async |redis: &mut Redis, group: &str| {
+            let before = redis.ask("XLEN dead").await;
+            let id = redis.ask("XADD s * a b").await;
+            prepare(redis, &[&format!("XREADGROUP GROUP {group} ada STREAMS s >")]).await;
+            prepare(redis, &[&format!("XFAIL s {group} ada why FATAL {}", id.trim_matches('"'))]).await;
+            while redis.ask("XLEN dead").await == before {}
+        };
+        let counts = async || {
+            let request = pb::ReportRequest { by_name: Some(pb::ReportCursor::default()), ..Default::default() };
+            let report = client(&cluster, 1).report(request).await.expect("reported").into_inner();
+            for group in &report.groups {
+                assert!(group.health() != GroupHealth::DeadLetters || 0 < group.dead_letters, "{group:?}");
+                assert!(group.health() != GroupHealth::Ok || group.dead_letters == 0, "{group:?}");
+            }
+            report.groups.iter().map(|group| group.dead_letters).collect::<Vec<_>>()
+        };
+        prepare(redis, &["XGROUP CREATE s a 0 MKSTREAM", "XGROUP POLICY s a DEADLETTER dead"]).await;
+        prepare(redis, &["XGROUP CREATE s b 0", "XGROUP POLICY s b DEADLETTER dead"]).await;
+        fail(redis, "a").await;
+        fail(redis, "b").await;
+        assert_eq!(counts().await, [1, 1]);
+        fail(redis, "b").await;
+        assert_eq!(counts().await, [1, 2]);
+
+        let oldest = redis.ask("XRANGE dead - + COUNT 1").await;
+        prepare(redis, &[&format!("XDEL dead {}", oldest.split('"').nth(1).expect("an id"))]).await;
+        assert_eq!(counts().await, [0, 2]);
+        prepare(redis, &["XGROUP POLICY s b NONE", "XGROUP POLICY s b DEADLETTER dead"]).await;
+        assert_eq!(counts().await, [0, 2]);
+
+        prepare(redis, &["DEL dead"]).await;
+        assert_eq!(counts().await, [0, 0]);
+        fail(redis, "a").await;
+        assert_eq!(counts().await, [1, 0]);
+    });
+}

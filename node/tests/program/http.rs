@@ -70,6 +70,7 @@ fn a_node_reports_its_health_and_metrics() {
             "millstream_group_lag_entries{stream=\"orders\",group=\"billing\"} 1.0",
             "millstream_group_pending_entries{stream=\"orders\",group=\"billing\"} 2.0",
             "millstream_group_stage_entries{stream=\"orders\",group=\"billing\",stage=\"in_flight\"} 2.0",
+            "millstream_group_circuit_open{stream=\"orders\",group=\"billing\"} 0.0",
             "millstream_group_dead_letters_total{stream=\"orders\",group=\"billing\"} 0",
             "millstream_stream_scheduled_entries{stream=\"orders\"} 1.0",
         ] {

@@ -60,10 +60,17 @@ impl Recorded {
 
     fn compare(&self, client: &mut Redis) {
         for (query, expected) in &self.replies {
-            assert_eq!(without_seen_times(&run(client.ask(query))), without_seen_times(expected), "{query}");
+            let reply = run(client.ask(query)).replace(NEWER_POLICY_FIELDS, "");
+            assert_eq!(without_seen_times(&reply), without_seen_times(expected), "{query}");
         }
     }
 }
+
+/// The fields that 0.4.0 has added to XINFO POLICY, with their values for an earlier policy.
+const NEWER_POLICY_FIELDS: &str = concat!(
+    r#" "jitter" nil "breaker-failures" nil "breaker-pause" nil "filter" [] "rate" nil "rate-period" nil "rate-by" nil "burst" nil"#,
+    r#" "priority" nil "fair-by" nil "lookahead" nil "filtered" :0 "deferred" :0 "circuit-open" :0 "rate-limited" :0"#
+);
 
 /// Connects to the node as the administrator.
 fn log_in(cluster: &Cluster) -> Redis {

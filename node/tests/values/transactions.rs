@@ -102,7 +102,6 @@ fn the_limits_of_arguments_refuse_a_transaction() {
             (format!("XADD s * a {large} b {large}"), "100000 bytes at most"),
             (format!("KEYS {name}"), "a pattern may have"),
             (format!("PUBLISH {name} m"), "a channel or a pattern"),
-            (format!("XFAIL s g c {name} 1-1"), "reason exceeds"),
             (format!("XREADGROUP GROUP g c STREAMS{}{}", " s".repeat(65), " >".repeat(65)), "streams exceeds"),
             (format!("XREAD STREAMS{}{}", " s".repeat(1_025), " 0".repeat(1_025)), "streams exceeds"),
         ] {

@@ -3112,6 +3112,10 @@ pub struct NackRequest {
     /// Makes the call safe to retry. Absent: a repeated call is applied again.
     #[prost(message, optional, tag = "7")]
     pub request: ::core::option::Option<RequestIdentity>,
+    /// The consumer that releases the entries. In a group with a policy, an entry whose lease has expired at another
+    /// consumer is released only if this is its current consumer, or with `force`: the call may be a late one.
+    #[prost(string, optional, tag = "8")]
+    pub consumer: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Response of ConsumerGroupService.Nack.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5572,7 +5576,7 @@ pub mod batch_service_server {
 }
 /// How the server retries, limits and orders the deliveries of a group. Each setting is optional; a number that is set
 /// must be at least 1.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Policy {
     /// A delivery fails if it is not acknowledged within this many milliseconds: at most 30 days.
     #[prost(uint64, optional, tag = "1")]
@@ -5596,6 +5600,95 @@ pub struct Policy {
     /// Maximum number of entries that one consumer has.
     #[prost(uint64, optional, tag = "7")]
     pub max_in_flight_per_consumer: ::core::option::Option<u64>,
+    /// Shortens each backoff by up to this many percent, 1 to 100, so that entries that failed together are not retried
+    /// together. Requires `backoff`.
+    #[prost(uint64, optional, tag = "8")]
+    pub jitter_percent: ::core::option::Option<u64>,
+    /// Stops the deliveries while they all fail. Absent: they continue.
+    #[prost(message, optional, tag = "9")]
+    pub circuit_breaker: ::core::option::Option<CircuitBreaker>,
+    /// The group receives only entries that meet all of these conditions, at most 16. The others count as acknowledged.
+    #[prost(message, repeated, tag = "10")]
+    pub filter: ::prost::alloc::vec::Vec<FieldCondition>,
+    /// Limits the deliveries per period. Absent: no limit.
+    #[prost(message, optional, tag = "11")]
+    pub rate_limit: ::core::option::Option<RateLimit>,
+    /// The name of a field, 1 to 1,024 bytes. Entries with a greater number in it are delivered first. An entry without a
+    /// number has the priority 0.
+    #[prost(bytes = "bytes", optional, tag = "12")]
+    pub priority_field: ::core::option::Option<::prost::bytes::Bytes>,
+    /// The name of a field, 1 to 1,024 bytes. Its values take turns, so that the backlog of one does not delay the others.
+    #[prost(bytes = "bytes", optional, tag = "13")]
+    pub fairness_field: ::core::option::Option<::prost::bytes::Bytes>,
+    /// How many entries of one ordering key, or with one value and priority, may wait as pending entries: 1 to 1,000.
+    /// Further ones are deferred: they stay in the stream until there is room. Absent: 1,000.
+    #[prost(uint64, optional, tag = "14")]
+    pub lookahead: ::core::option::Option<u64>,
+}
+/// While a circuit breaker is open, the group delivers one entry after each pause, and failed deliveries do not count
+/// against `max_deliveries`. The first acknowledgement closes it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CircuitBreaker {
+    /// It opens after this many failed deliveries without an acknowledgement between them: at least 1.
+    #[prost(uint64, tag = "1")]
+    pub failures: u64,
+    /// The pause in milliseconds: 1 to 30 days.
+    #[prost(uint64, tag = "2")]
+    pub pause_ms: u64,
+}
+/// A condition on the first field of an entry with a given name. The names and values of a filter have at most 16 KiB.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FieldCondition {
+    /// The name, 1 to 1,024 bytes.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub field: ::prost::bytes::Bytes,
+    /// One must be set.
+    #[prost(oneof = "field_condition::Test", tags = "2, 3, 4, 5")]
+    pub test: ::core::option::Option<field_condition::Test>,
+}
+/// Nested message and enum types in `FieldCondition`.
+pub mod field_condition {
+    /// One must be set.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Test {
+        /// The field has this value.
+        #[prost(bytes, tag = "2")]
+        Equals(::prost::bytes::Bytes),
+        /// The field has one of these values.
+        #[prost(message, tag = "3")]
+        OneOf(super::FieldValues),
+        /// The value starts with these bytes.
+        #[prost(bytes, tag = "4")]
+        Prefix(::prost::bytes::Bytes),
+        /// The entry has the field. Must be true.
+        #[prost(bool, tag = "5")]
+        Exists(bool),
+    }
+}
+/// Values of a field.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FieldValues {
+    /// 1 to 1,000 values.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub values: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+/// Spreads deliveries evenly over time. Retries count, too.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RateLimit {
+    /// Deliveries per period: 1 to 1,000,000,000.
+    #[prost(uint64, tag = "1")]
+    pub entries: u64,
+    /// The period in milliseconds: 1 to 30 days.
+    #[prost(uint64, tag = "2")]
+    pub period_ms: u64,
+    /// The limit applies to each value of this field, and the values take turns. It must not differ from
+    /// `fairness_field`. Absent: the limit applies to the group.
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub field: ::core::option::Option<::prost::bytes::Bytes>,
+    /// After a time without deliveries, this many entries may be delivered at once: 1 to `entries`. Absent: those of
+    /// 4 % of the period or of 40 ms, whichever is longer, and one more.
+    #[prost(uint64, optional, tag = "4")]
+    pub burst: ::core::option::Option<u64>,
 }
 /// An exponential backoff.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5608,7 +5701,7 @@ pub struct Backoff {
     pub max_ms: u64,
 }
 /// Request of DeliveryService.SetPolicy.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetPolicyRequest {
     /// The stream's name, 1 to 1,024 bytes.
     #[prost(string, tag = "1")]
@@ -5622,6 +5715,10 @@ pub struct SetPolicyRequest {
     /// Makes the call safe to retry. Absent: a repeated call is applied again.
     #[prost(message, optional, tag = "4")]
     pub request: ::core::option::Option<RequestIdentity>,
+    /// If not empty, only these options are taken from `policy`, which must be present, and the others keep their values.
+    /// A named option that `policy` lacks is removed. Nodes before 0.4.0 ignore this field, and replace the whole policy.
+    #[prost(enumeration = "PolicyOption", repeated, tag = "5")]
+    pub update: ::prost::alloc::vec::Vec<i32>,
 }
 /// Response of DeliveryService.SetPolicy.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5648,7 +5745,7 @@ pub struct GetPolicyRequest {
 }
 /// Response of DeliveryService.GetPolicy. With a policy, each pending entry counts in exactly one of `in_flight`,
 /// `ready`, `in_backoff`, `held` and `dead`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetPolicyResponse {
     /// The answering node and the log index of its state.
     #[prost(message, optional, tag = "1")]
@@ -5686,6 +5783,19 @@ pub struct GetPolicyResponse {
     /// Dead letters that were returned to the group since then.
     #[prost(uint64, tag = "12")]
     pub redriven: u64,
+    /// Entries that the filter has skipped since then.
+    #[prost(uint64, tag = "13")]
+    pub filtered: u64,
+    /// Entries that the group has passed and will read later, because enough entries with their key or value wait. They are
+    /// not pending, and count in the lag.
+    #[prost(uint64, tag = "14")]
+    pub deferred: u64,
+    /// The circuit breaker is open.
+    #[prost(bool, tag = "15")]
+    pub circuit_open: bool,
+    /// The rate limit holds entries back: those of the group, or those of at least one value.
+    #[prost(bool, tag = "16")]
+    pub rate_limited: bool,
 }
 /// Request of DeliveryService.PauseGroup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5751,9 +5861,13 @@ pub struct Settlement {
     /// Required.
     #[prost(enumeration = "SettleAction", tag = "3")]
     pub action: i32,
-    /// For FAIL and REJECT: why, in at most 1,024 bytes. A dead letter contains the last reason.
+    /// For FAIL and REJECT: why. It is shortened to 1,024 bytes. A dead letter contains the last reason.
     #[prost(string, tag = "4")]
     pub reason: ::prost::alloc::string::String,
+    /// Only for FAIL: retry the entry after this many milliseconds instead of its backoff, at most 30 days. The group must
+    /// have a policy.
+    #[prost(uint64, optional, tag = "5")]
+    pub delay_ms: ::core::option::Option<u64>,
 }
 /// The confirmation of a settlement.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5862,6 +5976,10 @@ pub struct ScheduleRequest {
     /// Makes the call safe to retry. Absent: a repeated call is applied again.
     #[prost(message, optional, tag = "5")]
     pub request: ::core::option::Option<RequestIdentity>,
+    /// Schedule the entry only if the producer has not scheduled one with this key. The key is remembered from now until the
+    /// stream's idempotency duration after the entry is due. Absent: always schedule it.
+    #[prost(message, optional, tag = "6")]
+    pub idempotency: ::core::option::Option<Idempotency>,
     /// When the entry is appended: at most ten years from now. One must be set.
     #[prost(oneof = "schedule_request::Due", tags = "3, 4")]
     pub due: ::core::option::Option<schedule_request::Due>,
@@ -5891,6 +6009,9 @@ pub struct ScheduleResponse {
     /// Identifies the entry until it is appended and gets its id. `ms` is the time at which it is due.
     #[prost(message, optional, tag = "3")]
     pub ticket: ::core::option::Option<EntryId>,
+    /// The idempotency key was used before: nothing was scheduled, and `ticket` is that of the first call.
+    #[prost(bool, tag = "4")]
+    pub duplicate: bool,
 }
 /// Request of DeliveryService.ListScheduled.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5959,6 +6080,32 @@ pub struct CancelScheduledResponse {
     /// Number of deleted entries.
     #[prost(uint64, tag = "3")]
     pub cancelled: u64,
+}
+/// Request of DeliveryService.RunScheduled.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RunScheduledRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// 1 to 10,000 tickets, whose entries have at most 16 MiB together. Unknown ones are ignored.
+    #[prost(message, repeated, tag = "2")]
+    pub tickets: ::prost::alloc::vec::Vec<EntryId>,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DeliveryService.RunScheduled.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RunScheduledResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// The ids of the appended entries, in the order of the request.
+    #[prost(message, repeated, tag = "3")]
+    pub ids: ::prost::alloc::vec::Vec<EntryId>,
 }
 /// A message of the client in DeliveryService.Consume.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6075,6 +6222,89 @@ pub struct SettlementResults {
     /// In the order of the settlements. One message can confirm the settlements of several messages, or a part of one.
     #[prost(message, repeated, tag = "1")]
     pub results: ::prost::alloc::vec::Vec<SettlementResult>,
+}
+/// A field of Policy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum PolicyOption {
+    /// Refused.
+    Unspecified = 0,
+    /// `lease_ms`.
+    Lease = 1,
+    /// `backoff`.
+    Backoff = 2,
+    /// `max_deliveries`.
+    MaxDeliveries = 3,
+    /// `dead_letter_stream`.
+    DeadLetterStream = 4,
+    /// `ordering_key`.
+    OrderingKey = 5,
+    /// `max_in_flight`.
+    MaxInFlight = 6,
+    /// `max_in_flight_per_consumer`.
+    MaxInFlightPerConsumer = 7,
+    /// `jitter_percent`.
+    Jitter = 8,
+    /// `circuit_breaker`.
+    CircuitBreaker = 9,
+    /// `filter`.
+    Filter = 10,
+    /// `rate_limit`.
+    RateLimit = 11,
+    /// `priority_field`.
+    PriorityField = 12,
+    /// `fairness_field`.
+    FairnessField = 13,
+    /// `lookahead`.
+    Lookahead = 14,
+}
+impl PolicyOption {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "POLICY_OPTION_UNSPECIFIED",
+            Self::Lease => "POLICY_OPTION_LEASE",
+            Self::Backoff => "POLICY_OPTION_BACKOFF",
+            Self::MaxDeliveries => "POLICY_OPTION_MAX_DELIVERIES",
+            Self::DeadLetterStream => "POLICY_OPTION_DEAD_LETTER_STREAM",
+            Self::OrderingKey => "POLICY_OPTION_ORDERING_KEY",
+            Self::MaxInFlight => "POLICY_OPTION_MAX_IN_FLIGHT",
+            Self::MaxInFlightPerConsumer => "POLICY_OPTION_MAX_IN_FLIGHT_PER_CONSUMER",
+            Self::Jitter => "POLICY_OPTION_JITTER",
+            Self::CircuitBreaker => "POLICY_OPTION_CIRCUIT_BREAKER",
+            Self::Filter => "POLICY_OPTION_FILTER",
+            Self::RateLimit => "POLICY_OPTION_RATE_LIMIT",
+            Self::PriorityField => "POLICY_OPTION_PRIORITY_FIELD",
+            Self::FairnessField => "POLICY_OPTION_FAIRNESS_FIELD",
+            Self::Lookahead => "POLICY_OPTION_LOOKAHEAD",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "POLICY_OPTION_UNSPECIFIED" => Some(Self::Unspecified),
+            "POLICY_OPTION_LEASE" => Some(Self::Lease),
+            "POLICY_OPTION_BACKOFF" => Some(Self::Backoff),
+            "POLICY_OPTION_MAX_DELIVERIES" => Some(Self::MaxDeliveries),
+            "POLICY_OPTION_DEAD_LETTER_STREAM" => Some(Self::DeadLetterStream),
+            "POLICY_OPTION_ORDERING_KEY" => Some(Self::OrderingKey),
+            "POLICY_OPTION_MAX_IN_FLIGHT" => Some(Self::MaxInFlight),
+            "POLICY_OPTION_MAX_IN_FLIGHT_PER_CONSUMER" => {
+                Some(Self::MaxInFlightPerConsumer)
+            }
+            "POLICY_OPTION_JITTER" => Some(Self::Jitter),
+            "POLICY_OPTION_CIRCUIT_BREAKER" => Some(Self::CircuitBreaker),
+            "POLICY_OPTION_FILTER" => Some(Self::Filter),
+            "POLICY_OPTION_RATE_LIMIT" => Some(Self::RateLimit),
+            "POLICY_OPTION_PRIORITY_FIELD" => Some(Self::PriorityField),
+            "POLICY_OPTION_FAIRNESS_FIELD" => Some(Self::FairnessField),
+            "POLICY_OPTION_LOOKAHEAD" => Some(Self::Lookahead),
+            _ => None,
+        }
+    }
 }
 /// What a consumer reports about a delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -6207,8 +6437,8 @@ pub mod delivery_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Replaces or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the dead-letter
-        /// stream.
+        /// Replaces, changes or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the
+        /// dead-letter stream.
         /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
         pub async fn set_policy(
             &mut self,
@@ -6286,7 +6516,7 @@ pub mod delivery_service_client {
                 .insert(GrpcMethod::new("millstream.v1.DeliveryService", "PauseGroup"));
             self.inner.unary(req, path, codec).await
         }
-        /// Continues the deliveries of a paused group (XGROUP RESUME).
+        /// Continues the deliveries of a paused group, and closes its circuit breaker (XGROUP RESUME).
         /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
         pub async fn resume_group(
             &mut self,
@@ -6441,12 +6671,42 @@ pub mod delivery_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Appends scheduled entries now, before they are due (XSCHEDULE RUN).
+        pub async fn run_scheduled(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RunScheduledRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RunScheduledResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/RunScheduled",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.DeliveryService", "RunScheduled"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Delivers the entries of a group to one consumer, and takes its settlements on the same call. The group must have a
         /// policy with a lease.
         ///
         /// The client sends `start`, and the server answers `started`. From then on the server sends `entries` while the
         /// limits in `start` allow, and confirms each settlement in `settled`. To stop, the client sends `drain`, waits for
         /// `drained`, settles what it has, and closes its side; the server then confirms the rest and ends the call.
+        ///
+        /// An entry whose lease has expired may have crashed its worker. Until the client has settled such an entry, the
+        /// server sends no others.
         ///
         /// The call works at any node and continues after a change of the leader. If it ends with a retryable error, call
         /// again, at another node if possible. The tokens of the first call stay valid until their leases end.
@@ -6491,8 +6751,8 @@ pub mod delivery_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with DeliveryServiceServer.
     #[async_trait]
     pub trait DeliveryService: std::marker::Send + std::marker::Sync + 'static {
-        /// Replaces or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the dead-letter
-        /// stream.
+        /// Replaces, changes or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the
+        /// dead-letter stream.
         /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
         async fn set_policy(
             &self,
@@ -6519,7 +6779,7 @@ pub mod delivery_service_server {
             tonic::Response<super::PauseGroupResponse>,
             tonic::Status,
         >;
-        /// Continues the deliveries of a paused group (XGROUP RESUME).
+        /// Continues the deliveries of a paused group, and closes its circuit breaker (XGROUP RESUME).
         /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
         async fn resume_group(
             &self,
@@ -6565,6 +6825,14 @@ pub mod delivery_service_server {
             tonic::Response<super::CancelScheduledResponse>,
             tonic::Status,
         >;
+        /// Appends scheduled entries now, before they are due (XSCHEDULE RUN).
+        async fn run_scheduled(
+            &self,
+            request: tonic::Request<super::RunScheduledRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RunScheduledResponse>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the Consume method.
         type ConsumeStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ConsumeResponse, tonic::Status>,
@@ -6577,6 +6845,9 @@ pub mod delivery_service_server {
         /// The client sends `start`, and the server answers `started`. From then on the server sends `entries` while the
         /// limits in `start` allow, and confirms each settlement in `settled`. To stop, the client sends `drain`, waits for
         /// `drained`, settles what it has, and closes its side; the server then confirms the rest and ends the call.
+        ///
+        /// An entry whose lease has expired may have crashed its worker. Until the client has settled such an entry, the
+        /// server sends no others.
         ///
         /// The call works at any node and continues after a change of the leader. If it ends with a retryable error, call
         /// again, at another node if possible. The tokens of the first call stay valid until their leases end.
@@ -7073,6 +7344,51 @@ pub mod delivery_service_server {
                     };
                     Box::pin(fut)
                 }
+                "/millstream.v1.DeliveryService/RunScheduled" => {
+                    #[allow(non_camel_case_types)]
+                    struct RunScheduledSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::RunScheduledRequest>
+                    for RunScheduledSvc<T> {
+                        type Response = super::RunScheduledResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RunScheduledRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::run_scheduled(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RunScheduledSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/millstream.v1.DeliveryService/Consume" => {
                     #[allow(non_camel_case_types)]
                     struct ConsumeSvc<T: DeliveryService>(pub Arc<T>);
@@ -7351,6 +7667,16 @@ pub enum Finding {
     Behind = 15,
     /// The group has a lag and does not read, or a consumer has kept an entry for long.
     Stuck = 16,
+    /// The group has passed the entry, because it does not match the filter.
+    Filtered = 17,
+    /// The group has passed the entry and will read it later, because enough entries with its key or value wait.
+    Deferred = 18,
+    /// The entry or the group waits for the rate limit.
+    RateLimited = 19,
+    /// The entry or the group waits because the circuit breaker is open.
+    CircuitOpen = 20,
+    /// The position of the group is after the end of the stream, so it skips new entries.
+    Skipping = 21,
 }
 impl Finding {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -7376,6 +7702,11 @@ impl Finding {
             Self::CatchingUp => "FINDING_CATCHING_UP",
             Self::Behind => "FINDING_BEHIND",
             Self::Stuck => "FINDING_STUCK",
+            Self::Filtered => "FINDING_FILTERED",
+            Self::Deferred => "FINDING_DEFERRED",
+            Self::RateLimited => "FINDING_RATE_LIMITED",
+            Self::CircuitOpen => "FINDING_CIRCUIT_OPEN",
+            Self::Skipping => "FINDING_SKIPPING",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -7398,6 +7729,11 @@ impl Finding {
             "FINDING_CATCHING_UP" => Some(Self::CatchingUp),
             "FINDING_BEHIND" => Some(Self::Behind),
             "FINDING_STUCK" => Some(Self::Stuck),
+            "FINDING_FILTERED" => Some(Self::Filtered),
+            "FINDING_DEFERRED" => Some(Self::Deferred),
+            "FINDING_RATE_LIMITED" => Some(Self::RateLimited),
+            "FINDING_CIRCUIT_OPEN" => Some(Self::CircuitOpen),
+            "FINDING_SKIPPING" => Some(Self::Skipping),
             _ => None,
         }
     }

@@ -42,6 +42,8 @@ pub struct Load {
     pub pipeliners: u64,
     /// Workers that use Consume on a group with a policy. 0: there is no such group.
     pub job_workers: u64,
+    /// The policy also has a filter, priorities, fairness, a rate limit and a circuit breaker.
+    pub has_job_options: bool,
     /// Clients that append and schedule entries for that group.
     pub job_producers: u64,
     /// Longest pause between two entries of such a client, in milliseconds.
@@ -90,6 +92,7 @@ impl Default for Load {
             changers: 1,
             pipeliners: 0,
             job_workers: 0,
+            has_job_options: false,
             job_producers: 1,
             job_pause_max_ms: 500,
             value_clients: 0,
@@ -142,6 +145,7 @@ impl Load {
             changers,
             pipeliners: 0,
             job_workers: 0,
+            has_job_options: false,
             job_producers: 1,
             job_pause_max_ms: 500,
             value_clients: 0,
@@ -169,6 +173,7 @@ impl Load {
     /// Half of the plans have a group with a policy. `rng` is a separate stream, so that other draws do not change.
     pub fn draw_jobs(&mut self, rng: &mut Rng) {
         self.job_workers = if rng.one_in(2) { 0 } else { 2 + rng.below(2) };
+        self.has_job_options = rng.one_in(2);
     }
 
     pub(crate) fn pause_max(&self) -> Duration {

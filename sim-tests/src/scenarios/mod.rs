@@ -96,6 +96,7 @@ pub const SCENARIOS: &[Scenario] = &[
     resp::PIPELINES_UNDER_FAULTS,
     users::PERMISSIONS_CHANGE_UNDER_LOAD,
     policies::LEADER_FAILS_WITH_LEASES,
+    policies::LEADER_FAILS_WITH_ALL_OPTIONS,
     policies::FULL_DISKS,
     values::LEADERS_FAIL,
     values::WITHOUT_ANSWER,

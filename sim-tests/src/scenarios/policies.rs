@@ -7,6 +7,8 @@ use crate::disk::DiskFault;
 
 pub(super) const LEADER_FAILS_WITH_LEASES: Scenario =
     Scenario { name: "leader_fails_with_leases_and_dead_letters", setup: jobs, run: leader_fails };
+pub(super) const LEADER_FAILS_WITH_ALL_OPTIONS: Scenario =
+    Scenario { name: "leader_fails_with_all_options_of_a_policy", setup: all_options, run: leader_fails };
 pub(super) const FULL_DISKS: Scenario =
     Scenario { name: "leases_continue_while_disks_are_full", setup: backlog, run: full_disks };
 
@@ -15,7 +17,15 @@ fn jobs(setup: &mut Setup) {
     short_log(setup);
     let load = &mut setup.load;
     (load.job_workers, load.job_pause_max_ms) = (3, 150);
+    load.has_job_options = false;
     (load.producers, load.consumers, load.claimers, load.readers, load.pause_max_ms) = (1, 1, 0, 0, 300);
+}
+
+/// Enough jobs that some wait for their turns.
+fn all_options(setup: &mut Setup) {
+    jobs(setup);
+    setup.load.has_job_options = true;
+    setup.load.job_producers = 2;
 }
 
 /// Jobs arrive faster than the workers finish them.

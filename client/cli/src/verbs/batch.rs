@@ -230,6 +230,13 @@ mod tests {
     }
 
     #[test]
+    fn a_nack_names_its_consumer() {
+        let parsed = Line::try_parse_from("nack s g 1-1 --consumer ada".split(' ')).expect("valid");
+        let operation = format!("{:?}", parsed.verb.verb().operation().expect("valid"));
+        assert!(operation.contains(r#"consumer: Some("ada")"#), "{operation}");
+    }
+
+    #[test]
     fn invalid_lines_are_refused() {
         for line in [
             "append orders",

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use millstream_client::{Client, Consumer, ConsumerEvent, ConsumerTotals, Delivery, Failure, SettleAction};
+use millstream_units::duration::{self, Unit};
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Notify;
@@ -18,6 +19,8 @@ use crate::parse;
 
 /// EX_DATAERR of sysexits.h.
 const EXIT_REJECT: i32 = 65;
+/// EX_TEMPFAIL of sysexits.h.
+const EXIT_RETRY_LATER: i32 = 75;
 /// The shell's exit codes for a program that is not executable, and for one that is not found.
 const EXIT_CANNOT_RUN: [i32; 2] = [126, 127];
 
@@ -27,6 +30,7 @@ The command reads one line of JSON from stdin:
 Its exit code decides:
   0         acknowledges the entry
   65        rejects it: it is not delivered again, and goes to the dead-letter stream if the policy has one
+  75        fails the delivery; if the last line of stderr is like `Retry-After: 30`, the entry waits that many seconds
   126, 127  the shell cannot run a program: the entry is released, and the consumer stops
   others    fail the delivery, with the exit code and the end of stderr as the reason; the policy decides about a retry
 Ctrl-C or SIGTERM lets the running commands finish; a second signal kills them.";
@@ -131,6 +135,13 @@ impl Worker {
         match status.code() {
             Some(0) => Ok(()),
             Some(EXIT_REJECT) => Err(Failure::reject(reason(format!("exit code {EXIT_REJECT}")))),
+            Some(EXIT_RETRY_LATER) => {
+                let reason = reason(format!("exit code {EXIT_RETRY_LATER}"));
+                Err(match retry_after(&stderr) {
+                    Some(delay) => Failure::retry_after(delay, reason),
+                    None => Failure::retry(reason),
+                })
+            }
             Some(code) if EXIT_CANNOT_RUN.contains(&code) => Err(self.give_up(format!(
                 "exit code {code} means that a program is missing or not executable; check its path and permissions"
             ))),
@@ -145,6 +156,15 @@ impl Worker {
         self.stop.notify_one();
         Failure::release()
     }
+}
+
+/// The delay in a last line `Retry-After: TIME`. As in HTTP, case is ignored and a plain number is seconds.
+fn retry_after(stderr: &str) -> Option<Duration> {
+    let (name, time) = stderr.lines().next_back()?.split_once(':')?;
+    if !name.trim().eq_ignore_ascii_case("retry-after") {
+        return None;
+    }
+    duration::parse_or(time.trim(), Unit::Seconds).ok()
 }
 
 /// Writes failures and changes of the node to stderr.
@@ -166,6 +186,9 @@ fn reporter() -> impl Fn(&ConsumerEvent) + Send + Sync {
         }
         ConsumerEvent::Settled { id, action: SettleAction::Fail(reason), .. } => {
             say(format_args!("millstream: {id} failed: {}", cause(reason)));
+        }
+        ConsumerEvent::Settled { id, action: SettleAction::FailWithDelay(reason, delay), .. } => {
+            say(format_args!("millstream: {id} failed: {}; it asks for a delay of {delay:?}", cause(reason)));
         }
         ConsumerEvent::Settled { id, action: SettleAction::Reject(_), .. } => {
             say(format_args!("millstream: {id} rejected"));

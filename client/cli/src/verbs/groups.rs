@@ -8,8 +8,9 @@ use millstream_client::{
 };
 use serde_json::json;
 
+use crate::clock;
 use crate::error::CliError;
-use crate::output::{Output, Source};
+use crate::output::{Output, Source, warn};
 use crate::parse::{self, From, ReadFrom};
 use crate::verb::{Verb, mismatch};
 
@@ -75,7 +76,11 @@ impl Group {
     }
 }
 
+/// The position for `--since`. Warns about a time in the future, which is often a mistake in the time zone.
 fn starting_at(first: EntryId) -> GroupPosition {
+    if clock::now_ms() < first.ms {
+        warn(format_args!("{} is in the future, so the group skips all entries until then", clock::date(first.ms)));
+    }
     GroupPosition::After(parse::before(first))
 }
 

@@ -15,6 +15,7 @@ pub(crate) mod migrate;
 pub(crate) mod operation;
 pub(crate) mod pending;
 pub(crate) mod policy;
+mod policy_options;
 pub(crate) mod profile;
 pub(crate) mod read;
 pub(crate) mod report;

@@ -94,17 +94,24 @@ pub(crate) struct Nack {
     /// Also make entries of the stream pending that are not; their delivery count starts at 0
     #[arg(long)]
     force: bool,
+    /// The consumer that releases the entries. With a policy, an entry whose lease has expired at another consumer is
+    /// released only by its current consumer, or with --force
+    #[arg(long, value_name = "NAME")]
+    consumer: Option<String>,
 }
 
 impl Verb for Nack {
     fn operation(&self) -> Result<Operation, CliError> {
-        let Self { stream, group, ids, mode, retry_count, force } = self;
+        let Self { stream, group, ids, mode, retry_count, force, consumer } = self;
         let mut nack = millstream_client::Nack::new(stream, group, ids.iter().copied()).mode((*mode).into());
         if let Some(count) = retry_count {
             nack = nack.delivery_count(*count);
         }
         if *force {
             nack = nack.force();
+        }
+        if let Some(consumer) = consumer {
+            nack = nack.consumer(consumer);
         }
         Ok(nack.into())
     }

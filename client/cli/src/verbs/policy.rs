@@ -1,16 +1,18 @@
 //! `policy`, `pause`, `resume` and `redrive`.
 
+use std::fmt::Display;
 use std::ops::{Bound, RangeBounds};
-use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use millstream_client::{Client, EntryId, ErrorReason, PauseChanged, PolicyInfo};
-use millstream_escape::{bytes_as_json, bytes_as_text};
+use millstream_client::{
+    Client, EntryId, ErrorReason, PauseChanged, Policy as GroupPolicy, PolicyInfo, PolicyOption, Receipt,
+};
 use serde_json::{Value, json};
 
+use super::policy_options::{OptionName, Settings, settings_of};
 use crate::clock;
 use crate::error::CliError;
-use crate::output::{Output, say};
+use crate::output::{Output, say, warn};
 use crate::parse;
 use crate::period::Period;
 
@@ -18,13 +20,13 @@ use crate::period::Period;
 pub(crate) enum PolicyVerb {
     /// Manages the retries, dead letters, order and limits of a group
     #[command(subcommand)]
-    Policy(Policy),
+    Policy(Box<Policy>),
     /// Stops the deliveries of a group; acknowledgements and leases continue (XGROUP PAUSE)
     Pause {
         stream: String,
         group: String,
     },
-    /// Continues the deliveries of a paused group (XGROUP RESUME)
+    /// Continues the deliveries of a paused group, and closes its circuit breaker (XGROUP RESUME)
     Resume {
         stream: String,
         group: String,
@@ -41,54 +43,36 @@ pub(crate) enum Policy {
         #[command(flatten)]
         settings: Settings,
     },
+    /// Changes or removes some options of a policy, and keeps the others
+    ///
+    /// The filter options replace the whole filter, and --rate-limit replaces the rate limit with its field and burst.
+    /// --min-backoff alone keeps the maximum, unless it exceeds it. The nodes need version 0.4.0.
+    Update {
+        stream: String,
+        group: String,
+        #[command(flatten)]
+        settings: Settings,
+        /// Remove these options, which are separated by commas
+        #[arg(long, value_name = "OPTION", value_enum, value_delimiter = ',')]
+        remove: Vec<OptionName>,
+    },
     /// Prints the policy of a group, its pending entries by what they wait for, and its counters (XINFO POLICY)
     Show { stream: String, group: String },
     /// Removes the policy of a group, unless pending entries depend on it
     Remove { stream: String, group: String },
 }
 
-#[derive(Args)]
-#[group(required = true)]
-pub(crate) struct Settings {
-    /// Deliver an entry again if it is not acknowledged within this time, such as 30s; a plain number is milliseconds
-    #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
-    lease: Option<Duration>,
-    /// The pause after the first failed delivery, such as 1s; a plain number is milliseconds
-    #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
-    min_backoff: Option<Duration>,
-    /// Double the pause after each further failed delivery, up to this time [default: the minimum]
-    #[arg(long, value_name = "TIME", requires = "min_backoff", value_parser = parse::milliseconds)]
-    max_backoff: Option<Duration>,
-    /// Move an entry to the dead-letter stream when N deliveries have failed
-    #[arg(long, value_name = "N", requires = "dead_letter_stream")]
-    max_deliveries: Option<u64>,
-    /// The stream for rejected entries and those without deliveries left; created when it is needed
-    #[arg(long, value_name = "STREAM")]
-    dead_letter_stream: Option<String>,
-    /// Deliver entries with the same value in this field in order, one at a time
-    #[arg(long, value_name = "FIELD")]
-    ordering_key: Option<String>,
-    /// The consumers of the group have at most N entries together
-    #[arg(long, value_name = "N")]
-    max_in_flight: Option<u64>,
-    /// Each consumer has at most N entries
-    #[arg(long, value_name = "N")]
-    max_in_flight_per_consumer: Option<u64>,
-}
-
-impl Settings {
-    fn policy(self) -> millstream_client::Policy {
-        let mut policy = millstream_client::Policy::new();
-        if let Some(min) = self.min_backoff {
-            policy = policy.backoff(min, self.max_backoff.unwrap_or(min));
+impl Policy {
+    async fn run(self, client: &Client) -> Result<(String, Value), CliError> {
+        match self {
+            Self::Set { stream, group, settings } => set(client, &stream, &group, settings).await,
+            Self::Update { stream, group, settings, remove } => {
+                let remove: Vec<PolicyOption> = remove.into_iter().map(Into::into).collect();
+                update(client, &stream, &group, settings, &remove).await
+            }
+            Self::Show { stream, group } => Ok(describe(&client.get_policy(stream, group).await?)),
+            Self::Remove { stream, group } => Ok(changed("removed", None, client.remove_policy(stream, group).await?)),
         }
-        policy.lease = self.lease;
-        policy.max_deliveries = self.max_deliveries;
-        policy.dead_letter_stream = self.dead_letter_stream;
-        policy.ordering_key = self.ordering_key.map(Into::into);
-        policy.max_in_flight = self.max_in_flight;
-        policy.max_in_flight_per_consumer = self.max_in_flight_per_consumer;
-        policy
     }
 }
 
@@ -99,14 +83,7 @@ impl PolicyVerb {
             (text.to_owned(), json!({ "changed": done.changed, "log_index": done.receipt.log_index }))
         };
         let (text, json) = match self {
-            Self::Policy(Policy::Set { stream, group, settings }) => {
-                let receipt = client.set_policy(stream, group, settings.policy()).await?;
-                ("set".to_owned(), json!({ "log_index": receipt.log_index }))
-            }
-            Self::Policy(Policy::Show { stream, group }) => describe(&client.get_policy(stream, group).await?),
-            Self::Policy(Policy::Remove { stream, group }) => {
-                ("removed".to_owned(), json!({ "log_index": client.remove_policy(stream, group).await?.log_index }))
-            }
+            Self::Policy(verb) => verb.run(client).await?,
             Self::Pause { stream, group } => {
                 pause(client.pause_group(stream, group).await?, "paused", "it is paused already")
             }
@@ -119,49 +96,131 @@ impl PolicyVerb {
     }
 }
 
-/// A line for each value, and an object. Settings that the policy does not have are left out.
+async fn set(client: &Client, stream: &str, group: &str, settings: Settings) -> Result<(String, Value), CliError> {
+    let policy = settings.policy()?;
+    if policy.options().is_empty() {
+        return Err(CliError::Usage("at least one option is needed, such as --lease 30s".to_owned()));
+    }
+    if policy.max_deliveries.is_some() && policy.dead_letter_stream.is_none() {
+        return Err(CliError::Usage("--max-deliveries needs --dead-letter-stream".to_owned()));
+    }
+    let previous = policy_if_permitted(client, stream, group).await?;
+    let receipt = client.set_policy(stream, group, policy.clone()).await?;
+    if let Some(dropped) = dropped(previous.as_ref(), &policy, |_| true) {
+        warn(format_args!("the new policy drops {dropped}. `policy update` keeps the options that are not given"));
+    }
+    Ok(changed("set", Some(&policy), receipt))
+}
+
+async fn update(
+    client: &Client,
+    stream: &str,
+    group: &str,
+    settings: Settings,
+    remove: &[PolicyOption],
+) -> Result<(String, Value), CliError> {
+    let keeps_max_backoff = !settings.has_max_backoff();
+    let mut changes = settings.policy()?;
+    let given = changes.options();
+    if given.is_empty() && remove.is_empty() {
+        return Err(CliError::Usage(
+            "at least one option is needed, such as --lease 30s or --remove filter".to_owned(),
+        ));
+    }
+    if given.iter().any(|option| remove.contains(option)) {
+        return Err(CliError::Usage("an option cannot be both set and removed".to_owned()));
+    }
+    let previous = policy_if_permitted(client, stream, group).await?;
+    // The server replaces both ends of the backoff together.
+    if keeps_max_backoff
+        && let Some(backoff) = &mut changes.backoff
+        && let Some(before) = previous.as_ref().and_then(|policy| policy.backoff)
+    {
+        backoff.max = before.max.max(backoff.min);
+    }
+    let receipt = client.update_policy(stream, group, changes.clone(), remove).await?;
+    if let Some(dropped) = dropped(previous.as_ref(), &changes, |option| given.contains(&option)) {
+        warn(format_args!("an option is replaced as a whole, so the policy drops {dropped}"));
+    }
+    // The update is done, so a failure of this read must not make the command fail.
+    let current = client.get_policy(stream, group).await.ok().and_then(|info| info.policy);
+    Ok(changed("updated", current.as_ref(), receipt))
+}
+
+/// A user may be allowed to change a policy without being allowed to read it.
+async fn policy_if_permitted(client: &Client, stream: &str, group: &str) -> Result<Option<GroupPolicy>, CliError> {
+    match client.get_policy(stream, group).await {
+        Ok(info) => Ok(info.policy),
+        Err(error) if error.reason() == Some(ErrorReason::PermissionDenied) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Lists the values of the replaced options that `previous` has and `new` lacks, if there are any.
+fn dropped(
+    previous: Option<&GroupPolicy>,
+    new: &GroupPolicy,
+    is_replaced: impl Fn(PolicyOption) -> bool,
+) -> Option<String> {
+    let kept = settings_of(new);
+    let mut dropped = Vec::new();
+    for setting in settings_of(previous?) {
+        if is_replaced(setting.option) && !kept.iter().any(|other| other.name == setting.name) {
+            dropped.push(format!("{} ({})", setting.name.replace('_', " "), setting.text));
+        }
+    }
+    if dropped.is_empty() { None } else { Some(dropped.join(", ")) }
+}
+
+fn changed(heading: &str, policy: Option<&GroupPolicy>, receipt: Receipt) -> (String, Value) {
+    let mut lines = vec![heading.to_owned()];
+    let mut json = json!({ "log_index": receipt.log_index });
+    if let Some(policy) = policy {
+        json["policy"] = describe_policy(policy, &mut lines);
+    }
+    (lines.join("\n"), json)
+}
+
+fn line(name: &str, value: impl Display) -> String {
+    format!("{:<28}{value}", name.replace('_', " "))
+}
+
+/// Adds a line for each value that the policy has, and returns them as an object.
+fn describe_policy(policy: &GroupPolicy, lines: &mut Vec<String>) -> Value {
+    let mut json = json!({});
+    for setting in settings_of(policy) {
+        lines.push(line(setting.name, &setting.text));
+        json[setting.name] = setting.json;
+    }
+    json
+}
+
+/// A line for each value, and an object.
 fn describe(info: &PolicyInfo) -> (String, Value) {
     let mut lines = Vec::new();
     let mut json = json!({ "policy": null });
-    let mut add = |object: &mut Value, name: &str, (text, value): (String, Value)| {
-        lines.push(format!("{:<28}{text}", name.replace('_', " ")));
-        object[name] = value;
-    };
-    let number = |number: u64| (number.to_string(), Value::from(number));
-    let ms = |time: Duration| number(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
-    let bytes = |bytes: &[u8]| (bytes_as_text(bytes), bytes_as_json(bytes));
     match &info.policy {
-        None => add(&mut json, "policy", ("none".to_owned(), Value::Null)),
-        Some(policy) => {
-            json["policy"] = json!({});
-            let settings = [
-                ("lease_ms", policy.lease.map(ms)),
-                ("min_backoff_ms", policy.backoff.map(|backoff| ms(backoff.min))),
-                ("max_backoff_ms", policy.backoff.map(|backoff| ms(backoff.max))),
-                ("max_deliveries", policy.max_deliveries.map(number)),
-                ("dead_letter_stream", policy.dead_letter_stream.as_deref().map(str::as_bytes).map(bytes)),
-                ("ordering_key", policy.ordering_key.as_deref().map(bytes)),
-                ("max_in_flight", policy.max_in_flight.map(number)),
-                ("max_in_flight_per_consumer", policy.max_in_flight_per_consumer.map(number)),
-            ];
-            for (name, setting) in settings.into_iter().filter_map(|(name, setting)| Some((name, setting?))) {
-                add(&mut json["policy"], name, setting);
-            }
-        }
+        None => lines.push(line("policy", "none")),
+        Some(policy) => json["policy"] = describe_policy(policy, &mut lines),
     }
-    add(&mut json, "paused", (info.paused.to_string(), info.paused.into()));
-    for (name, count) in [
-        ("in_flight", info.in_flight),
-        ("ready", info.ready),
-        ("in_backoff", info.in_backoff),
-        ("held", info.held),
-        ("dead", info.dead),
-        ("failed", info.failed),
-        ("leases_expired", info.leases_expired),
-        ("dead_lettered", info.dead_lettered),
-        ("redriven", info.redriven),
+    for (name, value) in [
+        ("paused", Value::from(info.paused)),
+        ("in_flight", info.in_flight.into()),
+        ("ready", info.ready.into()),
+        ("in_backoff", info.in_backoff.into()),
+        ("held", info.held.into()),
+        ("dead", info.dead.into()),
+        ("failed", info.failed.into()),
+        ("leases_expired", info.leases_expired.into()),
+        ("dead_lettered", info.dead_lettered.into()),
+        ("redriven", info.redriven.into()),
+        ("filtered", info.filtered.into()),
+        ("deferred", info.deferred.into()),
+        ("circuit_open", info.circuit_open.into()),
+        ("rate_limited", info.rate_limited.into()),
     ] {
-        add(&mut json, name, number(count));
+        lines.push(line(name, &value));
+        json[name] = value;
     }
     (lines.join("\n"), json)
 }

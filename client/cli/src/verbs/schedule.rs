@@ -8,8 +8,9 @@ use futures::{StreamExt, TryStreamExt};
 use millstream_client::{Client, Entry, EntryId, ListScheduled};
 use serde_json::json;
 
+use crate::clock;
 use crate::error::CliError;
-use crate::output::{Output, entry_as_json, fields_as_text};
+use crate::output::{Output, entry_as_json, fields_as_text, warn};
 use crate::parse;
 use crate::period;
 
@@ -36,6 +37,13 @@ pub(crate) enum Schedule {
         /// in the past is due at once
         #[arg(long, value_name = "UNIX_MS|DATE", value_parser = parse::unix_ms)]
         at: Option<u64>,
+        /// Schedule the entry only if this producer has not scheduled the same one before; otherwise print the first
+        /// ticket. Without --key, entries are the same if they have equal fields in any order
+        #[arg(long)]
+        producer: Option<String>,
+        /// With --producer: the producer's key for this entry
+        #[arg(long, requires = "producer")]
+        key: Option<String>,
     },
     /// Prints the scheduled entries of a stream in the order in which they are due (XSCHEDULE LIST)
     List {
@@ -58,23 +66,47 @@ pub(crate) enum Schedule {
         #[arg(value_name = "TICKET", required = true, value_parser = parse::id)]
         tickets: Vec<EntryId>,
     },
+    /// Appends scheduled entries now, and prints their ids (XSCHEDULE RUN)
+    Run {
+        stream: String,
+        /// Tickets that `add` or `list` has printed; unknown ones are ignored
+        #[arg(value_name = "TICKET", required = true, value_parser = parse::id)]
+        tickets: Vec<EntryId>,
+    },
 }
 
 impl Schedule {
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
         match self {
-            Self::Add { stream, fields, delay, at } => {
+            Self::Add { stream, fields, delay, at, producer, key } => {
+                if let Some(unix_ms) = at
+                    && unix_ms < clock::start_ms()
+                {
+                    warn(format_args!("{} is in the past, so the entry is due at once", clock::date(unix_ms)));
+                }
                 let entry = match at {
                     Some(unix_ms) => millstream_client::Schedule::at(&stream, unix_ms),
                     None => millstream_client::Schedule::after(&stream, delay.unwrap_or_default()),
                 };
                 let entry = fields.into_iter().fold(entry, |entry, (name, value)| entry.field(name, value));
+                let entry = match (producer, key) {
+                    (Some(producer), Some(key)) => entry.idempotency(producer, key),
+                    (Some(producer), None) => entry.idempotent_by_content(producer),
+                    (None, _) => entry,
+                };
                 let done = client.schedule(entry).await?;
                 let ticket = done.ticket.to_string();
                 let due_ms = done.ticket.ms;
                 let log_index = done.receipt.log_index;
-                let json = json!({ "stream": stream, "ticket": ticket, "due_ms": due_ms, "log_index": log_index });
-                out.result(ticket, json)?;
+                let json = json!({
+                    "stream": stream,
+                    "ticket": ticket,
+                    "due_ms": due_ms,
+                    "log_index": log_index,
+                    "duplicate": done.duplicate,
+                });
+                let note = if done.duplicate { " (duplicate)" } else { "" };
+                out.result(format!("{ticket}{note}"), json)?;
             }
             Self::List { stream, since, until, count } => {
                 period::check_order(since, until)?;
@@ -97,6 +129,14 @@ impl Schedule {
                 let done = client.cancel_scheduled(stream, tickets).await?;
                 let json = json!({ "cancelled": done.cancelled, "log_index": done.receipt.log_index });
                 out.result(format!("cancelled {}", done.cancelled), json)?;
+            }
+            Self::Run { stream, tickets } => {
+                let done = client.run_scheduled(stream, tickets).await?;
+                let ids: Vec<String> = done.ids.iter().map(EntryId::to_string).collect();
+                let mut lines = vec![format!("appended {}", ids.len())];
+                lines.extend_from_slice(&ids);
+                let json = json!({ "appended": ids.len(), "ids": ids, "log_index": done.receipt.log_index });
+                out.result(lines.join("\n"), json)?;
             }
         }
         Ok(())

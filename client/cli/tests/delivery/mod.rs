@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use millstream_client::ErrorReason;
+use millstream_client::{ErrorReason, proto as pb};
 use serde_json::{Value, json};
 
 use crate::support::{Cluster, Step};
@@ -17,7 +17,7 @@ async fn a_policy_is_set_shown_and_removed() {
     let shown = || serde_json::from_str::<Value>(&stdout(&node, "policy show s g")).expect("JSON");
     stdout(
         &node,
-        "policy set s g --lease 30s --min-backoff 100 --max-backoff 1m --max-deliveries 5 --dead-letter-stream dead \
+        "policy set s g --lease 30s --min-backoff 100ms --max-backoff 1m --max-deliveries 5 --dead-letter-stream dead \
          --ordering-key k\x1b --max-in-flight 7 --max-in-flight-per-consumer 3",
     );
     let expected = json!({
@@ -56,14 +56,99 @@ async fn entries_are_scheduled_listed_and_cancelled() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     assert_eq!(stdout(&node, "schedule add s a=b --delay 2m --output text"), "1-3\n");
-    let added = stdout(&node, "schedule add s a=b --at 17");
-    assert_eq!(added, "{\"stream\":\"s\",\"ticket\":\"1-3\",\"due_ms\":1,\"log_index\":0}\n");
+    let (added, _) = warned(&node, "schedule add s a=b --at 17");
+    assert_eq!(added, "{\"stream\":\"s\",\"ticket\":\"1-3\",\"due_ms\":1,\"log_index\":0,\"duplicate\":false}\n");
     let requests = cluster.delivery_requests();
     assert!(requests[0].contains("DelayMs(120000)") && requests[1].contains("UnixMs(17)"), "{requests:?}");
     assert_eq!(stdout(&node, "schedule list s --output text"), "1-1 n=\"\\u{1b}\"\n1-2 n=\"\\u{1b}\"\n");
     let first = stdout(&node, "schedule list s --count 1");
     assert_eq!(first, "{\"ticket\":\"1-1\",\"due_ms\":1,\"fields\":[[\"n\",\"\\u001b\"]]}\n");
     assert_eq!(stdout(&node, "schedule cancel s 1-1 1-2 --output text"), "cancelled 2\n");
+    assert_eq!(stdout(&node, "schedule run s 1-1 1-2 --output text"), "appended 2\n2-1\n2-2\n");
+    assert_eq!(stdout(&node, "schedule run s 1-1"), "{\"appended\":1,\"ids\":[\"2-1\"],\"log_index\":0}\n");
+    assert_eq!(stdout(&node, "schedule add s a=b --delay 1s --producer p --key k --output text"), "1-3 (duplicate)\n");
+    assert!(cluster.delivery_requests()[2].contains(r#"producer_id: b"p", key_choice: Some(Key(b"k"))"#));
+}
+
+/// The stdout and the stderr of a command that succeeds with a warning.
+fn warned(node: &str, arguments: &str) -> (String, String) {
+    let (code, stdout, stderr) = millstream(node, &arguments.split(' ').collect::<Vec<_>>());
+    assert!(code == 0 && stderr.starts_with("millstream: warning: "), "{arguments}: {code} {stderr}");
+    (stdout, stderr)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn set_prints_the_policy_and_warns_about_what_it_drops() {
+    let node = Cluster::default().start_tcp().await;
+    let set = stdout(
+        &node,
+        "policy set s g --jitter 20% --circuit-breaker-failures 5 --circuit-breaker-pause 30s --filter a=1 \
+         --filter-one-of b=2,3 --filter-prefix c=4 --filter-exists d --rate-limit 100/m --rate-limit-field t \
+         --rate-limit-burst 7 --priority-field p --fairness-field t --lookahead 50",
+    );
+    let expected = json!({
+        "jitter_percent": 20, "circuit_breaker_failures": 5, "circuit_breaker_pause_ms": 30_000,
+        "filter": [
+            { "field": "a", "equals": "1" }, { "field": "b", "one_of": ["2", "3"] }, { "field": "c", "prefix": "4" },
+            { "field": "d", "exists": true },
+        ],
+        "rate_limit_entries": 100, "rate_limit_period_ms": 60_000, "rate_limit_field": "t", "rate_limit_burst": 7,
+        "priority_field": "p", "fairness_field": "t", "lookahead": 50,
+    });
+    assert_eq!(serde_json::from_str::<Value>(&set).expect("JSON"), json!({ "log_index": 0, "policy": expected }));
+    let info: Value = serde_json::from_str(&stdout(&node, "policy show s g")).expect("JSON");
+    assert_eq!(info["policy"], expected);
+    let state = json!([info["filtered"], info["deferred"], info["circuit_open"], info["rate_limited"]]);
+    assert_eq!(state, json!([3, 4, true, false]));
+
+    let (text, warning) = warned(&node, "policy set s g --lookahead 9 --output text");
+    assert_eq!(text, "set\nlookahead                   9\n");
+    let filter = "filter (a is 1 and b is one of (2, 3) and c starts with 4 and d exists)";
+    assert!(warning.contains(filter) && !warning.contains("lookahead"), "{warning}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn update_names_only_its_options_and_refuses_an_old_node() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    stdout(&node, "policy set s g --lease 1m --min-backoff 1s --max-backoff 5m --dead-letter-stream dead");
+    stdout(&node, "policy update s g --min-backoff 2s --max-deliveries 3 --remove lease,rate-limit");
+    let backoff = Some(pb::Backoff { min_ms: 2_000, max_ms: 300_000 });
+    let policy = pb::Policy { backoff, max_deliveries: Some(3), ..Default::default() };
+    let options = vec![
+        pb::PolicyOption::Backoff,
+        pb::PolicyOption::MaxDeliveries,
+        pb::PolicyOption::Lease,
+        pb::PolicyOption::RateLimit,
+    ];
+    assert_eq!(cluster.policy_request(), (Some(policy), options));
+
+    stdout(&node, "policy update s g --rate-limit 5/10s --rate-limit-field tenant");
+    assert!(warned(&node, "policy update s g --rate-limit 6/10s").1.contains("drops rate limit field (tenant)"));
+
+    cluster.script("tcp", "run_scheduled", [Step::Foreign(tonic::Code::Unimplemented)]);
+    let (code, _, stderr) = millstream(&node, &["policy", "update", "s", "g", "--lease", "1s"]);
+    assert!(code == 1 && stderr.contains("needs version 0.4.0"), "{stderr}");
+    assert_eq!(cluster.seen("set_policy").len(), 4);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doubtful_times_keep_their_meaning_and_cause_a_warning() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    let (set, warning) = warned(&node, "policy set s g --lease 30");
+    assert_eq!(set, "{\"log_index\":0,\"policy\":{\"lease_ms\":30}}\n");
+    assert_eq!(warning, "millstream: warning: 30 has no unit, so it is milliseconds: write 30ms, or 30s for seconds\n");
+    assert!(warned(&node, "schedule add s a=b --delay 15").1.contains("write 15ms, or 15s"));
+    let (_, warning) = warned(&node, "schedule add s a=b --at 1798400000");
+    assert!(warning.contains("means 1970-01-2") && warning.contains("write 1798400000000"), "{warning}");
+    let requests = cluster.delivery_requests();
+    assert!(requests[0].contains("DelayMs(15)") && requests[1].contains("UnixMs(1798400000)"), "{requests:?}");
+    assert!(warned(&node, "schedule add s a=b --at 2020-01-01").1.contains("is in the past"));
+    assert!(warned(&node, "group set-id s g --since 2999-01-01").1.contains("skips all entries until then"));
+    for quiet in ["schedule add s a=b --at 2999-01-01", "schedule add s a=b --at now", "group set-id s g --since now"] {
+        stdout(&node, quiet);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -73,6 +158,12 @@ async fn wrong_usage_is_refused_before_any_call() {
     for (arguments, advice) in [
         (&["policy", "set", "s", "g"][..], "--lease"),
         (&["policy", "set", "s", "g", "--max-deliveries", "3"], "--dead-letter-stream"),
+        (&["policy", "set", "s", "g", "--filter", "a=1", "--filter", "a=2"], "--filter-one-of"),
+        (&["policy", "set", "s", "g", "--rate-limit", "100"], "100/s"),
+        (&["policy", "set", "s", "g", "--rate-limit", "100/5"], "with a unit"),
+        (&["policy", "set", "s", "g", "--circuit-breaker-failures", "5"], "--circuit-breaker-pause"),
+        (&["policy", "update", "s", "g"], "--remove"),
+        (&["policy", "update", "s", "g", "--lease", "1s", "--remove", "lease"], "both set and removed"),
         (&["schedule", "add", "s", "a=b"], "--delay"),
         (&["schedule", "add", "s", "a=b", "--delay", "1", "--at", "1"], "cannot be used with"),
         (&["bench", "consume", "--rate", "5"], "--window"),
@@ -159,6 +250,26 @@ async fn the_command_reads_the_entry_and_its_exit_code_decides() {
     assert_eq!(messages(&cluster, 4), ["Ack 1", "Reject 2 exit code 65: no item", &noisy, "Fail 4 killed by signal 9"]);
     job.signal(libc::SIGTERM);
     assert_eq!((job.exit_code(), job.line().as_str()), (Some(0), ""));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_asks_for_a_delay_with_exit_code_75() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    cluster.provide(&["seconds", "unit", "invalid", "other"]);
+    let command = r"read -r entry; case $entry in
+        *seconds*) printf 'busy\nRetry-After: 30\r\n' >&2; exit 75;;
+        *unit*) echo retry-after: 2d >&2; exit 75;;
+        *invalid*) echo Retry-After: soon >&2; exit 75;;
+        *) echo Retry-After: 30 >&2; exit 1;; esac";
+    let _job = Job::start(&node, command, &[]);
+    let expected = [
+        "Fail 1 after 30000 ms: exit code 75: busy\nRetry-After: 30",
+        "Fail 2 after 172800000 ms: exit code 75: retry-after: 2d",
+        "Fail 3 exit code 75: Retry-After: soon",
+        "Fail 4 exit code 1: Retry-After: 30",
+    ];
+    assert_eq!(messages(&cluster, 4), expected);
 }
 
 #[tokio::test(flavor = "multi_thread")]

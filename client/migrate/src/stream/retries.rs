@@ -32,6 +32,10 @@ pub(super) async fn plan(key: &Key<'_, '_>, source: &StreamInfo) -> Result<()> {
         if policy.field("paused")?.parse::<u64>()? != 0 {
             key.report(Finding::NotCopied, &format!("the pause of the group {shown}"))?;
         }
+        // Nodes before 0.4.0 lack the field.
+        if let Some(deferred) = policy.optional_field("deferred")? {
+            report_deferred(key, name, deferred.parse()?)?;
+        }
         if policy.field("has-policy")?.parse::<u64>()? == 0 {
             continue;
         }
@@ -54,6 +58,19 @@ pub(super) async fn plan(key: &Key<'_, '_>, source: &StreamInfo) -> Result<()> {
         key.database.retries.borrow_mut().insert(key.name.to_vec(), retries);
     }
     Ok(())
+}
+
+/// Deferred entries are before the group's position without being pending, so the target would treat them as
+/// acknowledged. No command lists them, so they cannot be handed over.
+fn report_deferred(key: &Key<'_, '_>, name: &[u8], deferred: u64) -> Result<()> {
+    if deferred == 0 {
+        return Ok(());
+    }
+    let shown = bytes_as_text(name);
+    let problem = format!("group {shown}: {deferred} deferred entries, which the group would never get in the target");
+    let advice = "stop the producers, let the workers run until `millstream policy show` prints 0 deferred entries, \
+                  and migrate then (with --replace after a final step)";
+    key.report(Finding::NotCopied, &format!("{problem}; {advice}"))
 }
 
 /// The ids of all groups together.
@@ -135,7 +152,7 @@ async fn plan_group(
     }
     let missing = waiting.len() - found.len();
     if 0 < missing {
-        let advice = "if they were redriven, let workers process them before the final step";
+        let advice = "the group may still have their fields, so let workers process them before the final step";
         report(
             Finding::NotCopied,
             format!("the retries of {missing} pending entries that the stream no longer has; {advice}"),

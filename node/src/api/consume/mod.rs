@@ -289,6 +289,9 @@ impl<'a> Consumer<'a> {
                 let token = delivery::public_token(token(i));
                 let delivery_count = read.claimed.get(i).map_or(0, |before| before.delivery_count).saturating_add(1);
                 window.insert(token, entry.fields.packed_len() as u64, Duration::from_millis(lease_ms), now);
+                if read.is_suspect.is_some() {
+                    window.close_until_settled(token);
+                }
                 entries.push(pb::LeasedEntry { entry: Some(response::entry(entry)), token, delivery_count });
             }
         }
@@ -299,7 +302,12 @@ impl<'a> Consumer<'a> {
                 is_sent = self.send(Sent::Entries(pb::LeasedEntries { entries, lease_ms })) => is_sent,
             };
         if !is_sent {
-            let release = |(i, id): (usize, &_)| Settlement { id: *id, token: token(i), action: SettleAction::Release };
+            let release = |(i, id): (usize, &_)| Settlement {
+                id: *id,
+                token: token(i),
+                action: SettleAction::Release,
+                delay_ms: None,
+            };
             // If this fails, the leases end later.
             let _ = self.settle(read.ids.iter().enumerate().map(release).collect()).await;
         }

@@ -17,6 +17,8 @@ pub(super) struct Window {
     bytes: u64,
     /// No lease ends before this time, apart from [`EXPIRY_INTERVAL`].
     next_expiry: Option<Instant>,
+    /// See [`Window::close_until_settled`].
+    suspect: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -28,7 +30,7 @@ struct Unsettled {
 
 impl Window {
     pub(super) fn new(entries_max: u32, bytes_max: u64) -> Self {
-        Self { entries_max, bytes_max, unsettled: BTreeMap::new(), bytes: 0, next_expiry: None }
+        Self { entries_max, bytes_max, unsettled: BTreeMap::new(), bytes: 0, next_expiry: None, suspect: None }
     }
 
     /// The entries and the bytes that may be delivered. Returns `None` if the window is full.
@@ -39,6 +41,9 @@ impl Window {
             self.bytes = self.unsettled.values().map(|delivery| delivery.bytes).sum();
             let first_end = self.unsettled.values().map(|delivery| delivery.lease_end).min();
             self.next_expiry = first_end.map(|end| end.max(now + EXPIRY_INTERVAL));
+        }
+        if self.suspect.is_some_and(|token| self.unsettled.contains_key(&token)) {
+            return None;
         }
         let entries = self.entries_max.saturating_sub(self.unsettled.len() as u32);
         let bytes = self.bytes_max.saturating_sub(self.bytes);
@@ -55,6 +60,12 @@ impl Window {
         let replaced = self.unsettled.insert(token, Unsettled { bytes, lease, lease_end });
         self.bytes = self.bytes + bytes - replaced.map_or(0, |delivery| delivery.bytes);
         self.next_expiry = Some(self.next_expiry.map_or(lease_end, |expiry| expiry.min(lease_end)));
+    }
+
+    /// Allows no deliveries while the one with this token is unsettled. Its entry may crash the client, and with it the entries
+    /// that the client has fetched ahead.
+    pub(super) fn close_until_settled(&mut self, token: u64) {
+        self.suspect = Some(token);
     }
 
     pub(super) fn extend_lease(&mut self, token: u64, now: Instant) {

@@ -1,40 +1,71 @@
-//! Converts the form of an action to its command.
+//! Converts the form of an action to its commands.
 
 use millstream_streams::limits::COUNT_MAX;
 use millstream_streams::{
-    Ack, Append, Backoff, Command, EntryId, Fields, GroupPosition, Nack, NackMode, NewId, PauseGroup, Policy, Redrive,
-    References, SetGroupPosition, SetPolicy, StreamName, Trim, TrimPolicy, TrimThreshold, age_ms,
+    Ack, Append, Batch, BatchMode, CancelScheduled, Command, ConfigureStream, ConsumerName, DeleteEntries, EntryId,
+    Fields, GroupPosition, Nack, NackMode, NewId, PauseGroup, Redrive, References, RunScheduled, SetGroupPosition,
+    SetPolicy, StreamName, Trim, TrimPolicy, TrimThreshold, age_ms,
 };
 
 use super::action::Action;
+use super::letters::{Part, Selection};
+use super::{pending, policy, retention};
 use crate::console::failure::{Failure, Result, if_permitted, sentence};
 use crate::console::pages::heads::policy_info;
 use crate::console::parameters::Parameters;
 use crate::console::visit::Visit;
 use crate::console::{position, text};
 
-pub(super) async fn command(visit: &Visit) -> Result<Command> {
+/// What an action executes. It has no command if nothing is left to do.
+#[derive(Default)]
+pub(super) struct Plan {
+    pub(super) commands: Vec<Command>,
+    /// The commands leave out some entries that the user may have meant.
+    pub(super) is_partial: bool,
+}
+
+/// `values` are those of the form's controls.
+pub(super) async fn plan(visit: &Visit, action: Action, values: &Parameters) -> Result<Plan> {
     let Visit { parameters, form, frame, .. } = visit;
-    let action = Action::of(parameters)?;
-    Ok(match action {
+    let command = match action {
         Action::Append => append(visit)?.into(),
-        Action::Trim => Trim { stream: parameters.stream()?, policy: trim_policy(form, frame.now_ms)? }.into(),
+        Action::Trim => Trim { stream: parameters.stream()?, policy: trim_policy(values, frame.now_ms)? }.into(),
+        Action::Retention => ConfigureStream {
+            stream: parameters.stream()?,
+            create_stream: false,
+            idempotency_duration_s: None,
+            idempotency_keys_max: None,
+            retention: Some(retention::parse(values, frame.now_ms)?),
+        }
+        .into(),
+        Action::Run => RunScheduled { stream: parameters.stream()?, tickets: parameters.ids()? }.into(),
+        Action::Cancel => CancelScheduled { stream: parameters.stream()?, tickets: parameters.ids()? }.into(),
         Action::Acknowledge => {
             let (stream, group) = parameters.stream_and_group()?;
             Ack { stream, group, ids: vec![parameters.id()?] }.into()
         }
         Action::Release => {
-            let (stream, group) = parameters.stream_and_group()?;
-            let (ids, mode) = (vec![parameters.id()?], NackMode::Silent);
-            Nack { stream, group, ids, mode, delivery_count: None, force: false, skip_released: Some(true) }.into()
+            let owner = pending::entry(visit).await?.and_then(|entry| entry.consumer);
+            release(parameters, vec![parameters.id()?], owner)?
         }
-        Action::Redrive => {
-            let (stream, group) = parameters.stream_and_group()?;
-            let letters =
-                policy_info(visit, &stream, &group).await?.policy.and_then(|policy| policy.dead_letter_stream);
-            let dead_letter_stream = letters.ok_or_else(|| Failure::invalid("The group has no dead-letter stream."))?;
-            let (start, end) = parameters.optional_id("id")?.map_or((EntryId::MIN, EntryId::MAX), |id| (id, id));
-            Redrive { stream, group, dead_letter_stream, start, end, count: COUNT_MAX }.into()
+        Action::ReleaseAll => {
+            let (ids, is_partial) = pending::of_consumer(visit).await?;
+            if ids.is_empty() {
+                return Ok(Plan::default());
+            }
+            return Ok(Plan { commands: vec![release(parameters, ids, Some(parameters.consumer()?))?], is_partial });
+        }
+        Action::Redrive | Action::Discard => {
+            let last = form.optional_id("last")?.unwrap_or(EntryId::MAX);
+            let Selection { source, parts, examined, .. } = Selection::find(visit, last).await?;
+            let mut commands = Vec::new();
+            for part in parts {
+                commands.push(match action {
+                    Action::Redrive => redrive(parameters, &source, part)?,
+                    _ => DeleteEntries { stream: source.clone(), ids: part.ids, references: References::Keep }.into(),
+                });
+            }
+            return Ok(Plan { commands, is_partial: examined.next.is_some() });
         }
         Action::Pause | Action::Resume => {
             let (stream, group) = parameters.stream_and_group()?;
@@ -42,13 +73,12 @@ pub(super) async fn command(visit: &Visit) -> Result<Command> {
         }
         Action::Policy => {
             let (stream, group) = parameters.stream_and_group()?;
-            let old = policy_info(visit, &stream, &group).await?.policy.unwrap_or_default();
-            let policy = (form.text("mode") != "remove").then(|| policy(form, old)).transpose()?;
-            SetPolicy { stream, group, policy }.into()
+            let policy = policy::parse(values, policy_info(visit, &stream, &group).await?.policy)?;
+            SetPolicy { stream, group, policy, update: None }.into()
         }
         Action::Move => {
             let (stream, group) = parameters.stream_and_group()?;
-            let position = match (form.text("to"), form.get("place")) {
+            let position = match (values.text("to"), values.get("place")) {
                 ("start" | "end", Some(_)) => {
                     return Err(Failure::invalid("Choose \"A time or an id\", or leave that field empty."));
                 }
@@ -58,7 +88,29 @@ pub(super) async fn command(visit: &Visit) -> Result<Command> {
             };
             SetGroupPosition { stream, group, position, entries_read: None }.into()
         }
-    })
+    };
+    Ok(Plan { commands: vec![command], is_partial: false })
+}
+
+/// A group with a policy releases a retried entry only in the name of its `owner`.
+fn release(parameters: &Parameters, ids: Vec<EntryId>, owner: Option<ConsumerName>) -> Result<Command> {
+    let (stream, group) = parameters.stream_and_group()?;
+    let mode = NackMode::Silent;
+    let skip_released = Some(true);
+    Ok(Nack { stream, group, ids, mode, delivery_count: None, force: false, skip_released, consumer: owner }.into())
+}
+
+/// A redrive takes a range and no ids, so scattered dead letters need one for each range.
+fn redrive(parameters: &Parameters, source: &StreamName, part: Part) -> Result<Command> {
+    let (stream, group) = parameters.stream_and_group()?;
+    let mut operations = Vec::new();
+    for (start, end) in part.ranges {
+        let dead_letter_stream = source.clone();
+        let redrive =
+            Redrive { stream: stream.clone(), group: group.clone(), dead_letter_stream, start, end, count: COUNT_MAX };
+        operations.push(redrive.into());
+    }
+    Ok(Batch { operations, guards: Vec::new(), mode: BatchMode::ContinueOnError }.into())
 }
 
 fn append(Visit { parameters, form, service, .. }: &Visit) -> Result<Append> {
@@ -101,25 +153,4 @@ fn trim_policy(form: &Parameters, now_ms: u64) -> Result<TrimPolicy> {
     };
     let references = if form.text("delete") == "all" { References::Keep } else { References::Acked };
     Ok(TrimPolicy { threshold, approximate: false, limit: None, references, node_size: None })
-}
-
-fn policy(form: &Parameters, old: Policy) -> Result<Policy> {
-    let duration = |name, label| form.get(name).map(|text| position::duration_ms(text, label)).transpose();
-    let backoff = match (duration("backoff-min", "The first backoff")?, duration("backoff-max", "The longest backoff")?)
-    {
-        (Some(min_ms), max_ms) => Some(Backoff { min_ms, max_ms: max_ms.unwrap_or(min_ms) }),
-        (None, Some(_)) => return Err(Failure::invalid("The longest backoff needs a first backoff.")),
-        (None, None) => None,
-    };
-    // The form shows a field name that is not plain text with escapes. It stays as it is unless the user changes it.
-    let unchanged = old.ordering_key.filter(|field| text::line(field, field.len()) == form.text("ordering-key"));
-    Ok(Policy {
-        lease_ms: duration("lease", "The lease")?,
-        backoff,
-        max_deliveries: form.number("deliveries", "The maximum of deliveries")?,
-        dead_letter_stream: form.optional_key("dead-letters")?,
-        ordering_key: unchanged.or_else(|| form.get("ordering-key").map(|field| field.as_bytes().to_vec())),
-        max_in_flight: form.number("in-flight", "The maximum in flight")?,
-        max_in_flight_per_consumer: form.number("in-flight-each", "The maximum for each consumer")?,
-    })
 }

@@ -1,156 +1,181 @@
 //! What the form of each action says and asks.
 
-use millstream_streams::{Policy, StreamName};
+use millstream_streams::StreamName;
 
 use super::action::Action;
-use crate::console::failure::Result;
+use super::form::{Control, Form, PAIRS_MIN, choice, input};
+use super::{policy, retention};
+use crate::console::failure::{Failure, Result};
 use crate::console::pages::heads::policy_info;
 use crate::console::parameters::Parameters;
-use crate::console::position::exact_duration;
 use crate::console::visit::Visit;
 use crate::console::{links, text};
 
-/// The fields of an entry that the form offers without scripts, and the most that it shows again after an error.
-const PAIRS_MIN: usize = 3;
-const PAIRS_MAX: usize = 1_000;
+const PLACE: &str = "An id, a duration such as 10m, or a date such as 2030-01-31 12:00 in UTC";
 
-pub(super) struct Form {
-    pub(super) title: &'static str,
-    /// The labels and names of what the action concerns.
-    pub(super) subjects: Vec<(&'static str, String)>,
-    /// What will happen.
-    pub(super) effect: &'static str,
-    pub(super) controls: Vec<Control>,
-    pub(super) button: &'static str,
-    /// The action can lose entries.
-    pub(super) is_destructive: bool,
-    /// The page to return to.
-    pub(super) back: String,
-}
-
-pub(super) enum Control {
-    Text {
-        name: &'static str,
-        label: &'static str,
-        hint: &'static str,
-        value: String,
-    },
-    /// Values with their labels.
-    Choice {
-        name: &'static str,
-        label: &'static str,
-        options: &'static [(&'static str, &'static str)],
-        value: String,
-    },
-    /// The names and values of an entry.
-    Pairs(Vec<(String, String)>),
-}
-
-impl Form {
-    /// Replaces the values by those that the user has sent.
-    pub(super) fn filled_from(mut self, sent: &Parameters) -> Self {
-        for control in &mut self.controls {
-            match control {
-                Control::Text { name, value, .. } | Control::Choice { name, value, .. } => {
-                    sent.text(name).clone_into(value)
-                }
-                Control::Pairs(pairs) => {
-                    let sent = sent.all("name").zip(sent.all("value")).take(PAIRS_MAX);
-                    *pairs = sent.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-                    pairs.resize(pairs.len().max(PAIRS_MIN), Default::default());
-                }
+pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
+    let parameters = &visit.parameters;
+    Ok(match action {
+        Action::Append => append(parameters.optional_key("stream")?),
+        Action::Trim => Form {
+            title: "Trim this stream?",
+            effect: "This deletes the oldest entries for good. Enter either a length or a time.",
+            controls: trim_controls(),
+            needs_review: true,
+            button: "Delete entries",
+            is_destructive: true,
+            ..of_stream(parameters, "/stream")?
+        },
+        Action::Retention => {
+            let (info, _) = visit.service.stream_for(&visit.caller, &parameters.stream()?)?;
+            Form {
+                title: "Change the retention",
+                effect: "The cluster deletes the oldest entries for good, now and from now on, until all limits hold. \
+                         A limit that is empty does not apply.",
+                controls: retention::controls(&info.config.retention),
+                needs_review: true,
+                button: "Save the retention",
+                is_destructive: true,
+                ..of_stream(parameters, "/stream")?
             }
         }
-        self
-    }
-}
-
-fn input(name: &'static str, label: &'static str, hint: &'static str, value: Option<String>) -> Control {
-    Control::Text { name, label, hint, value: value.unwrap_or_default() }
-}
-
-fn choice(name: &'static str, label: &'static str, options: &'static [(&'static str, &'static str)]) -> Control {
-    Control::Choice {
-        name,
-        label,
-        options,
-        value: options.first().map(|(value, _)| (*value).to_owned()).unwrap_or_default(),
-    }
-}
-
-pub(super) async fn form(visit: &Visit) -> Result<Form> {
-    let parameters = &visit.parameters;
-    let action = Action::of(parameters)?;
-    let (stream, group) = match action {
-        Action::Append => return Ok(append(parameters.optional_key("stream")?)),
-        Action::Trim => return Ok(trim(&parameters.stream()?)),
-        _ => parameters.stream_and_group()?,
-    };
-    let mut subjects = vec![("Stream", text::name(&stream)), ("Group", text::name(&group))];
-    let (mut back, mut controls) = (links::group("/group", &stream, &group), Vec::new());
-    if let Action::Acknowledge | Action::Release = action {
-        subjects.push(("Entry", parameters.id()?.to_string()));
-        back = links::explained(&stream, &group, &parameters.id()?);
-    }
-    let (title, effect, button) = match action {
-        Action::Acknowledge => (
-            "Acknowledge this entry?",
-            "The group counts the entry as processed and does not deliver it again, even if no consumer has finished it.",
-            "Acknowledge",
-        ),
-        Action::Release => (
-            "Release this entry?",
-            "The consumer loses the entry, and the delivery does not count. With a policy, the next reader gets it at once; \
-             without one, a consumer must claim it. If the first consumer still works on it, it is processed twice.",
-            "Release",
-        ),
-        Action::Redrive => {
-            let id = parameters.optional_id("id")?;
-            subjects.push((
-                "Dead letter",
-                id.map_or_else(|| "all, up to 10,000 at a time".to_owned(), |id| id.to_string()),
-            ));
-            back = links::group("/group/dead-letters", &stream, &group);
-            (
-                if id.is_some() { "Redrive this dead letter?" } else { "Redrive all dead letters?" },
-                "Each entry leaves the dead-letter stream and is delivered to this group again, with a delivery count of 0. \
-                 Other groups do not get it again.",
-                "Redrive",
-            )
+        Action::Run => Form {
+            title: "Run these scheduled entries now?",
+            effect: "They are appended before they are due, and every group of the stream receives them.",
+            button: "Run now",
+            ..of_scheduled(parameters)?
+        },
+        Action::Cancel => Form {
+            title: "Cancel these scheduled entries?",
+            effect: "They are deleted for good, and are never appended.",
+            button: "Delete entries",
+            is_destructive: true,
+            ..of_scheduled(parameters)?
+        },
+        Action::Acknowledge => Form {
+            title: "Acknowledge this entry?",
+            effect: "The group counts the entry as processed and does not deliver it again, even if no consumer has finished it.",
+            button: "Acknowledge",
+            is_destructive: true,
+            ..of_entry(parameters)?
+        },
+        Action::Release => Form {
+            title: "Release this entry?",
+            effect: "The consumer loses the entry, and the delivery does not count. With a policy, the next reader gets it at \
+                     once; without one, a consumer must claim it. If the first consumer still works on it, it is processed twice.",
+            button: "Release",
+            ..of_entry(parameters)?
+        },
+        Action::ReleaseAll => {
+            let mut form = of_group(parameters, "/group")?;
+            form.subjects.push(("Consumer", text::name(&parameters.consumer()?)));
+            Form {
+                title: "Release all entries of this consumer?",
+                effect: "The consumer loses its entries, and their deliveries do not count. With a policy, the next readers get \
+                         them at once; without one, a consumer must claim them. If the consumer still works, they are processed \
+                         twice.",
+                button: "Release",
+                ..form
+            }
         }
-        Action::Pause => (
-            "Pause this group?",
-            "The group delivers nothing until it is resumed. Consumers can still finish the entries that they have.",
-            "Pause",
-        ),
-        Action::Resume => ("Resume this group?", "The group delivers entries again.", "Resume"),
+        Action::Redrive => Form {
+            title: "Redrive dead letters?",
+            effect: "Each entry leaves the dead-letter stream and is delivered to this group again, with a delivery count of 0. \
+                     Other groups do not get it again.",
+            button: "Redrive",
+            ..of_letters(parameters)?
+        },
+        Action::Discard => Form {
+            title: "Discard dead letters?",
+            effect: "They are deleted from the dead-letter stream for good, and can no longer be redriven.",
+            button: "Discard",
+            is_destructive: true,
+            ..of_letters(parameters)?
+        },
+        Action::Pause => Form {
+            title: "Pause this group?",
+            effect: "The group delivers nothing until it is resumed. Consumers can still finish the entries that they have.",
+            button: "Pause",
+            ..of_group(parameters, "/group")?
+        },
+        Action::Resume => Form {
+            title: "Resume this group?",
+            effect: "The group delivers entries again. An open circuit breaker is closed.",
+            button: "Resume",
+            ..of_group(parameters, "/group")?
+        },
         Action::Policy => {
-            controls = policy(policy_info(visit, &stream, &group).await?.policy);
-            back = links::group("/group/policy", &stream, &group);
-            (
-                "Change the policy",
-                "This replaces the whole policy. A setting that is empty does not apply.",
-                "Save the policy",
-            )
+            let (stream, group) = parameters.stream_and_group()?;
+            Form {
+                title: "Change the policy",
+                effect: "This replaces the whole policy. A setting that is empty does not apply.",
+                controls: policy::controls(policy_info(visit, &stream, &group).await?.policy),
+                button: "Save the policy",
+                is_wide: true,
+                ..of_group(parameters, "/group/policy")?
+            }
         }
-        // The first two have returned already.
-        Action::Append | Action::Trim | Action::Move => {
+        Action::Move => {
             let places =
                 &[("place", "A time or an id"), ("start", "The first entry"), ("end", "The end of the stream")];
-            controls = vec![choice("to", "Move to", places), input("place", "Time or id", PLACE, None)];
-            (
-                "Move this group?",
-                "The group continues with the entry at this place. Moving back delivers entries again, and moving ahead skips \
-                 entries. Pending entries stay pending.",
-                "Move the group",
-            )
+            Form {
+                title: "Move this group?",
+                effect: "The group continues with the entry at this place. Moving back delivers entries again, and moving ahead \
+                         skips entries. Pending entries stay pending.",
+                controls: vec![choice("to", "Move to", places), input("place", "Time or id", PLACE, None)],
+                needs_review: true,
+                button: "Move the group",
+                is_destructive: true,
+                ..of_group(parameters, "/group")?
+            }
         }
-    };
-    let is_destructive = matches!(action, Action::Acknowledge | Action::Move);
-    Ok(Form { title, subjects, effect, controls, button, is_destructive, back })
+    })
 }
 
-const PLACE: &str = "An id, a duration such as 10m, or a date such as 2030-01-31 12:00 in UTC";
+/// `path` is that of the page to return to.
+fn of_stream(parameters: &Parameters, path: &str) -> Result<Form> {
+    let stream = parameters.stream()?;
+    Ok(Form { subjects: vec![("Stream", text::name(&stream))], back: links::stream(path, &stream), ..Form::default() })
+}
+
+fn of_group(parameters: &Parameters, path: &str) -> Result<Form> {
+    let (stream, group) = parameters.stream_and_group()?;
+    let subjects = vec![("Stream", text::name(&stream)), ("Group", text::name(&group))];
+    Ok(Form { subjects, back: links::group(path, &stream, &group), ..Form::default() })
+}
+
+fn of_entry(parameters: &Parameters) -> Result<Form> {
+    let (stream, group) = parameters.stream_and_group()?;
+    let id = parameters.id()?;
+    let mut form = of_group(parameters, "/group")?;
+    form.subjects.push(("Entry", id.to_string()));
+    Ok(Form { back: links::explained(&stream, &group, &id), ..form })
+}
+
+fn of_scheduled(parameters: &Parameters) -> Result<Form> {
+    if parameters.ids()?.is_empty() {
+        return Err(nothing_selected());
+    }
+    of_stream(parameters, "/stream/scheduled")
+}
+
+fn of_letters(parameters: &Parameters) -> Result<Form> {
+    // Without ids the action applies to all dead letters, which an empty selection must not mean.
+    if parameters.get("selected").is_some() && parameters.ids()?.is_empty() {
+        return Err(nothing_selected());
+    }
+    let mut form = of_group(parameters, "/group/dead-letters")?;
+    for (label, name) in [("Reason", "reason"), ("Contains", "text")] {
+        if let Some(value) = parameters.get(name) {
+            form.subjects.push((label, text::line(value.as_bytes(), 300)));
+        }
+    }
+    Ok(form)
+}
+
+fn nothing_selected() -> Failure {
+    Failure::invalid("Nothing is selected. Go back, and select at least one row.")
+}
 
 /// Without a stream in the address, the form asks for one.
 fn append(stream: Option<StreamName>) -> Form {
@@ -161,70 +186,17 @@ fn append(stream: Option<StreamName>) -> Form {
         effect: "The entry gets a new id, and every group of the stream receives it.",
         controls: name.into_iter().chain([Control::Pairs(vec![Default::default(); PAIRS_MIN])]).collect(),
         button: "Append",
-        is_destructive: false,
         back: stream.map_or_else(|| "/streams".to_owned(), |stream| links::stream("/stream", &stream)),
+        ..Form::default()
     }
 }
 
-fn trim(stream: &StreamName) -> Form {
+fn trim_controls() -> Vec<Control> {
     let references =
         &[("acknowledged", "Only entries that all groups have acknowledged"), ("all", "Also unprocessed entries")];
-    Form {
-        title: "Trim this stream?",
-        subjects: vec![("Stream", text::name(stream))],
-        effect: "This deletes the oldest entries for good. Enter either a length or a time.",
-        controls: vec![
-            input("length", "Entries to keep", "The number of newest entries that stay", None),
-            input("before", "Delete entries before", PLACE, None),
-            choice("delete", "Delete", references),
-        ],
-        button: "Delete entries",
-        is_destructive: true,
-        back: links::stream("/stream", stream),
-    }
-}
-
-fn policy(policy: Option<Policy>) -> Vec<Control> {
-    let modes = &[("set", "Use the settings below"), ("remove", "Remove the policy")];
-    let mode = policy.is_some().then(|| choice("mode", "Policy", modes));
-    let policy = policy.unwrap_or_default();
-    let number = |number: Option<u64>| number.map(|number| number.to_string());
-    let letters = policy.dead_letter_stream.map(|name| links::form_value(name.db(), name.as_str(), name.as_bytes()));
-    let field = policy.ordering_key.map(|field| text::line(&field, field.len()));
-    let settings = [
-        input(
-            "lease",
-            "Lease",
-            "A delivery fails if it is not acknowledged in this time, such as 30s",
-            policy.lease_ms.map(exact_duration),
-        ),
-        input(
-            "backoff-min",
-            "First backoff",
-            "The pause after a failure, such as 1s",
-            policy.backoff.map(|it| exact_duration(it.min_ms)),
-        ),
-        input(
-            "backoff-max",
-            "Longest backoff",
-            "The pause doubles up to this time",
-            policy.backoff.map(|it| exact_duration(it.max_ms)),
-        ),
-        input("deliveries", "Maximum deliveries", "Needs a dead-letter stream", number(policy.max_deliveries)),
-        input("dead-letters", "Dead-letter stream", "It is created when it is needed", letters),
-        input(
-            "ordering-key",
-            "Ordering key",
-            "Entries with the same value in this field are delivered in order",
-            field,
-        ),
-        input("in-flight", "Maximum in flight", "For all consumers together", number(policy.max_in_flight)),
-        input(
-            "in-flight-each",
-            "Maximum for each consumer",
-            "Entries in flight",
-            number(policy.max_in_flight_per_consumer),
-        ),
-    ];
-    mode.into_iter().chain(settings).collect()
+    vec![
+        input("length", "Entries to keep", "The number of newest entries that stay", None),
+        input("before", "Delete entries before", PLACE, None),
+        choice("delete", "Delete", references),
+    ]
 }

@@ -32,6 +32,9 @@ function patch(old, fresh) {
     if (old.nodeValue !== fresh.nodeValue) old.nodeValue = fresh.nodeValue;
     return;
   }
+  // tables.js adds controls to the head of a table, and the user opens details.
+  if (old.nodeName === "THEAD" && old.textContent === fresh.textContent) return;
+  if (old instanceof HTMLDetailsElement) fresh.toggleAttribute("open", old.open);
   for (const { name } of [...old.attributes]) if (!fresh.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of fresh.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   if (old.hasAttribute("data-series")) return;
@@ -70,7 +73,7 @@ function announce(name, look, text) {
 
 /** @param {Date} date */
 function timeOf(date) {
-  return `${date.toISOString().slice(11, 19)} UTC`;
+  return document.documentElement.dataset.zone === "local" ? date.toLocaleTimeString("en-GB") : `${date.toISOString().slice(11, 19)} UTC`;
 }
 
 async function update() {
@@ -82,10 +85,14 @@ async function update() {
   if (!page.getElementById("node")) throw new Error(`status ${response.status}`);
   const regions = [...document.querySelectorAll("[data-live]")];
   // The page has become another one, for example because its stream was deleted.
-  if (regions.some((region) => !page.getElementById(region.id))) return location.reload();
+  // The property `id` of a form is its input with that name.
+  const freshOf = (/** @type {Element} */ region) => page.getElementById(region.getAttribute("id") ?? "");
+  if (!regions.every(freshOf)) return location.reload();
 
   const focused = document.activeElement;
-  for (const region of regions) patch(region, /** @type {HTMLElement} */ (page.getElementById(region.id)));
+  for (const region of regions) patch(region, /** @type {HTMLElement} */ (freshOf(region)));
+  // Sorting moves rows, which takes the focus from them.
+  dispatchEvent(new Event("update"));
   if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
 
   lastUpdate = new Date();
@@ -94,12 +101,13 @@ async function update() {
     announce("new-leader", "info", `Node ${leader} has replaced node ${lastLeader} as the leader (term ${term}, ${timeOf(lastUpdate)}).`);
   }
   lastLeader = leader || lastLeader;
-  dispatchEvent(new Event("update"));
 }
 
 async function poll() {
   const isSelecting = getSelection()?.type === "Range" && document.activeElement?.nodeName !== "INPUT";
-  if (toggle.ariaPressed === "true" && !document.hidden && !isSelecting) {
+  // An update could remove rows that the user has selected.
+  const hasSelectedRows = document.querySelector("tbody input:checked") !== null;
+  if (toggle.ariaPressed === "true" && !document.hidden && !isSelecting && !hasSelectedRows) {
     try {
       await update();
       announce("offline", "bad");

@@ -2,12 +2,12 @@
 
 use askama::Template;
 use axum::response::Response;
-use memchr::memmem::Finder;
-use millstream_streams::{Entry, EntryId, RangeQuery};
+use millstream_streams::{EntryId, RangeQuery};
 
 use super::ROWS;
 use super::heads::StreamHead;
 use crate::console::failure::Result;
+use crate::console::filters::EntryFilter;
 use crate::console::frame::Frame;
 use crate::console::parameters::Parameters;
 use crate::console::text::Preview;
@@ -29,6 +29,7 @@ struct Entries<'a> {
     /// The number of entries that a search has examined.
     examined: Option<u64>,
     next: Option<String>,
+    download: String,
 }
 
 pub(in crate::console) async fn show(visit: &Visit) -> Result<Response> {
@@ -46,13 +47,8 @@ pub(in crate::console) async fn show(visit: &Visit) -> Result<Response> {
         reverse: start.is_none(),
         count: ROWS as u32,
     };
-    let (field, value) = (parameters.get("field"), parameters.get("value").map(Finder::new));
-    let is_search = field.is_some() || value.is_some();
-    let is_match = |(name, found): (&[u8], &[u8])| {
-        field.is_none_or(|field| field.as_bytes() == name)
-            && value.as_ref().is_none_or(|value| value.find(found).is_some())
-    };
-    let searched = service.search(caller, query, |entry: &Entry| entry.fields.iter().any(is_match)).await?;
+    let filter = EntryFilter::of(parameters);
+    let searched = service.search(caller, query, |entry| filter.matches(entry)).await?;
     let bound = if start.is_some() { "from" } else { "to" };
     Ok(render(&Entries {
         frame,
@@ -61,8 +57,9 @@ pub(in crate::console) async fn show(visit: &Visit) -> Result<Response> {
         problem,
         entries: searched.entries.iter().map(|entry| (entry.id, Preview::of(entry.fields.iter()))).collect(),
         is_newest_first: start.is_none(),
-        is_tail: start.is_none() && end.is_none() && !is_search,
-        examined: is_search.then_some(searched.examined),
+        is_tail: start.is_none() && end.is_none() && !filter.is_search(),
+        examined: filter.is_search().then_some(searched.examined),
+        download: parameters.link("/stream/download", &["stream", "field", "value", "from", "to"], &[]),
         next: searched
             .next
             .map(|id| parameters.link("/stream", &["stream", "field", "value"], &[(bound, &id.to_string())])),

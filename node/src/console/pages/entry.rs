@@ -11,7 +11,7 @@ use crate::console::failure::{Result, if_permitted};
 use crate::console::frame::Frame;
 use crate::console::json::Value;
 use crate::console::visit::{Visit, render};
-use crate::console::{links, text};
+use crate::console::{links, reason, text};
 use crate::service::Explanation;
 
 /// The groups that the page explains if the address names none. Each may need a search for a dead letter.
@@ -28,7 +28,8 @@ struct EntryPage<'a> {
     id: EntryId,
     /// The group that the address names.
     group: Option<GroupName>,
-    explanations: Vec<(GroupName, Explanation)>,
+    /// Each with the lines of its last failure, if that has several.
+    explanations: Vec<(GroupName, Explanation, String)>,
     has_more_groups: bool,
     content: Content,
     may_acknowledge: bool,
@@ -46,9 +47,10 @@ enum Content {
 impl EntryPage<'_> {
     /// An entry that is done changes only by an action, and its explanation may need a search.
     fn is_live(&self) -> bool {
-        use Finding::{Acknowledged, DeadLettered, Removed, RemovedBeforeDelivery};
-        let is_done = |finding| matches!(finding, Acknowledged | DeadLettered | Removed | RemovedBeforeDelivery);
-        self.explanations.iter().any(|(_, explanation)| !is_done(explanation.finding))
+        use Finding::{Acknowledged, DeadLettered, Filtered, Removed, RemovedBeforeDelivery};
+        let is_done =
+            |finding| matches!(finding, Acknowledged | DeadLettered | Filtered | Removed | RemovedBeforeDelivery);
+        self.explanations.iter().any(|(_, explanation, _)| !is_done(explanation.finding))
     }
 }
 
@@ -67,6 +69,11 @@ fn badge(finding: &Finding) -> (&'static str, &'static str) {
         Finding::RemovedBeforeDelivery => ("bad", "Never delivered"),
         Finding::Removed => ("plain", "Removed"),
         Finding::Paused => ("info", "Paused"),
+        Finding::Filtered => ("plain", "Filtered out"),
+        Finding::Deferred => ("plain", "Deferred"),
+        Finding::RateLimited => ("info", "Rate limited"),
+        Finding::CircuitOpen => ("warn", "Circuit open"),
+        Finding::Skipping => ("bad", "Skipped"),
         Finding::Unspecified | Finding::UpToDate | Finding::CatchingUp | Finding::Behind | Finding::Stuck => {
             ("plain", "Unknown")
         }
@@ -85,7 +92,7 @@ pub(in crate::console) async fn show(visit: &Visit) -> Result<Response> {
     } else {
         let answered = answered?;
         let groups =
-            if_permitted(service.groups_for(caller, &stream, None, GROUPS_MAX as u32 + 1))?.unwrap_or_default();
+            if_permitted(service.groups_for(caller, &stream, None, GROUPS_MAX as u32 + 1).await)?.unwrap_or_default();
         has_more_groups = GROUPS_MAX < groups.len();
         for report in groups.into_iter().take(GROUPS_MAX) {
             let explanation = if_permitted(service.explain(caller, (&stream, &report.group), Some(id), false).await)?;
@@ -102,6 +109,10 @@ pub(in crate::console) async fn show(visit: &Visit) -> Result<Response> {
         Some(None) => Content::Missing,
         None => Content::NotPermitted,
     };
+    let with_lines = |(group, mut explanation)| {
+        let lines = reason::take_lines(&mut explanation).unwrap_or_default();
+        (group, explanation, lines)
+    };
     Ok(render(&EntryPage {
         frame,
         may_acknowledge: may(visit, const { table::named("xack") }, &stream),
@@ -110,7 +121,7 @@ pub(in crate::console) async fn show(visit: &Visit) -> Result<Response> {
         stream,
         id,
         group,
-        explanations,
+        explanations: explanations.into_iter().map(with_lines).collect(),
         has_more_groups,
         content,
     }))

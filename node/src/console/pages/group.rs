@@ -2,12 +2,14 @@
 
 use askama::Template;
 use axum::response::Response;
+use millstream_streams::redis::table;
 use millstream_streams::{Answer, ConsumerInfo, ConsumerName, EntryId, LATE_MS, PendingStage, PendingStatus, Query};
 
-use super::heads::{GroupHead, badge};
+use super::heads::{GroupHead, badge, may};
 use super::{ROWS, take_next};
 use crate::console::failure::{Failure, Result, if_permitted, sentence};
 use crate::console::frame::Frame;
+use crate::console::reason::Reason;
 use crate::console::visit::{Visit, render};
 use crate::console::{links, text};
 use crate::service::Explanation;
@@ -25,6 +27,7 @@ struct Group<'a> {
     next_consumers: Option<String>,
     first_pending: Option<String>,
     first_consumers: Option<String>,
+    may_release: bool,
 }
 
 struct PendingRow {
@@ -33,34 +36,38 @@ struct PendingRow {
     stage: (&'static str, &'static str),
     detail: String,
     deliveries: u64,
-    last_failure: String,
+    last_failure: Option<Reason>,
 }
 
 impl PendingRow {
-    fn new((id, status): (EntryId, PendingStatus), now_ms: u64) -> Self {
+    /// `has_overdue`: the group has an overdue delivery. Otherwise a long one is within its lease.
+    fn new((id, status): (EntryId, PendingStatus), now_ms: u64, has_overdue: bool) -> Self {
         let (stage, detail) = match status.stage {
             PendingStage::InFlight { consumer, delivered_ms } => {
                 let idle_ms = now_ms.saturating_sub(delivered_ms);
-                let class = if LATE_MS <= idle_ms { "bad" } else { "info" };
+                let class = if has_overdue && LATE_MS <= idle_ms { "bad" } else { "info" };
                 ((class, "In flight"), format!("at {}, idle for {}", text::name(&consumer), text::duration(idle_ms)))
             }
             PendingStage::Ready => (("plain", "Ready"), "without a consumer".to_owned()),
             PendingStage::Backoff { until_ms } => {
                 (("warn", "In backoff"), format!("retry in {}", text::duration(until_ms.saturating_sub(now_ms))))
             }
+            PendingStage::RateLimited { until_ms } => {
+                (("info", "Rate limited"), format!("for {}", text::duration(until_ms.saturating_sub(now_ms))))
+            }
             PendingStage::Held { behind } => {
                 (("warn", "Held"), behind.map(|id| format!("behind {id}")).unwrap_or_default())
             }
             PendingStage::Dead => (("bad", "Failed"), String::new()),
         };
-        let last_failure = status.failure.map(|(_, reason)| text::line(reason.as_bytes(), 120)).unwrap_or_default();
+        let last_failure = status.failure.map(|(_, reason)| Reason::of(reason.as_bytes()));
         Self { id, stage, detail, deliveries: status.delivery_count, last_failure }
     }
 }
 
 pub(in crate::console) async fn show(visit: &Visit) -> Result<Response> {
     let Visit { service, caller, frame, parameters, .. } = visit;
-    let head = GroupHead::read(visit)?;
+    let head = GroupHead::read(visit).await?;
     let names @ (stream, group) = (&head.report.stream, &head.report.group);
     let explanation = service.explain(caller, names, None, false).await?;
 
@@ -84,7 +91,9 @@ pub(in crate::console) async fn show(visit: &Visit) -> Result<Response> {
         Some(_) => return Err(Failure::mismatched()),
         None => (None, None),
     };
-    let pending = pending.into_iter().map(|status| PendingRow::new(status, frame.now_ms)).collect();
+    let has_overdue = head.report.longest_delivery.as_ref().is_some_and(|delivery| delivery.is_overdue);
+    let pending = pending.into_iter().map(|status| PendingRow::new(status, frame.now_ms, has_overdue)).collect();
+    let may_release = may(visit, const { table::named("xnack") }, stream);
     Ok(render(&Group {
         frame,
         head,
@@ -95,5 +104,6 @@ pub(in crate::console) async fn show(visit: &Visit) -> Result<Response> {
         next_consumers,
         first_pending,
         first_consumers,
+        may_release,
     }))
 }

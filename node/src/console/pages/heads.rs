@@ -4,8 +4,8 @@ use millstream_streams::redis::{CommandSpec, table};
 use millstream_streams::{Answer, GroupHealth, GroupName, GroupReport, PolicyInfo, Query, StreamInfo, StreamName};
 
 use crate::console::failure::{Failure, Result, if_permitted};
-use crate::console::links;
 use crate::console::visit::Visit;
+use crate::console::{links, retention};
 
 pub(super) struct StreamHead {
     pub(super) name: StreamName,
@@ -13,6 +13,7 @@ pub(super) struct StreamHead {
     pub(super) info: Option<(StreamInfo, u64)>,
     pub(super) may_append: bool,
     pub(super) may_trim: bool,
+    pub(super) may_configure: bool,
 }
 
 impl StreamHead {
@@ -22,8 +23,13 @@ impl StreamHead {
             info: if_permitted(visit.service.stream_for(&visit.caller, &name))?,
             may_append: may(visit, const { table::named("xadd") }, &name),
             may_trim: may(visit, const { table::named("xtrim") }, &name),
+            may_configure: may(visit, const { table::named("xcfgset") }, &name),
             name,
         })
+    }
+
+    pub(super) fn retention(&self) -> Option<String> {
+        self.info.as_ref().map(|(info, _)| retention::describe(&info.config.retention))
     }
 
     pub(super) fn link(&self, path: &str) -> String {
@@ -38,31 +44,26 @@ impl StreamHead {
 pub(super) struct GroupHead {
     pub(super) report: GroupReport,
     pub(super) may_pause: bool,
+    pub(super) may_resume: bool,
     pub(super) may_move: bool,
 }
 
 impl GroupHead {
-    pub(super) fn read(visit: &Visit) -> Result<Self> {
+    pub(super) async fn read(visit: &Visit) -> Result<Self> {
         let (stream, group) = visit.parameters.stream_and_group()?;
-        let report = visit.service.group_for(&visit.caller, &stream, &group)?;
-        let pause = if report.health == GroupHealth::Paused {
-            const { table::named("xgroup|resume") }
-        } else {
-            const { table::named("xgroup|pause") }
-        };
+        let report = visit.service.group_for(&visit.caller, &stream, &group).await?;
+        // Resuming also closes a circuit breaker.
+        let is_stopped = report.health == GroupHealth::Paused;
         Ok(Self {
-            report,
-            may_pause: may(visit, pause, &stream),
+            may_pause: !report.is_paused && may(visit, const { table::named("xgroup|pause") }, &stream),
+            may_resume: is_stopped && may(visit, const { table::named("xgroup|resume") }, &stream),
             may_move: may(visit, const { table::named("xgroup|setid") }, &stream),
+            report,
         })
     }
 
     pub(super) fn link(&self, path: &str) -> String {
         links::group(path, &self.report.stream, &self.report.group)
-    }
-
-    pub(super) fn is_paused(&self) -> bool {
-        self.report.health == GroupHealth::Paused
     }
 
     /// The names of the stream and of the group, as the values of form fields.
@@ -87,18 +88,27 @@ pub(in crate::console) async fn policy_info(
     }
 }
 
+/// The dead-letter stream of the group that the address names.
+pub(in crate::console) async fn dead_letter_stream(visit: &Visit) -> Result<StreamName> {
+    let (stream, group) = visit.parameters.stream_and_group()?;
+    let letters = policy_info(visit, &stream, &group).await?.policy.and_then(|policy| policy.dead_letter_stream);
+    letters.ok_or_else(|| Failure::invalid("The group has no dead-letter stream."))
+}
+
 /// Decides whether a page offers an action. The action checks the permission itself.
 pub(super) fn may(visit: &Visit, action: &CommandSpec, stream: &StreamName) -> bool {
     visit.caller.check(action, [stream.as_bytes()].into_iter()).is_ok()
 }
 
 /// The class in the style sheet and the label of a group's condition.
-pub(super) fn badge(health: &GroupHealth) -> (&'static str, &'static str) {
-    match health {
+pub(super) fn badge(report: &GroupReport) -> (&'static str, &'static str) {
+    match report.health {
         GroupHealth::Ok => ("good", "OK"),
         GroupHealth::DeadLetters => ("warn", "Dead letters"),
         GroupHealth::Behind => ("warn", "Behind"),
-        GroupHealth::Paused => ("info", "Paused"),
+        GroupHealth::Paused if report.is_paused => ("info", "Paused"),
+        GroupHealth::Paused => ("warn", "Circuit open"),
+        GroupHealth::Stuck if report.is_skipping => ("bad", "Skipping"),
         GroupHealth::Stuck => ("bad", "Stuck"),
     }
 }

@@ -2,10 +2,11 @@
 
 use askama::Template;
 use axum::response::Response;
+use millstream_streams::redis::table;
 use millstream_streams::{Answer, EntryId, Query};
 
 use super::ROWS;
-use super::heads::StreamHead;
+use super::heads::{StreamHead, may};
 use crate::console::failure::{Failure, Result};
 use crate::console::frame::Frame;
 use crate::console::text::Preview;
@@ -19,6 +20,8 @@ struct Scheduled<'a> {
     head: StreamHead,
     /// With their tickets.
     entries: Vec<(EntryId, Preview)>,
+    may_run: bool,
+    may_cancel: bool,
     first: Option<String>,
     next: Option<String>,
 }
@@ -33,5 +36,7 @@ pub(in crate::console) async fn show(visit: &Visit) -> Result<Response> {
     let entries = page.entries.iter().map(|(ticket, fields)| (*ticket, Preview::of(fields.iter()))).collect();
     let link = head.link("/stream/scheduled");
     let next = page.next.map(|next| links::to(&link, &[("from", &next.to_string())]));
-    Ok(render(&Scheduled { frame: &visit.frame, head, entries, first: start.map(|_| link), next }))
+    let may_run = may(visit, const { table::named("xschedule|run") }, &head.name);
+    let may_cancel = may(visit, const { table::named("xschedule|cancel") }, &head.name);
+    Ok(render(&Scheduled { frame: &visit.frame, head, entries, may_run, may_cancel, first: start.map(|_| link), next }))
 }

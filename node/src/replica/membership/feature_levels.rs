@@ -112,7 +112,17 @@ mod tests {
             }
             .into(),
             Trim { stream: stream.clone(), policy }.into(),
-            Nack { stream, group, ids, mode: NackMode::Fail, delivery_count: None, force: false, skip_released }.into(),
+            Nack {
+                stream,
+                group,
+                ids,
+                mode: NackMode::Fail,
+                delivery_count: None,
+                force: false,
+                skip_released,
+                consumer: None,
+            }
+            .into(),
         ];
         Batch { operations, guards: Vec::new(), mode: BatchMode::ContinueOnError }.into()
     }

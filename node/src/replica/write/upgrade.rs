@@ -1,4 +1,4 @@
-//! Switches the state to the rules and limits of 0.4.0 for values and scripts, once all members support them.
+//! Switches the state to the rules and limits of 0.4.0 for values, scripts and policies, once all members support them.
 //!
 //! The leader does that before the first command that depends on it. So a cluster without such commands writes nothing that 0.3.0
 //! could not read.
@@ -19,7 +19,7 @@ impl Replica {
     /// Returns true if this node must call [`upgrade`](Self::upgrade) before it executes a command.
     pub(crate) fn needs_upgrade(&self, command: &Command) -> bool {
         self.inner.shared.limits().is_none()
-            && command.depends_on_upgrade()
+            && (command.depends_on_upgrade() || self.inner.shared.has_policies() && command.needs_permission())
             && matches!(self.leadership(), Leadership::Leader { .. })
             && VERSION_0_4 <= self.feature_level()
     }

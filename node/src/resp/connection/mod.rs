@@ -37,7 +37,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::{Resp, Version};
-use millstream_streams::{ClusterLimit, DEFAULT_DB, Guard};
+use millstream_streams::{ClusterLimit, ConsumerName, DEFAULT_DB, Guard};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -118,6 +119,8 @@ pub(crate) struct Connection {
     pub(crate) users_at: u64,
     /// Log index of the last write of this connection, for WAIT.
     pub(crate) last_write: u64,
+    /// The consumer of the last group read or claim. XNACK does not name its consumer, so this one counts as its sender.
+    consumer: Mutex<Option<ConsumerName>>,
     deadline: Deadline,
     /// The last barrier. Requests that arrived before it need no other one.
     barrier: Option<Barrier>,
@@ -156,6 +159,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         users_at: server.service.replica.users_changed_at(),
         caller: server.service.anonymous(),
         last_write: 0,
+        consumer: Mutex::default(),
         deadline: Deadline::default(),
         barrier: None,
         is_new: true,

@@ -164,7 +164,9 @@ impl Connection {
             while more || got == asked as usize {
                 let Some((delivery, _)) = gathered.streams.get(n) else { return };
                 let left = count.saturating_sub(delivery.ids.len() as u64);
-                if left == 0 || server.options.reply_bytes_max <= gathered.bytes {
+                // An entry that may crash the client must not get company.
+                let has_suspect = gathered.streams.iter().any(|(delivery, _)| delivery.is_suspect.is_some());
+                if left == 0 || has_suspect || server.options.reply_bytes_max <= gathered.bytes {
                     break;
                 }
                 let from = match (from, delivery.ids.last()) {
@@ -196,6 +198,7 @@ impl Connection {
                     break;
                 }
                 old.ids.extend(new.ids);
+                old.is_suspect = new.is_suspect;
                 all.extend(entries);
             }
         }

@@ -9,12 +9,13 @@ use millstream_streams::{
 };
 use tokio::time::Instant;
 
+use super::count_letters;
 use crate::access::Caller;
 use crate::service::{Answered, Result, Service};
 
 /// A search ends after this many entries, or bytes of them, or after this time.
-const SEARCH_ENTRIES_MAX: u64 = 100_000;
-const SEARCH_BYTES_MAX: usize = 32 << 20;
+pub(super) const SEARCH_ENTRIES_MAX: u64 = 100_000;
+pub(super) const SEARCH_BYTES_MAX: usize = 32 << 20;
 const SEARCH_TIME_MAX: Duration = Duration::from_millis(100);
 /// The bytes of the entries that a search returns. The last entry can exceed them.
 const FOUND_BYTES_MAX: usize = 1 << 20;
@@ -43,6 +44,12 @@ impl Service {
         caller.check_command(&command)?;
         command.check()?;
         self.answer(query, self.limits.response_bytes_max).await
+    }
+
+    /// Answers a query of a request that may last long, with the permissions that the caller has by now.
+    pub(crate) async fn answer_again_for(&self, caller: &Caller, query: &Query) -> Result<Answered> {
+        let caller = caller.current(&self.replica.users())?;
+        self.answer_for(&caller, query).await
     }
 
     /// Returns the first `query.count` entries of a range that match. Its work is limited, so it may end with fewer.
@@ -130,7 +137,7 @@ impl Service {
     }
 
     /// Returns the first `count` groups of a stream with names after `after`.
-    pub(crate) fn groups_for(
+    pub(crate) async fn groups_for(
         &self,
         caller: &Caller,
         stream: &StreamName,
@@ -139,17 +146,29 @@ impl Service {
     ) -> Result<Vec<GroupReport>> {
         caller.check(const { table::named("xinfo|groups") }, [stream.as_bytes()].into_iter())?;
         let now_ms = self.now_ms();
-        self.replica.with_state(|state| {
+        let mut reports: Vec<_> = self.replica.with_state(|state| {
             let groups = state.groups(stream, after, count)?;
-            groups.iter().map(|info| Ok(state.group_report(stream, &info.group, now_ms)?)).collect()
-        })
+            groups
+                .iter()
+                .map(|info| state.group_report(stream, &info.group, now_ms))
+                .collect::<std::result::Result<_, _>>()
+        })?;
+        self.count_dead_letters(&mut reports, count_letters::deadline()).await;
+        Ok(reports)
     }
 
     /// Reports one group.
-    pub(crate) fn group_for(&self, caller: &Caller, stream: &StreamName, group: &GroupName) -> Result<GroupReport> {
+    pub(crate) async fn group_for(
+        &self,
+        caller: &Caller,
+        stream: &StreamName,
+        group: &GroupName,
+    ) -> Result<GroupReport> {
         caller.check(const { table::named("xinfo|groups") }, [stream.as_bytes()].into_iter())?;
         let now_ms = self.now_ms();
-        Ok(self.replica.with_state(|state| state.group_report(stream, group, now_ms))?)
+        let mut report = self.replica.with_state(|state| state.group_report(stream, group, now_ms))?;
+        self.count_dead_letters(std::slice::from_mut(&mut report), count_letters::deadline()).await;
+        Ok(report)
     }
 
     /// Returns the first `count` pending entries from the id `start` on.

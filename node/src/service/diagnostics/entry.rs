@@ -2,10 +2,12 @@
 
 use millstream_proto::v1::Finding;
 use millstream_streams::{
-    COUNTED_MAX, ConsumerName, EntryId, EntryStatus, LATE_MS, PendingStage, PendingStatus, age_ms,
+    COUNTED_MAX, ConsumerName, EntryId, EntryStatus, GroupHealth, LATE_MS, PendingStage, PendingStatus, age_ms,
 };
 
-use super::explanation::{Explanation, GroupFacts, RESUME, rate, time_for, trend_time};
+use super::explanation::{
+    CLOSE_CIRCUIT, Explanation, GroupFacts, MOVE_BACK, RAISE_RATE, RESUME, quoted, rate, time_for, trend_time,
+};
 use super::words::{counted, date, duration, number};
 
 /// What is known about an entry, besides its group.
@@ -15,6 +17,10 @@ pub(super) struct EntryFacts {
     pub(super) status: EntryStatus,
     /// The stream contains the entry.
     pub(super) exists: bool,
+    /// It does not match the filter of the group.
+    pub(super) is_filtered: bool,
+    /// The group has passed it, and will read it later.
+    pub(super) is_deferred: bool,
     /// The exact number of entries that the group reads before this one, if they are few.
     pub(super) exactly_before: Option<u64>,
     pub(super) letter: Letter,
@@ -49,10 +55,34 @@ pub(super) fn explain(entry: &EntryFacts, group: &GroupFacts) -> Explanation {
             format!("Entry {id} was trimmed or deleted before the group reached it, or it never existed."),
             "Append the entry again if it is needed. To prevent this, keep entries longer, or trim with ACKED.",
         ),
+        EntryStatus::NotDelivered { .. } if entry.is_filtered => Explanation::new(
+            Finding::NotDelivered,
+            format!("The group has not reached entry {id}, and will skip it: it does not match the filter."),
+            "Nothing to do. If the group should process it, change the filter in the policy.",
+        ),
         EntryStatus::NotDelivered { before, .. } => not_delivered(entry, *before, group),
         EntryStatus::Pending(status) => pending(entry, status, group),
+        EntryStatus::Passed if entry.is_deferred => deferred(id, group),
         EntryStatus::Passed => passed(entry, group),
     }
+}
+
+fn deferred(id: EntryId, group: &GroupFacts) -> Explanation {
+    let sentence = format!(
+        "Entry {id} is deferred: enough entries with its key or value wait already. The group reads it when they are done."
+    );
+    let next_step = "Wait. If it takes too long, explain the oldest pending entry.";
+    let related_id = group.report.oldest_pending.map(|(id, _)| id);
+    let explanation = Explanation { related_id, ..Explanation::new(Finding::Deferred, sentence, next_step) };
+    explanation.and(group.rate_limit()).and(stopped(group))
+}
+
+/// Says that the group is paused, or that its circuit breaker is open.
+fn stopped(group: &GroupFacts) -> Option<String> {
+    if group.info.paused {
+        return Some("The group is paused, so it delivers nothing.".to_owned());
+    }
+    group.open_circuit()
 }
 
 fn not_delivered(entry: &EntryFacts, estimate: u64, group: &GroupFacts) -> Explanation {
@@ -69,8 +99,10 @@ fn not_delivered(entry: &EntryFacts, estimate: u64, group: &GroupFacts) -> Expla
         }
     };
     let age = age_ms(id, group.now_ms).map(|ms| format!("It was appended {} ago.", duration(ms)));
-    let explanation = Explanation::new(Finding::NotDelivered, sentence, "Wait for a consumer to read it.").and(age);
-    match group.trend.filter(|trend| 0 < trend.read && !group.info.paused) {
+    let explanation = Explanation::new(Finding::NotDelivered, sentence, "Wait for a consumer to read it.");
+    let explanation = explanation.and(age).and(group.order());
+    let is_waiting = group.report.health == GroupHealth::Paused || waits_for_rate_limit(group);
+    match group.trend.filter(|trend| 0 < trend.read && !is_waiting) {
         Some(trend) => {
             let time = time_for(entry.exactly_before.unwrap_or(estimate), trend.read, trend);
             let reads = format!(
@@ -84,11 +116,22 @@ fn not_delivered(entry: &EntryFacts, estimate: u64, group: &GroupFacts) -> Expla
     }
 }
 
+/// A limit for each value holds back only the entries that have the stage for it.
+fn waits_for_rate_limit(group: &GroupFacts) -> bool {
+    let limit = group.info.policy.as_ref().and_then(|policy| policy.rate_limit.as_ref());
+    group.info.is_rate_limited == Some(true) && limit.is_some_and(|limit| limit.field.is_none())
+}
+
 /// Adds what keeps the group from delivering an entry that waits for a reader.
 fn with_obstacle(explanation: Explanation, group: &GroupFacts) -> Explanation {
-    if group.info.paused {
-        let explanation = explanation.and(["The group is paused, so it delivers nothing.".to_owned()]);
-        return Explanation { finding: Finding::Paused, next_step: RESUME.to_owned(), ..explanation };
+    if let Some(sentence) = stopped(group) {
+        let (finding, next_step) =
+            if group.info.paused { (Finding::Paused, RESUME) } else { (Finding::CircuitOpen, CLOSE_CIRCUIT) };
+        return Explanation { finding, next_step: next_step.to_owned(), ..explanation.and([sentence]) };
+    }
+    if waits_for_rate_limit(group) {
+        let explanation = explanation.and(group.rate_limit());
+        return Explanation { finding: Finding::RateLimited, next_step: RAISE_RATE.to_owned(), ..explanation };
     }
     match group.obstacle() {
         Some(obstacle) => {
@@ -110,8 +153,16 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
             "Let a consumer claim it (XAUTOCLAIM), or set a policy, so that the server delivers it again.",
         ),
         PendingStage::Ready => {
-            let sentence = format!("Entry {id} is ready: the next reader of the group gets it before new entries.");
+            let sentence = match group.order() {
+                Some(order) => format!("Entry {id} is ready, and waits for its turn. {order}"),
+                None => format!("Entry {id} is ready: the next reader of the group gets it before new entries."),
+            };
             with_obstacle(Explanation::new(Finding::Ready, sentence, "Wait for a consumer to read it."), group)
+        }
+        PendingStage::RateLimited { until_ms } => {
+            let left = duration(until_ms.saturating_sub(group.now_ms));
+            let sentence = format!("Entry {id} waits for the rate limit, which allows the next delivery in {left}.");
+            Explanation::new(Finding::RateLimited, sentence, RAISE_RATE).and(group.rate_limit())
         }
         PendingStage::Backoff { until_ms } => {
             let left = duration(until_ms.saturating_sub(group.now_ms));
@@ -124,9 +175,8 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
         }
         PendingStage::Held { behind } => {
             let other = behind.map_or_else(|| "another entry".to_owned(), |other| format!("entry {other}"));
-            let field = group.setting(|policy| policy.ordering_key.clone()).unwrap_or_default();
-            let field = String::from_utf8_lossy(&field);
-            let sentence = format!("Entry {id} waits behind {other}, which has the same value in the field {field:?}.");
+            let field = quoted(&group.setting(|policy| policy.ordering_key.clone()).unwrap_or_default());
+            let sentence = format!("Entry {id} waits behind {other}, which has the same value in the field {field}.");
             let next_step = format!("Explain {other}. This one follows when the earlier ones with its key are done.");
             Explanation { related_id: *behind, ..Explanation::new(Finding::Held, sentence, next_step) }
         }
@@ -156,16 +206,24 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
     if let Some((consumer, reason)) = &status.failure {
         explanation.sentences.push(last_failure(consumer.as_ref(), reason));
         explanation.consumer = explanation.consumer.or(consumer.clone());
+        explanation.reason = Some(reason.clone());
+    }
+    if status.is_suspect {
+        explanation
+            .sentences
+            .push("A lease has expired, so it is delivered alone: it may crash its consumer.".to_owned());
     }
     if status.is_redriven {
         explanation.sentences.push("It was a dead letter, and was redriven.".to_owned());
+    } else if status.is_kept {
+        explanation.sentences.push("It was removed from the stream, but the group keeps its fields.".to_owned());
     } else if !entry.exists {
         explanation
             .sentences
             .push("It was trimmed or deleted from the stream, so no consumer can get its fields again.".into());
     }
-    if group.info.paused && explanation.finding != Finding::Paused {
-        explanation.sentences.push("The group is paused, so it delivers nothing.".to_owned());
+    if !matches!(explanation.finding, Finding::Paused | Finding::CircuitOpen) {
+        explanation.sentences.extend(stopped(group));
     }
     explanation
 }
@@ -185,12 +243,16 @@ fn in_flight(id: EntryId, consumer: &ConsumerName, delivered_ms: u64, group: &Gr
                 "Its lease ends in {}, unless the consumer extends it.",
                 duration(lease_ms.saturating_sub(idle_ms))
             ),
-            "Wait for the consumer or for the end of the lease. To retry the entry now, release it (XNACK).",
+            "Wait for the consumer or for the end of the lease. To retry the entry now, fail it (XFAIL).",
         ),
         None => (
             "The group has no lease, so the entry stays there until it is acknowledged or claimed.".to_owned(),
             match idle_ms < LATE_MS {
                 true => "Wait for the consumer to acknowledge it.",
+                false if group.info.policy.is_some() => {
+                    "Check that consumer. If it is gone, fail the entry (XFAIL), so that the server delivers it again. A lease \
+                     in the policy does that by itself."
+                }
                 false => {
                     "Check that consumer. If it is gone, let another one claim the entry (XAUTOCLAIM), or set a policy with a \
                      lease, so that the server delivers it again."
@@ -222,10 +284,11 @@ fn passed(entry: &EntryFacts, group: &GroupFacts) -> Explanation {
                 consumer: consumer.clone(),
                 related_id: Some(*letter),
                 delivery_count: Some(*deliveries),
+                reason: Some(reason.clone()),
                 ..explanation.and([last_failure(consumer.as_ref(), reason)])
             };
         }
-        Letter::Absent => None,
+        Letter::Absent => missing_letters(group),
         Letter::NotAmong(count) => Some(format!(
             "It may also be a dead letter, but it is not among the {} that are closest in time.",
             number(*count)
@@ -234,20 +297,40 @@ fn passed(entry: &EntryFacts, group: &GroupFacts) -> Explanation {
             Some("It may also be a dead letter: this user may not read the dead-letter stream.".to_owned())
         }
     };
-    let explanation = match entry.exists {
-        true => Explanation::new(
-            Finding::Acknowledged,
-            format!("The group has passed entry {id}, and it is not pending."),
-            "Nothing to do. To process it again, append it again, or move the group back (XGROUP SETID).",
-        )
-        .and(["It was acknowledged, unless the group was created or moved after it, or its consumer was deleted."
-            .to_owned()]),
-        false => Explanation::new(
-            Finding::Removed,
-            format!("The stream has no entry {id}: it was trimmed or deleted, or it never existed."),
-            "Check the id. The logs of the consumers show whether they have processed it.",
-        )
-        .and(["The group has passed this id, and keeps no record of whether it was delivered.".to_owned()]),
-    };
-    explanation.and(doubt)
+    if let Some(sentence) = group.skipping() {
+        let skipped = format!("It has not delivered entry {id}, unless it did so before it was moved.");
+        return Explanation::new(Finding::Skipping, sentence, MOVE_BACK).and([skipped]);
+    }
+    if entry.is_filtered {
+        let sentence = format!("The group has passed entry {id}, which does not match its filter.");
+        let next_step = "Nothing to do. To process it, change the filter, and move the group back (XGROUP SETID).";
+        return Explanation::new(Finding::Filtered, sentence, next_step).and(doubt);
+    }
+    if !entry.exists {
+        let sentence = format!("The stream has no entry {id}: it was trimmed or deleted, or it never existed.");
+        let next_step = "Check the id. The logs of the consumers show whether they have processed it.";
+        let record = "The group has passed this id, and keeps no record of whether it was delivered.".to_owned();
+        return Explanation::new(Finding::Removed, sentence, next_step).and([record]).and(doubt);
+    }
+    let sentence = format!("The group has passed entry {id}, and it is not pending.");
+    if let Some(doubt) = doubt {
+        let next_step = "Look for its id in the dead letters, or in the logs of the consumers.";
+        let outcome = "The group keeps no record of whether a consumer has finished it.".to_owned();
+        return Explanation::new(Finding::Acknowledged, sentence, next_step).and([outcome, doubt]);
+    }
+    let next_step = "Nothing to do. To process it again, append it again, or move the group back (XGROUP SETID).";
+    let outcome = "It was acknowledged, unless the group was created or moved after it, its consumer was deleted, or an earlier \
+                   policy skipped it or made it a dead letter.";
+    Explanation::new(Finding::Acknowledged, sentence, next_step).and([outcome.to_owned()])
+}
+
+/// Says that the group has made dead letters that no search can find.
+fn missing_letters(group: &GroupFacts) -> Option<String> {
+    let counters = &group.info.counters;
+    let missing = counters.dead_lettered.saturating_sub(counters.redriven).saturating_sub(group.report.dead_letters);
+    if missing == 0 {
+        return None;
+    }
+    let letters = counted(missing, "dead letter of the group was", "dead letters of the group were");
+    Some(format!("It may be a dead letter: {letters} deleted, or put in a stream that the policy no longer names."))
 }

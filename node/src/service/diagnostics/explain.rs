@@ -2,12 +2,13 @@
 
 use millstream_streams::redis::table;
 use millstream_streams::{
-    Answer, ConsumerName, DeadLetter, Entry, EntryId, EntryStatus, GroupName, Query, RangeQuery, StreamName,
+    Answer, ConsumerName, DeadLetter, Entry, EntryId, EntryStatus, GroupHealth, GroupName, Query, RangeQuery,
+    StreamName,
 };
 
 use super::entry::{self, EntryFacts, Letter};
 use super::explanation::{Explanation, GroupFacts};
-use super::{group, trend};
+use super::{count_letters, group, trend};
 use crate::access::Caller;
 use crate::service::{Answered, Error, Result, Service};
 
@@ -39,19 +40,29 @@ impl Service {
                 let status = id.map(|id| state.entry_status(stream, group, id)).transpose()?;
                 Ok::<_, Error>((state.group_report(stream, group, now_ms)?, state.policy_info(stream, group)?, status))
             })?;
-            let trend = self.trends.sample(&report);
-            Ok::<_, Error>((GroupFacts { report, info, consumers: Vec::new(), trend, now_ms }, status))
+            let mut facts = GroupFacts { report, info, consumers: Vec::new(), trend: None, now_ms };
+            facts.trend = self.trends.sample(&facts.report, facts.backlog());
+            Ok::<_, Error>((facts, status))
         };
         let (mut facts, mut status) = read()?;
-        let needs_trend = matches!(status, None | Some(EntryStatus::NotDelivered { .. })) && !facts.info.paused;
-        if may_wait && needs_trend && 0 < facts.report.lag && facts.trend.is_none() {
+        let is_paused = facts.report.health == GroupHealth::Paused;
+        let needs_trend = matches!(status, None | Some(EntryStatus::NotDelivered { .. })) && !is_paused;
+        if may_wait && needs_trend && 0 < facts.backlog() && facts.trend.is_none() {
             tokio::time::sleep(trend::INTERVAL).await;
             (facts, status) = read()?;
         }
         facts.consumers = consumers;
+        self.count_dead_letters(std::slice::from_mut(&mut facts.report), count_letters::deadline()).await;
         let Some((id, status)) = id.zip(status) else { return Ok(group::explain(&facts)) };
 
-        let exists = !self.range_of(stream, id, id, 1).await?.entries.is_empty();
+        let found = self.range_of(stream, id, id, 1).await?.entries.pop();
+        let exists = found.is_some();
+        let is_filtered = found
+            .as_ref()
+            .zip(facts.info.policy.as_ref())
+            .is_some_and(|(entry, policy)| !policy.accepts(&entry.fields));
+        let is_deferred = status == EntryStatus::Passed
+            && found.is_some_and(|entry| self.replica.with_state(|state| state.is_deferred(stream, group, &entry)));
         let exactly_before = match status {
             EntryStatus::NotDelivered { position, before } if before <= COUNTED_EXACTLY_MAX.into() => {
                 let read = self.range_of(stream, position.next().unwrap_or(id), id, COUNTED_EXACTLY_MAX + 1).await?;
@@ -60,10 +71,10 @@ impl Service {
             _ => None,
         };
         let letter = match status {
-            EntryStatus::Passed => self.find_dead_letter(caller, &facts, id).await?,
+            EntryStatus::Passed if !is_deferred => self.find_dead_letter(caller, &facts, id).await?,
             _ => Letter::Absent,
         };
-        Ok(entry::explain(&EntryFacts { id, status, exists, exactly_before, letter }, &facts))
+        Ok(entry::explain(&EntryFacts { id, status, exists, is_filtered, is_deferred, exactly_before, letter }, &facts))
     }
 
     async fn range_of(&self, stream: &StreamName, start: EntryId, end: EntryId, count: u32) -> Result<Answered> {
@@ -73,8 +84,8 @@ impl Service {
 
     /// No index leads from an entry to its dead letter. But that is usually appended soon after the time in the entry's id.
     async fn find_dead_letter(&self, caller: &Caller, facts: &GroupFacts, id: EntryId) -> Result<Letter> {
-        let letters = facts.setting(|policy| policy.dead_letter_stream.clone());
-        let Some(letters) = letters.filter(|_| 0 < facts.info.counters.dead_lettered) else {
+        let has_letters = 0 < facts.report.dead_letters || 0 < facts.info.counters.dead_lettered;
+        let Some(letters) = facts.report.dead_letter_stream.as_ref().filter(|_| has_letters) else {
             return Ok(Letter::Absent);
         };
         let stream = &facts.report.stream;

@@ -1,25 +1,41 @@
 //! Explains a group: whether it catches up, and what holds it back.
 
 use millstream_proto::v1::Finding;
-use millstream_streams::{GroupHealth, GroupReport, InFlight, LATE_MS, PolicyInfo};
+use millstream_streams::{GroupHealth, GroupReport, InFlight, PolicyInfo};
 
-use super::explanation::{Explanation, GroupFacts, RESUME, rate, time_for, trend_time};
+use super::explanation::{
+    CLOSE_CIRCUIT, Explanation, GroupFacts, MOVE_BACK, RAISE_RATE, RESUME, rate, time_for, trend_time,
+};
 use super::words::{counted, duration, number};
 
 /// A shorter delivery is not worth a sentence.
 const SLOW_MS: u64 = 1_000;
 
 pub(super) fn explain(facts: &GroupFacts) -> Explanation {
-    let GroupReport { health, lag, missed, dead_letters, ref longest_delivery, .. } = facts.report;
-    let mut explanation = if health == GroupHealth::Paused {
+    let GroupReport { is_paused, missed, dead_letters, ref longest_delivery, .. } = facts.report;
+    let mut explanation = if is_paused {
         Explanation::new(Finding::Paused, "The group is paused, so it delivers nothing.", RESUME).and([waiting(facts)])
-    } else if let Some(delivery) = longest_delivery.as_ref().filter(|delivery| LATE_MS <= delivery.idle_ms) {
+    } else if let Some(sentence) = facts.open_circuit() {
+        Explanation::new(Finding::CircuitOpen, sentence, CLOSE_CIRCUIT).and([waiting(facts)])
+    } else if let Some(sentence) = facts.skipping() {
+        Explanation::new(Finding::Skipping, sentence, MOVE_BACK)
+    } else if let Some(delivery) = longest_delivery.as_ref().filter(|delivery| delivery.is_overdue) {
         held_back(facts, delivery)
-    } else if lag == 0 {
+    } else if is_rate_limited(facts) {
+        let explanation = Explanation::new(Finding::RateLimited, "The group waits for its rate limit.", RAISE_RATE);
+        explanation.and(facts.rate_limit()).and([waiting(facts)])
+    } else if facts.backlog() == 0 {
         without_lag(facts)
     } else {
         with_lag(facts)
     };
+    if explanation.finding != Finding::Skipping {
+        explanation.sentences.extend(facts.skipping());
+    }
+    if let Some(deferred) = facts.info.deferred.filter(|deferred| 0 < *deferred) {
+        let entries = counted(deferred, "entry is", "entries are");
+        explanation.sentences.push(format!("{entries} deferred, because enough with the same key or value wait."));
+    }
     if 0 < missed {
         let entries = counted(missed, "entry was", "entries were");
         explanation.sentences.push(format!("{entries} trimmed or deleted before the group reached them."));
@@ -34,6 +50,12 @@ pub(super) fn explain(facts: &GroupFacts) -> Explanation {
     explanation
 }
 
+/// A limit that is used up is no reason to wait if no entry needs a delivery.
+fn is_rate_limited(facts: &GroupFacts) -> bool {
+    let has_entries = 0 < facts.report.lag || facts.info.in_flight < facts.report.pending;
+    facts.info.is_rate_limited == Some(true) && has_entries
+}
+
 fn waiting(facts: &GroupFacts) -> String {
     let GroupReport { lag, pending, .. } = facts.report;
     format!(
@@ -43,13 +65,16 @@ fn waiting(facts: &GroupFacts) -> String {
     )
 }
 
-fn held_back(facts: &GroupFacts, InFlight { id, consumer, idle_ms }: &InFlight) -> Explanation {
+fn held_back(facts: &GroupFacts, InFlight { id, consumer, idle_ms, .. }: &InFlight) -> Explanation {
     let sentence =
         format!("Consumer {consumer:?} holds the group back: it has had entry {id} for {}.", facts.time_held(*idle_ms));
     let silence =
         facts.silence_ms(consumer).map(|ms| format!("That consumer has not tried to read for {}.", duration(ms)));
-    let next_step = match facts.setting(|policy| policy.lease_ms) {
-        Some(_) => "Check that consumer. Release the entry (XNACK), or wait for the end of its lease.",
+    let next_step = match facts.info.policy {
+        Some(_) => {
+            "Check that consumer. If it is gone, fail its entries (XFAIL), so that the server delivers them again. A lease in \
+             the policy does that by itself."
+        }
         None => {
             "Check that consumer. If it is gone, let another one claim its entries (XAUTOCLAIM), or set a policy with a lease, so \
              that the server delivers them again."
@@ -71,7 +96,7 @@ fn without_lag(facts: &GroupFacts) -> Explanation {
     let pending = counted(pending, "entry is", "entries are");
     if health < GroupHealth::Behind {
         let sentence = format!("The group is up to date: it has read all entries, and {pending} pending.");
-        return Explanation::new(Finding::UpToDate, sentence, "Nothing to do.");
+        return Explanation::new(Finding::UpToDate, sentence, "Nothing to do.").and(stages(facts));
     }
     let finding = if health == GroupHealth::Stuck { Finding::Stuck } else { Finding::Behind };
     let sentence =
@@ -101,7 +126,8 @@ fn stages(facts: &GroupFacts) -> Option<String> {
 }
 
 fn with_lag(facts: &GroupFacts) -> Explanation {
-    let GroupReport { health, lag, ref longest_delivery, .. } = facts.report;
+    let GroupReport { health, ref longest_delivery, .. } = facts.report;
+    let lag = facts.backlog();
     let entries = counted(lag, "entry", "entries");
     let slowest = longest_delivery.as_ref().filter(|delivery| SLOW_MS <= delivery.idle_ms);
     let explanation = match (facts.trend.filter(|trend| 0 < trend.read), facts.obstacle()) {
@@ -146,7 +172,7 @@ fn with_lag(facts: &GroupFacts) -> Explanation {
             }
         }
     };
-    let Some(InFlight { id, consumer, idle_ms }) = slowest else { return explanation };
+    let Some(InFlight { id, consumer, idle_ms, .. }) = slowest else { return explanation };
     let sentence =
         format!("The slowest consumer is {consumer:?}: it has had entry {id} for {}.", facts.time_held(*idle_ms));
     Explanation { consumer: Some(consumer.clone()), related_id: Some(*id), ..explanation.and([sentence]) }

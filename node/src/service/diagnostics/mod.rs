@@ -3,13 +3,17 @@
 //! - [`explain`] collects the facts about an entry or a group; [`entry`] and [`group`] turn them into an [`Explanation`].
 //! - [`report`] compares the groups of all streams, and [`report_cache`] limits how often it examines very many.
 //! - [`trend`] remembers earlier lags. [`browse`] reads for the console, and [`nodes`] asks the members about themselves.
+//! - [`examine`] passes over a range of entries, and [`count_letters`] uses it to update the [`letter_counts`].
 //! - [`warnings`] says what endangers the cluster.
 
 mod browse;
+mod count_letters;
 mod entry;
+mod examine;
 mod explain;
 mod explanation;
 mod group;
+mod letter_counts;
 mod nodes;
 mod report;
 mod report_cache;
@@ -17,8 +21,9 @@ mod trend;
 mod warnings;
 pub(crate) mod words;
 
-pub(crate) use browse::Searched;
+pub(crate) use examine::{Amount, Examined};
 pub(crate) use explanation::Explanation;
+pub(super) use letter_counts::LetterCounts;
 pub(crate) use nodes::{ClusterView, NodeView};
 pub(crate) use report_cache::Report;
 pub(super) use report_cache::ReportCache;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use millstream_streams::redis::table;
 use millstream_streams::{GroupHealth, GroupReport, ReportCursor, ReportPage, ReportQuery, StreamName};
 
+use super::count_letters;
 use super::report_cache::{Report, Request};
 use crate::access::Caller;
 use crate::service::{Result, Service};
@@ -31,8 +32,10 @@ impl Service {
     async fn compute_report(&self, caller: &Caller, prefix: Option<&StreamName>, count: usize) -> Report {
         let mut report = Report { time_ms: self.now_ms(), ..Report::default() };
         let mut after = None;
+        let deadline = count_letters::deadline();
         loop {
-            let page = self.report_step(caller, prefix, after.as_ref(), usize::MAX);
+            let mut page = self.report_step(caller, prefix, after.as_ref(), usize::MAX);
+            self.count_dead_letters(&mut page.groups, deadline).await;
             let totals = &mut report.totals;
             totals.streams += page.streams;
             totals.entries_added = totals.entries_added.saturating_add(page.entries_added);
@@ -68,8 +71,10 @@ impl Service {
         caller.check(const { table::named("xinfo|groups") }, [].into_iter())?;
         let mut groups = Vec::new();
         let mut work = 0;
+        let deadline = count_letters::deadline();
         loop {
-            let page = self.report_step(caller, prefix, after.as_ref(), count - groups.len());
+            let mut page = self.report_step(caller, prefix, after.as_ref(), count - groups.len());
+            self.count_dead_letters(&mut page.groups, deadline).await;
             groups.extend(page.groups);
             work += page.work;
             after = page.next;

@@ -41,10 +41,10 @@ impl Trends {
         Self(Mutex::new(samples))
     }
 
-    /// Adds a sample. Returns `None` if there is no earlier one to compare it with.
-    pub(super) fn sample(&self, report: &GroupReport) -> Option<Trend> {
+    /// Adds a sample with the entries that wait as its `lag`. Returns `None` if there is no earlier one to compare it with.
+    pub(super) fn sample(&self, report: &GroupReport, lag: u64) -> Option<Trend> {
         let now = Instant::now();
-        let &GroupReport { entries_added, lag, .. } = report;
+        let entries_added = report.entries_added;
         let mut groups = self.0.lock();
         let samples = groups.get_or_insert_mut((report.stream.clone(), report.group.clone()), VecDeque::new);
         // The counter falls if the stream was deleted and created again.

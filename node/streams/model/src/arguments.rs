@@ -24,6 +24,7 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
         Command::DeleteEntries(DeleteEntries { ids, .. })
         | Command::Ack(Ack { ids, .. })
         | Command::CancelScheduled(CancelScheduled { tickets: ids, .. })
+        | Command::RunScheduled(RunScheduled { tickets: ids, .. })
         | Command::AckAndDelete(AckAndDelete { ids, .. }) => {
             require(!ids.is_empty(), invalid());
             require(ids_fit(ids), too_large(IDS_MAX as u64));
@@ -75,7 +76,8 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
             require(!timers.is_empty(), invalid());
             require(timers.len() <= limits::TIMERS_MAX, too_large(limits::TIMERS_MAX as u64));
         }
-        Command::SetPolicy(SetPolicy { stream, policy: Some(policy), .. }) => {
+        Command::SetPolicy(SetPolicy { policy: None, update, .. }) => require(update.is_none(), invalid()),
+        Command::SetPolicy(SetPolicy { stream, policy: Some(policy), update, .. }) => {
             let (min_ms, max_ms) = policy.backoff.map(|backoff| (backoff.min_ms, backoff.max_ms)).unzip();
             let counts = [policy.max_deliveries, policy.max_in_flight, policy.max_in_flight_per_consumer];
             for (numbers, limit) in [([policy.lease_ms, min_ms, max_ms], POLICY_MS_MAX), (counts, DELIVERY_COUNT_MAX)] {
@@ -83,7 +85,20 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
                 require(numbers.iter().all(|number| *number <= Some(limit)), too_large(limit));
             }
             require(min_ms <= max_ms, invalid());
-            require(policy.max_deliveries.is_none() || policy.dead_letter_stream.is_some(), invalid());
+            require(update.is_some() || crate::flow::is_coherent(policy), invalid());
+            let rate = policy.rate_limit.as_ref();
+            for (number, limit) in [
+                (policy.jitter_percent, 100),
+                (policy.circuit_breaker.map(|breaker| breaker.failures), DELIVERY_COUNT_MAX),
+                (policy.circuit_breaker.map(|breaker| breaker.pause_ms), POLICY_MS_MAX),
+                (rate.map(|rate| rate.entries), limits::RATE_ENTRIES_MAX),
+                (rate.map(|rate| rate.period_ms), POLICY_MS_MAX),
+                (rate.and_then(|rate| rate.burst), rate.map_or(0, |rate| rate.entries)),
+                (policy.lookahead, limits::LOOKAHEAD_MAX),
+            ] {
+                require(number != Some(0), invalid());
+                require(number <= Some(limit), too_large(limit));
+            }
             require(policy.dead_letter_stream.as_ref() != Some(stream), invalid());
             let key_bytes = policy.ordering_key.as_ref().map(Vec::len);
             require(key_bytes != Some(0), invalid());
@@ -93,6 +108,8 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
             require(!settlements.is_empty(), invalid());
             require(settlements.len() <= IDS_MAX, too_large(IDS_MAX as u64));
             for settlement in settlements {
+                require(settlement.delay_ms.is_none() || matches!(settlement.action, SettleAction::Fail(_)), invalid());
+                require(settlement.delay_ms <= Some(POLICY_MS_MAX), too_large(POLICY_MS_MAX));
                 if let SettleAction::Fail(reason) | SettleAction::Reject(reason) = &settlement.action {
                     require(reason.len() <= REASON_BYTES_MAX, too_large(REASON_BYTES_MAX as u64));
                 }

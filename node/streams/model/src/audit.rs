@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use millstream_streams::*;
 
+use crate::flow::passes;
 use crate::policy::open_letter;
 
 /// What has happened to the entries of one group.
@@ -26,6 +27,8 @@ pub struct Audit {
     /// The fields of the scheduled entries by their tickets. They must be unique.
     scheduled: BTreeMap<EntryId, Fields>,
     cancelled: BTreeSet<EntryId>,
+    /// Tickets whose entries may be appended before they are due.
+    run_early: BTreeSet<EntryId>,
 }
 
 fn require(holds: bool, problem: impl FnOnce() -> String) -> Result<(), String> {
@@ -41,8 +44,8 @@ fn entries(state: &State, stream: &StreamName) -> Vec<Entry> {
 impl Audit {
     /// Starts before the group has read an entry.
     pub fn new(stream: StreamName, group: GroupName) -> Audit {
-        let (deliveries, acknowledged, finished, pending, scheduled, cancelled) = Default::default();
-        Audit { stream, group, deliveries, acknowledged, finished, pending, scheduled, cancelled }
+        let (deliveries, acknowledged, finished, pending, scheduled, cancelled, run_early) = Default::default();
+        Audit { stream, group, deliveries, acknowledged, finished, pending, scheduled, cancelled, run_early }
     }
 
     /// The entries that were acknowledged so far.
@@ -72,6 +75,8 @@ impl Audit {
         if own.is_empty() && !matches!(reply, Reply::TimersFired(TimersFired { deliveries: Some(_), .. })) {
             return Ok(());
         }
+        let is_repetition =
+            matches!(command, Command::ReadGroup(read) if read.streams.iter().all(|it| it.from != GroupReadFrom::New));
         let delivered: Vec<_> = own.into_iter().flat_map(|(part, reply)| self.record(part, reply)).collect();
         let entries = entries(state, &self.stream);
         self.check_schedule(&entries, state)?;
@@ -85,6 +90,12 @@ impl Audit {
         require(!paused || delivered.is_empty(), || format!("the paused group delivered {delivered:?}"))?;
         for id in &delivered {
             require(!self.acknowledged.contains(id), || format!("{id} was delivered after its acknowledgement"))?;
+            let is_filtered = entries.iter().any(|entry| entry.id == *id && !passes(&policy, &entry.fields));
+            require(!is_filtered, || format!("{id} was delivered although it does not pass the filter"))?;
+            // Neither a read within the lease nor a failure while the circuit breaker is open counts.
+            if is_repetition && state.is_upgraded() || policy.circuit_breaker.is_some() {
+                continue;
+            }
             let count = self.deliveries.entry(*id).or_default();
             *count += 1;
             require(policy.max_deliveries.is_none_or(|max| *count <= max), || format!("{id} had {count} deliveries"))?;
@@ -125,6 +136,7 @@ impl Audit {
             (Command::ScheduleEntry(schedule), Reply::EntryScheduled(scheduled)) => {
                 self.scheduled.insert(scheduled.ticket, schedule.fields.clone());
             }
+            (Command::RunScheduled(run), _) => self.run_early.extend(&run.tickets),
             (Command::CancelScheduled(cancel), Reply::ScheduledCancelled(done)) if done.cancelled > 0 => {
                 self.cancelled.extend(&cancel.tickets);
             }
@@ -133,17 +145,22 @@ impl Audit {
         Vec::new()
     }
 
-    /// Each entry that the group has read is acknowledged, pending, or in the dead-letter stream exactly once.
+    /// Each entry that the group has read is acknowledged, pending, deferred, or in the dead-letter stream exactly once.
     fn check_places(&mut self, policy: &Policy, all: &[Entry], state: &State) -> Result<(), String> {
         let letters = policy.dead_letter_stream.iter().flat_map(|stream| entries(state, stream));
         let dead: Vec<_> =
             letters.filter_map(|it| Some(open_letter(&it.fields, &self.stream, &self.group)?.0)).collect();
         let groups = state.groups(&self.stream, None, 1_000).unwrap();
         let position = groups.iter().find(|info| info.group == self.group).unwrap().last_delivered_id;
-        for Entry { id, .. } in all {
+        for entry @ Entry { id, fields } in all {
+            if !passes(policy, fields) {
+                self.finished.insert(*id);
+                continue;
+            }
             let (is_acknowledged, is_pending) = (self.acknowledged.contains(id), self.pending.contains(id));
             let letters = dead.iter().filter(|dead| *dead == id).count();
-            let places = usize::from(is_acknowledged) + usize::from(is_pending) + letters;
+            let is_deferred = *id <= position && !is_pending && state.is_deferred(&self.stream, &self.group, entry);
+            let places = usize::from(is_acknowledged) + usize::from(is_pending || is_deferred) + letters;
             require(places == usize::from(*id <= position), || {
                 format!(
                     "{id}: acknowledged {is_acknowledged}, pending {is_pending}, {letters} dead letters; read to {position}"
@@ -183,7 +200,8 @@ impl Audit {
         let latest_ms = state.time_offset().to_unix(state.clock_ms()) + state.set_back_ms();
         for (ticket, fields) in &self.scheduled {
             let ids: Vec<_> = all.iter().filter(|entry| entry.fields == *fields).map(|entry| entry.id).collect();
-            let may_exist = ticket.ms <= latest_ms && !self.cancelled.contains(ticket);
+            let may_exist =
+                (ticket.ms <= latest_ms || self.run_early.contains(ticket)) && !self.cancelled.contains(ticket);
             require(ids.len() <= usize::from(may_exist), || format!("{ticket} is {ids:?} at {latest_ms}"))?;
             waiting += u64::from(ids.is_empty() && !self.cancelled.contains(ticket));
         }

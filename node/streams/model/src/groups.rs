@@ -7,13 +7,13 @@ use crate::budget::Budget;
 use crate::lag::entries_read_after;
 use crate::outcome::Step;
 use crate::policy::{Failure, count_after};
-use crate::state::{Corners, Group, Model, Pending, Stream, Wait};
+use crate::state::{Corners, Group, Model, Pending, Stream};
 
-fn packed_len(fields: &Fields) -> u64 {
+pub(crate) fn packed_len(fields: &Fields) -> u64 {
     fields.packed_len() as u64
 }
 
-fn one_more(delivery_count: u64) -> u64 {
+pub(crate) fn one_more(delivery_count: u64) -> u64 {
     if delivery_count == DELIVERY_COUNT_MAX { delivery_count } else { delivery_count + 1 }
 }
 
@@ -53,6 +53,7 @@ impl Model {
         let backwards = last_id < group.last_id;
         if (last_id, entries_read) != (group.last_id, group.entries_read) {
             (group.last_id, group.entries_read) = (last_id, entries_read);
+            group.flow.deferred.clear();
             stream.last_change_index = index;
         }
         if backwards {
@@ -90,7 +91,7 @@ impl Model {
     /// XGROUP DELCONSUMER: discards the consumer's pending entries. With a policy, their deliveries fail instead.
     pub(crate) fn delete_consumer(&mut self, index: u64, command: &DeleteConsumer) -> Step<ConsumerDeleted> {
         let DeleteConsumer { stream: name, group, consumer } = command;
-        let failure = Failure { mode: NackMode::Fail, reason: "consumer deleted", now_ms: self.clock_ms };
+        let failure = Failure { mode: NackMode::Fail, reason: "consumer deleted", delay_ms: None };
         let stream = self.named_stream(name)?;
         let group = stream.groups.get_mut(group).ok_or_else(|| group_not_found(name, group))?;
         let own: Vec<Pending> = group.of_consumer(consumer).into_iter().cloned().collect();
@@ -121,7 +122,7 @@ impl Model {
         let now_ms = self.clock_ms;
         let count = if *count == 0 { COUNT_MAX as usize } else { *count as usize };
         let mut budget = Budget::new((*total_max).into(), *bytes_max, &mut self.shared);
-        let mut deliveries = Vec::new();
+        let mut deliveries: Vec<Delivery> = Vec::new();
         for GroupRead { stream, from } in streams {
             let stream = self.streams.get_mut(stream).unwrap();
             stream.last_change_index = index;
@@ -133,6 +134,11 @@ impl Model {
             let delivery = match from {
                 _ if reader.group.paused => {
                     reader.corners.reach("policy: a paused group was read");
+                    Delivery::default()
+                }
+                GroupReadFrom::New
+                    if reader.group.policy.is_some() && deliveries.iter().any(|it| it.is_suspect.is_some()) =>
+                {
                     Delivery::default()
                 }
                 GroupReadFrom::New if reader.group.policy.is_some() => {
@@ -206,7 +212,7 @@ impl Model {
 
     /// XNACK.
     pub(crate) fn nack(&mut self, index: u64, command: &Nack) -> Step<Nacked> {
-        let Nack { stream: name, group: group_name, ids, mode, delivery_count, force, skip_released } = command;
+        let Nack { stream: name, group: group_name, ids, mode, delivery_count, force, skip_released, .. } = command;
         let missing = || group_not_found(name, group_name);
         let stream = self.streams.get_mut(name).ok_or_else(missing)?;
         let mut group = stream.groups.remove(group_name).ok_or_else(missing)?;
@@ -215,6 +221,10 @@ impl Model {
             let is_released = group.pending.iter().any(|pending| pending.id == *id && pending.consumer.is_none());
             if is_released && *skip_released == Some(true) {
                 self.corners.reach("4.14 passed over what was given back");
+                continue;
+            }
+            if group.ignores(command, *id) {
+                self.corners.reach("policy: a release may have been late");
                 continue;
             }
             let count = match group.find(*id) {
@@ -230,7 +240,7 @@ impl Model {
                 }
                 None => continue,
             };
-            let failure = Failure { mode: *mode, reason: "released", now_ms: self.clock_ms };
+            let failure = Failure { mode: *mode, reason: "released", delay_ms: None };
             group.fail(*id, delivery_count.unwrap_or(count_after(*mode, count)), failure);
             released += 1;
         }
@@ -299,6 +309,9 @@ impl Model {
                 }
                 None => continue,
             };
+            if !ids_only && group.is_suspect(*id) && claimed.iter().any(|id| group.is_suspect(*id)) {
+                continue;
+            }
             if !group.may_claim(*id, consumer, !ids_only, &mut self.corners) {
                 continue;
             }
@@ -362,6 +375,9 @@ impl Model {
             group.discard(*id, &mut self.corners);
         }
         for pending in found {
+            if !ids_only && group.is_suspect(pending.id) && reply.ids.iter().any(|id| group.is_suspect(*id)) {
+                continue;
+            }
             if group.may_claim(pending.id, consumer, !ids_only, &mut self.corners) {
                 let delivery_count = if *ids_only { pending.delivery_count } else { one_more(pending.delivery_count) };
                 group.put(pending.id, Some(consumer), now_ms, delivery_count);
@@ -388,13 +404,13 @@ impl Stream {
 }
 
 /// The read of one stream by a group.
-struct Reader<'a, 'b> {
-    stream: &'a Stream,
-    group: &'a mut Group,
-    consumer: &'a ConsumerName,
-    now_ms: u64,
-    budget: &'a mut Budget<'b>,
-    corners: &'a mut Corners,
+pub(crate) struct Reader<'a, 'b> {
+    pub(crate) stream: &'a Stream,
+    pub(crate) group: &'a mut Group,
+    pub(crate) consumer: &'a ConsumerName,
+    pub(crate) now_ms: u64,
+    pub(crate) budget: &'a mut Budget<'b>,
+    pub(crate) corners: &'a mut Corners,
 }
 
 impl Reader<'_, '_> {
@@ -404,11 +420,13 @@ impl Reader<'_, '_> {
         let own: Vec<Pending> = self.group.by_id().into_iter().filter(own).cloned().collect();
         let mut delivery = Delivery::default();
         let mut live = Vec::new();
-        for pending in own {
+        let counted: Vec<_> = own.iter().map(|pending| self.group.counts_repetition(pending)).collect();
+        for (pending, counts) in own.into_iter().zip(counted) {
             if delivery.ids.len() == count || self.budget.cut {
                 break;
             }
-            if self.group.give_up_if_exhausted(pending.id, self.corners) {
+            self.corners.reach_if(!counts, "policy: a repeated read did not count");
+            if counts && self.group.give_up_if_exhausted(pending.id, self.corners) {
                 continue;
             }
             let fields = self.group.fields(self.stream, pending.id);
@@ -418,96 +436,12 @@ impl Reader<'_, '_> {
             }
             delivery.ids.push(pending.id);
             self.corners.reach_if(fields.is_none(), "4.11 history of a dangling one");
-            live.extend(fields.and(Some(pending)));
+            live.extend(fields.and(counts.then_some(pending)));
         }
         for pending in live {
             self.group.put(pending.id, Some(self.consumer), self.now_ms, one_more(pending.delivery_count));
         }
         delivery
-    }
-
-    /// With a policy: the entries that wait for a reader, then idle ones if requested, then new ones.
-    fn deliver_by_policy(&mut self, wanted: usize, min_idle_ms: Option<u64>, no_ack: bool) -> Delivery {
-        let count = self.group.capacity(self.consumer).min(wanted as u64) as usize;
-        self.corners.reach_if(count == 0, "policy: a read reached a limit in flight");
-        let (mut again, mut last) = (Vec::new(), None);
-        // Discarding an entry can make the next one with its key ready.
-        while again.len() < count
-            && let Some(id) = self.group.waiting_for(Wait::Reader).into_iter().find(|id| Some(*id) > last)
-            && self.select_again(id, &mut again)
-        {
-            last = Some(id);
-        }
-        let is_idle =
-            |it: &&Pending| it.consumer.is_some() && min_idle_ms.is_some_and(|ms| self.now_ms - it.delivered_ms >= ms);
-        let idle: Vec<_> =
-            self.group.pending.iter().filter(is_idle).take(count - again.len()).map(|it| it.id).collect();
-        for id in idle {
-            if !self.select_again(id, &mut again) {
-                break;
-            }
-        }
-        let new = self.select_new(count - again.len());
-        let mut delivery = Delivery::default();
-        let previous =
-            |it: &Pending| Redelivery { idle_ms: self.now_ms - it.delivered_ms, delivery_count: it.delivery_count };
-        delivery.claimed = again.iter().map(previous).collect();
-        for Pending { id, delivery_count, key, .. } in again.into_iter().chain(new) {
-            let pending = self.group.put(id, Some(self.consumer), self.now_ms, one_more(delivery_count));
-            pending.key = key;
-            delivery.first_token.get_or_insert(pending.token);
-            delivery.ids.push(id);
-            self.group.activate(self.consumer, self.now_ms);
-        }
-        // A redriven entry that is no longer in the stream stays pending, because the reply needs its copy.
-        for id in delivery.ids.iter().filter(|id| no_ack && self.stream.is_live(**id)) {
-            self.group.take(*id);
-        }
-        delivery
-    }
-
-    /// Adds a pending entry to `selected`, unless it was deleted or has no deliveries left. Returns false if the reply is full.
-    fn select_again(&mut self, id: EntryId, selected: &mut Vec<Pending>) -> bool {
-        if self.budget.cut {
-            return false;
-        }
-        let Some(fields) = self.group.fields(self.stream, id) else {
-            self.group.discard(id, self.corners);
-            return true;
-        };
-        if self.group.give_up_if_exhausted(id, self.corners) {
-            return true;
-        }
-        let fits = self.budget.admit(packed_len(&fields));
-        self.corners.reach_if(fits && !self.stream.is_live(id), "policy: a redriven entry was delivered from its copy");
-        selected.extend(self.group.find(id).filter(|_| fits).cloned());
-        fits
-    }
-
-    /// Selects new entries and moves the position. An entry whose ordering key is in use becomes pending without a delivery.
-    fn select_new(&mut self, count: usize) -> Vec<Pending> {
-        let (mut selected, after) = (Vec::<Pending>::new(), self.group.last_id);
-        for &Entry { id, ref fields } in self.stream.entries.iter().filter(|entry| entry.id > after) {
-            if selected.len() == count || self.budget.cut {
-                break;
-            }
-            let key = self.group.key_of(fields);
-            if self.group.find(id).is_some() {
-                self.corners.reach("policy: a read skipped a new entry that is pending");
-            } else if self.group.has_key(key.as_ref()) || (key.is_some() && selected.iter().any(|it| it.key == key)) {
-                self.corners.reach("policy: an entry was held back");
-                let held = self.group.put(id, None, 0, 0);
-                (held.wait, held.key) = (Some(Wait::Key), key);
-            } else if self.budget.admit(packed_len(fields)) {
-                self.corners.reach_if(self.group.is_ordered() && key.is_none(), "policy: an entry had no key");
-                selected.push(Pending { id, key, ..Pending::default() });
-            } else {
-                break;
-            }
-            self.group.entries_read = entries_read_after(self.stream, self.group, id);
-            self.group.last_id = id;
-        }
-        selected
     }
 
     /// "CLAIM min-idle".

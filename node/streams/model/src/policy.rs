@@ -3,6 +3,8 @@
 use millstream_streams::limits::{DELIVERY_COUNT_MAX, FIRED_ENTRIES_MAX};
 use millstream_streams::*;
 
+use crate::flow::{is_coherent, turn_field, with_jitter};
+use crate::flow_state::Flow;
 use crate::outcome::{Step, invalid};
 use crate::state::{Corners, Group, Model, Pending, Stream, Wait};
 
@@ -11,7 +13,8 @@ use crate::state::{Corners, Group, Model, Pending, Stream, Wait};
 pub(crate) struct Failure<'a> {
     pub(crate) mode: NackMode,
     pub(crate) reason: &'a str,
-    pub(crate) now_ms: u64,
+    /// Replaces the backoff.
+    pub(crate) delay_ms: Option<u64>,
 }
 
 pub(crate) fn count_after(mode: NackMode, count: u64) -> u64 {
@@ -45,7 +48,44 @@ impl Group {
 
     /// Returns true if an entry waits for something other than a reader.
     pub(crate) fn is_waiting(&self, id: EntryId) -> bool {
-        self.find(id).and_then(|pending| pending.wait).is_some_and(|wait| wait != Wait::Reader)
+        self.find(id).is_some_and(|it| it.wait.is_some_and(|wait| wait != Wait::Reader || it.place.is_some()))
+    }
+
+    /// The consumer of an entry's last failure, if that did not report it.
+    fn silent_consumer(&self, id: EntryId) -> Option<&str> {
+        let [consumer, _, reason] = self.find(id)?.failure.as_ref()?;
+        (self.is_upgraded && (reason == "lease expired" || reason == "consumer deleted")).then_some(consumer)
+    }
+
+    /// Returns true if an entry may have crashed its last consumer.
+    pub(crate) fn is_suspect(&self, id: EntryId) -> bool {
+        self.silent_consumer(id).is_some()
+    }
+
+    /// Returns true if an XNACK has no effect on an entry, because it may be meant for an earlier delivery.
+    pub(crate) fn ignores(&self, nack: &Nack, id: EntryId) -> bool {
+        let Some(pending) = self.find(id).filter(|_| self.is_upgraded && self.policy.is_some() && !nack.force) else {
+            return false;
+        };
+        match &pending.consumer {
+            None => nack.mode != NackMode::Fatal,
+            Some(owner) => {
+                nack.consumer.as_ref() != Some(owner) && self.silent_consumer(id).is_some_and(|it| it != owner.as_str())
+            }
+        }
+    }
+
+    /// The backoff after a delivery, without jitter.
+    fn backoff_ms(&self, count: u64) -> Option<u64> {
+        let Backoff { min_ms, max_ms } = self.policy.as_ref()?.backoff?;
+        Some((1..count.min(64)).fold(min_ms, |pause, _| (2 * pause).min(max_ms)))
+    }
+
+    /// Returns true if it is a delivery when a consumer reads its own pending entry again.
+    pub(crate) fn counts_repetition(&self, pending: &Pending) -> bool {
+        let Some(policy) = self.policy.as_ref().filter(|_| self.is_upgraded) else { return true };
+        let has_waited = pending.delivered_ms + self.backoff_ms(pending.delivery_count).unwrap_or(0) <= self.now_ms;
+        policy.lease_ms.is_none() && !self.is_circuit_open() && has_waited
     }
 
     pub(crate) fn is_exhausted(&self, count: u64) -> bool {
@@ -70,35 +110,40 @@ impl Group {
     /// How many more entries the consumer may get.
     pub fn capacity(&self, consumer: &ConsumerName) -> u64 {
         let limit = self.policy.as_ref().and_then(|policy| policy.max_in_flight).unwrap_or(u64::MAX);
-        if self.paused { 0 } else { limit.saturating_sub(self.in_flight()).min(self.own_capacity(consumer)) }
+        let limit = limit.saturating_sub(self.in_flight()).min(self.flow_capacity());
+        if self.paused { 0 } else { limit.min(self.own_capacity(consumer)) }
     }
 
     /// Releases an entry with a new delivery count. With a policy, the entry then waits.
-    pub(crate) fn fail(&mut self, id: EntryId, count: u64, Failure { mode, reason, now_ms }: Failure<'_>) {
+    pub(crate) fn fail(&mut self, id: EntryId, count: u64, Failure { mode, reason, delay_ms }: Failure<'_>) {
         let before = self.find(id).cloned().unwrap_or_default();
-        let is_exhausted = self.is_exhausted(count);
-        let backoff = self.policy.as_ref().map(|policy| policy.backoff);
-        let pending = self.put(id, None, 0, count);
-        let Some(backoff) = backoff else { return };
+        let is_excused = before.consumer.is_some() && mode == NackMode::Fail && self.is_circuit_open();
+        let count = count.saturating_sub(is_excused.into());
+        self.put(id, None, 0, count);
+        let Some(policy) = &self.policy else { return };
         if matches!(before.wait, Some(Wait::Key | Wait::DeadLetter)) {
             return;
         }
-        pending.wait = Some(match (mode, backoff) {
-            _ if is_exhausted || mode == NackMode::Fatal => Wait::DeadLetter,
-            (NackMode::Fail, Some(Backoff { min_ms, max_ms })) => {
-                Wait::Backoff(now_ms + (1..count.min(64)).fold(min_ms, |pause, _| (2 * pause).min(max_ms)))
-            }
+        let pause_ms = delay_ms.or(self.backoff_ms(count).map(|pause_ms| with_jitter(policy, pause_ms, id, count)));
+        let wait = match (mode, pause_ms) {
+            _ if self.is_exhausted(count) || mode == NackMode::Fatal => Wait::DeadLetter,
+            (NackMode::Fail, Some(pause_ms)) if delay_ms != Some(0) => Wait::Backoff(self.now_ms + pause_ms),
             _ => Wait::Reader,
-        });
+        };
+        let pending = self.find_mut(id).unwrap();
+        pending.wait = Some(wait);
         let consumer = before.consumer.as_ref().map(ToString::to_string);
         let consumer = consumer.or(before.failure.map(|[consumer, ..]| consumer)).unwrap_or_default();
         pending.failure = Some([consumer, before.delivery_count.to_string(), reason.to_owned()]);
-        self.counters.failed += u64::from(before.consumer.is_some() && mode != NackMode::Silent);
+        if before.consumer.is_some() && mode != NackMode::Silent {
+            self.counters.failed += 1;
+            self.count_failure();
+        }
     }
 
     fn give_up(&mut self, id: EntryId, reason: &str) {
         let count = self.find(id).unwrap().delivery_count;
-        self.fail(id, count, Failure { mode: NackMode::Fatal, reason, now_ms: 0 });
+        self.fail(id, count, Failure { mode: NackMode::Fatal, reason, delay_ms: None });
     }
 
     /// Makes a pending entry a dead letter if it has no deliveries left, and returns true then.
@@ -142,16 +187,20 @@ impl Group {
         if counts && self.give_up_if_exhausted(id, corners) {
             return false;
         }
+        if owner.is_none() && (self.is_circuit_open() || self.policy.as_ref().is_some_and(|it| it.rate_limit.is_some()))
+        {
+            return false;
+        }
         let capacity = if owner.is_some() { self.own_capacity(consumer) } else { self.capacity(consumer) };
         corners.reach_if(!is_own && capacity == 0, "policy: a claim reached a limit in flight");
         is_own || capacity > 0
     }
 
     /// Makes an entry pending that has no delivery yet.
-    pub(crate) fn enqueue(&mut self, id: EntryId, key: Option<Vec<u8>>, copy: Option<Fields>) {
+    pub(crate) fn enqueue(&mut self, Pending { id, key, copy, place, .. }: Pending) {
         let wait = Some(if self.has_key(key.as_ref()) { Wait::Key } else { Wait::Reader });
         let pending = self.put(id, None, 0, 0);
-        (pending.wait, pending.key, pending.copy) = (wait, key, copy);
+        *pending = Pending { wait, key, copy, place, ..pending.clone() };
     }
 
     /// The time at which a pending entry's lease or backoff ends.
@@ -176,19 +225,44 @@ impl Model {
 
     /// XGROUP POLICY.
     pub(crate) fn set_policy(&mut self, index: u64, command: &SetPolicy) -> Step<PolicySet> {
-        let SetPolicy { stream, group: name, policy } = command;
+        let SetPolicy { stream, group: name, policy, update } = command;
         let mut group = self.named_group(stream, name)?.clone();
+        let old = group.policy.clone().unwrap_or_default();
+        let policy = &match (policy, update) {
+            (Some(given), Some(options)) => Some(updated(old.clone(), given.clone(), options)),
+            _ => policy.clone(),
+        };
+        if !policy.as_ref().is_none_or(is_coherent) {
+            return Err(invalid().into());
+        }
         if group.policy == *policy {
             return Ok(PolicySet {});
         }
         let key = |policy: &Option<Policy>| policy.clone().and_then(|policy| policy.ordering_key);
         let depends = |pending: &Pending| pending.wait.is_some() || pending.key.is_some() || pending.copy.is_some();
+        let new = policy.clone().unwrap_or_default();
+        let fields = |policy: &Policy| [policy.ordering_key.clone(), policy.priority_field.clone(), turn_field(policy)];
+        if !group.flow.deferred.is_empty() && (policy.is_none() || fields(&old) != fields(&new)) {
+            self.corners.reach("policy: not changed, because entries are deferred");
+            return Err(invalid().into());
+        }
+        if old.circuit_breaker != new.circuit_breaker {
+            group.flow.close_circuit();
+        }
+        if old.rate_limit != new.rate_limit {
+            group.flow.buckets.clear();
+        }
         if policy.is_none() {
             if group.pending.iter().any(depends) {
                 self.corners.reach("policy: not removed, because entries depend on it");
                 return Err(invalid().into());
             }
             group.counters = PolicyCounters::default();
+            group.flow = Flow::default();
+            for pending in &mut group.pending {
+                pending.failure = None;
+                pending.place = None;
+            }
         } else if key(policy) != key(&group.policy) && !group.pending.is_empty() {
             self.corners.reach("policy: the key was not changed, because entries are pending");
             return Err(invalid().into());
@@ -206,7 +280,12 @@ impl Model {
     /// XGROUP PAUSE and XGROUP RESUME.
     pub(crate) fn pause_group(&mut self, index: u64, command: &PauseGroup) -> Step<GroupPaused> {
         let PauseGroup { stream, group, paused } = command;
-        let changed = self.named_group(stream, group)?.paused != *paused;
+        let found = self.named_group(stream, group)?;
+        let closes_circuit = !paused && found.is_circuit_open();
+        let changed = found.paused != *paused || closes_circuit;
+        if closes_circuit {
+            self.group_mut(stream, group).unwrap().flow.close_circuit();
+        }
         if changed {
             self.group_mut(stream, group).unwrap().paused = *paused;
             self.touch(stream, index);
@@ -227,6 +306,9 @@ impl Model {
             held: count(Wait::Key),
             dead: count(Wait::DeadLetter),
             counters: group.counters,
+            deferred: Some(group.deferred_entries()).filter(|entries| *entries != 0),
+            is_circuit_open: group.is_circuit_open().then_some(true),
+            is_rate_limited: group.flow.is_rate_limited().then_some(true),
         })
     }
 
@@ -235,7 +317,10 @@ impl Model {
         let Settle { stream, group: name, consumer, settlements } = command;
         let mut group = self.group(stream, name)?.clone();
         let (now_ms, mut accepted, mut released) = (self.clock_ms, Vec::new(), 0);
-        for Settlement { id, token, action } in settlements {
+        if group.policy.is_none() && settlements.iter().any(|settlement| settlement.delay_ms.is_some()) {
+            return Err(invalid().into());
+        }
+        for Settlement { id, token, action, delay_ms } in settlements {
             let own = group.find(*id).filter(|pending| pending.consumer.as_ref() == Some(consumer));
             let is_stale = own.is_some_and(|pending| token.is_some_and(|token| token != pending.token));
             self.corners.reach_if(is_stale, "policy: a settlement had the token of another delivery");
@@ -256,7 +341,7 @@ impl Model {
                 SettleAction::Fail(reason) => (NackMode::Fail, reason.as_str()),
                 SettleAction::Reject(reason) => (NackMode::Fatal, reason.as_str()),
             };
-            group.fail(*id, count_after(mode, count), Failure { mode, reason, now_ms });
+            group.fail(*id, count_after(mode, count), Failure { mode, reason, delay_ms: *delay_ms });
             released += 1;
         }
         *self.group_mut(stream, name).unwrap() = group;
@@ -294,7 +379,7 @@ impl Model {
                 continue;
             };
             self.corners.reach("policy: redriven");
-            group.enqueue(id, group.key_of(&fields), Some(fields));
+            group.enqueue(Pending { copy: Some(fields.clone()), ..group.classify(id, &fields) });
             group.counters.redriven += 1;
             reply.redriven += 1;
             self.streams.get_mut(dead_letter_stream).unwrap().delete(letter.id, References::Delete, &mut self.corners);
@@ -315,6 +400,12 @@ impl Model {
     ) {
         let Ok(mut group) = self.group(stream, name).cloned() else { return };
         let now_ms = self.clock_ms;
+        let waits = group.flow.end_waits(now_ms);
+        if 0 < waits {
+            self.corners.reach("policy: a wait for the circuit breaker or the rate limit ended");
+            fired.backoffs += waits;
+            self.touch(stream, index);
+        }
         let is_over = |pending: &&Pending| group.deadline_ms(pending).is_some_and(|end_ms| end_ms <= now_ms);
         let over: Vec<Pending> = group.pending.iter().filter(is_over).cloned().collect();
         assert!((over.len() as u64) < FIRED_ENTRIES_MAX);
@@ -325,7 +416,7 @@ impl Model {
                 fired.backoffs += 1;
             } else {
                 self.corners.reach("policy: a lease expired");
-                let failure = Failure { mode: NackMode::Fail, reason: "lease expired", now_ms };
+                let failure = Failure { mode: NackMode::Fail, reason: "lease expired", delay_ms: None };
                 group.fail(pending.id, pending.delivery_count, failure);
                 group.counters.leases_expired += 1;
                 fired.leases += 1;
@@ -364,6 +455,21 @@ impl Model {
             self.touch(stream, index);
             fired.dead_letters += 1;
         }
+    }
+}
+
+/// The policy with the named options of `new`, and the others of `old`.
+fn updated(old: Policy, new: Policy, options: &[PolicyOption]) -> Policy {
+    macro_rules! merged {
+        ($($field:ident: $option:ident),*) => {
+            Policy { $($field: if options.contains(&PolicyOption::$option) { new.$field } else { old.$field }),* }
+        };
+    }
+    merged! {
+        lease_ms: Lease, backoff: Backoff, max_deliveries: MaxDeliveries, dead_letter_stream: DeadLetterStream,
+        ordering_key: OrderingKey, max_in_flight: MaxInFlight, max_in_flight_per_consumer: MaxInFlightPerConsumer,
+        jitter_percent: Jitter, circuit_breaker: CircuitBreaker, filter: Filter, rate_limit: RateLimit,
+        priority_field: PriorityField, fairness_field: FairnessField, lookahead: Lookahead
     }
 }
 

@@ -285,7 +285,7 @@ impl Stream {
             pending: group.pending.len() as u64,
             last_delivered_id: group.last_id,
             entries_read: group.entries_read,
-            lag: lag(self, group),
+            lag: lag(self, group).map(|lag| lag + group.deferred_entries()),
             released: group.pending.iter().filter(|pending| pending.consumer.is_none()).count() as u64,
         };
         self.groups.iter().map(describe).collect()

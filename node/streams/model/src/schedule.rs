@@ -4,26 +4,64 @@ use millstream_streams::limits::SCHEDULE_MS_MAX;
 use millstream_streams::*;
 
 use crate::budget::Budget;
+use crate::idempotency::{expire, is_expired, key_of};
 use crate::outcome::{Step, too_large};
-use crate::state::Model;
+use crate::state::{Key, Model};
 
 impl Model {
     /// XSCHEDULE ADD.
     pub(crate) fn schedule_entry(&mut self, index: u64, command: &ScheduleEntry) -> Step<EntryScheduled> {
         let due_ms = match command.due {
             Due::AfterMs(delay_ms) => self.unix_ms().saturating_add(delay_ms),
+            Due::AtMs(due_ms) if command.idempotency.is_some() => due_ms.max(self.unix_ms()),
             Due::AtMs(due_ms) => due_ms,
         };
         if due_ms > self.unix_ms() + SCHEDULE_MS_MAX {
             return Err(too_large(SCHEDULE_MS_MAX).into());
         }
+        let now_ms = self.unix_ms();
         let stream = self.streams.entry(command.stream.clone()).or_default();
+        stream.last_change_index = index;
+        let keyed =
+            command.idempotency.as_ref().map(|it| (&it.producer, Key::Scheduled(key_of(it, &command.fields).into())));
+        let found = keyed.as_ref().and_then(|(producer, key)| stream.producers.find(producer, key));
+        if let Some(ticket) = found.filter(|ticket| !is_expired(stream, *ticket, now_ms)) {
+            self.corners.reach("schedule: a duplicate");
+            stream.producers.duplicates += 1;
+            return Ok(EntryScheduled { ticket, duplicate: Some(true) });
+        }
         stream.tickets += 1;
         let ticket = EntryId::new(due_ms, stream.tickets);
         stream.scheduled.push((ticket, command.fields.clone()));
         stream.scheduled.sort_by_key(|(ticket, _)| *ticket);
-        stream.last_change_index = index;
-        Ok(EntryScheduled { ticket })
+        if let Some((producer, key)) = keyed {
+            expire(stream, now_ms);
+            stream.producers.add(producer, key, ticket, stream.config.idempotency_keys_max, &mut self.corners);
+        }
+        Ok(EntryScheduled { ticket, duplicate: None })
+    }
+
+    /// XSCHEDULE RUN.
+    pub(crate) fn run_scheduled(&mut self, index: u64, command: &RunScheduled) -> Step<ScheduledRun> {
+        let mut after = self.clone();
+        let mut ids = Vec::new();
+        for ticket in &command.tickets {
+            let scheduled = after.streams.get_mut(&command.stream).map(|stream| &mut stream.scheduled);
+            let Some((_, fields)) = scheduled.and_then(|all| all.extract_if(.., |(it, _)| it == ticket).next()) else {
+                continue;
+            };
+            after.corners.reach("schedule: appended early");
+            ids.push(after.append_plainly(index, &command.stream, fields)?.id);
+        }
+        *self = after;
+        Ok(ScheduledRun { ids })
+    }
+
+    fn append_plainly(&mut self, index: u64, stream: &StreamName, fields: Fields) -> Step<Appended> {
+        let stream = stream.clone();
+        let append =
+            Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None, defaults: None };
+        self.append(index, &append, None)
     }
 
     /// XSCHEDULE CANCEL.
@@ -88,9 +126,7 @@ impl Model {
 
     /// Returns false if the stream has used its last id.
     pub(crate) fn append_by_timer(&mut self, index: u64, stream: &StreamName, fields: Fields) -> bool {
-        let (stream, id) = (stream.clone(), NewId::Auto);
-        let append = Append { stream, id, fields, no_create: false, trim: None, idempotency: None, defaults: None };
-        let is_appended = self.append(index, &append, None).is_ok();
+        let is_appended = self.append_plainly(index, stream, fields).is_ok();
         self.corners.reach_if(!is_appended, "timers: the stream has used its last id");
         is_appended
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use millstream_streams::*;
 
 use crate::budget::ByteLimit;
+use crate::flow_state::{Flow, Place};
 
 #[derive(Debug, Clone, Default)]
 pub struct Model {
@@ -15,6 +16,8 @@ pub struct Model {
     pub streams: BTreeMap<StreamName, Stream>,
     /// Commands on keys outside database 0 are not modelled: each observed outcome is accepted.
     pub ignores_other_databases: bool,
+    /// The log has switched to the rules of 0.4.0.
+    pub is_upgraded: bool,
     pub corners: Corners,
     /// The expected events for waiting readers after the last command, added up. Without [`Change::Available`], which
     /// is an estimate.
@@ -101,6 +104,8 @@ pub enum Key {
     Given(IdempotencyKey),
     /// The sorted fields of the entry: their order does not matter, but their number does.
     Content(Vec<(Vec<u8>, Vec<u8>)>),
+    /// One of those for a scheduled entry.
+    Scheduled(Box<Key>),
 }
 
 #[derive(Debug, Clone, Default)]
@@ -118,6 +123,11 @@ pub struct Group {
     pub counters: PolicyCounters,
     /// The number of deliveries and releases so far.
     pub next_token: u64,
+    pub flow: Flow,
+    /// A copy of [`Model::is_upgraded`], made before each command.
+    pub is_upgraded: bool,
+    /// The same of [`Model::clock_ms`].
+    pub now_ms: u64,
 }
 
 /// An entry that was delivered and not acknowledged.
@@ -137,8 +147,9 @@ pub struct Pending {
     pub key: Option<Vec<u8>>,
     /// The consumer, the delivery count and the reason of the last failure, as in a dead letter.
     pub failure: Option<[String; 3]>,
-    /// The fields of a redriven entry.
+    /// The fields of a redriven or trimmed entry.
     pub copy: Option<Fields>,
+    pub place: Option<Place>,
 }
 
 /// What a released entry of a group with a policy waits for.
@@ -204,8 +215,18 @@ impl Stream {
 
     /// Whether a group has yet to deliver or acknowledge the entry.
     pub fn is_referenced(&self, id: EntryId) -> bool {
-        let Some(min) = self.groups.values().map(|group| group.last_id).min() else { return false };
+        let Some(min) = self.groups.values().map(Group::unread_after).min() else { return false };
         id > min || self.groups.values().any(|group| group.find(id).is_some())
+    }
+
+    /// Deletes the entry at a position, as a trim does. Groups with a policy keep its fields if it is pending.
+    pub(crate) fn trim_at(&mut self, at: usize, corners: &mut Corners) {
+        let Entry { id, fields } = self.entries.remove(at);
+        let keeping = self.groups.values_mut().filter(|group| group.policy.is_some() && group.is_upgraded);
+        for pending in keeping.filter_map(|group| group.find_mut(id)) {
+            corners.reach("policy: the fields of a trimmed entry were kept");
+            pending.copy.get_or_insert(fields.clone());
+        }
     }
 
     /// Removes the entry from the pending entries of all groups. Returns whether it was in any.
@@ -231,11 +252,20 @@ impl Group {
     pub fn take(&mut self, id: EntryId) -> Option<Pending> {
         let at = self.pending.iter().position(|pending| pending.id == id)?;
         let taken = self.pending.remove(at);
-        let is_next = |it: &&mut Pending| taken.key.is_some() && taken.wait != Some(Wait::Key) && it.key == taken.key;
+        if taken.wait != Some(Wait::DeadLetter) {
+            self.flow.close_circuit();
+        }
+        self.pass_on_key(&taken);
+        Some(taken)
+    }
+
+    /// Makes the first entry ready that has the key which `previous` no longer has.
+    pub(crate) fn pass_on_key(&mut self, previous: &Pending) {
+        let is_next =
+            |it: &&mut Pending| previous.key.is_some() && previous.wait != Some(Wait::Key) && it.key == previous.key;
         if let Some(next) = self.pending.iter_mut().filter(is_next).min_by_key(|pending| pending.id) {
             next.wait = Some(Wait::Reader);
         }
-        Some(taken)
     }
 
     /// Gives an entry to a consumer, or releases it. The entry becomes pending if it is not.
@@ -248,7 +278,7 @@ impl Group {
     ) -> &mut Pending {
         let mut old = self.pending.extract_if(.., |pending| pending.id == id).next().unwrap_or_default();
         if consumer.is_some() {
-            (old.wait, old.failure) = (None, None);
+            old.wait = None;
         }
         let (consumer, token) = (consumer.cloned(), self.next_token);
         self.next_token += 1;

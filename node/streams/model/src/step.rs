@@ -40,6 +40,16 @@ impl Model {
 
     /// `observed` is `None` if the outcome is unknown: for an operation of a refused batch.
     pub(crate) fn run(&mut self, index: u64, command: &Command, observed: Option<&Outcome>) -> Step<Reply> {
+        if let (Command::WriteValues(write), Some(Ok(reply))) = (command, observed)
+            && matches!(write.operation, values::ValueWrite::Key(values::KeyWrite::SetLimits(_)))
+        {
+            self.is_upgraded = true;
+            return Ok(reply.clone());
+        }
+        for group in self.streams.values_mut().flat_map(|stream| stream.groups.values_mut()) {
+            group.is_upgraded = self.is_upgraded;
+            group.now_ms = self.clock_ms;
+        }
         if self.ignores(command) {
             let observed = observed.ok_or_else(|| format!("the outcome of {} is unknown", command.name()))?;
             return Ok(observed.clone()?);
@@ -82,6 +92,7 @@ impl Model {
             Command::Redrive(command) => self.redrive(index, command)?.into(),
             Command::ScheduleEntry(command) => self.schedule_entry(index, command)?.into(),
             Command::CancelScheduled(command) => self.cancel_scheduled(index, command).into(),
+            Command::RunScheduled(command) => self.run_scheduled(index, command)?.into(),
             Command::SetTimeOffset(SetTimeOffset { offset_ms }) => {
                 TimeOffsetSet { step_ms: offset_ms - std::mem::replace(&mut self.offset_ms, *offset_ms) }.into()
             }

@@ -46,7 +46,7 @@ pub(crate) fn trim(
         }
         corners.reach_if(trimmed > 0, "6 approximate trim removed blocks");
         corners.reach_if(trimmed < exact, "6 approximate trim removed less than an exact one would");
-        stream.entries.drain(..trimmed as usize);
+        (0..trimmed).for_each(|_| stream.trim_at(0, corners));
         return Ok(trimmed);
     }
     let trimmed = trim_entries(stream, &wanted, policy.references, limit, corners);
@@ -97,7 +97,7 @@ pub(crate) fn trim_entries(
                 corners.reach_if(at > 0, "6 ACKED trim removed an entry behind one that it passed over");
             }
         }
-        stream.entries.remove(at);
+        stream.trim_at(at, corners);
         trimmed += 1;
     }
     trimmed

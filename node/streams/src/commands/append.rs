@@ -93,6 +93,7 @@ impl Apply for Append {
     fn apply(&self, context: &mut Context<'_>) -> Result<Appended, Stop> {
         let Context { index, blocks, .. } = *context;
         let now_ms = context.unix_ms();
+        let is_upgraded = context.state.is_upgraded();
         let keyspace = &mut context.state.keyspace;
         let key = self.idempotency.as_ref().map(|given| (&given.producer, given.key_for(&self.fields)));
         let (id, mut stream) = match keyspace.stream_mut(&self.stream) {
@@ -122,7 +123,7 @@ impl Apply for Append {
         }
         let given = context.budget.available_work(APPEND_SCAN_MAX);
         let mut passes = given;
-        let trimmed = self.trim.map_or(Ok(0), |policy| stream.trim(&policy, &mut passes, blocks))?;
+        let trimmed = self.trim.map_or(Ok(0), |policy| stream.trim(&policy, &mut passes, is_upgraded, blocks))?;
         context.budget.spend_work(given - passes);
         stream.touch(index);
         context.changes.push(Change::Appended { stream: self.stream.clone(), entries: 1 });

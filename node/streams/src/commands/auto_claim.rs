@@ -71,6 +71,7 @@ impl Apply for AutoClaim {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<AutoClaimed, Stop> {
         let now_ms = context.now_ms;
+        let is_upgraded = context.state.is_upgraded();
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         // Even if nothing is claimed.
         let consumer = group.seen(&self.consumer, now_ms);
@@ -105,12 +106,15 @@ impl Apply for AutoClaim {
         }
 
         for id in &deleted {
-            group.discard_deleted(*id);
+            group.discard_deleted(*id, now_ms);
         }
+        let mut has_suspect = false;
         claimed.retain(|&Pending { id, delivery_count, .. }| {
-            if !group.admit_claim(id, consumer, !self.ids_only) {
+            let is_suspect = is_upgraded && !self.ids_only && group.is_suspect(id);
+            if is_suspect && has_suspect || !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
                 return false;
             }
+            has_suspect |= is_suspect;
             let delivery_count = delivery_count.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);
             group.give(id, consumer, now_ms, delivery_count);
             true

@@ -94,6 +94,7 @@ impl Apply for Claim {
     fn apply(&self, context: &mut Context<'_>) -> Result<Claimed, Stop> {
         let now_ms = context.now_ms;
         let offset = context.state.time_offset();
+        let is_upgraded = context.state.is_upgraded();
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         if let Some(last_id) = self.last_id
             && group.last_id() < last_id
@@ -107,11 +108,12 @@ impl Apply for Claim {
         let mut cursor = entries.cursor(context.blocks);
         let mut budget = context.budget.narrowed(0, 0);
         let mut ids = Vec::new();
+        let mut has_suspect = false;
         for &id in &self.ids {
             let Some(packed_len) = group.packed_len(id, &mut cursor)? else {
                 // The entry was deleted, so no consumer can process it. It is no longer pending, whatever its consumer
                 // and idle time.
-                group.discard_deleted(id);
+                group.discard_deleted(id, now_ms);
                 continue;
             };
             let count_before = match group.pending().get(id) {
@@ -120,7 +122,8 @@ impl Apply for Claim {
                 None if self.force => 1,
                 None => continue,
             };
-            if !group.admit_claim(id, consumer, !self.ids_only) {
+            let is_suspect = is_upgraded && !self.ids_only && group.is_suspect(id);
+            if is_suspect && has_suspect || !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
                 continue;
             }
             if !self.ids_only && !budget.admit(packed_len) {
@@ -130,6 +133,7 @@ impl Apply for Claim {
             let delivery_count = self.delivery_count.unwrap_or(counted);
             group.give(id, consumer, delivered_ms, delivery_count);
             ids.push(id);
+            has_suspect |= is_suspect;
         }
         if !ids.is_empty() {
             group.active(consumer, now_ms);

@@ -51,7 +51,7 @@ impl Apply for DeleteConsumer {
             .filter_map(|id| group.pending().get(*id).copied())
             .collect();
         for pending in &failed {
-            group.fail(pending.id, pending.delivery_count, CONSUMER_DELETED, Retry::AfterBackoff(context.now_ms));
+            group.fail(pending.id, pending.delivery_count, CONSUMER_DELETED, Retry::AfterBackoff, context.now_ms);
         }
         let deleted = group.delete_consumer(&self.consumer).map(|discarded| discarded + failed.len() as u64);
         if deleted.is_some() {

@@ -76,7 +76,7 @@ pub use query::{Found, QueryPlan, ReadFrom, ReadStreams, StreamRead};
 pub use read_group::{Delivery, GroupRead, GroupReadFrom, Redelivery};
 pub use schedule::Due;
 pub use scripts::ScriptOutcome;
-pub use settle::{SettleAction, Settlement};
+pub use settle::{SettleAction, Settlement, shortened_reason};
 pub use subscribers::SubscriberCount;
 pub use trial::{Trial, Tried};
 pub use values::ReadValues;
@@ -278,12 +278,15 @@ macro_rules! command_table {
             28 "fire_timers" fire_timers::FireTimers => TimersFired, Node, None, WITH_TIMERS []
             /// Replaces or removes the policy of a group.
             29 "set_policy" set_policy::SetPolicy => PolicySet, Keys("xgroup|policy"), Bounded, WITH_POLICIES [
-                spec("xgroup|policy", -5, "write @stream", Parse(policy::set_policy, groups::ok_reply))
+                spec("xgroup|policy", -5, "write @stream", Parse(policy_options::set_policy, groups::ok_reply))
                     .keys(Parsed { first: 2 }, READ_WRITE).other_keys(WRITE).rpcs(&["DeliveryService/SetPolicy"])
-                    .docs("stream", "0.3.0", "Millstream only: replaces or removes the policy of a group.",
-                        "key group [LEASE ms:integer] [BACKOFF backoff(min-ms:integer max-ms:integer)] [MAXDELIVERIES \
+                    .docs("stream", "0.3.0", "Millstream only: replaces, changes or removes the policy of a group.",
+                        "key group [UPDATE] [LEASE ms:integer] [BACKOFF backoff(min-ms:integer max-ms:integer)] [MAXDELIVERIES \
                          deliveries:integer] [DEADLETTER stream:key] [ORDERBY field] [MAXINFLIGHT entries:integer] \
-                         [CONSUMERINFLIGHT consumer-entries:integer] [NONE]"),
+                         [CONSUMERINFLIGHT consumer-entries:integer] [JITTER percent:integer] [BREAKER \
+                         breaker(failures:integer pause-ms:integer)] [FILTER condition] [RATE rate(count:integer \
+                         period-ms:integer)] [RATEBY rate-field] [BURST burst:integer] [PRIORITY priority-field] [FAIRBY \
+                         fairness-field] [LOOKAHEAD lookahead:integer] [UNSET option] [NONE]"),
             ]
             /// Pauses or resumes a group.
             30 "pause_group" set_policy::PauseGroup => GroupPaused, Keys("xgroup|pause"), None, WITH_POLICIES [
@@ -303,7 +306,7 @@ macro_rules! command_table {
                 spec("xfail", -6, "write fast @stream", Parse(policy::xfail, policy::settled_reply))
                     .keys(FIRST, WRITE)
                     .docs("stream", "0.3.0", "Millstream only: reports that deliveries have failed, with a reason.",
-                        "key group consumer reason [FATAL] id ..."),
+                        "key group consumer reason [FATAL] [DELAY ms:integer] id ..."),
             ]
             /// Returns dead letters to their group.
             32 "redrive" redrive::Redrive => Redriven, Keys("xredrive"), Unbounded, WITH_POLICIES [
@@ -318,7 +321,7 @@ macro_rules! command_table {
                 spec("xschedule|add", -7, "write denyoom @stream", Parse(schedule::add, schedule::add_reply))
                     .keys(SECOND, WRITE).rpcs(&["DeliveryService/Schedule"])
                     .docs("stream", "0.3.0", "Millstream only: appends an entry after a delay or at a time.",
-                        "key due(DELAY ms:integer|AT unix-time-milliseconds:unix-time) data(field value) ..."),
+                        "key [IDMP idmp(pid iid)] [IDMPAUTO producer] due(DELAY ms:integer|AT unix-time-milliseconds:unix-time) data(field value) ..."),
             ]
             /// Deletes scheduled entries.
             34 "cancel_scheduled" schedule::CancelScheduled => ScheduledCancelled,
@@ -342,6 +345,12 @@ macro_rules! command_table {
                 Node, None, WITH_REDIS_ADDRESSES []
             /// Follows a step of the wall clocks.
             41 "set_time_offset" set_time_offset::SetTimeOffset => TimeOffsetSet, Node, None, VERSION_0_4 []
+            /// Appends scheduled entries early.
+            42 "run_scheduled" schedule::RunScheduled => ScheduledRun, Keys("xschedule|run"), Unbounded, VERSION_0_4 [
+                spec("xschedule|run", -4, "write denyoom @stream", Parse(schedule::run, schedule::run_reply))
+                    .keys(SECOND, WRITE).rpcs(&["DeliveryService/RunScheduled"])
+                    .docs("stream", "0.4.0", "Millstream only: appends scheduled entries now.", "key ticket ..."),
+            ]
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].

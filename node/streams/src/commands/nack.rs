@@ -6,11 +6,14 @@ use crate::limits::DELIVERY_COUNT_MAX;
 use crate::stream::group::retries::{RELEASED, Retry};
 use crate::types::change::Change;
 use crate::types::entry_id::EntryId;
-use crate::types::names::{GroupName, StreamName};
+use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
 /// Releases pending entries (XNACK): they have no consumer until a group read with CLAIM, a claim or an auto-claim
 /// takes them, whatever their idle time. A group with a [policy](crate::Policy) retries them itself.
+///
+/// In such a group, the command may come from a consumer whose lease has expired. So without `force` it ignores an entry that has no
+/// consumer, unless the mode is `Fatal`, and one that another consumer has got after that lease, unless `consumer` names it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Nack {
     #[n(0)]
@@ -34,6 +37,9 @@ pub struct Nack {
     /// this command, and becomes the last of the released entries.
     #[n(6)]
     pub skip_released: Option<bool>,
+    /// The consumer that sends the command, if it is known.
+    #[n(7)]
+    pub consumer: Option<ConsumerName>,
 }
 
 /// How releasing an entry changes its delivery count.
@@ -87,6 +93,7 @@ impl Apply for Nack {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Nacked, Stop> {
+        let ignores_late = context.state.is_upgraded() && !self.force && !crate::mutant!(LateReleaseAccepted);
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         let mut cursor = entries.cursor(context.blocks);
         let is_unordered = group.policy().is_none_or(|policy| policy.ordering_key.is_none());
@@ -94,12 +101,14 @@ impl Apply for Nack {
         for &id in &self.ids {
             let count_before = match group.pending().get(id) {
                 Some(pending) if pending.consumer.is_none() && self.skip_released == Some(true) => continue,
+                Some(pending) if pending.consumer.is_none() && self.mode == NackMode::Fatal => pending.delivery_count,
+                Some(pending) if ignores_late && group.may_be_late(pending, self.consumer.as_ref()) => continue,
                 Some(pending) => pending.delivery_count,
                 None if self.force && is_unordered && cursor.contains(id)? => 0,
                 None => continue,
             };
             let count = self.delivery_count.unwrap_or_else(|| self.mode.count(count_before));
-            group.fail(id, count, RELEASED, self.mode.retry(context.now_ms));
+            group.fail(id, count, RELEASED, self.mode.retry(), context.now_ms);
             if crate::mutant!(NackForgets) {
                 group.remove_pending(id);
             }
@@ -117,10 +126,10 @@ impl Apply for Nack {
 
 impl NackMode {
     /// When a group with a policy delivers the entry again.
-    pub(super) fn retry(self, now_ms: u64) -> Retry {
+    pub(super) fn retry(self) -> Retry {
         match self {
             NackMode::Silent => Retry::Now,
-            NackMode::Fail => Retry::AfterBackoff(now_ms),
+            NackMode::Fail => Retry::AfterBackoff,
             NackMode::Fatal => Retry::Never,
         }
     }

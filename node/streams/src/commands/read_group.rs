@@ -1,3 +1,6 @@
+mod by_policy;
+mod scan;
+
 use std::ops::Bound::{Excluded, Unbounded};
 
 use minicbor::{Decode, Encode};
@@ -5,11 +8,9 @@ use minicbor::{Decode, Encode};
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
-use crate::limits::{COUNT_MAX, DELIVERY_COUNT_MAX, GROUP_READ_STREAMS_MAX, HOLD_WORK};
-use crate::stream::entries::{Cursor, Entries};
+use crate::limits::{COUNT_MAX, DELIVERY_COUNT_MAX, GROUP_READ_STREAMS_MAX};
+use crate::stream::entries::Entries;
 use crate::stream::group::Group;
-use crate::stream::group::pending::Pending;
-use crate::stream::group::policy::Policy;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
@@ -30,7 +31,7 @@ pub struct ReadGroup {
     /// Maximum number of entries per stream, including claimed ones: 1 to [`COUNT_MAX`]. 0: [`COUNT_MAX`].
     #[n(3)]
     pub count: u32,
-    /// New entries do not become pending (NOACK). Claimed ones stay pending. With a policy, only a redriven entry that is
+    /// New entries do not become pending (NOACK). Claimed ones stay pending. With a policy, only an entry that is
     /// no longer in the stream stays pending.
     #[n(4)]
     pub no_ack: bool,
@@ -73,6 +74,9 @@ pub struct Delivery {
     /// [`Settlement::token`](crate::Settlement::token).
     #[n(2)]
     pub first_token: Option<u64>,
+    /// `Some(true)`: the only entry may have crashed its last consumer, so it should not be processed together with others.
+    #[n(3)]
+    pub is_suspect: Option<bool>,
 }
 
 /// The state of a pending entry before it was delivered again.
@@ -144,15 +148,25 @@ impl Apply for ReadGroup {
             context.state.keyspace.find_group(stream, &self.group)?;
         }
         let mut budget = context.budget.narrowed(self.bytes_max, self.total_max);
-        let mut streams = Vec::with_capacity(self.streams.len());
+        let mut streams: Vec<Delivery> = Vec::with_capacity(self.streams.len());
+        let is_upgraded = context.state.is_upgraded();
+        let mut has_suspect = false;
+        let mut is_unfinished = false;
         for GroupRead { stream, from } in &self.streams {
             let (entries, group) = context.state.keyspace.find_group_mut(stream, &self.group)?;
             // Even if nothing is delivered.
             let consumer = group.seen(&self.consumer, context.now_ms);
-            let reader = Reader { entries, group, consumer, now_ms: context.now_ms, blocks: context.blocks };
+            let reader =
+                Reader { entries, group, consumer, now_ms: context.now_ms, blocks: context.blocks, is_upgraded };
             streams.push(match from {
                 _ if reader.group.is_paused() && !crate::mutant!(PauseIgnored) => Delivery::default(),
-                GroupReadFrom::New if reader.group.policy().is_some() => reader.deliver_by_policy(self, &mut budget)?,
+                GroupReadFrom::New if reader.group.policy().is_some() && has_suspect => Delivery::default(),
+                GroupReadFrom::New if reader.group.policy().is_some() => {
+                    let (delivery, must_repeat) = reader.deliver_by_policy(self, &mut budget)?;
+                    has_suspect = delivery.is_suspect.is_some();
+                    is_unfinished |= must_repeat;
+                    delivery
+                }
                 GroupReadFrom::New => reader.deliver(self, &mut budget)?,
                 GroupReadFrom::PendingAfter(after) => {
                     let ids = reader.repeat_pending(*after, self.count(), &mut budget)?;
@@ -162,7 +176,7 @@ impl Apply for ReadGroup {
             context.state.keyspace.touch(stream, context.index);
         }
         context.budget.settle(&budget);
-        Ok(Delivered { streams, more: budget.is_cut() })
+        Ok(Delivered { streams, more: budget.is_cut() || is_unfinished })
     }
 
     fn delivered<'a>(&'a self, reply: &'a Delivered) -> Vec<(&'a StreamName, &'a [EntryId])> {
@@ -187,6 +201,8 @@ struct Reader<'a> {
     consumer: u64,
     now_ms: u64,
     blocks: &'a dyn Blocks,
+    /// Before the [upgrade](crate::State::is_upgraded), a policy follows the rules of 0.3.0.
+    is_upgraded: bool,
 }
 
 impl Reader<'_> {
@@ -201,7 +217,7 @@ impl Reader<'_> {
         if gained {
             self.group.active(self.consumer, self.now_ms);
         }
-        Ok(Delivery { ids, claimed, first_token: None })
+        Ok(Delivery { ids, claimed, ..Delivery::default() })
     }
 
     /// Claims released entries and those that have been idle for long enough. Returns their ids and previous states.
@@ -211,7 +227,7 @@ impl Reader<'_> {
         count: usize,
         budget: &mut Budget,
     ) -> Result<(Vec<EntryId>, Vec<Redelivery>), BlockError> {
-        let &mut Reader { entries, ref mut group, consumer, now_ms, blocks } = self;
+        let &mut Reader { entries, ref mut group, consumer, now_ms, blocks, .. } = self;
         let mut cursor = entries.cursor(blocks);
         let mut found = Vec::new();
         for pending in group.pending().in_order() {
@@ -237,7 +253,7 @@ impl Reader<'_> {
 
     /// Delivers entries after the group's position, and moves the position.
     fn deliver_new(&mut self, count: usize, no_ack: bool, budget: &mut Budget) -> Result<Vec<EntryId>, BlockError> {
-        let &mut Reader { entries, ref mut group, consumer, now_ms, blocks } = self;
+        let &mut Reader { entries, ref mut group, consumer, now_ms, blocks, .. } = self;
         let mut ids = Vec::new();
         if count == 0 {
             return Ok(ids);
@@ -269,7 +285,7 @@ impl Reader<'_> {
     /// Returns the consumer's own pending entries again. Deleted entries are included, but their deliveries are not
     /// counted.
     fn repeat_pending(self, after: EntryId, count: usize, budget: &mut Budget) -> Result<Vec<EntryId>, BlockError> {
-        let Reader { entries, group, consumer, now_ms, blocks } = self;
+        let Reader { entries, group, consumer, now_ms, blocks, is_upgraded } = self;
         let Some(owner) = group.consumer(consumer) else { return Ok(Vec::new()) };
         let mut cursor = entries.cursor(blocks);
         let mut ids = Vec::new();
@@ -279,9 +295,10 @@ impl Reader<'_> {
             if ids.len() == count {
                 break;
             }
-            let is_exhausted =
-                |policy: &Policy| group.pending().get(id).is_some_and(|it| policy.is_exhausted(it.delivery_count));
-            if group.policy().is_some_and(is_exhausted) {
+            let counted = group.pending().get(id).copied().filter(|pending| {
+                !is_upgraded || group.counts_repetition(pending, now_ms) || crate::mutant!(RepetitionCounts)
+            });
+            if group.policy().zip(counted).is_some_and(|(policy, it)| policy.is_exhausted(it.delivery_count)) {
                 if !budget.examine() {
                     break;
                 }
@@ -294,141 +311,15 @@ impl Reader<'_> {
             }
             ids.push(id);
             if packed_len.is_some() {
-                live.extend(group.pending().get(id).copied());
+                live.extend(counted);
             }
         }
         for id in exhausted {
-            group.give_up_if_exhausted(id);
+            group.give_up_if_exhausted(id, now_ms);
         }
         for pending in live {
             group.give(pending.id, consumer, now_ms, one_more(pending.delivery_count));
         }
-        Ok(ids)
-    }
-}
-
-/// Reads of new entries in a group with a policy.
-impl Reader<'_> {
-    /// Delivers the entries that wait for a retry, then claims idle ones if requested, then delivers new ones.
-    fn deliver_by_policy(mut self, read: &ReadGroup, budget: &mut Budget) -> Result<Delivery, BlockError> {
-        let count = self.group.capacity_for(self.consumer).min(read.count() as u64) as usize;
-        let mut again = self.take_ready(count, budget)?;
-        if let Some(min_idle_ms) = read.claim_min_idle_ms {
-            again.extend(self.take_idle(min_idle_ms, count - again.len(), budget)?);
-        }
-        let new = self.take_new(count - again.len(), budget)?;
-        let Reader { entries, group, consumer, now_ms, blocks } = self;
-        // Nothing else changes a pending entry from here on, so the tokens are consecutive.
-        let first_token = Some(group.next_token());
-        again.iter().for_each(|pending| group.give(pending.id, consumer, now_ms, one_more(pending.delivery_count)));
-        new.iter().for_each(|id| group.give(*id, consumer, now_ms, 1));
-        let claimed =
-            again.iter().map(|it| Redelivery { idle_ms: it.idle_ms(now_ms), delivery_count: it.delivery_count });
-        let ids = if again.is_empty() { new } else { again.iter().map(|pending| pending.id).chain(new).collect() };
-        if ids.is_empty() {
-            return Ok(Delivery::default());
-        }
-        if read.no_ack {
-            let mut cursor = entries.cursor(blocks);
-            for &id in &ids {
-                // The reply needs the copy of a redriven entry that is no longer in the stream, so that entry stays pending.
-                if group.copy_of(id).is_none() || cursor.contains(id)? {
-                    group.remove_pending(id);
-                }
-            }
-        }
-        group.active(consumer, now_ms);
-        Ok(Delivery { ids, claimed: claimed.collect(), first_token })
-    }
-
-    /// Selects at most `count` ready entries, the smallest ids first.
-    fn take_ready(&mut self, count: usize, budget: &mut Budget) -> Result<Vec<Pending>, BlockError> {
-        let mut taken = Vec::new();
-        let mut from = Unbounded;
-        let mut cursor = self.entries.cursor(self.blocks);
-        while taken.len() < count
-            && let Some(&id) = self.group.queue().and_then(|queue| queue.index.ready.range((from, Unbounded)).next())
-            && self.take_again(id, &mut cursor, budget, &mut taken)?
-        {
-            from = Excluded(id);
-        }
-        Ok(taken)
-    }
-
-    /// Selects at most `count` entries whose consumers have been idle for long enough.
-    fn take_idle(&mut self, min_idle_ms: u64, count: usize, budget: &mut Budget) -> Result<Vec<Pending>, BlockError> {
-        let idle =
-            self.group.pending().in_order_from(Some(0)).take_while(|it| it.is_claimable(min_idle_ms, self.now_ms));
-        let ids: Vec<_> = idle.take(count).map(|pending| pending.id).collect();
-        let mut taken = Vec::new();
-        let mut cursor = self.entries.cursor(self.blocks);
-        for id in ids {
-            if !self.take_again(id, &mut cursor, budget, &mut taken)? {
-                break;
-            }
-        }
-        Ok(taken)
-    }
-
-    /// Adds a pending entry to `taken`, unless it was deleted or has no deliveries left. Returns false at the end of the budget.
-    fn take_again(
-        &mut self,
-        id: EntryId,
-        cursor: &mut Cursor<'_>,
-        budget: &mut Budget,
-        taken: &mut Vec<Pending>,
-    ) -> Result<bool, BlockError> {
-        if !budget.examine() {
-            return Ok(false);
-        }
-        match self.group.packed_len(id, cursor)? {
-            None => self.group.discard_deleted(id),
-            Some(_) if self.group.give_up_if_exhausted(id) => {}
-            Some(packed_len) if budget.admit(packed_len) => {
-                taken.extend(self.group.pending().get(id));
-                return Ok(true);
-            }
-            Some(_) => return Ok(false),
-        }
-        budget.spend_work(HOLD_WORK);
-        Ok(true)
-    }
-
-    /// Selects at most `count` entries after the group's position, and moves the position. It holds back the entries whose
-    /// ordering key a pending entry has, and skips those that are pending because the group was moved back.
-    fn take_new(&mut self, count: usize, budget: &mut Budget) -> Result<Vec<EntryId>, BlockError> {
-        let &mut Reader { entries, ref mut group, blocks, .. } = self;
-        let mut ids = Vec::new();
-        if count == 0 {
-            return Ok(ids);
-        }
-        let last_pending = group.pending().last().map(|pending| pending.id);
-        entries.scan(group.last_id(), blocks, |entry| {
-            let id = entry.id();
-            let is_pending = Some(id) <= last_pending && group.pending().get(id).is_some();
-            let key = group.policy().and_then(|policy| policy.key_of(entry.packed()));
-            if group.is_stalled() {
-                return false;
-            }
-            if is_pending || key.is_some_and(|key| group.has_key(key)) {
-                if !budget.examine() {
-                    return false;
-                }
-                if !is_pending {
-                    budget.spend_work(HOLD_WORK);
-                    group.enqueue(id, key, None);
-                }
-            } else if budget.admit(entry.packed_len() as u64) {
-                if let Some(key) = key {
-                    group.take_key(id, key);
-                }
-                ids.push(id);
-            } else {
-                return false;
-            }
-            group.set_position(id, entries.counters().entries_read_after(group.entries_read(), group.last_id(), id));
-            ids.len() < count
-        })?;
         Ok(ids)
     }
 }

@@ -1,15 +1,21 @@
-//! Schedules an entry, and cancels scheduled entries.
+//! Schedules an entry, cancels scheduled entries, and appends them early.
+
+use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 
+use super::append::NewId;
 use super::common::apply::{Apply, Context, Stop, check_ids};
 use crate::encoding::digest::Summary;
 use crate::levels;
-use crate::limits::SCHEDULE_MS_MAX;
+use crate::limits::{APPEND_EXPIRES_MAX, RUN_SCHEDULED_BYTES_MAX, SCHEDULE_MS_MAX};
+use crate::stream::idempotency::Idempotency;
 use crate::stream::schedule;
+use crate::types::change::Change;
 use crate::types::cluster_limits::ClusterLimit;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
+use crate::types::events::EventFlag;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
 
@@ -24,6 +30,10 @@ pub struct ScheduleEntry {
     pub due: Due,
     #[n(2)]
     pub fields: Fields,
+    /// Schedule the entry only if the producer has not scheduled one with this key. The key is remembered until the stream's
+    /// idempotency duration after the entry is due.
+    #[n(3)]
+    pub idempotency: Option<Idempotency>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -41,6 +51,9 @@ pub struct EntryScheduled {
     /// Identifies the entry until it is appended. Its first part is the time at which the entry is due.
     #[n(0)]
     pub ticket: EntryId,
+    /// `Some(true)`: the idempotency key was used before, and `ticket` is that of the first command.
+    #[n(1)]
+    pub duplicate: Option<bool>,
 }
 
 impl Apply for ScheduleEntry {
@@ -59,20 +72,37 @@ impl Apply for ScheduleEntry {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<EntryScheduled, Stop> {
+        let now_ms = context.unix_ms();
         let due_ms = match self.due {
-            Due::AfterMs(delay_ms) => context.unix_ms().saturating_add(delay_ms),
+            Due::AfterMs(delay_ms) => now_ms.saturating_add(delay_ms),
+            // A key expires by the time in its ticket.
+            Due::AtMs(due_ms) if self.idempotency.is_some() => due_ms.max(now_ms),
             Due::AtMs(due_ms) => due_ms,
         };
-        Refusal::check_limit("delay_ms", due_ms.saturating_sub(context.unix_ms()), SCHEDULE_MS_MAX)?;
+        Refusal::check_limit("delay_ms", due_ms.saturating_sub(now_ms), SCHEDULE_MS_MAX)?;
+        let key = self.idempotency.as_ref().map(|given| (&given.producer, given.key_for_scheduled(&self.fields)));
+        if let Some((producer, key)) = &key
+            && let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream)
+            && let Some(ticket) = stream.appended_under(producer, key, now_ms)
+        {
+            stream.producers_mut().count_duplicate();
+            stream.touch(context.index);
+            return Ok(EntryScheduled { ticket, duplicate: Some(true) });
+        }
         let total_bytes = context.state.keyspace.scheduled_bytes() + schedule::size(&self.fields);
         context.state.limits_in_log().check(ClusterLimit::Scheduled, total_bytes)?;
         let counters_start = context.state.counters_start();
         // The schedule of a new stream has space for any entry, so a refusal leaves no empty stream.
         let mut stream = context.state.keyspace.stream_or_create(&self.stream, None);
         let ticket = stream.schedule_mut().add(due_ms, &self.fields, counters_start)?;
+        if let Some((producer, key)) = &key {
+            stream.expire_keys(now_ms, APPEND_EXPIRES_MAX);
+            let keys_max = stream.config().idempotency_keys_max;
+            stream.producers_mut().record(producer, key, ticket, keys_max);
+        }
         stream.touch(context.index);
         context.state.require_level(levels::WITH_POLICIES);
-        Ok(EntryScheduled { ticket })
+        Ok(EntryScheduled { ticket, duplicate: None })
     }
 }
 
@@ -131,5 +161,75 @@ impl Apply for CancelScheduled {
             }
         }
         Ok(ScheduledCancelled { cancelled })
+    }
+}
+
+/// Appends scheduled entries now, before they are due (XSCHEDULE RUN).
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct RunScheduled {
+    #[n(0)]
+    pub stream: StreamName,
+    /// 1 to [`IDS_MAX`](crate::limits::IDS_MAX) tickets, whose entries have at most [`RUN_SCHEDULED_BYTES_MAX`] together. Unknown
+    /// ones are ignored.
+    #[n(1)]
+    pub tickets: Vec<EntryId>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ScheduledRun {
+    /// The ids of the appended entries, in the order of their tickets in the command.
+    #[n(0)]
+    pub ids: Vec<EntryId>,
+}
+
+impl Apply for RunScheduled {
+    type Reply = ScheduledRun;
+
+    fn keys(&self) -> Vec<&StreamName> {
+        vec![&self.stream]
+    }
+
+    fn byte_len(&self) -> usize {
+        size_of_val(self.tickets.as_slice())
+    }
+
+    fn check(&self) -> Result<(), Refusal> {
+        check_ids(&self.tickets, 1)
+    }
+
+    fn ids(&self) -> u64 {
+        self.tickets.len() as u64
+    }
+
+    fn summarize(&self, reply: &ScheduledRun, summary: &mut Summary) {
+        summary.ids(&reply.ids);
+    }
+
+    fn apply(&self, context: &mut Context<'_>) -> Result<ScheduledRun, Stop> {
+        let now_ms = context.unix_ms();
+        let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {
+            return Ok(ScheduledRun { ids: Vec::new() });
+        };
+        let mut found = Vec::new();
+        let mut seen = BTreeSet::new();
+        let mut bytes = 0;
+        let mut id = stream.entries.counters().last_id;
+        for &ticket in self.tickets.iter().filter(|ticket| seen.insert(**ticket)) {
+            let Some(fields) = stream.schedule.as_ref().and_then(|schedule| schedule.get(ticket)) else { continue };
+            bytes += fields.packed_len() as u64;
+            id = NewId::Auto.resolve(id, now_ms)?;
+            found.push((ticket, id, fields.clone()));
+        }
+        Refusal::check_limit("bytes of the scheduled entries", bytes, RUN_SCHEDULED_BYTES_MAX)?;
+        for (ticket, id, fields) in &found {
+            stream.schedule_mut().set(*ticket, None);
+            stream.entries.append_copy(*id, fields);
+        }
+        if !found.is_empty() {
+            stream.touch(context.index);
+            context.changes.push(Change::Appended { stream: self.stream.clone(), entries: found.len() as u64 });
+        }
+        found.iter().for_each(|_| context.notify(EventFlag::Stream, "xadd", &self.stream));
+        Ok(ScheduledRun { ids: found.into_iter().map(|(_, id, _)| id).collect() })
     }
 }

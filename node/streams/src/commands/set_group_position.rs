@@ -6,7 +6,8 @@ use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
-/// Moves a group's position forwards or backwards (XGROUP SETID). Pending entries are unchanged.
+/// Moves a group's position forwards or backwards (XGROUP SETID). Pending entries are unchanged. Deferred ones count as
+/// read.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SetGroupPosition {
     #[n(0)]
@@ -44,6 +45,7 @@ impl Apply for SetGroupPosition {
             context.changes.push(Change::GroupMovedBack { stream: self.stream.clone(), group: self.group.clone() });
         }
         if position != (group.last_id(), group.entries_read()) {
+            group.forget_deferred();
             group.set_position(position.0, position.1);
             stream.touch(context.index);
         }

@@ -4,16 +4,19 @@ use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
 use crate::levels;
-use crate::stream::group::policy::Policy;
+use crate::stream::group::policy::{Policy, PolicyOption};
 use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
-/// Replaces or removes the policy of a group (XGROUP POLICY).
+/// More than there are options.
+const UPDATED_OPTIONS_MAX: u64 = 100;
+
+/// Replaces, changes or removes the policy of a group (XGROUP POLICY).
 ///
 /// The new lease applies to the entries in flight, from the time of their delivery. A backoff that has begun keeps its end. The
 /// ordering key can only change while no entries are pending, and the policy can only be removed while no pending entry waits,
-/// has an ordering key, or was redriven.
+/// has an ordering key, or has a copy of its fields. Deferred entries also prevent both, and other fields for their turns.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SetPolicy {
     #[n(0)]
@@ -23,6 +26,25 @@ pub struct SetPolicy {
     /// `None` removes the policy.
     #[n(2)]
     pub policy: Option<Policy>,
+    /// Only these options are taken from `policy`, and the others keep their values. `None`: all are taken.
+    #[n(3)]
+    pub update: Option<Vec<PolicyOption>>,
+}
+
+impl SetPolicy {
+    /// Returns true if it has fields that versions before 0.4.0 would ignore.
+    pub(crate) fn has_newer_fields(&self) -> bool {
+        self.update.is_some() || self.policy.as_ref().is_some_and(Policy::has_newer_options)
+    }
+
+    /// The policy that a group with the policy `current` gets.
+    fn resolve(&self, current: Option<&Policy>) -> Result<Option<Policy>, Refusal> {
+        let (Some(given), Some(options)) = (&self.policy, &self.update) else { return Ok(self.policy.clone()) };
+        let mut policy = current.cloned().unwrap_or_default();
+        options.iter().for_each(|option| policy.take_option(*option, given));
+        policy.check_combination()?;
+        Ok(Some(policy))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -40,26 +62,36 @@ impl Apply for SetPolicy {
     }
 
     fn check(&self) -> Result<(), Refusal> {
-        self.policy.as_ref().map_or(Ok(()), |policy| policy.check(&self.stream))
+        match (&self.policy, &self.update) {
+            (None, None) => Ok(()),
+            (None, Some(_)) => Err(Refusal::invalid("update", "needs a policy")),
+            (Some(policy), None) => policy.check_options(&self.stream).and_then(|()| policy.check_combination()),
+            (Some(policy), Some(options)) => {
+                Refusal::check_limit("update", options.len() as u64, UPDATED_OPTIONS_MAX)?;
+                policy.check_options(&self.stream)
+            }
+        }
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<PolicySet, Stop> {
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
-        if group.policy() != self.policy.as_ref() {
-            group.set_policy(self.policy.as_ref())?;
+        let policy = self.resolve(group.policy())?;
+        if group.policy() != policy.as_ref() {
+            group.set_policy(policy.as_ref())?;
             stream.note_policy(&self.group);
             stream.touch(context.index);
             context.changes.push(wake_all(&self.stream, &self.group));
         }
+        context.state.has_policies = true;
         context.state.require_level(levels::WITH_POLICIES);
         Ok(PolicySet {})
     }
 }
 
 /// Pauses or resumes a group, with or without a policy (XGROUP PAUSE, XGROUP RESUME). A paused group delivers nothing.
-/// Acknowledgements and leases continue.
+/// Acknowledgements and leases continue. Resuming also closes an open circuit breaker.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PauseGroup {
     #[n(0)]
@@ -93,7 +125,8 @@ impl Apply for PauseGroup {
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
-        let changed = group.is_paused() != self.paused;
+        let has_closed_circuit = !self.paused && group.close_circuit();
+        let changed = has_closed_circuit || group.is_paused() != self.paused;
         if changed {
             group.set_paused(self.paused);
             stream.touch(context.index);

@@ -3,8 +3,8 @@ use minicbor::{Decode, Encode};
 use super::common::apply::{Apply, Context, Stop};
 use super::nack::NackMode;
 use crate::encoding::digest::Summary;
-use crate::limits::{IDS_MAX, REASON_BYTES_MAX};
-use crate::stream::group::retries::RELEASED;
+use crate::limits::{IDS_MAX, POLICY_MS_MAX, REASON_BYTES_MAX};
+use crate::stream::group::retries::{RELEASED, Retry};
 use crate::types::change::Change;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
@@ -35,6 +35,10 @@ pub struct Settlement {
     pub token: Option<u64>,
     #[n(2)]
     pub action: SettleAction,
+    /// Only with [`SettleAction::Fail`], and in a group with a policy: the milliseconds until the retry, instead of the backoff.
+    /// At most [`POLICY_MS_MAX`].
+    #[n(3)]
+    pub delay_ms: Option<u64>,
 }
 
 /// A reason has at most [`REASON_BYTES_MAX`] bytes.
@@ -64,6 +68,17 @@ pub struct Settled {
     pub accepted: Vec<bool>,
 }
 
+/// Cuts the reason for a failure to [`REASON_BYTES_MAX`] bytes. The failure must be recorded even if its traceback is long.
+pub fn shortened_reason(reason: &str) -> String {
+    reason.get(..reason.floor_char_boundary(REASON_BYTES_MAX)).unwrap_or_default().to_owned()
+}
+
+impl Settle {
+    pub(crate) fn has_delay(&self) -> bool {
+        self.settlements.iter().any(|settlement| settlement.delay_ms.is_some())
+    }
+}
+
 impl SettleAction {
     fn reason(&self) -> &str {
         match self {
@@ -89,6 +104,12 @@ impl Apply for Settle {
         let longest = self.settlements.iter().map(|settlement| settlement.action.reason().len()).max();
         let longest = longest.ok_or_else(|| Refusal::invalid("settlements", "at least one is needed"))?;
         Refusal::check_limit("settlements.reason", longest as u64, REASON_BYTES_MAX as u64)?;
+        for Settlement { action, delay_ms, .. } in &self.settlements {
+            if delay_ms.is_some() && !matches!(action, SettleAction::Fail(_)) {
+                return Err(Refusal::invalid("settlements.delay_ms", "only for a failure that is retried"));
+            }
+            Refusal::check_limit("settlements.delay_ms", delay_ms.unwrap_or(0), POLICY_MS_MAX)?;
+        }
         Refusal::check_limit("settlements", self.ids(), IDS_MAX as u64)
     }
 
@@ -103,9 +124,12 @@ impl Apply for Settle {
     fn apply(&self, context: &mut Context<'_>) -> Result<Settled, Stop> {
         let now_ms = context.now_ms;
         let (_, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
+        if group.policy().is_none() && self.has_delay() {
+            return Err(Refusal::invalid("settlements.delay_ms", "needs a group with a policy").into());
+        }
         let consumer = group.number(&self.consumer);
         let mut released = 0;
-        let settle = |Settlement { id, token, action }: &Settlement| {
+        let settle = |Settlement { id, token, action, delay_ms }: &Settlement| {
             let Some(&pending) = group.pending().get(*id) else { return false };
             if consumer.is_none()
                 || pending.consumer != consumer
@@ -123,7 +147,8 @@ impl Apply for Settle {
                 SettleAction::Fail(_) => NackMode::Fail,
                 SettleAction::Reject(_) => NackMode::Fatal,
             };
-            group.fail(*id, mode.count(pending.delivery_count), action.reason(), mode.retry(now_ms));
+            let retry = delay_ms.map_or(mode.retry(), Retry::After);
+            group.fail(*id, mode.count(pending.delivery_count), action.reason(), retry, now_ms);
             released += 1;
             true
         };

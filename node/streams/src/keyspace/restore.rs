@@ -13,6 +13,7 @@ use crate::stream::Stream;
 use crate::stream::entries::BlockIndexKey;
 use crate::stream::group::pending::PendingKey;
 use crate::stream::group::queue::{NoteKey, PolicyKey};
+use crate::stream::group::turns::BucketKey;
 use crate::stream::group::{ConsumerKey, Group, GroupKey};
 use crate::stream::producers::{Producers, ProducersKey};
 use crate::stream::rows::StreamKey;
@@ -114,6 +115,10 @@ impl KeyspaceBuilder {
 
     pub(crate) fn add_note(&mut self, NoteKey { group, id }: NoteKey, row: &[u8]) -> Result<(), RowError> {
         self.add_to_group(group, "notes of group", |group| group.restore_note(id, row))
+    }
+
+    pub(crate) fn add_bucket(&mut self, BucketKey { group, value }: BucketKey, row: &[u8]) -> Result<(), RowError> {
+        self.add_to_group(group, "buckets of group", |group| group.restore_bucket(value, row))
     }
 
     pub(crate) fn add_scheduled(

@@ -35,6 +35,10 @@ pub struct PendingStatus {
     pub failure: Option<(Option<ConsumerName>, String)>,
     /// The entry was redriven, so the group has its fields even if the stream has not.
     pub is_redriven: bool,
+    /// The entry was trimmed, and the group keeps its fields.
+    pub is_kept: bool,
+    /// The entry may have crashed its last consumer, so it is delivered alone.
+    pub is_suspect: bool,
 }
 
 /// What a pending entry waits for. Times are milliseconds since the Unix epoch.
@@ -47,6 +51,10 @@ pub enum PendingStage {
     /// With a policy it waits for the next reader, and otherwise for a claim.
     Ready,
     Backoff {
+        until_ms: u64,
+    },
+    /// It is ready, but the group or its value may deliver nothing before this time.
+    RateLimited {
         until_ms: u64,
     },
     Held {
@@ -98,7 +106,10 @@ fn status(group: &Group, pending: &Pending, offset: TimeOffset) -> PendingStatus
         (Some(consumer), _) => {
             PendingStage::InFlight { consumer: consumer.clone(), delivered_ms: offset.to_unix(pending.delivered_ms) }
         }
-        (None, None | Some(Stage::Delivered | Stage::Ready)) => PendingStage::Ready,
+        (None, None | Some(Stage::Delivered | Stage::Ready)) => match group.rate_limited_until_ms(pending.id) {
+            Some(until_ms) => PendingStage::RateLimited { until_ms: offset.to_unix(until_ms) },
+            None => PendingStage::Ready,
+        },
         (None, Some(Stage::Backoff(until_ms))) => PendingStage::Backoff { until_ms: offset.to_unix(until_ms) },
         (None, Some(Stage::Held)) => {
             PendingStage::Held { behind: group.queue().and_then(|queue| queue.in_progress_with_key(note?.key?)) }
@@ -113,6 +124,8 @@ fn status(group: &Group, pending: &Pending, offset: TimeOffset) -> PendingStatus
         stage,
         delivery_count,
         failure: failure.map(|failure| (failure.consumer.clone(), failure.reason.clone())),
-        is_redriven: note.is_some_and(|note| note.copy.is_some()),
+        is_redriven: note.is_some_and(|note| note.copy.is_some() && note.is_kept.is_none()),
+        is_kept: note.is_some_and(|note| note.is_kept.is_some()),
+        is_suspect: group.is_suspect(pending.id),
     }
 }

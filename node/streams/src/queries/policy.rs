@@ -5,7 +5,7 @@ use minicbor::{Decode, Encode};
 use crate::state::State;
 use crate::stream::group::policy::{Policy, PolicyCounters};
 use crate::types::budget::Budget;
-use crate::types::entry::Fields;
+use crate::types::entry::{Entry, Fields};
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
@@ -33,6 +33,15 @@ pub struct PolicyInfo {
     pub dead: u64,
     #[n(7)]
     pub counters: PolicyCounters,
+    /// Entries that the group has passed and will read later. They are not pending. `None`: none.
+    #[n(8)]
+    pub deferred: Option<u64>,
+    /// `Some(true)`: the circuit breaker is open.
+    #[n(9)]
+    pub is_circuit_open: Option<bool>,
+    /// `Some(true)`: entries of the group or of a value wait for the rate limit.
+    #[n(10)]
+    pub is_rate_limited: Option<bool>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -70,13 +79,23 @@ impl State {
         };
         Ok(PolicyInfo {
             policy: Some(row.policy.clone()),
-            ready: index.ready.len() as u64,
+            ready: group.ready_count(),
             in_backoff: index.backoff.len() as u64,
             held: index.held,
             dead: index.dead.len() as u64,
             counters: row.counters,
+            deferred: Some(group.deferred_entries()).filter(|entries| 0 < *entries),
+            is_circuit_open: group.is_circuit_open().then_some(true),
+            is_rate_limited: group.is_rate_limited().then_some(true),
             ..info
         })
+    }
+
+    /// Returns true if a group has passed an entry that is not pending, and will read it later.
+    pub fn is_deferred(&self, stream: &StreamName, group: &GroupName, entry: &Entry) -> bool {
+        let Ok((_, group)) = self.keyspace.find_group(stream, group) else { return false };
+        let partition = group.policy().and_then(|policy| policy.admit(entry.fields.packed())?.partition());
+        partition.and_then(|partition| group.deferred_of(partition)).is_some_and(|deferred| deferred.after < entry.id)
     }
 
     /// Refuses with `GroupNotFound` and `WrongType`.

@@ -3,11 +3,13 @@
 use std::cmp::Reverse;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
-use super::groups::estimate_count;
+use super::groups::{COUNTED_MAX, estimate_count};
 use crate::limits::BLOCK_ENTRIES;
 use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::group::Group;
+use crate::stream::group::pending::Pending;
+use crate::stream::group::queue::Stage;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
@@ -16,16 +18,19 @@ use crate::types::refusal::Refusal;
 pub const LATE_MS: u64 = 30_000;
 /// Smaller ids are counters and not times. This time is in 2001.
 const FIRST_TIME_MS: u64 = 1_000_000_000_000;
+/// Limits the search for a late entry among those that are within their lease or backoff.
+const PENDING_SCAN_MAX: usize = 1_000;
 
 /// The condition of a group, from the best to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GroupHealth {
     Ok,
     DeadLetters,
-    /// An entry that is pending or not delivered is older than [`LATE_MS`].
+    /// An entry that is pending or not delivered is older than [`LATE_MS`], and is not within its lease or backoff.
     Behind,
+    /// The group is paused, or its circuit breaker is open.
     Paused,
-    /// A consumer has kept an entry for [`LATE_MS`], or entries have waited that long while no consumer received any.
+    /// A delivery is overdue, entries have waited for [`LATE_MS`] while no consumer worked, or the group skips new entries.
     Stuck,
 }
 
@@ -41,8 +46,9 @@ pub struct GroupReport {
     pub oldest_pending: Option<(EntryId, u64)>,
     /// A lower bound of the age of the oldest entry that is pending or not delivered, in milliseconds.
     pub waiting_ms: u64,
-    /// Dead letters that were not redriven, but at most the length of the dead-letter stream.
+    /// An estimate from the group's counters, until [`GroupReport::set_dead_letters`] replaces it.
     pub dead_letters: u64,
+    pub dead_letter_stream: Option<StreamName>,
     pub consumers: u64,
     /// Entries that were ever appended to the stream.
     pub entries_added: u64,
@@ -50,6 +56,13 @@ pub struct GroupReport {
     pub missed: u64,
     /// The delivery that began or was extended the longest time ago.
     pub longest_delivery: Option<InFlight>,
+    /// The id of the last entry that the group has passed.
+    pub position: EntryId,
+    /// The position is after the ids that new entries get.
+    pub is_skipping: bool,
+    pub is_paused: bool,
+    /// The group reads no new entries, because too many wait for their ordering keys or turns.
+    pub is_stalled: bool,
 }
 
 /// An entry that a consumer has.
@@ -59,6 +72,8 @@ pub struct InFlight {
     pub consumer: ConsumerName,
     /// Milliseconds since the delivery or its last extension.
     pub idle_ms: u64,
+    /// It has lasted [`LATE_MS`] longer than the lease, or that long in a group without one.
+    pub is_overdue: bool,
 }
 
 /// The last stream and group that a report has examined. Without a group, it has examined all groups of the stream.
@@ -99,7 +114,18 @@ pub fn age_ms(id: EntryId, now_ms: u64) -> Option<u64> {
 impl GroupReport {
     /// The entries that no longer wait and are not pending. Its growth is the rate at which the group completes entries.
     pub fn completed(&self) -> u64 {
+        if self.is_skipping {
+            return 0;
+        }
         self.entries_added.saturating_sub(self.lag).saturating_sub(self.pending)
+    }
+
+    /// Sets the number that was counted in the dead-letter stream, and the condition that follows from it.
+    pub fn set_dead_letters(&mut self, count: u64) {
+        self.dead_letters = count;
+        if self.health <= GroupHealth::DeadLetters {
+            self.health = if count == 0 { GroupHealth::Ok } else { GroupHealth::DeadLetters };
+        }
     }
 
     /// A key that sorts the worst group first. A stable sort keeps equal groups in the order of their names.
@@ -148,6 +174,24 @@ impl State {
         page
     }
 
+    /// The number of entries from `start` to `end`, or up to 198 more. It stops counting above [`COUNTED_MAX`].
+    pub fn estimate_entries(&self, stream: &StreamName, start: EntryId, end: EntryId) -> u64 {
+        let Some(stream) = self.keyspace.stream(stream) else { return 0 };
+        let mut count = 0;
+        for block in stream.entries.plan(start, end, false) {
+            count += block.live;
+            if COUNTED_MAX < count {
+                break;
+            }
+        }
+        count
+    }
+
+    /// The id up to which all groups have read; `None` if the stream has no group.
+    pub fn read_by_all(&self, stream: &StreamName) -> Option<EntryId> {
+        self.keyspace.stream(stream)?.smallest_position()
+    }
+
     fn describe_group(
         &self,
         (stream_name, stream): (&StreamName, &Stream),
@@ -164,33 +208,40 @@ impl State {
             *work += lag / BLOCK_ENTRIES as u64;
             lag
         });
-        let oldest_pending = pending.iter_from(EntryId::MIN).next().map(|first| {
-            let since_delivery_ms = first.consumer.map_or(0, |_| first.idle_ms(clock_ms));
-            (first.id, age_ms(first.id, now_ms).unwrap_or(since_delivery_ms))
-        });
-        let undelivered = stream.entries.early_id_after(group.last_id());
-        let undelivered_ms = undelivered.and_then(|id| age_ms(id, now_ms));
+        let lag = lag.saturating_add(group.deferred_entries());
+        let age_of = |pending: &Pending| {
+            let since_delivery_ms = pending.consumer.map_or(0, |_| pending.idle_ms(clock_ms));
+            age_ms(pending.id, now_ms).unwrap_or(since_delivery_ms)
+        };
+        let oldest_pending = pending.iter_from(EntryId::MIN).next().map(|first| (first.id, age_of(first)));
+        let undelivered_ms = stream.entries.early_id_after(group.unread_after()).and_then(|id| age_ms(id, now_ms));
+        let lease_ms = group.policy().and_then(|policy| policy.lease_ms);
         let longest_delivery = pending.in_order_from(Some(0)).next().and_then(|first| {
-            Some(InFlight {
-                id: first.id,
-                consumer: group.owner_name(first)?.clone(),
-                idle_ms: first.idle_ms(clock_ms),
-            })
+            let idle_ms = first.idle_ms(clock_ms);
+            let is_overdue = lease_ms.unwrap_or(0) + LATE_MS <= idle_ms;
+            Some(InFlight { id: first.id, consumer: group.owner_name(first)?.clone(), idle_ms, is_overdue })
         });
         let waiting_ms = oldest_pending.map(|(_, ms)| ms).max(undelivered_ms).unwrap_or(0);
-        let dead_letters = self.dead_letters(group);
+        let has_late_pending = has_late_pending(group, age_of, work);
+        let is_skipping = is_skipping(stream, group, now_ms);
         let mut has_stopped = || {
-            // An entry in its backoff does not wait for a reader.
-            let ready = group.queue().map_or(pending.released(), |queue| queue.index.ready.len() as u64);
-            let is_late = undelivered.is_some() && undelivered_ms.is_none_or(|ms| LATE_MS <= ms)
-                || 0 < ready && LATE_MS <= waiting_ms;
+            // Consumers that are busy with long jobs receive nothing either.
+            if group.is_rate_limited() || lease_ms.is_some() && longest_delivery.is_some() {
+                return false;
+            }
+            // Deferred entries wait for pending ones and not for a reader, and so does an entry in its backoff.
+            let next = stream.entries.early_id_after(group.last_id());
+            let ready = if group.policy().is_some() { group.ready_count() } else { pending.released() };
+            let is_late = next.is_some_and(|id| age_ms(id, now_ms).is_none_or(|ms| LATE_MS <= ms))
+                || 0 < ready && has_late_pending;
             is_late && !has_delivered_since(group, clock_ms.saturating_sub(LATE_MS), work)
         };
-        let health = if group.is_paused() {
+        let dead_letters = self.dead_letters(group);
+        let health = if group.is_paused() || group.is_circuit_open() {
             GroupHealth::Paused
-        } else if longest_delivery.as_ref().is_some_and(|delivery| LATE_MS <= delivery.idle_ms) || has_stopped() {
+        } else if is_skipping || longest_delivery.as_ref().is_some_and(|it| it.is_overdue) || has_stopped() {
             GroupHealth::Stuck
-        } else if LATE_MS <= waiting_ms {
+        } else if has_late_pending || undelivered_ms.is_some_and(|ms| LATE_MS <= ms) {
             GroupHealth::Behind
         } else if 0 < dead_letters {
             GroupHealth::DeadLetters
@@ -208,20 +259,51 @@ impl State {
             oldest_pending,
             waiting_ms,
             dead_letters,
+            dead_letter_stream: group.policy().and_then(|policy| policy.dead_letter_stream.clone()),
             consumers: group.consumer_count() as u64,
             entries_added: counters.entries_added,
             missed: group.entries_read().filter(|_| is_overtaken).map_or(0, |read| removed.saturating_sub(read)),
             longest_delivery,
+            position: group.last_id(),
+            is_skipping,
+            is_paused: group.is_paused(),
+            is_stalled: group.is_stalled(),
         }
     }
 
-    /// Several groups may share a dead-letter stream, and clients may delete from it, so no exact number is known.
+    /// Several groups may share a dead-letter stream, and clients may delete from it, so only its entries tell the number.
     fn dead_letters(&self, group: &Group) -> u64 {
         let Some(row) = group.queue().and_then(|queue| queue.row()) else { return 0 };
         let letters = row.policy.dead_letter_stream.as_ref().and_then(|name| self.keyspace.stream(name));
         let length = letters.map_or(0, |letters| letters.entries.counters().length);
         row.counters.dead_lettered.saturating_sub(row.counters.redriven).min(length)
     }
+}
+
+/// A position between the last entry and the present skips nothing, unless the ids of the stream are counters.
+fn is_skipping(stream: &Stream, group: &Group, now_ms: u64) -> bool {
+    let last_id = stream.entries.counters().last_id;
+    let position = group.last_id();
+    let has_counters = !last_id.is_zero() && last_id.ms < FIRST_TIME_MS;
+    last_id < position && (now_ms < position.ms || has_counters)
+}
+
+/// Returns true if a pending entry is late. One that is within its lease or backoff is not: the policy allows it that time.
+fn has_late_pending(group: &Group, age_of: impl Fn(&Pending) -> u64, work: &mut u64) -> bool {
+    let has_lease = group.policy().is_some_and(|policy| policy.lease_ms.is_some());
+    for pending in group.pending().iter_from(EntryId::MIN).take(PENDING_SCAN_MAX) {
+        if age_of(pending) < LATE_MS {
+            return false;
+        }
+        let note = group.queue().and_then(|queue| queue.note(pending.id));
+        let is_in_backoff = note.is_some_and(|note| matches!(note.stage, Stage::Backoff(_)));
+        let is_within_lease = has_lease && pending.consumer.is_some();
+        if !is_in_backoff && !is_within_lease {
+            return true;
+        }
+        *work += 1;
+    }
+    false
 }
 
 /// Returns true if a consumer has received an entry after a time. As in Redis, a read with NOACK is no activity, so the last

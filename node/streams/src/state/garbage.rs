@@ -13,13 +13,14 @@ use crate::encoding::row::{DeletedKey, RowKey, RowKind, encode_key, row_kind};
 use crate::stream::entries::BlockIndexKey;
 use crate::stream::group::pending::PendingKey;
 use crate::stream::group::queue::{NoteKey, PolicyKey};
+use crate::stream::group::turns::BucketKey;
 use crate::stream::group::{ConsumerKey, GroupKey};
 use crate::stream::producers::ProducersKey;
 use crate::stream::schedule::ScheduledKey;
 use crate::value::rows::{FIRST_INCARNATION, HeadKey, PartKey, ValueKey};
 
 /// The kinds whose keys start with the incarnation of a stream or of a group.
-const OWNED_KINDS: [u8; 9] = [
+const OWNED_KINDS: [u8; 10] = [
     BlockIndexKey::NUMBER,
     GroupKey::NUMBER,
     ProducersKey::NUMBER,
@@ -29,6 +30,7 @@ const OWNED_KINDS: [u8; 9] = [
     PolicyKey::NUMBER,
     NoteKey::NUMBER,
     ScheduledKey::NUMBER,
+    BucketKey::NUMBER,
 ];
 
 row_kind! {

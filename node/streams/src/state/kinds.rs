@@ -20,6 +20,7 @@ use crate::keyspace::restore::KeyspaceBuilder;
 use crate::stream::entries::BlockIndexKey;
 use crate::stream::group::pending::PendingKey;
 use crate::stream::group::queue::{NoteKey, PolicyKey};
+use crate::stream::group::turns::BucketKey;
 use crate::stream::group::{ConsumerKey, GroupKey};
 use crate::stream::producers::ProducersKey;
 use crate::stream::rows::StreamKey;
@@ -81,7 +82,10 @@ kinds! {
     DeletedKey => |builder, key, _| builder.keyspace.add_deleted(key);
     ObsoleteBlocksKey => |_, _, _| Ok(());
     UserKey => |builder, key, row| within("user", key.name.clone(), builder.state.users.restore(key, &row));
-    PolicyKey => |builder, key, row| builder.keyspace.add_policy(key, &row);
+    PolicyKey => |builder, key, row| {
+        builder.state.has_policies = true;
+        builder.keyspace.add_policy(key, &row)
+    };
     NoteKey => |builder, key, row| builder.keyspace.add_note(key, &row);
     ScheduledKey => |builder, key, row| builder.keyspace.add_scheduled(key, &row);
     ValueKey => |builder, key, row| Ok(builder.keyspace.values.add_value(key, &row)?);
@@ -92,6 +96,7 @@ kinds! {
     ValuesKey => |builder, _, row| Ok(builder.keyspace.values.add_settings(&row)?);
     HeadKey => |builder, key, row| Ok(builder.keyspace.values.add_head(key, &row)?);
     PartKey => |builder, key, row| Ok(builder.keyspace.values.add_part(key, &row)?);
+    BucketKey => |builder, key, row| builder.keyspace.add_bucket(key, &row);
     BodyKey => |_, _, _| Ok(());
 }
 

@@ -48,6 +48,8 @@ pub struct State {
     pub(crate) uncounted_bytes: u64,
     /// See [`State::peak_value_memory`]. It is not stored.
     pub(crate) peak_value_bytes: u64,
+    /// See [`State::has_policies`]. It is not stored.
+    pub(crate) has_policies: bool,
 }
 
 impl State {
@@ -95,10 +97,16 @@ impl State {
         self.meta.feature_level = self.meta.feature_level.max(Some(level));
     }
 
-    /// Returns true once the log has set the [`ClusterLimits`]. Until then, commands on values follow the rules of 0.3.0.
+    /// Returns true once the log has set the [`ClusterLimits`]. Until then, commands on values and policies follow the rules
+    /// of 0.3.0.
     #[inline]
     pub fn is_upgraded(&self) -> bool {
         self.keyspace.values.limits().is_some()
+    }
+
+    /// Returns true if a group may have a policy. Commands on streams then depend on the [upgrade](State::is_upgraded), too.
+    pub fn has_policies(&self) -> bool {
+        self.has_policies
     }
 
     /// The limits that an operator has set, and the defaults of the others.

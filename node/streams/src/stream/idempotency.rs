@@ -90,6 +90,12 @@ impl Idempotency {
     pub(crate) fn key_for(&self, fields: &Fields) -> IdempotencyKey {
         self.key.clone().unwrap_or_else(|| IdempotencyKey::of_fields(fields))
     }
+
+    /// The same for a scheduled entry. It differs from the keys of appends, because it leads to a ticket and not to an id.
+    pub(crate) fn key_for_scheduled(&self, fields: &Fields) -> IdempotencyKey {
+        let hash = xxh3_128(self.key_for(fields).as_bytes()).to_le_bytes();
+        IdempotencyKey([b"\0scheduled\0".as_slice(), &hash].concat().into())
+    }
 }
 
 impl IdempotencyKey {

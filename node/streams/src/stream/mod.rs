@@ -7,6 +7,7 @@ mod deadlines;
 pub(crate) mod entries;
 pub(crate) mod group;
 pub(crate) mod idempotency;
+mod kept_fields;
 pub(crate) mod node_size;
 pub(crate) mod producers;
 pub(crate) mod references;

@@ -39,17 +39,20 @@ impl Stream {
         &mut self,
         policy: &TrimPolicy,
         passes: &mut u64,
+        is_upgraded: bool,
         blocks: &dyn Blocks,
     ) -> Result<u64, BlockError> {
         let bound = policy.threshold.into();
         let limit = policy.limit();
         if let Some(size) = policy.node_size.filter(|_| policy.approximate) {
             let limit = self.limit_in_nodes(policy, size, blocks)?;
-            return self.trim_to(bound, Some(limit), policy.references, passes, blocks);
+            return self.trim_to(bound, Some(limit), policy.references, passes, is_upgraded, blocks);
         }
         match policy.references {
-            References::Keep if policy.approximate => Ok(self.entries.trim_blocks(bound, limit)),
-            references => self.trim_to(bound, limit, references, passes, blocks),
+            References::Keep if policy.approximate => {
+                self.trim_and_keep((bound, limit), is_upgraded, blocks, |entries| Ok(entries.trim_blocks(bound, limit)))
+            }
+            references => self.trim_to(bound, limit, references, passes, is_upgraded, blocks),
         }
     }
 
@@ -67,8 +70,13 @@ impl Stream {
             // Only whole blocks are deleted.
             None => 0,
         };
-        // Blocks that are deleted as a whole are read only to find the references to their entries.
-        let unread = if policy.references == References::Keep { removed.saturating_sub(appended + 1) } else { 0 };
+        // Blocks that are deleted as a whole are read only to find the references to their entries, or to keep their fields.
+        let is_kept = self.has_timers() && {
+            let last = self.entries.last_trimmable(policy.threshold.into(), Some(removed));
+            last.is_some_and(|last| self.groups_that_keep(last).next().is_some())
+        };
+        let unread =
+            if policy.references == References::Keep && !is_kept { removed.saturating_sub(appended + 1) } else { 0 };
         self.entries.stored_at(unread..removed)
     }
 
@@ -94,10 +102,13 @@ impl Stream {
         limit: Option<u64>,
         references: References,
         passes: &mut u64,
+        is_upgraded: bool,
         blocks: &dyn Blocks,
     ) -> Result<u64, BlockError> {
         match references {
-            References::Keep => self.entries.trim(bound, limit, blocks),
+            References::Keep => {
+                self.trim_and_keep((bound, limit), is_upgraded, blocks, |entries| entries.trim(bound, limit, blocks))
+            }
             References::Delete => self.trim_and_forget(bound, limit, blocks),
             References::Acked => self.trim_acked(bound, limit, passes, blocks),
         }
@@ -148,7 +159,7 @@ impl Stream {
     /// The last id of the group that is furthest behind; `None` if there is no group. All groups have read up to this
     /// id, so an entry up to there is referenced only if it is pending.
     pub(crate) fn smallest_position(&self) -> Option<EntryId> {
-        self.groups.values().map(|group| group.last_id()).min()
+        self.groups.values().map(|group| group.unread_after()).min()
     }
 
     /// Removes the entry from the pending entries of all groups.

@@ -73,12 +73,13 @@ impl Stream {
         now_ms: u64,
         limit: u64,
         passes: &mut u64,
+        is_upgraded: bool,
         blocks: &dyn Blocks,
     ) -> Result<(u64, u64), BlockError> {
         let retention = self.config().retention;
         let mut trimmed = 0;
         for bound in retention.bounds(now_ms) {
-            trimmed += self.trim_to(bound, Some(limit - trimmed), retention.references, passes, blocks)?;
+            trimmed += self.trim_to(bound, Some(limit - trimmed), retention.references, passes, is_upgraded, blocks)?;
         }
         Ok((trimmed, self.expire_keys(now_ms, limit - trimmed)))
     }

@@ -58,6 +58,10 @@ impl Schedule {
         self.entries.items().range(start..).map(|(ticket, fields)| (*ticket, fields))
     }
 
+    pub(crate) fn get(&self, ticket: EntryId) -> Option<&Fields> {
+        self.entries.items().get(&ticket)
+    }
+
     pub(crate) fn first(&self) -> Option<(EntryId, &Fields)> {
         self.entries.items().first_key_value().map(|(ticket, fields)| (*ticket, fields))
     }

@@ -1,5 +1,6 @@
 //! Immutable bytes.
 
+use std::borrow::Borrow;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -67,6 +68,12 @@ impl Deref for Blob {
             Repr::Inline(length, bytes) => bytes.get(..usize::from(*length)).unwrap_or_default(),
             Repr::Shared(bytes) => bytes,
         }
+    }
+}
+
+impl Borrow<[u8]> for Blob {
+    fn borrow(&self) -> &[u8] {
+        self
     }
 }
 

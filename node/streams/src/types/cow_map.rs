@@ -396,6 +396,11 @@ impl<K> CowSet<K> {
 }
 
 impl<K: Ord + Clone> CowSet<K> {
+    /// The least key that is not less than `key`. It searches once, and a range searches twice.
+    pub(crate) fn ceiling(&self, key: &K) -> Option<&K> {
+        self.0.root.starting_at(Bound::Included(key)).first().map(|(key, ())| key)
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }

@@ -110,6 +110,11 @@ impl Fields {
         (0..count).map_while(move |_| Some((varint::take_bytes(&mut rest)?, varint::take_bytes(&mut rest)?)))
     }
 
+    /// The value of the first pair with this name in packed fields.
+    pub(crate) fn find_packed<'a>(packed: &'a [u8], wanted: &[u8]) -> Option<&'a [u8]> {
+        Fields::iter_packed(packed).find(|(name, _)| *name == wanted).map(|(_, value)| value)
+    }
+
     /// The pairs in order, as slices that share the memory of this value.
     pub fn iter_bytes(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
         self.iter().map(|(name, value)| (self.0.slice_ref(name), self.0.slice_ref(value)))

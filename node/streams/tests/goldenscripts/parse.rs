@@ -79,7 +79,13 @@ pub(crate) fn command(
         }
         "schedule" => {
             let due = key(args, "_delay")?.map(Due::AfterMs).or(key(args, "_at")?.map(Due::AtMs));
-            ScheduleEntry { stream: stream(args)?, due: due.ok_or("no time")?, fields: fields(args)? }.into()
+            ScheduleEntry {
+                stream: stream(args)?,
+                due: due.ok_or("no time")?,
+                fields: fields(args)?,
+                idempotency: None,
+            }
+            .into()
         }
         "cancel" => CancelScheduled { stream: stream(args)?, tickets: ids(args)? }.into(),
         "open_session" => OpenSession::default().into(),
@@ -149,7 +155,10 @@ fn of_group(
             let (position, entries_read) = (position(args)?, key(args, "entries_read")?);
             SetGroupPosition { stream, group, position, entries_read }.into()
         }
-        "set_policy" => SetPolicy { stream, group, policy: Some(group_policy(args)?).filter(|_| !flag("none")) }.into(),
+        "set_policy" => {
+            SetPolicy { stream, group, policy: Some(group_policy(args)?).filter(|_| !flag("none")), update: None }
+                .into()
+        }
         "pause" | "resume" => PauseGroup { stream, group, paused: name == "pause" }.into(),
         "settle" => Settle { stream, group, consumer, settlements: settlements(args)? }.into(),
         "redrive" => Redrive {
@@ -178,6 +187,7 @@ fn of_group(
             force: flag("force"),
             skip_released: flag("skip_released").then_some(true),
             ids: ids(args)?,
+            consumer: None,
         }
         .into(),
         "claim" => Claim {
@@ -226,6 +236,7 @@ fn group_policy(args: &mut ArgumentConsumer<'_>) -> Result<Policy> {
         ordering_key: args.take_key("order_by").map(|name| name.as_bytes().to_vec()),
         max_in_flight: key(args, "in_flight")?,
         max_in_flight_per_consumer: key(args, "consumer_in_flight")?,
+        ..Policy::default()
     })
 }
 
@@ -243,7 +254,12 @@ fn settlements(args: &mut ArgumentConsumer<'_>) -> Result<Vec<Settlement>> {
             _ => return Err(format!("no such action: {action}").into()),
         };
         let (id, token) = delivery.split_once('/').map_or((delivery, None), |(id, token)| (id, Some(token)));
-        settlements.push(Settlement { id: id.parse()?, token: token.map(str::parse).transpose()?, action });
+        settlements.push(Settlement {
+            id: id.parse()?,
+            token: token.map(str::parse).transpose()?,
+            action,
+            delay_ms: None,
+        });
     }
     Ok(settlements)
 }

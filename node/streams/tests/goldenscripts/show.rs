@@ -91,7 +91,8 @@ fn reply(reply: &Reply) -> String {
         Reply::Redriven(Redriven { redriven, skipped, next }) => {
             format!("redriven {redriven}, skipped {skipped}, next {}", option(*next))
         }
-        Reply::EntryScheduled(EntryScheduled { ticket }) => format!("ticket {ticket}"),
+        Reply::ScheduledRun(ScheduledRun { ids }) => format!("appended {ids:?}"),
+        Reply::EntryScheduled(EntryScheduled { ticket, .. }) => format!("ticket {ticket}"),
         Reply::ScheduledCancelled(ScheduledCancelled { cancelled }) => format!("cancelled {cancelled}"),
         Reply::TimersFired(TimersFired { deliveries: Some(fired), .. }) => {
             let DeliveriesFired { backoffs, leases, dead_letters, scheduled } = *fired;
@@ -126,7 +127,7 @@ fn answer(answer: &Answer) -> String {
             format!("read {}", found.collect::<Vec<_>>().join(" and "))
         }
         Answer::Policy(info) => {
-            let PolicyCounters { failed, leases_expired, dead_lettered, redriven } = info.counters;
+            let PolicyCounters { failed, leases_expired, dead_lettered, redriven, .. } = info.counters;
             let stages = [
                 (info.in_flight, "in flight"),
                 (info.ready, "ready"),
@@ -180,7 +181,7 @@ fn counts(all: &[(u64, &str)]) -> String {
     if named.is_empty() { "nothing".to_owned() } else { named.join(", ") }
 }
 
-fn delivery(Delivery { ids, claimed, first_token }: &Delivery) -> String {
+fn delivery(Delivery { ids, claimed, first_token, .. }: &Delivery) -> String {
     let ids = self::ids(ids) + &first_token.map(|token| format!(" from token {token}")).unwrap_or_default();
     if claimed.is_empty() {
         return ids;

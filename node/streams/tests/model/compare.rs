@@ -35,9 +35,7 @@ pub(crate) fn readers_with_work(model: &Model) -> Vec<Reader> {
     let mut readers = Vec::new();
     for (stream_name, stream) in &model.streams {
         for (name, group) in stream.groups.iter().filter(|(_, group)| group.policy.is_some()) {
-            if stream.entries.last().is_some_and(|last| last.id > group.last_id)
-                || !group.waiting_for(Wait::Reader).is_empty()
-            {
+            if group.has_backlog(stream) {
                 let consumers = group.consumers.keys().filter(|consumer| group.capacity(consumer) > 0);
                 readers.extend(consumers.map(|consumer| (stream_name.clone(), name.clone(), consumer.clone())));
             }
@@ -68,7 +66,8 @@ fn delivery_timers(model: &Model, core: &State) -> Result<(), String> {
         let due_ms = stream.scheduled.first().map(|(ticket, _)| ticket.ms.saturating_sub_signed(model.offset_ms));
         expected.extend(due_ms.map(|due_ms| (Timer::Schedule(name.clone()), due_ms)));
         for (group_name, group) in &stream.groups {
-            let first_ms = group.pending.iter().filter_map(|pending| group.deadline_ms(pending)).min();
+            let first_ms = group.pending.iter().filter_map(|pending| group.deadline_ms(pending));
+            let first_ms = first_ms.chain(group.flow.deadlines_ms()).min();
             expected
                 .extend(first_ms.map(|ms| (Timer::Retries { stream: name.clone(), group: group_name.clone() }, ms)));
             let has_target = group.policy.as_ref().is_some_and(|policy| policy.dead_letter_stream.is_some());

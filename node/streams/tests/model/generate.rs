@@ -25,6 +25,8 @@ pub(crate) struct Profile {
     producers: bool,
     /// With policies and scheduled entries.
     policies: bool,
+    /// With the rules and options of 0.4.0 for policies.
+    upgrades: bool,
 }
 
 pub(crate) struct Generator {
@@ -115,6 +117,26 @@ const POLICY_KINDS: &[(u64, Kind)] = &[
     (20, Kind::ReadGroup),
 ];
 
+const OPTIONS: [PolicyOption; 14] = {
+    use PolicyOption::*;
+    [
+        Lease,
+        Backoff,
+        MaxDeliveries,
+        DeadLetterStream,
+        OrderingKey,
+        MaxInFlight,
+        MaxInFlightPerConsumer,
+        Jitter,
+        CircuitBreaker,
+        Filter,
+        RateLimit,
+        PriorityField,
+        FairnessField,
+        Lookahead,
+    ]
+};
+
 impl Generator {
     pub(crate) fn new(seed: u64) -> Generator {
         let mut random = Random::new(seed);
@@ -123,7 +145,8 @@ impl Generator {
             restarts: random.once_in(8),
             ends: random.once_in(12),
             producers: random.once_in(6),
-            policies: random.once_in(3),
+            policies: random.once_in(2),
+            upgrades: !seed.is_multiple_of(3),
         };
         let at_ms = random.pick(&[0, 3, 1000, 5000]);
         let names = Names {
@@ -152,6 +175,8 @@ impl Generator {
             // No wall clock shows a time before 1970.
             let offset_ms = self.random.pick(&[-1500, -20, 0, 0, 7, 1500]).max(-model.clock_ms.cast_signed());
             SetTimeOffset { offset_ms }.into()
+        } else if self.profile.policies && self.profile.upgrades && !model.is_upgraded && self.random.once_in(10) {
+            crate::support::upgrade()
         } else {
             self.command(model)
         };
@@ -238,6 +263,7 @@ impl Generator {
                 delivery_count: self.delivery_count(),
                 force: self.random.once_in(3),
                 skip_released: self.random.pick(&[None, None, Some(true)]),
+                consumer: self.random.once_in(2).then_some(consumer),
             }
             .into(),
             Kind::Claim => Claim {
@@ -297,7 +323,10 @@ impl Generator {
             Kind::Query => self.query(name, group, consumer, model).into(),
             Kind::SetPolicy => {
                 let policy = (!self.random.once_in(10)).then(|| self.group_policy(stream, &group));
-                SetPolicy { stream: name, group, policy }.into()
+                let policy = policy.map(|policy| self.with_newer_options(policy));
+                let update =
+                    self.random.seldom(5, |random| OPTIONS.into_iter().filter(|_| random.once_in(3)).collect());
+                SetPolicy { stream: name, group, policy, update }.into()
             }
             Kind::PauseGroup => PauseGroup { stream: name, group, paused: self.random.once_in(4) }.into(),
             Kind::Settle => self.settle(name, group, consumer, model).into(),
@@ -315,12 +344,16 @@ impl Generator {
                 let (delay_ms, due_ms) = (self.random.below(60), self.random.below(self.at_ms + 60));
                 let far = Due::AfterMs(SCHEDULE_MS_MAX + self.random.below(2));
                 let due = self.random.weighted(&[(9, Due::AfterMs(delay_ms)), (5, Due::AtMs(due_ms)), (1, far)]);
-                ScheduleEntry { stream: name, due, fields: self.fields() }.into()
+                let idempotency = self.random.once_in(2).then(|| self.idempotency());
+                ScheduleEntry { stream: name, due, fields: self.fields(), idempotency }.into()
             }
             Kind::Cancel => {
                 let mut tickets = self.ids(stream);
                 tickets.extend(stream.and_then(|stream| stream.scheduled.last()).map(|(ticket, _)| *ticket));
-                CancelScheduled { stream: name, tickets }.into()
+                match self.random.once_in(2) {
+                    true => CancelScheduled { stream: name, tickets }.into(),
+                    false => RunScheduled { stream: name, tickets }.into(),
+                }
             }
             Kind::FireDeliveries => {
                 let mut timers = vec![
@@ -363,6 +396,46 @@ impl Generator {
             ordering_key: old_key.filter(|_| !random.once_in(5)).or(new_key),
             max_in_flight,
             max_in_flight_per_consumer,
+            ..Policy::default()
+        }
+    }
+
+    fn with_newer_options(&mut self, policy: Policy) -> Policy {
+        let random = &mut self.random;
+        if !self.profile.upgrades {
+            return policy;
+        }
+        let name = |random: &mut Random| random.pick(&["n", "n", "m"]).as_bytes().to_vec();
+        let tests =
+            [FieldTest::Exists, FieldTest::Prefix("1".into()), FieldTest::OneOf(["".into(), "2".into()].into())];
+        let mut policy = Policy {
+            jitter_percent: random.seldom(4, |random| random.between(1, 101)),
+            circuit_breaker: random
+                .seldom(3, |random| CircuitBreaker { failures: random.between(1, 3), pause_ms: random.between(1, 40) }),
+            filter: random.seldom(5, |random| vec![FieldCondition { field: name(random), test: random.pick(&tests) }]),
+            rate_limit: random.seldom(3, |random| RateLimit {
+                entries: random.between(1, 7),
+                period_ms: random.pick(&[10, 100, 300, 2_000]),
+                field: random.seldom(2, name),
+                burst: random.seldom(3, |random| random.between(1, 2)),
+            }),
+            priority_field: random.seldom(4, name),
+            fairness_field: random.seldom(4, name),
+            lookahead: random.seldom(1, |random| random.pick(&[1, 1, 2, 4])),
+            ..policy
+        };
+        if !random.once_in(10) {
+            let has_partitions = [&policy.ordering_key, &policy.priority_field, &policy.fairness_field] != [&None; 3];
+            policy.lookahead = policy.lookahead.filter(|_| has_partitions);
+            policy.jitter_percent = policy.jitter_percent.filter(|_| policy.backoff.is_some());
+        }
+        policy
+    }
+
+    fn idempotency(&mut self) -> Idempotency {
+        Idempotency {
+            producer: self.random.pick(&self.names.producers),
+            key: if self.random.once_in(3) { None } else { Some(self.random.pick(&self.names.keys)) },
         }
     }
 
@@ -385,7 +458,9 @@ impl Generator {
                 (1, SettleAction::Reject(reason)),
             ]);
             let (id, token) = (known.map_or(other, |known| known.id), random.seldom(2, |_| token));
-            settlements.push(Settlement { id, token, action });
+            let is_delayed = random.once_in(if matches!(action, SettleAction::Fail(_)) { 6 } else { 200 });
+            let delay_ms = is_delayed.then(|| random.pick(&[0, 5, 30, 200]));
+            settlements.push(Settlement { id, token, action, delay_ms });
         }
         Settle { stream, group, consumer, settlements }
     }
@@ -401,10 +476,7 @@ impl Generator {
         };
         let often = if self.profile.producers { 2 } else { 12 };
         let keyed = self.random.once_in(often) && (id == NewId::Auto || self.random.once_in(30));
-        let idempotency = keyed.then(|| Idempotency {
-            producer: self.random.pick(&self.names.producers),
-            key: if self.random.once_in(3) { None } else { Some(self.random.pick(&self.names.keys)) },
-        });
+        let idempotency = keyed.then(|| self.idempotency());
         let crowded = there.is_some_and(|there| there.entries.len() > 20);
         let trim = self.random.once_in(if crowded { 2 } else { 10 }).then(|| self.policy(there));
         let (fields, no_create) = (self.fields(), self.random.once_in(8));
@@ -419,7 +491,7 @@ impl Generator {
         }
         let mut pairs = vec![("n", random.pick(&["1", "2", ""]))];
         if random.once_in(3) {
-            pairs.push(("m", random.pick(&["1", "2"])));
+            pairs.push(("m", random.pick(&["1", "2", "-0.5"])));
         }
         if random.once_in(6) {
             pairs.push(pairs[0]);

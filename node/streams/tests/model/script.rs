@@ -231,15 +231,18 @@ fn tell(text: &mut String, command: &Command) {
         Command::AckAndDelete(AckAndDelete { stream, group, ids, references }) => {
             Line::new("ack_and_delete").word(stream).word(group).ids(ids).references(*references)
         }
-        Command::Nack(Nack { stream, group, ids, mode, delivery_count, force, skip_released }) => Line::new("nack")
-            .word(stream)
-            .word(group)
-            .ids(ids)
-            .maybe("retry_count", *delivery_count)
-            .tag(*mode == NackMode::Silent, "silent")
-            .tag(*mode == NackMode::Fatal, "fatal")
-            .tag(*force, "force")
-            .tag(*skip_released == Some(true), "skip_released"),
+        Command::Nack(Nack { stream, group, ids, mode, delivery_count, force, skip_released, consumer }) => {
+            Line::new("nack")
+                .word(stream)
+                .word(group)
+                .ids(ids)
+                .maybe("retry_count", *delivery_count)
+                .maybe("sender", consumer.as_ref())
+                .tag(*mode == NackMode::Silent, "silent")
+                .tag(*mode == NackMode::Fatal, "fatal")
+                .tag(*force, "force")
+                .tag(*skip_released == Some(true), "skip_released")
+        }
         Command::Claim(Claim {
             stream,
             group,
@@ -315,7 +318,9 @@ fn tell(text: &mut String, command: &Command) {
                 Timer::Schedule(stream) => line.key("schedule", stream),
             })
         }
-        Command::SetPolicy(SetPolicy { stream, group, policy }) => {
+        Command::SetPolicy(SetPolicy { stream, group, policy, update }) => {
+            // The language lacks the options of 0.4.0.
+            writeln!(text, "# {policy:?}, update: {update:?}").unwrap();
             let (line, policy) =
                 (Line::new("set_policy").tag(policy.is_none(), "none"), policy.clone().unwrap_or_default());
             line.word(stream)
@@ -336,7 +341,7 @@ fn tell(text: &mut String, command: &Command) {
             who = Some(consumer);
             settlements.iter().fold(
                 Line::new("settle").word(stream).word(group),
-                |line, Settlement { id, token, action }| {
+                |line, Settlement { id, token, action, .. }| {
                     let action = match action {
                         SettleAction::Ack => "ack",
                         SettleAction::Extend => "extend",

@@ -152,7 +152,8 @@ impl Generator {
             }
             4 if !few.is_empty() => {
                 let (mode, delivery_count, force, skip_released) = (NackMode::Silent, None, false, None);
-                let command = Nack { stream, group, ids: few, mode, delivery_count, force, skip_released };
+                let command =
+                    Nack { stream, group, ids: few, mode, delivery_count, force, skip_released, consumer: None };
                 (Action::Nack { group: group_name(), ids: seen }, Some(command.into()))
             }
             5 if !few.is_empty() => {

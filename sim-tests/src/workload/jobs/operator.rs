@@ -16,25 +16,41 @@ const DEAD_LETTERS: &str = "failed-jobs";
 const KEYS: u64 = 8;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Appends and schedules jobs, and cancels some. Most jobs have an ordering key.
+/// Appends and schedules jobs, and cancels some or runs them early. Most jobs have an ordering key.
 pub(super) async fn produce(workload: &Workload, number: u64) -> Result<(), Error> {
     let mut rng = Rng::stream(workload.seed, &format!("job producer {number}"));
     let client = worker::connect(&workload.net, workload.endpoints.clone(), rng.fork("client"), true)?;
     let mut scheduler = connect(workload, &mut rng);
-    let mut serial = 0;
+    let mut serial = 0u64;
     while workload.stage() == Stage::Work {
         serial += 1;
         let content = format!("job/{number}/{serial}");
         let mut fields = vec![("content", content.clone())];
         fields.extend((!rng.one_in(4)).then(|| ("key", rng.below(KEYS).to_string())));
+        if workload.load.has_job_options {
+            fields.push(("kind", ["task.mail", "task.print", "task.pay", "note"][rng.below(4) as usize].to_owned()));
+            fields.push(("tenant", rng.below(4).min(rng.below(4)).to_string()));
+            fields.push(("priority", rng.below(3).to_string()));
+        }
         let must_arrive = if rng.one_in(4) {
-            let ticket = schedule(&mut scheduler, fields, rng.below(3_000)).await;
+            let request = schedule_request(&content, fields, rng.below(3_000));
+            let mut ticket = answer(scheduler.schedule(request.clone())).await.and_then(|response| response.ticket);
             if ticket.is_none() {
+                // The idempotency key makes that safe.
                 scheduler = connect(workload, &mut rng);
+                ticket = answer(scheduler.schedule(request)).await.and_then(|response| response.ticket);
             }
             let tickets: Vec<_> = ticket.filter(|_| rng.one_in(5)).into_iter().collect();
             let is_kept = tickets.is_empty();
-            if !is_kept {
+            let is_run_early = !is_kept && serial.is_multiple_of(2);
+            if is_run_early {
+                answer(scheduler.run_scheduled(pb::RunScheduledRequest {
+                    stream: JOBS.0.into(),
+                    tickets,
+                    request: None,
+                }))
+                .await;
+            } else if !is_kept {
                 answer(scheduler.cancel_scheduled(pb::CancelScheduledRequest {
                     stream: JOBS.0.into(),
                     tickets,
@@ -42,7 +58,7 @@ pub(super) async fn produce(workload: &Workload, number: u64) -> Result<(), Erro
                 }))
                 .await;
             }
-            ticket.is_some() && is_kept
+            ticket.is_some() && (is_kept || is_run_early)
         } else {
             let append = fields.into_iter().fold(Append::to(JOBS.0), |append, (name, value)| append.field(name, value));
             client.append(append).await.is_ok()
@@ -53,11 +69,29 @@ pub(super) async fn produce(workload: &Workload, number: u64) -> Result<(), Erro
     Ok(())
 }
 
-/// Returns the ticket; `None` if the outcome is unknown.
-async fn schedule(client: &mut Deliveries, fields: Vec<(&'static str, String)>, delay_ms: u64) -> Option<pb::EntryId> {
+fn schedule_request(content: &str, fields: Vec<(&'static str, String)>, delay_ms: u64) -> pb::ScheduleRequest {
     let fields = fields.into_iter().map(|(name, value)| pb::Field { name: name.into(), value: value.into() }).collect();
     let due = Some(pb::schedule_request::Due::DelayMs(delay_ms));
-    answer(client.schedule(pb::ScheduleRequest { stream: JOBS.0.into(), fields, due, request: None })).await?.ticket
+    let key_choice = Some(pb::idempotency::KeyChoice::FromFields(true));
+    let idempotency = Some(pb::Idempotency { producer_id: content.to_owned().into(), key_choice });
+    pb::ScheduleRequest { stream: JOBS.0.into(), fields, due, request: None, idempotency }
+}
+
+/// Adds the options that choose and slow the deliveries. The rate is high enough for the group to drain.
+fn with_options(policy: pb::Policy, rng: &mut Rng) -> pb::Policy {
+    let test = Some(pb::field_condition::Test::Prefix("task.".into()));
+    let field = rng.one_in(2).then(|| "tenant".into());
+    pb::Policy {
+        ordering_key: policy.ordering_key.filter(|_| rng.one_in(2)),
+        jitter_percent: Some(50),
+        circuit_breaker: Some(pb::CircuitBreaker { failures: 3 + rng.below(3), pause_ms: 100 + rng.below(200) }),
+        filter: vec![pb::FieldCondition { field: "kind".into(), test }],
+        rate_limit: Some(pb::RateLimit { entries: 6 + rng.below(4), period_ms: 100, field, burst: None }),
+        priority_field: Some("priority".into()),
+        fairness_field: Some("tenant".into()),
+        lookahead: Some(1 + rng.below(3)),
+        ..policy
+    }
 }
 
 pub(super) struct Operator {
@@ -107,9 +141,15 @@ impl Operator {
             ordering_key: Some("key".into()),
             max_in_flight: Some(between(5, 8)),
             max_in_flight_per_consumer: Some(between(3, 4)),
+            ..pb::Policy::default()
         };
-        let request =
-            &pb::SetPolicyRequest { stream: JOBS.0.into(), group: JOBS.1.into(), policy: Some(policy), request: None };
+        let policy = if self.workload.load.has_job_options { with_options(policy, &mut self.rng) } else { policy };
+        let request = &pb::SetPolicyRequest {
+            stream: JOBS.0.into(),
+            group: JOBS.1.into(),
+            policy: Some(policy),
+            ..Default::default()
+        };
         self.repeat(|mut client| async move { client.set_policy(request.clone()).await }).await;
     }
 

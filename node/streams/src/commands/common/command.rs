@@ -321,6 +321,9 @@ impl Command {
             Command::WriteValues(write) => write.operation.feature_level(),
             Command::RegisterRedisAddress(register) => register.feature_level(),
             Command::RunScript(run) if run.is_call() => levels::VERSION_0_4,
+            Command::SetPolicy(set) if set.has_newer_fields() => levels::VERSION_0_4,
+            Command::Settle(settle) if settle.has_delay() => levels::VERSION_0_4,
+            Command::ScheduleEntry(schedule) if schedule.idempotency.is_some() => levels::VERSION_0_4,
             operation => operation.level_in_table(),
         };
         if matches!(self, Command::Batch(batch) if Batch::exceeds_counts(&batch.operations)) {
@@ -336,6 +339,7 @@ impl Command {
         let is_large = |bytes| !ClusterLimit::String.always_allows(bytes);
         let depends = |operation: &Command| match operation {
             Command::WriteValues(_) | Command::RunScript(_) | Command::ScheduleEntry(_) => true,
+            Command::SetPolicy(_) => true,
             Command::Query(Query::Values(_)) => is_transaction,
             Command::Publish(publish) => is_large(publish.payload.len()),
             _ => false,

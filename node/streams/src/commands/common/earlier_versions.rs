@@ -24,7 +24,6 @@ impl Command {
             | Command::DeleteGroup(DeleteGroup { group, .. })
             | Command::Ack(Ack { group, .. })
             | Command::AckAndDelete(AckAndDelete { group, .. })
-            | Command::Nack(Nack { group, .. })
             | Command::SetPolicy(SetPolicy { group, .. })
             | Command::PauseGroup(PauseGroup { group, .. })
             | Command::Redrive(Redrive { group, .. })
@@ -35,6 +34,7 @@ impl Command {
             | Command::Claim(Claim { group, consumer, .. })
             | Command::AutoClaim(AutoClaim { group, consumer, .. })
             | Command::Settle(Settle { group, consumer, .. }) => (Some(group), Some(consumer)),
+            Command::Nack(Nack { group, consumer, .. }) => (Some(group), consumer.as_ref()),
             Command::Query(Query::Groups { after, .. }) => (after.as_ref(), None),
             Command::Query(
                 Query::Consumers { group, after: consumer, .. } | Query::Pending(PendingQuery { group, consumer, .. }),
@@ -49,7 +49,7 @@ impl Command {
     /// Returns true if the command has fields that the first release ignores.
     pub fn is_newer_than_first_release(&self) -> bool {
         match self {
-            Command::Nack(nack) => nack.skip_released.is_some(),
+            Command::Nack(nack) => nack.skip_released.is_some() || nack.consumer.is_some(),
             Command::OpenSession(open) => open.owner.is_some(),
             command if command.has_transaction_mode() => true,
             Command::Batch(batch) => batch.operations.iter().any(Command::is_newer_than_first_release),
@@ -61,7 +61,7 @@ impl Command {
     /// same way.
     pub fn for_first_release(self) -> Command {
         match self.without_transaction_mode() {
-            Command::Nack(nack) => Nack { skip_released: None, ..nack }.into(),
+            Command::Nack(nack) => Nack { skip_released: None, consumer: None, ..nack }.into(),
             Command::OpenSession(_) => OpenSession::default().into(),
             Command::Batch(batch) => {
                 let operations = batch.operations.into_iter().map(Command::for_first_release).collect();

@@ -15,6 +15,9 @@ use crate::timers::Timer;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
 
+/// The entries that are loaded for a read that may skip many.
+const SKIPPED_ENTRIES: u32 = 10_000;
+
 /// What commands are going to read.
 #[derive(Debug, Clone, Default)]
 pub struct ReadAhead {
@@ -40,7 +43,7 @@ impl ReadAhead {
         let mut left = RETENTION_ENTRIES_MAX;
         let mut passes = TRIM_SCAN_MAX;
         for (stream, unix_ms) in &self.retained {
-            let (trimmed, expired) = stream.clone().enforce_retention(*unix_ms, left, &mut passes, blocks)?;
+            let (trimmed, expired) = stream.clone().enforce_retention(*unix_ms, left, &mut passes, true, blocks)?;
             left = left.saturating_sub(trimmed + expired);
         }
         Ok(())
@@ -106,10 +109,15 @@ impl State {
         }
         for ((stream, group), count) in new {
             let Ok((found, group)) = self.keyspace.find_group(stream, group) else { continue };
-            let ready = group.queue().into_iter().flat_map(|queue| queue.index.ready.iter().copied());
-            ahead.add_ids(found, ready.take(count as usize), &mut work_left);
-            let plan = self.read(&ReadQuery { stream: stream.clone(), after: group.last_id(), count });
-            ahead.add(plan.parts.iter().filter_map(|part| part.stored));
+            ahead.add_ids(found, group.first_ready(count as usize), &mut work_left);
+            // A filter skips entries, and a group with priorities or fairness reads all that it can.
+            let reads_more = group.policy().is_some_and(|policy| policy.filter.is_some() || policy.looks_ahead());
+            let new = (group.last_id(), if reads_more { count.max(SKIPPED_ENTRIES) } else { count });
+            let deferred = group.refill_after().map(|after| (after, SKIPPED_ENTRIES));
+            for (after, count) in deferred.into_iter().chain([new]) {
+                let plan = self.read(&ReadQuery { stream: stream.clone(), after, count });
+                ahead.add(plan.parts.iter().filter_map(|part| part.stored));
+            }
         }
         for (stream, (policy, appended)) in trims {
             let Some(stream) = self.keyspace.stream(stream) else { continue };

@@ -17,7 +17,7 @@ use crate::types::names::{GroupName, StreamName};
 /// Together at most [`FIRED_ENTRIES_MAX`] entries.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct DeliveriesFired {
-    /// Entries whose backoff has ended.
+    /// Entries whose backoff has ended, and waits for a circuit breaker or a rate limit that have ended.
     #[n(0)]
     pub backoffs: u64,
     /// Deliveries whose lease has expired.

@@ -93,8 +93,16 @@ impl Shop {
     }
 
     fn nack(&mut self, ms: &[u64], mode: NackMode, delivery_count: Option<u64>, force: bool) -> u64 {
-        let nack =
-            Nack { stream: orders(), group: billing(), ids: ids(ms), mode, delivery_count, force, skip_released: None };
+        let nack = Nack {
+            stream: orders(),
+            group: billing(),
+            ids: ids(ms),
+            mode,
+            delivery_count,
+            force,
+            skip_released: None,
+            consumer: None,
+        };
         let applied = self.run_at(nack);
         let Ok(Reply::Nacked(Nacked { released })) = applied.outcome else { panic!("{applied:?}") };
         let (stream, group) = (orders(), billing());
@@ -275,8 +283,16 @@ fn giving_back_counts_as_the_mode_says_and_queues_anew() {
     assert_eq!(shop.pending()[2], format!("3 - - {}", i64::MAX - 2));
     let too_many = Some(limits::DELIVERY_COUNT_MAX + 1);
     let (stream, group, mode) = (orders(), billing(), NackMode::Fail);
-    let nack =
-        Nack { stream, group, ids: ids(&[1]), mode, delivery_count: too_many, force: false, skip_released: None };
+    let nack = Nack {
+        stream,
+        group,
+        ids: ids(&[1]),
+        mode,
+        delivery_count: too_many,
+        force: false,
+        skip_released: None,
+        consumer: None,
+    };
     assert!(matches!(shop.run(nack), Err(Refusal::LimitExceeded { .. })));
 }
 

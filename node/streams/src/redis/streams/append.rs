@@ -155,7 +155,7 @@ fn new_id(argument: &[u8]) -> Parsed<NewId> {
     }
 }
 
-fn idempotent(arguments: &mut Arguments<'_>, again: bool, with_key: bool) -> Parsed<Idempotency> {
+pub(super) fn idempotent(arguments: &mut Arguments<'_>, again: bool, with_key: bool) -> Parsed<Idempotency> {
     if again {
         return Err(ErrorReply::err("syntax error, IDMP/IDMPAUTO specified multiple times"));
     }

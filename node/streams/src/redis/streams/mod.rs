@@ -6,6 +6,7 @@ pub(super) mod groups;
 pub(super) mod info;
 pub(super) mod pending;
 pub(super) mod policy;
+pub(super) mod policy_options;
 pub mod reads;
 pub(super) mod removal;
 pub(super) mod schedule;

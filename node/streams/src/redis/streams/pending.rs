@@ -241,7 +241,16 @@ fn nack(arguments: &mut Arguments<'_>, stream: &StreamName, group: &GroupName) -
     let ids = ids.ok_or_else(|| ErrorReply::err("syntax error, expected IDS keyword"))?;
     // Redis checks the ids after the options.
     let ids = ids.iter().map(|id| strict_id(id, 0)).collect::<Parsed<_>>()?;
-    Ok(Nack { stream: stream.clone(), group: group.clone(), ids, mode, delivery_count, force, skip_released: None })
+    Ok(Nack {
+        stream: stream.clone(),
+        group: group.clone(),
+        ids,
+        mode,
+        delivery_count,
+        force,
+        skip_released: None,
+        consumer: None,
+    })
 }
 
 fn named(arguments: &Arguments<'_>, stream: &[u8], group: &[u8]) -> Parsed<(StreamName, GroupName)> {

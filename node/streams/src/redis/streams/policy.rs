@@ -1,55 +1,17 @@
-//! Millstream's own commands for groups with a policy: XGROUP POLICY, PAUSE and RESUME, XINFO POLICY, XEXTEND, XFAIL, XREDRIVE.
+//! Millstream's own commands for groups with a policy: XGROUP PAUSE and RESUME, XINFO POLICY, XEXTEND, XFAIL, XREDRIVE.
 
 use crate::commands::{
-    Answer, Command, Outcome, PauseGroup, Query, Redrive, Reply, SetPolicy, Settle, SettleAction, Settlement,
+    Answer, Command, Outcome, PauseGroup, Query, Redrive, Reply, Settle, SettleAction, Settlement, shortened_reason,
 };
-use crate::limits::{COUNT_MAX, IDS_MAX, REASON_BYTES_MAX};
+use crate::limits::{COUNT_MAX, IDS_MAX};
 use crate::redis::arguments::{Arguments, ErrorReply, Parsed, interval_end, interval_start};
 use crate::redis::call::{Call, Encoder};
 use crate::redis::encode::{self, Payloads, integer};
 use crate::redis::resp::Resp;
-use crate::stream::group::policy::{Backoff, Policy};
+use crate::stream::group::filter::{FieldCondition, FieldTest};
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
-
-/// XGROUP POLICY. The options replace the whole policy.
-pub(crate) fn set_policy(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
-    let stream = arguments.stream()?;
-    let group = arguments.group()?;
-    if arguments.len() == 1 && arguments.take_word("NONE") {
-        return Ok(Call::command(SetPolicy { stream, group, policy: None }, encode));
-    }
-    let mut policy = Policy::default();
-    while let Some(word) = arguments.peek() {
-        let is_repeated = if arguments.take_option("LEASE", 1) {
-            policy.lease_ms.replace(positive(arguments, "LEASE")?).is_some()
-        } else if arguments.take_option("BACKOFF", 2) {
-            let min_ms = positive(arguments, "BACKOFF")?;
-            let max_ms = positive(arguments, "BACKOFF")?;
-            policy.backoff.replace(Backoff { min_ms, max_ms }).is_some()
-        } else if arguments.take_option("MAXDELIVERIES", 1) {
-            policy.max_deliveries.replace(positive(arguments, "MAXDELIVERIES")?).is_some()
-        } else if arguments.take_option("DEADLETTER", 1) {
-            policy.dead_letter_stream.replace(arguments.stream()?).is_some()
-        } else if arguments.take_option("ORDERBY", 1) {
-            policy.ordering_key.replace(arguments.next()?.to_vec()).is_some()
-        } else if arguments.take_option("MAXINFLIGHT", 1) {
-            policy.max_in_flight.replace(positive(arguments, "MAXINFLIGHT")?).is_some()
-        } else if arguments.take_option("CONSUMERINFLIGHT", 1) {
-            policy.max_in_flight_per_consumer.replace(positive(arguments, "CONSUMERINFLIGHT")?).is_some()
-        } else {
-            return Err(arguments.invalid_tail("XGROUP"));
-        };
-        if is_repeated {
-            return Err(ErrorReply::err(format!(
-                "{} specified multiple times",
-                String::from_utf8_lossy(word).to_uppercase()
-            )));
-        }
-    }
-    Ok(Call::command(SetPolicy { stream, group, policy: Some(policy) }, encode))
-}
 
 pub(super) fn positive(arguments: &mut Arguments<'_>, option: &str) -> Parsed<u64> {
     let number = arguments.integer().ok().and_then(|number| u64::try_from(number).ok()).filter(|number| 0 < *number);
@@ -78,6 +40,8 @@ pub(crate) fn info_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Re
     };
     let policy = info.policy.clone().unwrap_or_default();
     let optional = |number: Option<u64>| number.map_or(Resp::Null, integer);
+    let name = |name: Option<Vec<u8>>| name.map_or(Resp::Null, |name| Resp::Bulk(name.into()));
+    let rate = policy.rate_limit.as_ref();
     encode::map(vec![
         ("has-policy", integer(info.policy.is_some().into())),
         ("paused", integer(info.paused.into())),
@@ -86,7 +50,7 @@ pub(crate) fn info_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Re
         ("backoff-max", optional(policy.backoff.map(|backoff| backoff.max_ms))),
         ("max-deliveries", optional(policy.max_deliveries)),
         ("dead-letter", policy.dead_letter_stream.map_or(Resp::Null, |name| encode::bulk(name.as_bytes()))),
-        ("order-by", policy.ordering_key.map_or(Resp::Null, |name| Resp::Bulk(name.into()))),
+        ("order-by", name(policy.ordering_key)),
         ("max-in-flight", optional(policy.max_in_flight)),
         ("consumer-in-flight", optional(policy.max_in_flight_per_consumer)),
         ("in-flight", integer(info.in_flight)),
@@ -98,35 +62,67 @@ pub(crate) fn info_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Re
         ("leases-expired", integer(info.counters.leases_expired)),
         ("dead-lettered", integer(info.counters.dead_lettered)),
         ("redriven", integer(info.counters.redriven)),
+        ("jitter", optional(policy.jitter_percent)),
+        ("breaker-failures", optional(policy.circuit_breaker.map(|breaker| breaker.failures))),
+        ("breaker-pause", optional(policy.circuit_breaker.map(|breaker| breaker.pause_ms))),
+        ("filter", Resp::Array(policy.filter.iter().flatten().map(condition).collect())),
+        ("rate", optional(rate.map(|rate| rate.entries))),
+        ("rate-period", optional(rate.map(|rate| rate.period_ms))),
+        ("rate-by", name(rate.and_then(|rate| rate.field.clone()))),
+        ("burst", optional(rate.and_then(|rate| rate.burst))),
+        ("priority", name(policy.priority_field)),
+        ("fair-by", name(policy.fairness_field)),
+        ("lookahead", optional(policy.lookahead)),
+        ("filtered", integer(info.counters.filtered.unwrap_or(0))),
+        ("deferred", integer(info.deferred.unwrap_or(0))),
+        ("circuit-open", integer(info.is_circuit_open.is_some().into())),
+        ("rate-limited", integer(info.is_rate_limited.is_some().into())),
     ])
+}
+
+/// The field, the test, and its values.
+fn condition(condition: &FieldCondition) -> Resp {
+    let (test, values): (&str, Vec<&[u8]>) = match &condition.test {
+        FieldTest::OneOf(values) => ("IN", values.iter().map(|value| &**value).collect()),
+        FieldTest::Prefix(prefix) => ("PREFIX", vec![prefix]),
+        FieldTest::Exists => ("EXISTS", Vec::new()),
+    };
+    Resp::Array([&condition.field, test.as_bytes()].into_iter().chain(values).map(encode::bulk).collect())
 }
 
 pub(crate) fn xextend(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let names = (arguments.stream()?, arguments.group()?, arguments.consumer()?);
-    settle(names, &SettleAction::Extend, arguments, encode)
+    settle(names, &SettleAction::Extend, None, arguments, encode)
 }
 
 pub(crate) fn xfail(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let names = (arguments.stream()?, arguments.group()?, arguments.consumer()?);
-    let reason =
-        String::from_utf8(arguments.next()?.to_vec()).map_err(|_| ErrorReply::err("the reason must be UTF-8"))?;
-    Refusal::check_limit("reason", reason.len() as u64, REASON_BYTES_MAX as u64)
-        .map_err(|it| ErrorReply::err(it.to_string()))?;
+    let reason = str::from_utf8(arguments.next()?).map_err(|_| ErrorReply::err("the reason must be UTF-8"))?;
+    let reason = shortened_reason(reason);
     let action =
         if arguments.take_option("FATAL", 1) { SettleAction::Reject(reason) } else { SettleAction::Fail(reason) };
-    settle(names, &action, arguments, encode)
+    let mut delay_ms = None;
+    if arguments.take_option("DELAY", 2) {
+        delay_ms =
+            Some(u64::try_from(arguments.integer()?).map_err(|_| ErrorReply::err("DELAY must not be negative"))?);
+    }
+    settle(names, &action, delay_ms, arguments, encode)
 }
 
 fn settle(
     (stream, group, consumer): (StreamName, GroupName, ConsumerName),
     action: &SettleAction,
+    delay_ms: Option<u64>,
     ids: &mut Arguments<'_>,
     encode: Encoder,
 ) -> Parsed<Call> {
     // Before the reason is copied for each id.
     Refusal::check_limit("ids", ids.len() as u64, IDS_MAX as u64).map_err(|it| ErrorReply::err(it.to_string()))?;
-    let settlements =
-        ids.strict_ids()?.into_iter().map(|id| Settlement { id, token: None, action: action.clone() }).collect();
+    let settlements = ids
+        .strict_ids()?
+        .into_iter()
+        .map(|id| Settlement { id, token: None, action: action.clone(), delay_ms })
+        .collect();
     Ok(Call::command(Settle { stream, group, consumer, settlements }, encode))
 }
 

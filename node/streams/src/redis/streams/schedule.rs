@@ -1,7 +1,8 @@
 //! XSCHEDULE, Millstream's own command for scheduled entries.
 
+use super::append::idempotent;
 use super::policy::positive;
-use crate::commands::{Answer, CancelScheduled, Command, Due, Outcome, Query, Reply, ScheduleEntry};
+use crate::commands::{Answer, CancelScheduled, Command, Due, Outcome, Query, Reply, RunScheduled, ScheduleEntry};
 use crate::limits::COUNT_MAX;
 use crate::redis::arguments::{Arguments, ErrorReply, Parsed, interval_start};
 use crate::redis::call::{Call, Encoder};
@@ -15,6 +16,8 @@ const LIST_COUNT: u32 = 100;
 
 pub(crate) fn add(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let stream = arguments.stream()?;
+    let with_key = arguments.take_one_of(&[("IDMP", true), ("IDMPAUTO", false)]);
+    let idempotency = with_key.map(|with_key| idempotent(arguments, false, with_key)).transpose()?;
     let due = match () {
         () if arguments.take_word("DELAY") => Due::AfterMs,
         () if arguments.take_word("AT") => Due::AtMs,
@@ -24,7 +27,7 @@ pub(crate) fn add(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call
     let (pairs, []) = arguments.rest().as_chunks::<2>() else { return Err(ErrorReply::arity("xschedule|add")) };
     let fields = Fields::from_pairs(pairs.iter().map(|[name, value]| (name, value)));
     let fields = fields.map_err(|error| ErrorReply::err(error.to_string()))?;
-    Ok(Call::command(ScheduleEntry { stream, due, fields }, encode))
+    Ok(Call::command(ScheduleEntry { stream, due, fields, idempotency }, encode))
 }
 
 /// The ticket.
@@ -38,6 +41,19 @@ pub(crate) fn add_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Res
 
 pub(crate) fn cancel(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     Ok(Call::command(CancelScheduled { stream: arguments.stream()?, tickets: arguments.strict_ids()? }, encode))
+}
+
+pub(crate) fn run(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
+    Ok(Call::command(RunScheduled { stream: arguments.stream()?, tickets: arguments.strict_ids()? }, encode))
+}
+
+/// The ids of the appended entries.
+pub(crate) fn run_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
+    match outcome {
+        Ok(Reply::ScheduledRun(run)) => Resp::Array(run.ids.iter().copied().map(encode::id).collect()),
+        Ok(_) => encode::mismatched(),
+        Err(refusal) => encode::refused(refusal),
+    }
 }
 
 pub(crate) fn list(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {

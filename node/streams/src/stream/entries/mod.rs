@@ -194,6 +194,22 @@ impl Entries {
         removed
     }
 
+    /// An id after which a trim deletes no entry; `None` if it deletes none. Reads no block.
+    pub(crate) fn last_trimmable(&self, bound: Bound, limit: Option<u64>) -> Option<EntryId> {
+        let Counters { mut length, mut bytes, .. } = self.counters;
+        let mut last = None;
+        for (_, block) in self.blocks.range(..) {
+            let removed = self.counters.length - length;
+            if bound.holds(length, bytes, block.meta.first_live) || limit.is_some_and(|limit| limit <= removed) {
+                break;
+            }
+            length = length.saturating_sub(block.meta.live());
+            bytes = bytes.saturating_sub(block.meta.live_bytes.into());
+            last = Some(block.meta.last_live);
+        }
+        last
+    }
+
     /// The stored blocks that have entries at these positions, counted from the oldest entry.
     pub(crate) fn stored_at(&self, positions: std::ops::Range<u64>) -> Vec<(BlockKey, u32)> {
         let mut stored = Vec::new();

@@ -4,12 +4,18 @@
 //! count are available at once. Only the list is stored: everything derived from it is rebuilt after a restart.
 
 mod consumer;
+mod deferred;
+pub(crate) mod filter;
+mod flow;
+mod flow_state;
 pub(crate) mod pending;
 pub(crate) mod policy;
 pub(crate) mod queue;
+pub(crate) mod rate;
 pub(crate) mod retries;
 #[cfg(test)]
 mod tests;
+pub(crate) mod turns;
 
 use std::ops::Bound::{Excluded, Unbounded};
 
@@ -105,9 +111,12 @@ impl Group {
         Group { head: self.head.with_tokens_from(first), ..self }
     }
 
-    /// A new group with the same position, consumers and pending entries, but without a policy.
+    /// A new group with the same position, consumers and pending entries, but without a policy. Its position is before the
+    /// deferred entries, so that it loses none.
     pub(crate) fn copy(&self, incarnation: u64, first_token: u64) -> Group {
-        let mut copy = Group::new(incarnation, self.last_id(), self.entries_read()).with_tokens_from(first_token);
+        let position = self.unread_after();
+        let entries_read = self.entries_read().filter(|_| position == self.last_id());
+        let mut copy = Group::new(incarnation, position, entries_read).with_tokens_from(first_token);
         for consumer in self.consumers.values() {
             let (number, _) = copy.create_consumer(consumer.name(), consumer.seen_ms());
             if let Some(active_ms) = consumer.active_ms() {

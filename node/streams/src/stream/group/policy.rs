@@ -1,12 +1,19 @@
 //! The policy of a consumer group: how the server retries, limits and orders its deliveries.
 
 use minicbor::{Decode, Encode};
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::limits::{DELIVERY_COUNT_MAX, NAME_BYTES_MAX, POLICY_MS_MAX};
+use super::filter::{self, FieldCondition};
+use super::rate::RateLimit;
+use super::turns::Place;
+use crate::limits::{DELIVERY_COUNT_MAX, LOOKAHEAD_MAX, NAME_BYTES_MAX, POLICY_MS_MAX, RATE_ENTRIES_MAX};
 use crate::types::entry::Fields;
+use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
+
+/// A longer value is no priority.
+const PRIORITY_BYTES_MAX: usize = 64;
 
 /// With a policy, a group offers its released entries again to the readers of new entries. Each setting is optional.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -33,6 +40,88 @@ pub struct Policy {
     /// The maximum number of entries that one consumer has.
     #[n(6)]
     pub max_in_flight_per_consumer: Option<u64>,
+    /// Shortens each backoff by up to this many percent, 1 to 100. It requires `backoff`.
+    #[n(7)]
+    pub jitter_percent: Option<u64>,
+    #[n(8)]
+    pub circuit_breaker: Option<CircuitBreaker>,
+    /// The group receives only entries that meet all of these conditions. The others count as acknowledged.
+    #[n(9)]
+    pub filter: Option<Vec<FieldCondition>>,
+    #[n(10)]
+    pub rate_limit: Option<RateLimit>,
+    /// The name of a field. Entries with a greater number in it are delivered first; others have the priority 0.
+    #[n(11)]
+    #[cbor(with = "minicbor::bytes")]
+    pub priority_field: Option<Vec<u8>>,
+    /// The name of a field whose values take turns.
+    #[n(12)]
+    #[cbor(with = "minicbor::bytes")]
+    pub fairness_field: Option<Vec<u8>>,
+    /// How many entries with one ordering key, or with one value and priority, wait as pending entries: 1 to [`LOOKAHEAD_MAX`],
+    /// which is the default.
+    #[n(13)]
+    pub lookahead: Option<u64>,
+}
+
+/// A field of [`Policy`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum PolicyOption {
+    #[n(0)]
+    Lease,
+    #[n(1)]
+    Backoff,
+    #[n(2)]
+    MaxDeliveries,
+    #[n(3)]
+    DeadLetterStream,
+    #[n(4)]
+    OrderingKey,
+    #[n(5)]
+    MaxInFlight,
+    #[n(6)]
+    MaxInFlightPerConsumer,
+    #[n(7)]
+    Jitter,
+    #[n(8)]
+    CircuitBreaker,
+    #[n(9)]
+    Filter,
+    #[n(10)]
+    RateLimit,
+    #[n(11)]
+    PriorityField,
+    #[n(12)]
+    FairnessField,
+    #[n(13)]
+    Lookahead,
+}
+
+/// After this many failed deliveries without an acknowledgement, the group delivers one entry after each pause, and failures do
+/// not count as deliveries. The first acknowledgement ends that.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct CircuitBreaker {
+    #[n(0)]
+    pub failures: u64,
+    #[n(1)]
+    pub pause_ms: u64,
+}
+
+/// What the fields of an entry mean for its delivery.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Class {
+    /// A hash of the ordering key. Two keys with the same hash only wait for each other. It is stored, so it must never change.
+    pub(crate) key: Option<u64>,
+    /// Only if the policy [looks ahead](Policy::looks_ahead).
+    pub(crate) place: Option<Place>,
+}
+
+impl Class {
+    /// Identifies the entries that are deferred together. The ordering key comes first, because its entries must stay in order.
+    pub(crate) fn partition(self) -> Option<u64> {
+        self.key.or_else(|| self.place.map(|place| xxh3_64_with_seed(&place.rank.to_le_bytes(), place.value)))
+    }
 }
 
 /// The pause is `min_ms` after the first delivery, and doubles after each further one up to `max_ms`.
@@ -58,11 +147,16 @@ pub struct PolicyCounters {
     /// Dead letters that were returned to the group.
     #[n(3)]
     pub redriven: u64,
+    /// Entries that the filter has skipped. `None`: none.
+    #[n(4)]
+    pub filtered: Option<u64>,
 }
 
 impl Policy {
-    /// Refuses a policy that no group of this stream can have.
-    pub(crate) fn check(&self, stream: &StreamName) -> Result<(), Refusal> {
+    /// Refuses options that no group of this stream can have.
+    pub(crate) fn check_options(&self, stream: &StreamName) -> Result<(), Refusal> {
+        let breaker = self.circuit_breaker;
+        let rate = self.rate_limit.as_ref();
         let numbers = [
             ("policy.lease_ms", self.lease_ms, POLICY_MS_MAX),
             ("policy.backoff.min_ms", self.backoff.map(|backoff| backoff.min_ms), POLICY_MS_MAX),
@@ -70,6 +164,13 @@ impl Policy {
             ("policy.max_deliveries", self.max_deliveries, DELIVERY_COUNT_MAX),
             ("policy.max_in_flight", self.max_in_flight, DELIVERY_COUNT_MAX),
             ("policy.max_in_flight_per_consumer", self.max_in_flight_per_consumer, DELIVERY_COUNT_MAX),
+            ("policy.jitter_percent", self.jitter_percent, 100),
+            ("policy.circuit_breaker.failures", breaker.map(|breaker| breaker.failures), DELIVERY_COUNT_MAX),
+            ("policy.circuit_breaker.pause_ms", breaker.map(|breaker| breaker.pause_ms), POLICY_MS_MAX),
+            ("policy.rate_limit.entries", rate.map(|rate| rate.entries), RATE_ENTRIES_MAX),
+            ("policy.rate_limit.period_ms", rate.map(|rate| rate.period_ms), POLICY_MS_MAX),
+            ("policy.rate_limit.burst", rate.and_then(|rate| rate.burst), rate.map_or(0, |rate| rate.entries)),
+            ("policy.lookahead", self.lookahead, LOOKAHEAD_MAX),
         ];
         for (field, value, max) in numbers {
             if value == Some(0) {
@@ -80,23 +181,100 @@ impl Policy {
         if self.backoff.is_some_and(|backoff| backoff.max_ms < backoff.min_ms) {
             return Err(Refusal::invalid("policy.backoff.max_ms", "must not be smaller than the minimum"));
         }
+        if self.dead_letter_stream.as_ref() == Some(stream) {
+            return Err(Refusal::invalid("policy.dead_letter_stream", "must not be the stream of the group"));
+        }
+        let names = [
+            ("policy.ordering_key", self.ordering_key.as_ref()),
+            ("policy.rate_limit.field", rate.and_then(|rate| rate.field.as_ref())),
+            ("policy.priority_field", self.priority_field.as_ref()),
+            ("policy.fairness_field", self.fairness_field.as_ref()),
+        ];
+        let filtered = self.filter.iter().flatten().map(|condition| ("policy.filter.field", Some(&condition.field)));
+        for (field, name) in names.into_iter().chain(filtered) {
+            if name.is_some_and(Vec::is_empty) {
+                return Err(Refusal::invalid(field, "must not be empty"));
+            }
+            Refusal::check_limit(field, name.map_or(0, Vec::len) as u64, NAME_BYTES_MAX as u64)?;
+        }
+        self.filter.as_deref().map_or(Ok(()), filter::check)
+    }
+
+    /// Refuses options that have no meaning together.
+    pub(crate) fn check_combination(&self) -> Result<(), Refusal> {
         if self.max_deliveries.is_some() && self.dead_letter_stream.is_none() {
             return Err(Refusal::invalid(
                 "policy.max_deliveries",
                 "needs a dead-letter stream, so that no entry is lost",
             ));
         }
-        if self.dead_letter_stream.as_ref() == Some(stream) {
-            return Err(Refusal::invalid("policy.dead_letter_stream", "must not be the stream of the group"));
+        if self.jitter_percent.is_some() && self.backoff.is_none() {
+            return Err(Refusal::invalid("policy.jitter_percent", "needs a backoff"));
         }
-        match &self.ordering_key {
-            Some(name) if name.is_empty() => Err(Refusal::invalid("policy.ordering_key", "must not be empty")),
-            name => Refusal::check_limit(
-                "policy.ordering_key",
-                name.as_ref().map_or(0, Vec::len) as u64,
-                NAME_BYTES_MAX as u64,
-            ),
+        let rate_field = self.rate_limit.as_ref().and_then(|rate| rate.field.as_ref());
+        if rate_field.zip(self.fairness_field.as_ref()).is_some_and(|(rate, fairness)| rate != fairness) {
+            return Err(Refusal::invalid("policy.rate_limit.field", "must be the field for fairness, if there is one"));
         }
+        if self.priority_field.is_some() && self.priority_field.as_deref() == self.turn_field() {
+            return Err(Refusal::invalid("policy.priority_field", "must not be the field whose values take turns"));
+        }
+        if self.lookahead.is_some() && self.ordering_key.is_none() && !self.looks_ahead() {
+            let problem = "needs an ordering key, a priority, fairness, or a rate limit for each value";
+            return Err(Refusal::invalid("policy.lookahead", problem));
+        }
+        Ok(())
+    }
+
+    /// Takes one option from another policy.
+    pub(crate) fn take_option(&mut self, option: PolicyOption, from: &Policy) {
+        match option {
+            PolicyOption::Lease => self.lease_ms = from.lease_ms,
+            PolicyOption::Backoff => self.backoff = from.backoff,
+            PolicyOption::MaxDeliveries => self.max_deliveries = from.max_deliveries,
+            PolicyOption::DeadLetterStream => self.dead_letter_stream.clone_from(&from.dead_letter_stream),
+            PolicyOption::OrderingKey => self.ordering_key.clone_from(&from.ordering_key),
+            PolicyOption::MaxInFlight => self.max_in_flight = from.max_in_flight,
+            PolicyOption::MaxInFlightPerConsumer => self.max_in_flight_per_consumer = from.max_in_flight_per_consumer,
+            PolicyOption::Jitter => self.jitter_percent = from.jitter_percent,
+            PolicyOption::CircuitBreaker => self.circuit_breaker = from.circuit_breaker,
+            PolicyOption::Filter => self.filter.clone_from(&from.filter),
+            PolicyOption::RateLimit => self.rate_limit.clone_from(&from.rate_limit),
+            PolicyOption::PriorityField => self.priority_field.clone_from(&from.priority_field),
+            PolicyOption::FairnessField => self.fairness_field.clone_from(&from.fairness_field),
+            PolicyOption::Lookahead => self.lookahead = from.lookahead,
+        }
+    }
+
+    /// Returns true if it has an option that versions before 0.4.0 would ignore.
+    pub(crate) fn has_newer_options(&self) -> bool {
+        self.jitter_percent.is_some()
+            || self.circuit_breaker.is_some()
+            || self.filter.is_some()
+            || self.rate_limit.is_some()
+            || self.lookahead.is_some()
+            || self.looks_ahead()
+    }
+
+    /// The bytes of its names and values.
+    pub(crate) fn byte_len(&self) -> usize {
+        let fields = [self.ordering_key.as_deref(), self.priority_field.as_deref(), self.turn_field()];
+        self.dead_letter_stream.as_ref().map_or(0, |name| name.as_bytes().len())
+            + fields.into_iter().flatten().map(<[u8]>::len).sum::<usize>()
+            + self.filter.iter().flatten().map(FieldCondition::byte_len).sum::<usize>()
+    }
+
+    /// The field whose values take turns.
+    pub(super) fn turn_field(&self) -> Option<&[u8]> {
+        self.fairness_field.as_deref().or_else(|| self.rate_limit.as_ref()?.field.as_deref())
+    }
+
+    /// Returns true if entries are not delivered in the order of their ids. They then become pending before their delivery.
+    pub(crate) fn looks_ahead(&self) -> bool {
+        self.priority_field.is_some() || self.turn_field().is_some()
+    }
+
+    pub(super) fn lookahead(&self) -> u64 {
+        self.lookahead.unwrap_or(LOOKAHEAD_MAX)
     }
 
     /// Returns true if an entry with this delivery count must not be delivered again.
@@ -112,10 +290,41 @@ impl Policy {
         Some(min_ms.saturating_mul(1 << doublings.min(63)).min(max_ms))
     }
 
-    /// A hash of the ordering key in packed fields: of the first value with that name. Two keys with the same hash only wait
-    /// for each other. The hash is stored, so it must never change.
-    pub(crate) fn key_of(&self, packed: &[u8]) -> Option<u64> {
-        let wanted = self.ordering_key.as_deref()?;
-        Fields::iter_packed(packed).find(|(name, _)| *name == wanted).map(|(_, value)| xxh3_64(value))
+    /// The same with the jitter of an entry, which is equal on all replicas.
+    pub(crate) fn backoff_of_entry_ms(&self, id: EntryId, delivery_count: u64) -> Option<u64> {
+        let pause_ms = self.backoff_ms(delivery_count)?;
+        let Some(percent) = self.jitter_percent else { return Some(pause_ms) };
+        let hash = xxh3_64([id.ms, id.seq, delivery_count].map(u64::to_le_bytes).as_flattened());
+        Some(pause_ms - hash % (pause_ms * percent / 100 + 1))
     }
+
+    /// Returns true if an entry with these fields passes the filter.
+    pub fn accepts(&self, fields: &Fields) -> bool {
+        self.admit(fields.packed()).is_some()
+    }
+
+    /// The class of an entry with these packed fields; `None` if it does not pass the filter.
+    pub(crate) fn admit(&self, packed: &[u8]) -> Option<Class> {
+        self.filter.iter().flatten().all(|condition| condition.is_met_by(packed)).then(|| self.classify(packed))
+    }
+
+    /// The class of an entry with these packed fields. Of several fields with the same name, the first counts.
+    pub(crate) fn classify(&self, packed: &[u8]) -> Class {
+        let value_of = |name: Option<&[u8]>| Fields::find_packed(packed, name?);
+        let place = || Place {
+            value: value_of(self.turn_field()).map_or(0, xxh3_64),
+            rank: rank(value_of(self.priority_field.as_deref())),
+        };
+        Class { key: value_of(self.ordering_key.as_deref()).map(xxh3_64), place: self.looks_ahead().then(place) }
+    }
+}
+
+/// Maps the text of a priority to a number that is smaller for a higher priority.
+fn rank(text: Option<&[u8]>) -> u64 {
+    let text = text.filter(|text| text.len() <= PRIORITY_BYTES_MAX).and_then(|text| str::from_utf8(text).ok());
+    let priority = text.and_then(|text| text.parse::<f64>().ok()).filter(|number| !number.is_nan()).unwrap_or(0.0);
+    let priority = if crate::mutant!(LowestPriorityFirst) { -priority } else { priority };
+    // The bits of a number without its sign grow with its magnitude.
+    let magnitude = priority.abs().to_bits();
+    if priority < 0.0 { (1 << 63) + magnitude } else { (1 << 63) - magnitude }
 }

@@ -1,17 +1,19 @@
 //! What a group with a policy knows about its pending entries, besides the list of pending entries itself.
 //!
 //! An entry that waits for a delivery is pending without a consumer, like one that XNACK has released. Its [`Note`] says what it
-//! waits for. A delivered entry has a note only if it has an ordering key, has failed before or was redriven.
+//! waits for. A delivered entry has a note only if it has an ordering key or a place, has failed before, or has a copy.
 //! The indexes are derived from the notes.
 
 use minicbor::{Decode, Encode};
 
-use super::policy::{Policy, PolicyCounters};
+use super::flow_state::Flow;
+use super::policy::{Class, Policy, PolicyCounters};
+use super::turns::{Place, Turns};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::{RowValue, TrackedMap};
 use crate::limits::KEPT_ENTRY_BYTES;
-use crate::types::cow_map::CowSet;
+use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::names::ConsumerName;
@@ -20,19 +22,23 @@ use crate::types::names::ConsumerName;
 const REDRIVEN_SCAN_MAX: usize = 1_000;
 /// The approximate size of a stored note besides its texts and fields.
 const NOTE_BYTES: u64 = 24;
+/// The approximate size of the place in a note, and of the record of a partition's deferred entries.
+const PLACE_BYTES: u64 = 32;
 
 row_kind! {
     14 "Policy" PolicyKey { group: u64 } => PolicyRow,
     [
         "policy", "policy.lease_ms", "policy.backoff", "policy.max_deliveries", "policy.dead_letter_stream", "policy.ordering_key",
-        "policy.max_in_flight", "policy.max_in_flight_per_consumer",
+        "policy.max_in_flight", "policy.max_in_flight_per_consumer", "policy.jitter_percent", "policy.circuit_breaker",
+        "policy.filter", "policy.rate_limit", "policy.priority_field", "policy.fairness_field", "policy.lookahead",
         "counters", "counters.failed", "counters.leases_expired", "counters.dead_lettered", "counters.redriven",
+        "counters.filtered", "flow", "flow.circuit", "flow.bucket", "flow.last_value", "flow.deferred",
     ]
 }
 
 row_kind! {
     15 "Note" NoteKey { group: u64, id: EntryId } => Note,
-    ["stage", "key", "failure", "failure.consumer", "failure.reason", "failure.deliveries", "copy"]
+    ["stage", "key", "failure", "failure.consumer", "failure.reason", "failure.deliveries", "copy", "place", "is_kept"]
 }
 
 #[derive(Debug, Clone, Encode, Decode)]
@@ -41,21 +47,30 @@ pub(crate) struct PolicyRow {
     pub(crate) policy: Policy,
     #[n(1)]
     pub(crate) counters: PolicyCounters,
+    /// `None` until it is needed, so that the row of an earlier version stays as it is.
+    #[n(2)]
+    pub(super) flow: Option<Flow>,
 }
 
 #[derive(Debug, Clone, Default, Encode, Decode)]
 pub(crate) struct Note {
     #[n(0)]
     pub(crate) stage: Stage,
-    /// See [`Policy::key_of`].
+    /// See [`Class::key`].
     #[n(1)]
     pub(crate) key: Option<u64>,
     /// Why the last delivery failed; `None` if none has. It stays during the next delivery, for explanations.
     #[n(2)]
     pub(crate) failure: Option<Box<Failure>>,
-    /// The fields of a redriven entry. The stream may have been trimmed, and the dead letter is deleted.
+    /// The fields of a redriven or trimmed entry. The stream may not have them, and the dead letter is deleted.
     #[n(3)]
     pub(crate) copy: Option<Fields>,
+    /// With a place, the entry waits for its turn whenever it is ready.
+    #[n(4)]
+    pub(crate) place: Option<Place>,
+    /// `Some(true)`: the copy was made by a trim.
+    #[n(5)]
+    pub(crate) is_kept: Option<bool>,
 }
 
 /// Of the pending entries with one ordering key, exactly one is not [`Stage::Held`].
@@ -103,7 +118,12 @@ pub(crate) struct Queue {
 /// The entries by their stages and keys.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Index {
+    /// The ready entries without a place.
     pub(crate) ready: CowSet<EntryId>,
+    /// Those with a place.
+    pub(crate) turns: Turns,
+    /// The number of entries that are held or wait for their turn, by partition.
+    waiting: CowMap<u64, u64>,
     pub(crate) backoff: CowSet<(u64, EntryId)>,
     pub(crate) dead: CowSet<EntryId>,
     /// The number of held entries.
@@ -126,18 +146,32 @@ impl Index {
             };
         }
         let add = |total: &mut u64, number: u64| *total = if is_added { *total + number } else { *total - number };
-        match note.stage {
-            Stage::Delivered => {}
-            Stage::Ready => update(&mut self.ready, id, is_added),
-            Stage::Backoff(until_ms) => update(&mut self.backoff, (until_ms, id), is_added),
-            Stage::Held => add(&mut self.held, 1),
-            Stage::Dead => update(&mut self.dead, id, is_added),
+        match (note.stage, note.place) {
+            (Stage::Delivered, _) => {}
+            (Stage::Ready, None) => update(&mut self.ready, id, is_added),
+            (Stage::Ready, Some(place)) => self.turns.update(id, place, is_added),
+            (Stage::Backoff(until_ms), _) => update(&mut self.backoff, (until_ms, id), is_added),
+            (Stage::Held, _) => add(&mut self.held, 1),
+            (Stage::Dead, _) => update(&mut self.dead, id, is_added),
+        }
+        if matches!((note.stage, note.place), (Stage::Held, _) | (Stage::Ready, Some(_)))
+            && let Some(partition) = note.class().partition()
+        {
+            match self.waiting.get_mut(&partition) {
+                Some(1) if !is_added => _ = self.waiting.remove(&partition),
+                Some(waiting) => add(waiting, 1),
+                None => _ = self.waiting.insert(partition, 1),
+            }
         }
         if let Some(key) = note.key {
             update(&mut self.by_key, (key, id), is_added);
         }
         add(&mut self.dependent, note.needs_policy().into());
         add(&mut self.copied_bytes, note.copied_bytes());
+    }
+
+    pub(super) fn waiting_in(&self, partition: u64) -> u64 {
+        self.waiting.get(&partition).copied().unwrap_or(0)
     }
 
     /// The smallest pending id with this ordering key.
@@ -147,7 +181,11 @@ impl Index {
 }
 
 impl Note {
-    /// Returns false if the note only records an earlier failure.
+    pub(crate) fn class(&self) -> Class {
+        Class { key: self.key, place: self.place }
+    }
+
+    /// Returns false if the note only records an earlier failure or a place.
     fn needs_policy(&self) -> bool {
         self.stage != Stage::Delivered || self.key.is_some() || self.copy.is_some()
     }
@@ -161,6 +199,7 @@ impl RowValue for Note {
     fn stored_bytes(&self) -> u64 {
         let of_failure = |it: &Failure| it.reason.len() + it.consumer.as_ref().map_or(0, |name| name.as_bytes().len());
         NOTE_BYTES
+            + self.place.map_or(0, |_| PLACE_BYTES)
             + self.failure.as_deref().map_or(0, of_failure) as u64
             + self.copy.as_ref().map_or(0, Fields::stored_bytes)
     }
@@ -169,9 +208,10 @@ impl RowValue for Note {
 impl Queue {
     /// The approximate size of the rows that the next freeze takes.
     pub(super) fn dirty_bytes(&self) -> u64 {
-        let names = |policy: &Policy| policy.dead_letter_stream.as_ref().map_or(0, |name| name.as_bytes().len() as u64);
-        let policy = self.row.as_ref().filter(|_| self.dirty_row).map_or(0, |row| names(&row.policy));
-        policy + self.notes.dirty_bytes()
+        let policy = self.row.as_ref().map_or(0, |row| row.policy.byte_len() as u64);
+        let flow = self.flow().map_or(0, |flow| PLACE_BYTES * (1 + flow.deferred.len() as u64));
+        let row = if self.dirty_row { policy + flow } else { 0 };
+        row + self.notes.dirty_bytes() + self.index.turns.dirty_bytes()
     }
 
     pub(crate) fn row(&self) -> Option<&PolicyRow> {
@@ -183,13 +223,31 @@ impl Queue {
         &mut self.row
     }
 
+    pub(super) fn flow(&self) -> Option<&Flow> {
+        self.row.as_ref()?.flow.as_ref()
+    }
+
+    /// `None` without a policy.
+    pub(super) fn flow_mut(&mut self) -> Option<&mut Flow> {
+        Some(self.row_mut().as_mut()?.flow.get_or_insert_default())
+    }
+
+    /// Counts deliveries of a value, if the policy has a rate limit for each value.
+    pub(super) fn spend_on_value(&mut self, value: u64, deliveries: u64, now_ms: u64) {
+        let limit = self.row.as_ref().and_then(|row| row.policy.rate_limit.as_ref());
+        if let Some(limit) = limit.filter(|limit| limit.field.is_some()) {
+            self.index.turns.spend(limit, value, deliveries, now_ms);
+        }
+    }
+
     /// Removes the policy and the notes. Returns false and changes nothing if an entry needs the policy.
     pub(super) fn remove_policy(&mut self) -> bool {
-        if 0 < self.index.dependent {
+        if 0 < self.index.dependent || self.flow().is_some_and(|flow| !flow.deferred.is_empty()) {
             return false;
         }
         let ids: Vec<_> = self.notes().map(|(id, _)| *id).collect();
         ids.into_iter().for_each(|id| drop(self.set_note(id, None)));
+        self.clear_buckets();
         *self.row_mut() = None;
         true
     }
@@ -216,12 +274,13 @@ impl Queue {
 
     /// Sets or removes the note of an entry, and returns the previous one. A note without information is not kept.
     pub(super) fn set_note(&mut self, id: EntryId, note: Option<Note>) -> Option<Note> {
-        let note = note.filter(|note| note.needs_policy() || note.failure.is_some());
+        let note = note.filter(|note| note.needs_policy() || note.failure.is_some() || note.place.is_some());
+        let exists = note.is_some();
         let old = self.notes.set(id, note);
         if let Some(old) = &old {
             self.index.update(id, old, false);
         }
-        if let Some(note) = self.notes.items().get(&id) {
+        if exists && let Some(note) = self.notes.items().get(&id) {
             self.index.update(id, note, true);
         }
         old
@@ -234,14 +293,32 @@ impl Queue {
         self.set_note(id, Some(note));
     }
 
-    /// Removes the note of an entry that is no longer pending. The next entry with its ordering key becomes ready.
+    /// Marks an entry as delivered and returns its class, if it has a place.
+    pub(super) fn take_place(&mut self, id: EntryId) -> Option<Class> {
+        let note = self.note(id).filter(|note| note.place.is_some())?;
+        let class = note.class();
+        self.set_note(id, Some(Note { stage: Stage::Delivered, ..note.clone() }));
+        Some(class)
+    }
+
+    /// Removes the note of an entry that is no longer pending. Unless it is a dead letter, that counts as a success.
     pub(super) fn remove(&mut self, id: EntryId) {
-        if let Some(Note { stage, key: Some(key), .. }) = self.set_note(id, None)
+        let old = self.replace_note(id, None);
+        if old.is_none_or(|note| note.stage != Stage::Dead) {
+            self.close_circuit();
+        }
+    }
+
+    /// As [`Queue::set_note`] with a note that has no ordering key. The next entry with the previous key becomes ready.
+    pub(super) fn replace_note(&mut self, id: EntryId, note: Option<Note>) -> Option<Note> {
+        let old = self.set_note(id, note);
+        if let Some(Note { stage, key: Some(key), .. }) = old
             && stage != Stage::Held
             && let Some(next) = self.index.first_with_key(key)
         {
             self.set_stage(next, Stage::Ready);
         }
+        old
     }
 
     /// Takes the changes since the last freeze. `group` is the group's incarnation.
@@ -250,6 +327,7 @@ impl Queue {
             frozen.set(PolicyKey { group }, self.row.clone());
         }
         self.notes.freeze(|id, note| frozen.set(NoteKey { group, id }, note));
+        self.index.turns.freeze(group, frozen);
     }
 
     pub(super) fn all_rows(&self, group: u64, frozen: &mut Piece) {
@@ -257,6 +335,7 @@ impl Queue {
             frozen.put(PolicyKey { group }, row.clone());
         }
         self.notes().for_each(|(&id, note)| frozen.put(NoteKey { group, id }, note.clone()));
+        self.index.turns.all_rows(group, frozen);
     }
 
     pub(super) fn restore(row: PolicyRow) -> Queue {

@@ -2,15 +2,17 @@
 
 use super::Group;
 use super::pending::Pending;
-use super::policy::Policy;
+use super::policy::{Class, Policy};
 use super::queue::{Failure, Note, NoteKey, PolicyKey, PolicyRow, Queue, Stage};
-use crate::encoding::block::BlockError;
+use super::turns::BucketKey;
+use crate::encoding::block::{BlockError, EntryRef};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::row::RowKind;
-use crate::limits::{HELD_ENTRIES_MAX, WORK_MAX};
+use crate::limits::{HELD_ENTRIES_MAX, KEPT_ENTRY_BYTES, REDRIVEN_BYTES_MAX, WORK_MAX};
 use crate::stream::entries::{Cursor, Entries};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
+use crate::types::names::ConsumerName;
 use crate::types::refusal::Refusal;
 
 /// The reasons for failures that the server detects. They are stored in dead letters.
@@ -25,8 +27,9 @@ pub(crate) const ENTRY_DELETED: &str = "entry deleted";
 pub(crate) enum Retry {
     /// At once. The consumer has given it back without trying.
     Now,
-    /// After the backoff that starts at this time, in milliseconds of the state's clock.
-    AfterBackoff(u64),
+    AfterBackoff,
+    /// After this many milliseconds.
+    After(u64),
     Never,
 }
 
@@ -61,16 +64,26 @@ impl Group {
             }
             return Ok(());
         };
-        if self.policy().and_then(|old| old.ordering_key.as_ref()) != policy.ordering_key.as_ref()
-            && 0 < self.pending.len()
-        {
+        let old = self.policy().cloned().unwrap_or_default();
+        let has_deferred = self.deferred().next().is_some();
+        if old.ordering_key != policy.ordering_key && (0 < self.pending.len() || has_deferred) {
             return Err(Refusal::invalid("policy.ordering_key", "can only be changed while no entries are pending"));
+        }
+        if has_deferred && (old.turn_field() != policy.turn_field() || old.priority_field != policy.priority_field) {
+            let problem = "cannot get another field for priorities, fairness or the rate limit until the deferred entries are read";
+            return Err(Refusal::invalid("policy", problem));
         }
         let is_first = self.policy().is_none();
         Refusal::check_limit("released entries", if is_first { self.pending.released() } else { 0 }, WORK_MAX)?;
         let queue = self.queue.get_or_insert_default();
-        let counters = queue.row().map(|row| row.counters).unwrap_or_default();
-        *queue.row_mut() = Some(PolicyRow { policy: policy.clone(), counters });
+        let (counters, flow) = queue.row_mut().take().map(|row| (row.counters, row.flow)).unwrap_or_default();
+        *queue.row_mut() = Some(PolicyRow { policy: policy.clone(), counters, flow });
+        if old.circuit_breaker != policy.circuit_breaker {
+            queue.close_circuit();
+        }
+        if old.rate_limit != policy.rate_limit {
+            queue.clear_buckets();
+        }
         if is_first {
             let released = self.pending.in_order().take_while(|pending| pending.consumer.is_none());
             released.for_each(|pending| queue.set_stage(pending.id, Stage::Ready));
@@ -78,16 +91,63 @@ impl Group {
         Ok(())
     }
 
-    fn stage(&self, id: EntryId) -> Option<Stage> {
+    pub(super) fn stage(&self, id: EntryId) -> Option<Stage> {
         Some(self.queue()?.note(id)?.stage)
     }
 
     /// Returns true if a pending entry must not be claimed, because it waits for something other than a reader.
     pub(crate) fn is_waiting(&self, id: EntryId) -> bool {
-        matches!(self.stage(id), Some(Stage::Backoff(_) | Stage::Held | Stage::Dead))
+        self.queue().and_then(|queue| queue.note(id)).is_some_and(|note| match note.stage {
+            Stage::Delivered => false,
+            Stage::Ready => note.place.is_some(),
+            Stage::Backoff(_) | Stage::Held | Stage::Dead => true,
+        })
     }
 
-    /// The fields of a redriven entry. They replace those in the stream.
+    /// The last failure of an entry, if its consumer did not report it. The entry may then have crashed that consumer.
+    fn silent_failure(&self, id: EntryId) -> Option<&Failure> {
+        let failure = self.queue()?.note(id)?.failure.as_deref();
+        failure.filter(|failure| [LEASE_EXPIRED, CONSUMER_DELETED].contains(&failure.reason.as_str()))
+    }
+
+    /// Returns true if an entry may have crashed its last consumer. It is delivered alone, so that it takes no others along.
+    pub(crate) fn is_suspect(&self, id: EntryId) -> bool {
+        self.silent_failure(id).is_some()
+    }
+
+    /// Returns true if a release may be meant for a delivery that has ended. `sender` is the consumer that has sent it, if known.
+    pub(crate) fn may_be_late(&self, pending: &Pending, sender: Option<&ConsumerName>) -> bool {
+        match self.owner_name(pending) {
+            None => self.policy().is_some(),
+            owner => sender != owner && self.silent_failure(pending.id).is_some_and(|it| it.consumer.as_ref() != owner),
+        }
+    }
+
+    /// Returns true if it counts as a delivery when a consumer reads its own pending entry again. With a lease it does not, and
+    /// without one only after the backoff, so that a loop of such reads cannot use up the deliveries at once.
+    pub(crate) fn counts_repetition(&self, pending: &Pending, now_ms: u64) -> bool {
+        self.policy().is_none_or(|policy| {
+            policy.lease_ms.is_none()
+                && !self.is_circuit_open()
+                && policy.backoff_ms(pending.delivery_count).unwrap_or(0) <= pending.idle_ms(now_ms)
+        })
+    }
+
+    /// Copies the fields of a pending entry that is being trimmed. Returns false if the copies have reached their limit.
+    pub(crate) fn keep_fields(&mut self, id: EntryId, entry: EntryRef<'_>) -> bool {
+        let Some(queue) = self.queue_mut() else { return false };
+        let note = queue.note(id).cloned().unwrap_or_default();
+        if note.copy.is_some() {
+            return true;
+        }
+        let fits = queue.index.copied_bytes + KEPT_ENTRY_BYTES + entry.packed_len() as u64 <= REDRIVEN_BYTES_MAX;
+        if fits {
+            queue.set_note(id, Some(Note { copy: Some(entry.to_entry().fields), is_kept: Some(true), ..note }));
+        }
+        fits
+    }
+
+    /// The fields of a redriven or trimmed entry. They replace those in the stream.
     pub(crate) fn copy_of(&self, id: EntryId) -> Option<&Fields> {
         self.queue().filter(|queue| 0 < queue.index.copied_bytes)?.note(id)?.copy.as_ref()
     }
@@ -108,7 +168,10 @@ impl Group {
     /// How many more entries the group may deliver.
     fn capacity(&self) -> u64 {
         let limit = self.policy().and_then(|policy| policy.max_in_flight).unwrap_or(u64::MAX);
-        if self.is_paused() && !crate::mutant!(PauseIgnored) { 0 } else { limit.saturating_sub(self.in_flight()) }
+        if self.is_paused() && !crate::mutant!(PauseIgnored) {
+            return 0;
+        }
+        limit.saturating_sub(self.in_flight()).min(self.flow_capacity())
     }
 
     /// How many more entries the consumer with this number may have, whatever the limit of the group.
@@ -130,18 +193,31 @@ impl Group {
 
     /// Returns true if the group holds back as many entries as it can, so that it reads no new ones.
     pub(crate) fn is_stalled(&self) -> bool {
-        self.queue().is_some_and(|queue| HELD_ENTRIES_MAX <= queue.index.held)
+        self.queue().is_some_and(|queue| HELD_ENTRIES_MAX <= queue.index.held + queue.index.turns.len())
     }
 
     /// Estimates how many entries a read of new entries would deliver. It is 0 only if the read would change nothing.
     pub(crate) fn available(&self, entries: &Entries) -> u64 {
+        match self.capacity() {
+            0 => 0,
+            capacity => self.backlog(entries).min(capacity),
+        }
+    }
+
+    /// The same without the limits of the whole group.
+    pub(crate) fn backlog(&self, entries: &Entries) -> u64 {
         let has_new = entries.last_live().is_some_and(|last| self.last_id() < last) && !self.is_stalled();
-        let ready = self.queue().map_or(0, |queue| queue.index.ready.len() as u64);
-        (ready + u64::from(has_new)).min(self.capacity())
+        let ready = self.queue().map_or(0, |queue| queue.index.ready.len() as u64 + queue.index.turns.available());
+        ready + u64::from(has_new || ready == 0 && self.to_refill().next().is_some())
+    }
+
+    /// The number of entries in the stage [`Stage::Ready`].
+    pub(crate) fn ready_count(&self) -> u64 {
+        self.queue().map_or(0, |queue| queue.index.ready.len() as u64 + queue.index.turns.len())
     }
 
     /// Decides whether a consumer may claim an entry. `counts`: the claim is a delivery.
-    pub(crate) fn admit_claim(&mut self, id: EntryId, consumer: u64, counts: bool) -> bool {
+    pub(crate) fn admit_claim(&mut self, id: EntryId, consumer: u64, counts: bool, now_ms: u64) -> bool {
         if self.policy().is_none() && !self.is_paused() {
             return true;
         }
@@ -153,56 +229,73 @@ impl Group {
         }
         // The place of an entry that is not pending among those with its key is unknown.
         let has_no_place = pending.is_none() && self.policy().is_some_and(|policy| policy.ordering_key.is_some());
-        if self.is_paused() || self.is_waiting(id) || has_no_place || counts && self.give_up_if_exhausted(id) {
+        if self.is_paused() || self.is_waiting(id) || has_no_place || counts && self.give_up_if_exhausted(id, now_ms) {
             return false;
         }
         match owner {
             Some(owner) => owner == consumer || 0 < self.capacity_of(consumer),
+            // Only reads count against a rate limit, and deliver probes.
+            None if self.is_circuit_open() || self.policy().is_some_and(|it| it.rate_limit.is_some()) => false,
             None => 0 < self.capacity_for(consumer),
         }
     }
 
     /// Makes a pending entry a dead letter if it has no deliveries left, and returns true then.
-    pub(crate) fn give_up_if_exhausted(&mut self, id: EntryId) -> bool {
+    pub(crate) fn give_up_if_exhausted(&mut self, id: EntryId, now_ms: u64) -> bool {
         let Some(policy) = self.policy() else { return false };
         let is_exhausted = self.pending.get(id).is_some_and(|pending| policy.is_exhausted(pending.delivery_count));
         if is_exhausted {
-            self.give_up(id, NO_DELIVERIES_LEFT);
+            self.give_up(id, NO_DELIVERIES_LEFT, now_ms);
         }
         is_exhausted
     }
 
     /// Removes a pending entry that was deleted from the stream. A group with a dead-letter stream records it there first.
-    pub(crate) fn discard_deleted(&mut self, id: EntryId) {
+    pub(crate) fn discard_deleted(&mut self, id: EntryId, now_ms: u64) {
         match self.policy().and_then(|policy| policy.dead_letter_stream.as_ref()) {
             Some(_) if matches!(self.stage(id), Some(Stage::Held | Stage::Dead)) => {}
-            Some(_) => self.give_up(id, ENTRY_DELETED),
+            Some(_) => self.give_up(id, ENTRY_DELETED, now_ms),
             None => {
                 self.remove_pending(id);
             }
         }
     }
 
-    fn give_up(&mut self, id: EntryId, reason: &str) {
+    /// Lets the next entry with the ordering key of a deleted one proceed, without waiting for the dead-letter stream.
+    pub(crate) fn free_key(&mut self, id: EntryId) {
+        if let Some(queue) = self.queue_mut()
+            && let Some(note) = queue.note(id).filter(|note| note.key.is_some()).cloned()
+        {
+            queue.replace_note(id, Some(Note { key: None, ..note }));
+        }
+    }
+
+    fn give_up(&mut self, id: EntryId, reason: &str, now_ms: u64) {
         if let Some(pending) = self.pending.get(id) {
-            self.fail(id, pending.delivery_count, reason, Retry::Never);
+            self.fail(id, pending.delivery_count, reason, Retry::Never, now_ms);
         }
     }
 
     /// Releases an entry with a new delivery count, and makes it pending if it is not. With a policy, the entry then waits for
     /// its next delivery or for the dead-letter stream.
-    pub(crate) fn fail(&mut self, id: EntryId, delivery_count: u64, reason: &str, retry: Retry) {
+    pub(crate) fn fail(&mut self, id: EntryId, delivery_count: u64, reason: &str, retry: Retry, now_ms: u64) {
         let Some(policy) = self.policy() else { return self.release(id, delivery_count) };
+        let before = self.pending.get(id).copied();
+        let owner = before.and_then(|pending| self.owner_name(&pending)).cloned();
+        // While everything fails, a failure says nothing about the entry.
+        let is_excused =
+            owner.is_some() && self.is_circuit_open() && matches!(retry, Retry::AfterBackoff | Retry::After(_));
+        let delivery_count = delivery_count.saturating_sub(is_excused.into());
+        let after = |pause_ms: u64| Stage::Backoff(now_ms.saturating_add(pause_ms));
         let stage = match retry {
             Retry::Never => Stage::Dead,
             _ if policy.is_exhausted(delivery_count) => Stage::Dead,
-            Retry::Now => Stage::Ready,
-            Retry::AfterBackoff(now_ms) => {
-                policy.backoff_ms(delivery_count).map_or(Stage::Ready, |ms| Stage::Backoff(now_ms.saturating_add(ms)))
+            Retry::Now | Retry::After(0) => Stage::Ready,
+            Retry::After(delay_ms) if !crate::mutant!(RetryDelayIgnored) => after(delay_ms),
+            Retry::After(_) | Retry::AfterBackoff => {
+                policy.backoff_of_entry_ms(id, delivery_count).map_or(Stage::Ready, after)
             }
         };
-        let before = self.pending.get(id).copied();
-        let owner = before.and_then(|pending| self.owner_name(&pending)).cloned();
         self.release(id, delivery_count);
         let Some(queue) = self.queue_mut() else { return };
         let mut note = queue.note(id).cloned().unwrap_or_default();
@@ -211,6 +304,7 @@ impl Group {
         }
         if owner.is_some() && retry != Retry::Now {
             queue.count(|counters| &mut counters.failed);
+            queue.note_failure(now_ms);
         }
         let consumer = owner.or_else(|| note.failure.take()?.consumer);
         let deliveries = before.map_or(0, |pending| pending.delivery_count);
@@ -239,19 +333,27 @@ impl Group {
     }
 
     /// Makes an entry pending that was never delivered. It is held if another entry has its key, and ready otherwise.
-    pub(crate) fn enqueue(&mut self, id: EntryId, key: Option<u64>, copy: Option<Fields>) {
+    pub(crate) fn enqueue(&mut self, id: EntryId, Class { key, place }: Class, copy: Option<Fields>) {
         let stage = if key.is_some_and(|key| self.has_key(key)) { Stage::Held } else { Stage::Ready };
         self.release(id, 0);
         if let Some(queue) = self.queue_mut() {
-            queue.set_note(id, Some(Note { stage, key, failure: None, copy }));
+            queue.set_note(id, Some(Note { stage, key, copy, place, ..Note::default() }));
         }
     }
 
     /// Returns a dead letter to the group.
     pub(crate) fn redrive(&mut self, id: EntryId, fields: Fields) {
-        self.enqueue(id, self.policy().and_then(|policy| policy.key_of(fields.packed())), Some(fields));
+        let class = self.policy().map(|policy| policy.classify(fields.packed())).unwrap_or_default();
+        self.enqueue(id, class, Some(fields));
         if let Some(queue) = self.queue_mut() {
             queue.count(|counters| &mut counters.redriven);
+        }
+    }
+
+    /// Counts an entry that the filter has skipped.
+    pub(crate) fn count_filtered(&mut self) {
+        if let Some(queue) = self.queue_mut() {
+            queue.count(|counters| counters.filtered.get_or_insert(0));
         }
     }
 
@@ -270,10 +372,11 @@ impl Group {
         Some((first.delivered_ms.saturating_add(lease_ms), *first))
     }
 
-    /// When the first lease or backoff ends, in milliseconds of the state's clock.
+    /// When the first lease, backoff or other wait ends, in milliseconds of the state's clock.
     pub(crate) fn retry_deadline_ms(&self) -> Option<u64> {
-        let backoff_ms = self.queue()?.index.backoff.first().map(|(until_ms, _)| *until_ms);
-        backoff_ms.into_iter().chain(self.first_lease().map(|(end_ms, _)| end_ms)).min()
+        let queue = self.queue()?;
+        let backoff_ms = queue.index.backoff.first().map(|(until_ms, _)| *until_ms);
+        [backoff_ms, self.first_lease().map(|(end_ms, _)| end_ms), queue.flow_deadline_ms()].into_iter().flatten().min()
     }
 
     /// The first entry for the dead-letter stream, with its note; `None` if there is none, or no such stream.
@@ -283,10 +386,14 @@ impl Group {
         self.policy()?.dead_letter_stream.as_ref().and(Some((id, queue.note(id)?)))
     }
 
-    /// Ends at most `limit` backoffs and leases that are over at `now_ms`. Returns the numbers of both.
+    /// Ends at most `limit` backoffs and leases that are over at `now_ms`. Returns the numbers of both. A wait for the circuit
+    /// breaker or a rate limit counts as a backoff.
     pub(crate) fn fire_retries(&mut self, now_ms: u64, limit: u64) -> (u64, u64) {
         let mut backoffs = 0;
         let mut leases = 0;
+        while backoffs < limit && self.queue_mut().is_some_and(|queue| queue.end_flow_wait(now_ms)) {
+            backoffs += 1;
+        }
         while backoffs < limit
             && let Some(queue) = self.queue_mut()
             && let Some(&(_, id)) = queue.index.backoff.first().filter(|(until_ms, _)| *until_ms <= now_ms)
@@ -297,7 +404,7 @@ impl Group {
         while backoffs + leases < limit
             && let Some((_, pending)) = self.first_lease().filter(|(end_ms, _)| *end_ms <= now_ms)
         {
-            self.fail(pending.id, pending.delivery_count, LEASE_EXPIRED, Retry::AfterBackoff(now_ms));
+            self.fail(pending.id, pending.delivery_count, LEASE_EXPIRED, Retry::AfterBackoff, now_ms);
             if let Some(queue) = self.queue_mut() {
                 queue.count(|counters| &mut counters.leases_expired);
             }
@@ -319,6 +426,13 @@ impl Group {
         queue
             .ok_or_else(|| DecodeError::malformed(format!("the note of {id} contradicts the pending entries")))?
             .restore_note(id, note);
+        Ok(())
+    }
+
+    /// Adds the bucket of a value from its row, after the policy.
+    pub(crate) fn restore_bucket(&mut self, value: u64, row: &[u8]) -> Result<(), DecodeError> {
+        let queue = self.queue_mut().ok_or_else(|| DecodeError::malformed("a bucket without a policy"))?;
+        queue.index.turns.restore_bucket(value, BucketKey::decode_value(row)?);
         Ok(())
     }
 }

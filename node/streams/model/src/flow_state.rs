@@ -1,0 +1,48 @@
+//! What a group remembers for the options in [`crate::flow`].
+
+use std::collections::BTreeMap;
+
+use millstream_streams::EntryId;
+
+#[derive(Debug, Clone, Default)]
+pub struct Flow {
+    /// Failed deliveries since the last success, until the circuit breaker opens.
+    pub failures: u64,
+    /// When the next probe may be delivered.
+    pub probe_ms: Option<u64>,
+    /// By value. `None`: the whole group.
+    pub buckets: BTreeMap<Option<u64>, Bucket>,
+    /// The value that had the last turn.
+    pub last_value: u64,
+    pub deferred: Vec<Deferred>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Bucket {
+    pub(crate) next_ns: u128,
+    /// A timer ends the wait.
+    pub(crate) is_blocked: bool,
+}
+
+/// When a ready entry has its turn.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Place {
+    /// The values take turns in the order of this hash.
+    pub(crate) value: u64,
+    pub(crate) priority: f64,
+}
+
+/// Entries that are deferred together.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Partition {
+    Key(Vec<u8>),
+    Place(Place),
+}
+
+#[derive(Debug, Clone)]
+pub struct Deferred {
+    pub(crate) partition: Partition,
+    /// The entries between this id and the group's position are deferred.
+    pub after: EntryId,
+    pub entries: u64,
+}

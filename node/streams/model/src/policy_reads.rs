@@ -1,0 +1,194 @@
+//! Reads of new entries in a group with a policy.
+
+use millstream_streams::*;
+
+use crate::flow::{looks_ahead, passes};
+use crate::groups::{Reader, one_more, packed_len};
+use crate::lag::entries_read_after;
+use crate::state::{Pending, Wait};
+
+/// The pending entries that a read delivers.
+struct Selected {
+    entries: Vec<Pending>,
+    /// The most that the reply may have.
+    count: usize,
+}
+
+impl Selected {
+    fn free(&self) -> usize {
+        self.count - self.entries.len()
+    }
+
+    fn close(&mut self) {
+        self.count = self.entries.len();
+    }
+}
+
+impl Reader<'_, '_> {
+    /// The entries that wait for a reader, then idle ones if requested, then new ones.
+    pub(crate) fn deliver_by_policy(&mut self, wanted: usize, min_idle_ms: Option<u64>, no_ack: bool) -> Delivery {
+        let capacity = self.group.capacity(self.consumer).min(wanted as u64);
+        self.corners.reach_if(capacity == 0, "policy: a read reached a limit in flight");
+        if capacity == 0 {
+            return Delivery::default();
+        }
+        let count = self.group.allowance(None, capacity) as usize;
+        self.corners.reach_if((count as u64) < capacity, "policy: a read reached the rate limit");
+        let looks_ahead = looks_ahead(self.group.policy.as_ref().unwrap());
+        let is_probe = self.group.is_circuit_open();
+        let mut new = Vec::new();
+        if 0 < count {
+            self.group.refill(self.stream, self.corners);
+            if looks_ahead || is_probe {
+                new = self.select_new(count);
+            }
+        }
+        let again = self.select_pending(count - new.len(), is_probe, min_idle_ms);
+        if !looks_ahead && !is_probe {
+            new = self.select_new(again.free());
+        }
+        let mut delivery = Delivery::default();
+        let previous =
+            |it: &Pending| Redelivery { idle_ms: self.now_ms - it.delivered_ms, delivery_count: it.delivery_count };
+        delivery.claimed = again.entries.iter().map(previous).collect();
+        delivery.is_suspect = again.entries.iter().any(|it| self.group.is_suspect(it.id)).then_some(true);
+        for Pending { id, delivery_count, key, .. } in again.entries.into_iter().chain(new) {
+            let pending = self.group.put(id, Some(self.consumer), self.now_ms, one_more(delivery_count));
+            pending.key = key;
+            delivery.first_token.get_or_insert(pending.token);
+            delivery.ids.push(id);
+            self.group.activate(self.consumer, self.now_ms);
+        }
+        self.group.spend(None, delivery.ids.len() as u64, self.group.has_backlog(self.stream));
+        if !delivery.ids.is_empty() {
+            self.corners.reach_if(is_probe, "policy: a probe was delivered");
+            self.group.pause_if_open();
+        }
+        // An entry that is no longer in the stream stays pending, because the reply needs its copy.
+        for id in delivery.ids.iter().filter(|id| no_ack && self.stream.is_live(**id)) {
+            self.group.take(*id);
+        }
+        delivery
+    }
+
+    /// A probe, then ready entries by their ids, then those that wait for their turns, then idle ones.
+    fn select_pending(&mut self, count: usize, is_probe: bool, min_idle_ms: Option<u64>) -> Selected {
+        let mut selected = Selected { entries: Vec::new(), count };
+        let oldest = self.group.deliverable().next().map(|it| it.id);
+        if let Some(id) = oldest.filter(|_| is_probe && 0 < count) {
+            self.select_in_turn(id, &mut selected);
+        }
+        let mut last = None;
+        // Discarding an entry can make the next one with its key ready.
+        while 0 < selected.free()
+            && let Some(id) =
+                self.group.deliverable().filter(|it| it.place.is_none() && Some(it.id) > last).map(|it| it.id).min()
+            && self.select_again(id, &mut selected)
+        {
+            last = Some(id);
+        }
+        while 0 < selected.free()
+            && let Some(id) = self.group.next_in_turn()
+            && self.select_in_turn(id, &mut selected)
+        {
+            self.corners.reach("policy: an entry had its turn");
+        }
+        let is_idle =
+            |it: &&Pending| it.consumer.is_some() && min_idle_ms.is_some_and(|ms| self.now_ms - it.delivered_ms >= ms);
+        let idle: Vec<_> = self.group.pending.iter().filter(is_idle).take(selected.free()).map(|it| it.id).collect();
+        for id in idle {
+            if selected.free() == 0 || !self.select_again(id, &mut selected) {
+                break;
+            }
+        }
+        selected
+    }
+
+    fn select_in_turn(&mut self, id: EntryId, selected: &mut Selected) -> bool {
+        if !self.group.admit_value(id) {
+            self.corners.reach("policy: a value reached its rate limit");
+            return !self.budget.cut;
+        }
+        let before = selected.entries.len();
+        let may_continue = self.select_again(id, selected);
+        if before < selected.entries.len() && !self.group.take_turn(id) {
+            selected.close();
+        }
+        may_continue
+    }
+
+    /// Selects a pending entry, unless it was deleted or has no deliveries left. Returns false if the reply is full.
+    fn select_again(&mut self, id: EntryId, selected: &mut Selected) -> bool {
+        if self.budget.cut {
+            return false;
+        }
+        let Some(fields) = self.group.fields(self.stream, id) else {
+            self.group.discard(id, self.corners);
+            if let Some(previous) = self.group.find(id).cloned().filter(|_| self.group.is_upgraded) {
+                self.group.find_mut(id).unwrap().key = None;
+                self.group.pass_on_key(&previous);
+            }
+            return true;
+        };
+        if self.group.give_up_if_exhausted(id, self.corners) {
+            return true;
+        }
+        let is_suspect = self.group.is_suspect(id);
+        if is_suspect && !selected.entries.is_empty() {
+            selected.close();
+            return false;
+        }
+        if !self.budget.admit(packed_len(&fields)) {
+            return false;
+        }
+        self.corners.reach_if(!self.stream.is_live(id), "policy: a redriven entry was delivered from its copy");
+        selected.entries.extend(self.group.find(id).cloned());
+        if is_suspect {
+            self.corners.reach("policy: a suspect was delivered alone");
+            selected.close();
+        }
+        true
+    }
+
+    /// Selects new entries and moves the position. An entry becomes pending without a delivery if its ordering key is in use, or
+    /// if it must wait for its turn.
+    fn select_new(&mut self, count: usize) -> Vec<Pending> {
+        let mut selected = Vec::<Pending>::new();
+        let after = self.group.last_id;
+        for &Entry { id, ref fields } in self.stream.entries.iter().filter(|entry| entry.id > after) {
+            if selected.len() == count {
+                break;
+            }
+            let entry = self.group.classify(id, fields);
+            let key = entry.key.as_ref();
+            let is_ended = self.budget.cut && entry.place.is_none();
+            if self.group.find(id).is_some() {
+                if is_ended {
+                    break;
+                }
+                self.corners.reach("policy: a read skipped a new entry that is pending");
+            } else if !passes(self.group.policy.as_ref().unwrap(), fields) {
+                self.corners.reach("policy: an entry was filtered");
+                *self.group.counters.filtered.get_or_insert(0) += 1;
+            } else if self.group.defer(&entry) {
+                self.corners.reach("policy: an entry was deferred");
+            } else if is_ended {
+                break;
+            } else if entry.place.is_some() {
+                self.group.enqueue(entry);
+            } else if self.group.has_key(key) || (key.is_some() && selected.iter().any(|it| it.key == entry.key)) {
+                self.corners.reach("policy: an entry was held back");
+                let held = self.group.put(id, None, 0, 0);
+                (held.wait, held.key) = (Some(Wait::Key), entry.key);
+            } else if self.budget.admit(packed_len(fields)) {
+                self.corners.reach_if(self.group.is_ordered() && key.is_none(), "policy: an entry had no key");
+                selected.push(entry);
+            } else {
+                break;
+            }
+            self.group.entries_read = entries_read_after(self.stream, self.group, id);
+            self.group.last_id = id;
+        }
+        selected
+    }
+}

@@ -1,0 +1,193 @@
+//! Selects the entries for a read of new entries in a group with a policy.
+
+use std::ops::Bound::{Excluded, Unbounded};
+
+use super::scan::Scan;
+use super::{Delivery, ReadGroup, Reader, Redelivery, one_more};
+use crate::encoding::block::BlockError;
+use crate::limits::HOLD_WORK;
+use crate::stream::entries::Cursor;
+use crate::stream::group::Group;
+use crate::stream::group::pending::Pending;
+use crate::stream::group::policy::{Class, Policy};
+use crate::types::budget::Budget;
+use crate::types::entry_id::EntryId;
+
+impl Reader<'_> {
+    /// Delivers the entries that wait for a reader, then claims idle ones if requested, then delivers new ones. Also returns
+    /// whether the read has ended in a long run of entries that it does not deliver, so that it must be repeated.
+    pub(super) fn deliver_by_policy(
+        self,
+        read: &ReadGroup,
+        budget: &mut Budget,
+    ) -> Result<(Delivery, bool), BlockError> {
+        let Reader { entries, group, consumer, now_ms, blocks, is_upgraded } = self;
+        let capacity = group.capacity_for(consumer);
+        if capacity == 0 {
+            return Ok((Delivery::default(), false));
+        }
+        let count = capacity.min(group.rate_allowance(now_ms)).min(read.count() as u64) as usize;
+        let looks_ahead = group.policy().is_some_and(Policy::looks_ahead);
+        let is_probe = group.is_circuit_open();
+        let mut scan = Scan::new(entries, blocks, is_upgraded, budget);
+        let mut new = Vec::new();
+        if 0 < count {
+            scan.read_deferred(group)?;
+            if looks_ahead {
+                scan.look_ahead(group)?;
+            } else if is_probe {
+                // The entries that have failed may be the cause.
+                new = scan.take_new(group, count, budget)?;
+            }
+        }
+        let mut again = Selection {
+            cursor: entries.cursor(blocks),
+            count: count - new.len(),
+            taken: Vec::new(),
+            now_ms,
+            is_upgraded,
+            has_suspect: false,
+        };
+        if is_probe
+            && again.has_room()
+            && let Some(id) = group.next_probe()
+        {
+            again.take_in_turn(group, id, budget)?;
+        }
+        again.take_ready(group, budget)?;
+        again.take_turns(group, budget)?;
+        if let Some(min_idle_ms) = read.claim_min_idle_ms {
+            again.take_idle(group, min_idle_ms, budget)?;
+        }
+        if !looks_ahead && !is_probe {
+            new = scan.take_new(group, again.count - again.taken.len(), budget)?;
+        }
+        let is_unfinished = scan.finish(budget);
+
+        let Selection { taken: again, mut cursor, has_suspect, .. } = again;
+        // Nothing else changes a pending entry from here on, so the tokens are consecutive.
+        let first_token = Some(group.next_token());
+        again.iter().for_each(|pending| group.give(pending.id, consumer, now_ms, one_more(pending.delivery_count)));
+        new.iter().for_each(|id| group.give(*id, consumer, now_ms, 1));
+        let claimed =
+            again.iter().map(|it| Redelivery { idle_ms: it.idle_ms(now_ms), delivery_count: it.delivery_count });
+        let ids = if again.is_empty() { new } else { again.iter().map(|pending| pending.id).chain(new).collect() };
+        group.note_deliveries(ids.len() as u64, 0 < group.backlog(entries), now_ms);
+        if ids.is_empty() {
+            return Ok((Delivery::default(), is_unfinished));
+        }
+        if read.no_ack {
+            for &id in &ids {
+                // The reply needs the copy of an entry that is no longer in the stream, so that entry stays pending.
+                if group.copy_of(id).is_none() || cursor.contains(id)? {
+                    group.remove_pending(id);
+                }
+            }
+        }
+        group.active(consumer, now_ms);
+        Ok((Delivery { ids, claimed: claimed.collect(), first_token, is_suspect: has_suspect.then_some(true) }, false))
+    }
+}
+
+/// The pending entries that a read delivers.
+struct Selection<'a> {
+    cursor: Cursor<'a>,
+    /// The most entries that the reply may have. It is lowered to end the reply early.
+    count: usize,
+    taken: Vec<Pending>,
+    now_ms: u64,
+    is_upgraded: bool,
+    has_suspect: bool,
+}
+
+impl Selection<'_> {
+    fn has_room(&self) -> bool {
+        self.taken.len() < self.count
+    }
+
+    /// Selects ready entries that need no turn, the smallest ids first.
+    fn take_ready(&mut self, group: &mut Group, budget: &mut Budget) -> Result<(), BlockError> {
+        let mut from = Unbounded;
+        while self.has_room()
+            && let Some(&id) = group.queue().and_then(|queue| queue.index.ready.range((from, Unbounded)).next())
+            && self.take(group, id, budget)?
+        {
+            from = Excluded(id);
+        }
+        Ok(())
+    }
+
+    /// Selects ready entries by their values and priorities.
+    fn take_turns(&mut self, group: &mut Group, budget: &mut Budget) -> Result<(), BlockError> {
+        while self.has_room()
+            && let Some(id) = group.next_in_turn()
+            && self.take_in_turn(group, id, budget)?
+        {}
+        Ok(())
+    }
+
+    /// As [`Selection::take`] for a ready entry, unless its value has reached the rate limit.
+    fn take_in_turn(&mut self, group: &mut Group, id: EntryId, budget: &mut Budget) -> Result<bool, BlockError> {
+        if !group.admit_value(id, self.now_ms) {
+            budget.spend_work(HOLD_WORK);
+            return Ok(budget.examine());
+        }
+        let before = self.taken.len();
+        let may_continue = self.take(group, id, budget)?;
+        if before < self.taken.len() {
+            let class = group.take_turn(id, self.now_ms);
+            // Entries with a lower priority must not overtake the deferred ones.
+            if let Some(partition) = class.filter(|class| class.key.is_none()).and_then(Class::partition)
+                && group.deferred_of(partition).is_some()
+                && group.waiting_in(partition) == 0
+            {
+                self.count = self.taken.len();
+            }
+        }
+        Ok(may_continue)
+    }
+
+    /// Selects entries whose consumers have been idle for long enough.
+    fn take_idle(&mut self, group: &mut Group, min_idle_ms: u64, budget: &mut Budget) -> Result<(), BlockError> {
+        let idle = group.pending().in_order_from(Some(0)).take_while(|it| it.is_claimable(min_idle_ms, self.now_ms));
+        let ids: Vec<_> = idle.take(self.count - self.taken.len()).map(|pending| pending.id).collect();
+        for id in ids {
+            if !self.has_room() || !self.take(group, id, budget)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Selects a pending entry, unless it was deleted or has no deliveries left. Returns false at the end of the reply.
+    fn take(&mut self, group: &mut Group, id: EntryId, budget: &mut Budget) -> Result<bool, BlockError> {
+        if !budget.examine() {
+            return Ok(false);
+        }
+        let is_suspect = self.is_upgraded && group.is_suspect(id) && !crate::mutant!(SuspectsDeliveredTogether);
+        match group.packed_len(id, &mut self.cursor)? {
+            None => {
+                group.discard_deleted(id, self.now_ms);
+                if self.is_upgraded {
+                    group.free_key(id);
+                }
+            }
+            Some(_) if group.give_up_if_exhausted(id, self.now_ms) => {}
+            Some(_) if is_suspect && !self.taken.is_empty() => {
+                self.count = self.taken.len();
+                return Ok(false);
+            }
+            Some(packed_len) if budget.admit(packed_len) => {
+                self.taken.extend(group.pending().get(id));
+                if is_suspect {
+                    self.has_suspect = true;
+                    self.count = self.taken.len();
+                }
+                return Ok(true);
+            }
+            Some(_) => return Ok(false),
+        }
+        budget.spend_work(HOLD_WORK);
+        Ok(true)
+    }
+}

@@ -1,0 +1,121 @@
+//! Parses XGROUP POLICY.
+
+use super::policy::positive;
+use crate::commands::SetPolicy;
+use crate::limits::FILTER_VALUES_MAX;
+use crate::redis::arguments::{Arguments, ErrorReply, Parsed};
+use crate::redis::call::{Call, Encoder};
+use crate::stream::group::filter::{FieldCondition, FieldTest};
+use crate::stream::group::policy::{Backoff, CircuitBreaker, Policy, PolicyOption};
+use crate::stream::group::rate::RateLimit;
+use crate::types::blob::Blob;
+
+/// The word of each option, and the least number of arguments after it.
+const OPTIONS: [(&str, PolicyOption, usize); 14] = [
+    ("LEASE", PolicyOption::Lease, 1),
+    ("BACKOFF", PolicyOption::Backoff, 2),
+    ("MAXDELIVERIES", PolicyOption::MaxDeliveries, 1),
+    ("DEADLETTER", PolicyOption::DeadLetterStream, 1),
+    ("ORDERBY", PolicyOption::OrderingKey, 1),
+    ("MAXINFLIGHT", PolicyOption::MaxInFlight, 1),
+    ("CONSUMERINFLIGHT", PolicyOption::MaxInFlightPerConsumer, 1),
+    ("JITTER", PolicyOption::Jitter, 1),
+    ("BREAKER", PolicyOption::CircuitBreaker, 2),
+    ("FILTER", PolicyOption::Filter, 2),
+    ("RATE", PolicyOption::RateLimit, 2),
+    ("PRIORITY", PolicyOption::PriorityField, 1),
+    ("FAIRBY", PolicyOption::FairnessField, 1),
+    ("LOOKAHEAD", PolicyOption::Lookahead, 1),
+];
+
+/// The options replace the whole policy. After UPDATE, the others keep their values.
+pub(crate) fn set_policy(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
+    let stream = arguments.stream()?;
+    let group = arguments.group()?;
+    if arguments.len() == 1 && arguments.take_word("NONE") {
+        return Ok(Call::command(SetPolicy { stream, group, policy: None, update: None }, encode));
+    }
+    let is_update = arguments.take_option("UPDATE", 1);
+    let mut policy = Policy::default();
+    let mut named = Vec::new();
+    while !arguments.is_empty() {
+        let is_unset = is_update && arguments.take_option("UNSET", 1);
+        let found = OPTIONS
+            .into_iter()
+            .find(|(word, _, values)| arguments.take_option(word, if is_unset { 0 } else { *values }));
+        let Some((word, option, _)) = found else { return Err(arguments.invalid_tail("XGROUP")) };
+        let adds_condition = option == PolicyOption::Filter && policy.filter.is_some() && !is_unset;
+        if !adds_condition {
+            if named.contains(&option) {
+                return Err(ErrorReply::err(format!("{word} specified multiple times")));
+            }
+            named.push(option);
+        }
+        if !is_unset {
+            parse_option(&mut policy, option, word, arguments)?;
+        }
+    }
+    Ok(Call::command(SetPolicy { stream, group, policy: Some(policy), update: is_update.then_some(named) }, encode))
+}
+
+fn parse_option(policy: &mut Policy, option: PolicyOption, word: &str, arguments: &mut Arguments<'_>) -> Parsed<()> {
+    match option {
+        PolicyOption::Lease => policy.lease_ms = Some(positive(arguments, word)?),
+        PolicyOption::Backoff => {
+            policy.backoff = Some(Backoff { min_ms: positive(arguments, word)?, max_ms: positive(arguments, word)? });
+        }
+        PolicyOption::MaxDeliveries => policy.max_deliveries = Some(positive(arguments, word)?),
+        PolicyOption::DeadLetterStream => policy.dead_letter_stream = Some(arguments.stream()?),
+        PolicyOption::OrderingKey => policy.ordering_key = Some(arguments.next()?.to_vec()),
+        PolicyOption::MaxInFlight => policy.max_in_flight = Some(positive(arguments, word)?),
+        PolicyOption::MaxInFlightPerConsumer => policy.max_in_flight_per_consumer = Some(positive(arguments, word)?),
+        PolicyOption::Jitter => policy.jitter_percent = Some(positive(arguments, word)?),
+        PolicyOption::CircuitBreaker => {
+            let failures = positive(arguments, word)?;
+            policy.circuit_breaker = Some(CircuitBreaker { failures, pause_ms: positive(arguments, word)? });
+        }
+        PolicyOption::Filter => policy.filter.get_or_insert_default().push(condition(arguments)?),
+        PolicyOption::RateLimit => policy.rate_limit = Some(rate_limit(arguments)?),
+        PolicyOption::PriorityField => policy.priority_field = Some(arguments.next()?.to_vec()),
+        PolicyOption::FairnessField => policy.fairness_field = Some(arguments.next()?.to_vec()),
+        PolicyOption::Lookahead => policy.lookahead = Some(positive(arguments, word)?),
+    }
+    Ok(())
+}
+
+/// `field EQ value`, `field IN count value…`, `field PREFIX text` or `field EXISTS`.
+fn condition(arguments: &mut Arguments<'_>) -> Parsed<FieldCondition> {
+    let field = arguments.next()?.to_vec();
+    let value = |arguments: &mut Arguments<'_>| arguments.next().map(Blob::from);
+    let test = if arguments.take_word("EQ") {
+        FieldTest::OneOf([value(arguments)?].into())
+    } else if arguments.take_word("IN") {
+        let count = positive(arguments, "the count after IN")?;
+        if FILTER_VALUES_MAX < count {
+            return Err(ErrorReply::err(format!("IN takes at most {FILTER_VALUES_MAX} values")));
+        }
+        FieldTest::OneOf((0..count).map(|_| value(arguments)).collect::<Parsed<_>>()?)
+    } else if arguments.take_word("PREFIX") {
+        FieldTest::Prefix(value(arguments)?)
+    } else if arguments.take_word("EXISTS") {
+        FieldTest::Exists
+    } else {
+        return Err(ErrorReply::err("syntax error, expected EQ, IN, PREFIX or EXISTS after the field of FILTER"));
+    };
+    Ok(FieldCondition { field, test })
+}
+
+/// `count period-ms [RATEBY field] [BURST count]`.
+fn rate_limit(arguments: &mut Arguments<'_>) -> Parsed<RateLimit> {
+    let entries = positive(arguments, "RATE")?;
+    let mut limit = RateLimit { entries, period_ms: positive(arguments, "RATE")?, field: None, burst: None };
+    loop {
+        if limit.field.is_none() && arguments.take_option("RATEBY", 1) {
+            limit.field = Some(arguments.next()?.to_vec());
+        } else if limit.burst.is_none() && arguments.take_option("BURST", 1) {
+            limit.burst = Some(positive(arguments, "BURST")?);
+        } else {
+            return Ok(limit);
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Rate limits, by the generic cell rate algorithm: the only state is the time at which the next delivery is due.
+
+use minicbor::{Decode, Encode};
+
+use crate::encoding::tracked::RowValue;
+use crate::limits::RATE_TOLERANCE_MS;
+
+const NANOS_PER_MILLI: u64 = 1_000_000;
+/// By default, the deliveries of this fraction of the period may come at once.
+const BURSTS_PER_PERIOD: u64 = 25;
+
+/// Spreads the deliveries of a group evenly over time. Retries count, too.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct RateLimit {
+    /// Deliveries per period: 1 to [`RATE_ENTRIES_MAX`](crate::limits::RATE_ENTRIES_MAX).
+    #[n(0)]
+    pub entries: u64,
+    #[n(1)]
+    pub period_ms: u64,
+    /// The limit applies to each value of this field. `None`: to the group.
+    #[n(2)]
+    #[cbor(with = "minicbor::bytes")]
+    pub field: Option<Vec<u8>>,
+    /// The deliveries that may come at once after a time without any: 1 to `entries`. `None`: those of 4 % of the period or of
+    /// [`RATE_TOLERANCE_MS`], and one more.
+    #[n(3)]
+    pub burst: Option<u64>,
+}
+
+/// What a group or a value has used of its rate limit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Bucket {
+    /// The time of the next delivery, in nanoseconds of the state's clock.
+    #[n(0)]
+    pub(super) next_ns: u64,
+    /// Entries wait for that time, so a timer is set, and readers do not ask until it has fired.
+    #[n(1)]
+    pub(super) is_blocked: bool,
+}
+
+impl RowValue for Bucket {
+    fn stored_bytes(&self) -> u64 {
+        size_of::<Self>() as u64
+    }
+}
+
+impl Bucket {
+    /// When the bucket stops being blocked, in milliseconds of the state's clock.
+    pub(super) fn blocked_until_ms(&self) -> Option<u64> {
+        self.is_blocked.then(|| self.next_ns.div_ceil(NANOS_PER_MILLI))
+    }
+}
+
+impl RateLimit {
+    /// The time between two deliveries.
+    fn interval_ns(&self) -> u64 {
+        self.period_ms.saturating_mul(NANOS_PER_MILLI).div_ceil(self.entries.max(1)).max(1)
+    }
+
+    /// Deliveries that were due before this time are lost. Without a tolerance, the delay of each timer would lower the rate.
+    pub(super) fn earliest_ns(&self, now_ms: u64) -> u64 {
+        let interval_ns = self.interval_ns();
+        let least_ns = RATE_TOLERANCE_MS * NANOS_PER_MILLI;
+        let tolerance_ns = match self.burst {
+            Some(burst) => interval_ns.saturating_mul(burst.saturating_sub(1)) + least_ns.min(interval_ns - 1),
+            None => least_ns.max(self.period_ms.saturating_mul(NANOS_PER_MILLI) / BURSTS_PER_PERIOD),
+        };
+        now_ms.saturating_mul(NANOS_PER_MILLI).saturating_sub(tolerance_ns)
+    }
+
+    /// The number of deliveries that are due.
+    pub(super) fn allowance(&self, bucket: Bucket, now_ms: u64) -> u64 {
+        let next_ns = bucket.next_ns.max(self.earliest_ns(now_ms));
+        let late_ns = now_ms.saturating_mul(NANOS_PER_MILLI).checked_sub(next_ns);
+        late_ns.map_or(0, |late_ns| late_ns / self.interval_ns() + 1)
+    }
+
+    /// The bucket after some deliveries. `has_more`: further entries wait.
+    pub(super) fn spend(&self, bucket: Bucket, deliveries: u64, has_more: bool, now_ms: u64) -> Bucket {
+        let deliveries = if crate::mutant!(RateCountsReads) { deliveries.min(1) } else { deliveries };
+        let spent_ns = self.interval_ns().saturating_mul(deliveries);
+        let next_ns = bucket.next_ns.max(self.earliest_ns(now_ms)).saturating_add(spent_ns);
+        Bucket { next_ns, is_blocked: has_more && now_ms.saturating_mul(NANOS_PER_MILLI) < next_ns }
+    }
+}

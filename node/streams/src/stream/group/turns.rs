@@ -1,0 +1,176 @@
+//! The order of ready entries in a group with priorities, fairness, or a rate limit for each value of a field.
+//!
+//! The values take turns in the order of their hashes, and each delivers its entry with the highest priority. Without a field for
+//! fairness, all entries have the same value.
+
+use minicbor::{Decode, Encode};
+
+use super::rate::{Bucket, RateLimit};
+use crate::encoding::freeze::Piece;
+use crate::encoding::row::row_kind;
+use crate::encoding::tracked::TrackedMap;
+use crate::limits::RATE_VALUES_MAX;
+use crate::types::cow_map::CowSet;
+use crate::types::entry_id::EntryId;
+
+/// Unused buckets that one delivery removes. More than one, so that removal keeps up with new values.
+const EXPIRIES_MAX: usize = 2;
+
+row_kind! {
+    24 "Bucket" BucketKey { group: u64, value: u64 } => Bucket, ["next_ns", "is_blocked"]
+}
+
+/// Determines when a ready entry is delivered. The numbers are stored, so their derivation must never change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct Place {
+    /// A hash of the value of the field for fairness; 0 without one.
+    #[n(0)]
+    pub(crate) value: u64,
+    /// The smallest rank has the highest priority.
+    #[n(1)]
+    pub(crate) rank: u64,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Turns {
+    ready: CowSet<(Place, EntryId)>,
+    /// The values that have ready entries, and whose buckets are not blocked.
+    open: CowSet<u64>,
+    buckets: TrackedMap<u64, Bucket>,
+    /// The values of all buckets by the time of their next delivery.
+    by_time: CowSet<(u64, u64)>,
+    /// The values of the blocked buckets by the end of that, in milliseconds.
+    blocked: CowSet<(u64, u64)>,
+}
+
+impl Turns {
+    /// The number of ready entries.
+    pub(crate) fn len(&self) -> u64 {
+        self.ready.len() as u64
+    }
+
+    /// Estimates how many entries can be delivered now. It is 0 only if none can.
+    pub(super) fn available(&self) -> u64 {
+        if self.blocked.is_empty() { self.len() } else { self.open.len() as u64 }
+    }
+
+    /// Adds a ready entry, or removes it.
+    pub(super) fn update(&mut self, id: EntryId, place: Place, is_added: bool) {
+        if is_added {
+            self.ready.insert((place, id));
+        } else {
+            self.ready.remove(&(place, id));
+        }
+        self.update_open(place.value, is_added || self.first_of(place.value).is_some());
+    }
+
+    fn update_open(&mut self, value: u64, has_ready: bool) {
+        let is_open = has_ready && (self.blocked.is_empty() || !self.bucket(value).is_blocked);
+        // A change copies a node of the tree while a clone shares it.
+        let was_open = self.open.ceiling(&value) == Some(&value);
+        match (is_open, was_open) {
+            (true, false) => _ = self.open.insert(value),
+            (false, true) => _ = self.open.remove(&value),
+            _ => {}
+        }
+    }
+
+    fn first_of(&self, value: u64) -> Option<EntryId> {
+        let first = self.ready.ceiling(&(Place { value, rank: 0 }, EntryId::MIN));
+        first.filter(|(place, _)| place.value == value).map(|(_, id)| *id)
+    }
+
+    /// The entry that is next, if `last` is the value that had the last turn.
+    pub(super) fn next_after(&self, last: u64) -> Option<EntryId> {
+        let later = last.checked_add(1).filter(|_| !crate::mutant!(FirstValueKeepsTurn));
+        let later = later.and_then(|from| self.open.ceiling(&from));
+        self.first_of(*later.or_else(|| self.open.first())?)
+    }
+
+    /// The first ready entries of each value, at most `count` in all. A read will probably deliver them.
+    pub(super) fn first_ids(&self, last: u64, count: usize) -> impl Iterator<Item = EntryId> {
+        let each = count.div_ceil(self.open.len().max(1));
+        let values = self.open.range(last.saturating_add(1)..).chain(self.open.range(..=last));
+        let of_value =
+            move |value: &u64| self.ready.range((Place { value: *value, rank: 0 }, EntryId::MIN)..).take(each);
+        values.flat_map(of_value).map(|(_, id)| *id).take(count)
+    }
+
+    pub(super) fn bucket(&self, value: u64) -> Bucket {
+        self.buckets.items().get(&value).copied().unwrap_or_default()
+    }
+
+    fn set_bucket(&mut self, value: u64, bucket: Option<Bucket>) {
+        if let Some(old) = self.buckets.set(value, bucket) {
+            self.by_time.remove(&(old.next_ns, value));
+            if let Some(until_ms) = old.blocked_until_ms() {
+                self.blocked.remove(&(until_ms, value));
+            }
+        }
+        self.index_bucket(value, bucket);
+    }
+
+    fn index_bucket(&mut self, value: u64, bucket: Option<Bucket>) {
+        if let Some(bucket) = bucket {
+            self.by_time.insert((bucket.next_ns, value));
+            if let Some(until_ms) = bucket.blocked_until_ms() {
+                self.blocked.insert((until_ms, value));
+            }
+        }
+        self.update_open(value, self.first_of(value).is_some());
+    }
+
+    /// Counts deliveries of a value, and blocks it if its other entries must wait. Unused buckets are removed here and not by a
+    /// timer, so that an idle group writes nothing.
+    pub(super) fn spend(&mut self, limit: &RateLimit, value: u64, deliveries: u64, now_ms: u64) {
+        let bucket = limit.spend(self.bucket(value), deliveries, self.first_of(value).is_some(), now_ms);
+        self.set_bucket(value, Some(bucket));
+        for _ in 0..EXPIRIES_MAX {
+            let Some(&(next_ns, oldest)) = self.by_time.first() else { break };
+            let is_unused = next_ns <= limit.earliest_ns(now_ms) && !self.bucket(oldest).is_blocked;
+            if !is_unused && self.by_time.len() <= RATE_VALUES_MAX {
+                break;
+            }
+            self.set_bucket(oldest, None);
+        }
+    }
+
+    /// When the first blocked value may deliver again, in milliseconds of the state's clock.
+    pub(super) fn deadline_ms(&self) -> Option<u64> {
+        self.blocked.first().map(|(until_ms, _)| *until_ms)
+    }
+
+    /// Unblocks the first value if its time has come, and returns true then.
+    pub(super) fn unblock_first(&mut self, now_ms: u64) -> bool {
+        let Some(&(_, value)) = self.blocked.first().filter(|(until_ms, _)| *until_ms <= now_ms) else { return false };
+        self.set_bucket(value, Some(Bucket { is_blocked: false, ..self.bucket(value) }));
+        true
+    }
+
+    pub(super) fn clear_buckets(&mut self) {
+        while let Some(&(_, value)) = self.by_time.first() {
+            self.set_bucket(value, None);
+        }
+    }
+
+    /// The approximate size of the rows that the next freeze takes.
+    pub(super) fn dirty_bytes(&self) -> u64 {
+        self.buckets.dirty_bytes()
+    }
+
+    /// Takes the changes since the last freeze. `group` is the group's incarnation.
+    pub(super) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
+        self.buckets.freeze(|value, bucket| frozen.set(BucketKey { group, value }, bucket));
+    }
+
+    pub(super) fn all_rows(&self, group: u64, frozen: &mut Piece) {
+        for (&value, &bucket) in self.buckets.items() {
+            frozen.put(BucketKey { group, value }, bucket);
+        }
+    }
+
+    pub(super) fn restore_bucket(&mut self, value: u64, bucket: Bucket) {
+        self.buckets.restore(value, bucket);
+        self.index_bucket(value, Some(bucket));
+    }
+}

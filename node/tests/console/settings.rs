@@ -1,0 +1,70 @@
+//! The forms of a policy and of a retention show every setting, and lose none.
+
+use super::{Browser, with_console};
+use crate::diagnostics::prepare;
+use crate::resp::support::{Redis, request};
+use crate::support::{Cluster, run};
+
+const POLICY: &str = "do=policy&stream=s&group=g";
+
+#[test]
+fn a_change_of_the_policy_keeps_all_other_options() {
+    let cluster = Cluster::start(1, with_console);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let browser = Browser::new(&cluster, 1);
+        prepare(redis, &["XGROUP CREATE s g 0 MKSTREAM"]).await;
+        let options = "XGROUP POLICY s g LEASE 11000 BACKOFF 1000 2000 JITTER 20 BREAKER 5 30000 RATE 100 60000 RATEBY tenant \
+                       BURST 7 PRIORITY rank FAIRBY tenant LOOKAHEAD 50 FILTER region PREFIX eu- FILTER kind IN 3 order";
+        let mut words: Vec<_> = options.split(' ').map(str::as_bytes).collect();
+        words.extend([&b"\xff\n"[..], b""]);
+        redis.send(&request(&words)).await;
+        assert!(!redis.reply().await.starts_with('-'));
+        let shown =
+            ["20 %", "pauses 30s after 5 failures", "100 in 1m for each tenant, burst 7", "region starts with eu-"];
+        browser.get("/group/policy?stream=s&group=g").await.check(200, &shown);
+
+        let before = redis.ask("XINFO POLICY s g").await;
+        browser.act(POLICY, "lease=12s").await.check(200, &shown);
+        assert_eq!(redis.ask("XINFO POLICY s g").await, before.replace(":11000", ":12000"));
+
+        // The values that the form shows with escapes keep their bytes when another one of their condition changes.
+        let filter = "filter-field=region&filter-test=prefix&filter-values=eu-\
+                      &filter-field=kind&filter-test=one-of&filter-values=%22%22%0D%0Arefund%0D%0A%5Cxff%5Cn";
+        browser.act(POLICY, &format!("lease=11s&{filter}")).await;
+        assert_eq!(redis.ask("XINFO POLICY s g").await, before.replace("\"order\"", "\"refund\""));
+    });
+}
+
+#[test]
+fn a_form_does_not_overwrite_a_policy_that_was_changed_meanwhile() {
+    let cluster = Cluster::start(1, with_console);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let browser = Browser::new(&cluster, 1);
+        prepare(redis, &["XGROUP CREATE s g 0 MKSTREAM", "XGROUP POLICY s g LEASE 11000"]).await;
+        let link = format!("/action?{POLICY}");
+        let opened = browser.get(&link).await;
+        prepare(redis, &["XGROUP POLICY s g UPDATE RATE 777 1000"]).await;
+        let before = redis.ask("XINFO POLICY s g").await;
+        let form = format!("seen={}&lease=12s&rate=&rate-period=", opened.hidden("seen"));
+        browser.post(&link, &form).await.check(409, &["nothing was saved", "value=\"777\""]);
+        assert_eq!(redis.ask("XINFO POLICY s g").await, before);
+    });
+}
+
+#[test]
+fn a_retention_is_shown_changed_and_removed() {
+    let cluster = Cluster::start(1, with_console);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let browser = Browser::new(&cluster, 1);
+        prepare(redis, &["XADD s * a b"]).await;
+        browser.get("/stream?stream=s").await.check(200, &["No retention"]);
+        let act = async |form| browser.act_after("do=retention&stream=s", form, &["deletes 0 entries of 1."]).await;
+        act("age=7d&size=1GiB").await.check(200, &["at most 7d old, at most 1.0 GiB. Unprocessed entries stay."]);
+        let changed = "at most 1,000 entries, at most 7d old, at most 1.0 GiB. Unprocessed entries are deleted";
+        act("length=1,000&references=keep").await.check(200, &[changed]);
+        act("length=&age=&size=").await.check(200, &["No retention"]);
+    });
+}

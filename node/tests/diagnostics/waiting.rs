@@ -1,0 +1,118 @@
+//! The condition and the explanation of a group that waits as its policy says, or that skips entries.
+
+use millstream_proto::v1::{self as pb, Finding, GroupHealth};
+
+use super::explain::check;
+use super::{client, ms_ago, prepare};
+use crate::resp::support::{Redis, with_resp};
+use crate::support::{Cluster, run};
+
+const READ_ONE: &str = "XREADGROUP GROUP g ada COUNT 1 STREAMS s >";
+
+/// The condition and the lag of the only group.
+async fn reported(cluster: &Cluster) -> (GroupHealth, u64) {
+    let report = client(cluster, 1).report(pb::ReportRequest::default()).await.expect("reported").into_inner();
+    (report.groups[0].health(), report.groups[0].lag)
+}
+
+#[test]
+fn only_a_position_in_the_future_skips_entries() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let old = ms_ago(120);
+        prepare(redis, &[&format!("XADD s {old} a b"), &format!("XGROUP CREATE s g {}", ms_ago(60))]).await;
+        assert_eq!(reported(&cluster).await, (GroupHealth::Ok, 0));
+        prepare(redis, &["XGROUP SETID s g 32503680000000"]).await;
+        assert_eq!(reported(&cluster).await, (GroupHealth::Stuck, 0));
+        check(&cluster, None, Finding::Skipping, &["skips new entries until 3000-01-01", "XGROUP SETID"]).await;
+        check(&cluster, Some(old), Finding::Skipping, &["has not delivered entry"]).await;
+    });
+}
+
+#[test]
+fn an_entry_within_its_lease_or_backoff_is_not_late() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let old = ms_ago(120);
+        prepare(redis, &[&format!("XADD s {old} a b"), "XGROUP CREATE s g 0"]).await;
+        prepare(redis, &["XGROUP POLICY s g LEASE 3600000 BACKOFF 3600000 3600000", READ_ONE]).await;
+        prepare(redis, &[&format!("XCLAIM s g ada 0 {old} IDLE 100000 JUSTID")]).await;
+        assert_eq!(reported(&cluster).await, (GroupHealth::Ok, 0));
+        check(&cluster, None, Finding::UpToDate, &["1 in flight"]).await;
+        check(&cluster, Some(old), Finding::InFlight, &["XFAIL"]).await;
+
+        prepare(redis, &["XGROUP POLICY s g BACKOFF 3600000 3600000"]).await;
+        assert_eq!(reported(&cluster).await, (GroupHealth::Stuck, 0));
+        check(&cluster, None, Finding::Stuck, &["holds the group back", "XFAIL"]).await;
+
+        prepare(redis, &[&format!("XFAIL s g ada why {old}")]).await;
+        assert_eq!(reported(&cluster).await, (GroupHealth::Ok, 0));
+        check(&cluster, None, Finding::UpToDate, &["1 in backoff"]).await;
+    });
+}
+
+#[test]
+fn a_filter_is_named_before_and_after_it_skips_an_entry() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["XADD s 1 kind refund", "XADD s 2 kind order", "XGROUP CREATE s g 0"]).await;
+        prepare(redis, &["XGROUP POLICY s g FILTER kind EQ order"]).await;
+        check(&cluster, Some(1), Finding::NotDelivered, &["will skip it"]).await;
+        prepare(redis, &[READ_ONE, "XACK s g 2"]).await;
+        check(&cluster, Some(1), Finding::Filtered, &["does not match its filter"]).await;
+        check(&cluster, Some(2), Finding::Acknowledged, &[]).await;
+    });
+}
+
+#[test]
+fn a_group_that_waits_for_its_rate_limit_is_not_stuck() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["XADD s 1 a b", "XADD s 2 a b", "XGROUP CREATE s g 0"]).await;
+        prepare(redis, &["XGROUP POLICY s g RATE 1 3600000 BURST 1", READ_ONE, "XACK s g 1", READ_ONE]).await;
+        // Without this consumer, nothing shows a recent delivery.
+        prepare(redis, &["XGROUP DELCONSUMER s g ada"]).await;
+        assert_eq!(reported(&cluster).await, (GroupHealth::Ok, 1));
+        check(&cluster, None, Finding::RateLimited, &["allows 1 delivery in 1 h"]).await;
+        check(&cluster, Some(2), Finding::RateLimited, &["raise the rate limit"]).await;
+    });
+}
+
+#[test]
+fn entries_wait_for_the_limit_of_their_value_or_are_deferred() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        for ms in 1..=5 {
+            prepare(redis, &[&format!("XADD s {ms} tenant a")]).await;
+        }
+        prepare(redis, &["XADD s 6 tenant b", "XGROUP CREATE s g 0"]).await;
+        prepare(redis, &["XGROUP POLICY s g RATE 1 3600000 RATEBY tenant BURST 1 LOOKAHEAD 2"]).await;
+        prepare(redis, &[READ_ONE, READ_ONE, READ_ONE]).await;
+        check(&cluster, Some(2), Finding::RateLimited, &["for each value of the field \"tenant\""]).await;
+        check(&cluster, Some(5), Finding::Deferred, &["is deferred"]).await;
+        check(&cluster, None, Finding::RateLimited, &["deferred, because"]).await;
+        let (_, lag) = reported(&cluster).await;
+        assert!(0 < lag && redis.ask("XINFO GROUPS s").await.contains(&format!("\"lag\" :{lag}")));
+    });
+}
+
+#[test]
+fn an_open_circuit_breaker_is_shown_like_a_pause() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["XADD s 1 a b", "XADD s 2 a b", "XGROUP CREATE s g 0"]).await;
+        prepare(redis, &["XGROUP POLICY s g BREAKER 1 3600000", READ_ONE, "XFAIL s g ada down 1"]).await;
+        assert_eq!(reported(&cluster).await, (GroupHealth::Paused, 1));
+        for id in [None, Some(1), Some(2)] {
+            check(&cluster, id, Finding::CircuitOpen, &["open after 1 failure", "every 1 h", "XGROUP RESUME"]).await;
+        }
+        prepare(redis, &["XGROUP RESUME s g"]).await;
+        check(&cluster, Some(1), Finding::Ready, &[]).await;
+    });
+}
