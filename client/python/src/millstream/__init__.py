@@ -6,7 +6,7 @@ methods for asyncio. All durations are seconds. `millstream.v1` and `millstream.
 
 from ._blocking import Client, Consumer, Producer
 from ._client import AsyncClient
-from ._consumer import AsyncConsumer, Reject
+from ._consumer import AsyncConsumer, Reject, Retry
 from ._errors import (
     AccessDeniedError,
     AlreadyExistsError,
@@ -21,7 +21,22 @@ from ._errors import (
 )
 from ._options import Options, Tls
 from ._producer import AsyncProducer
-from ._types import Action, Backoff, Delivery, Entry, EntryId, Fields, Policy, PolicyInfo, Redriven, Settlement
+from ._types import (
+    Action,
+    Backoff,
+    CircuitBreaker,
+    Condition,
+    Delivery,
+    Entry,
+    EntryId,
+    Fields,
+    Policy,
+    PolicyInfo,
+    RateLimit,
+    Redriven,
+    Scheduled,
+    Settlement,
+)
 
 __all__ = [
     "AccessDeniedError",
@@ -31,8 +46,10 @@ __all__ = [
     "AsyncConsumer",
     "AsyncProducer",
     "Backoff",
+    "CircuitBreaker",
     "Client",
     "ClosedError",
+    "Condition",
     "Consumer",
     "Delivery",
     "Entry",
@@ -46,10 +63,13 @@ __all__ = [
     "Policy",
     "PolicyInfo",
     "Producer",
+    "RateLimit",
     "Reason",
     "Redriven",
     "RefusedError",
     "Reject",
+    "Retry",
+    "Scheduled",
     "Settlement",
     "Tls",
     "UnavailableError",

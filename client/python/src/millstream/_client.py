@@ -7,10 +7,10 @@ from google.protobuf.message import Message
 
 from . import _convert as convert
 from ._calls import Calls, Response
-from ._errors import AlreadyExistsError, encoding, invalid
+from ._errors import AlreadyExistsError, OutcomeUnknownError, Reason, RefusedError, UnavailableError, encoding, invalid
 from ._options import Options
 from ._transport import Transport
-from ._types import Entry, EntryId, Fields, Policy, PolicyInfo, Redriven, Settlement
+from ._types import Entry, EntryId, Fields, Policy, PolicyInfo, Redriven, Scheduled, Settlement
 from .v1 import common_pb2 as common
 from .v1 import consumer_group_service_pb2 as groups
 from .v1 import delivery_service_pb2 as delivery
@@ -115,11 +115,41 @@ class AsyncClient:
         return (await self.call(request, groups.DeleteGroupResponse)).deleted
 
     async def set_policy(self, stream: str, group: str, policy: Policy | None) -> None:
-        """Replaces the whole policy of a group. None removes it."""
+        """Replaces the whole policy of a group. None removes it. Options of version 0.4.0 are refused with older nodes."""
         with encoding():
             message = None if policy is None else convert.to_policy(policy)
             request = delivery.SetPolicyRequest(stream=stream, group=group, policy=message)
+        if policy is not None and any(option >= delivery.POLICY_OPTION_JITTER for option in convert.options_of(policy)):
+            await self._require_0_4("policy")
         await self.call(request, delivery.SetPolicyResponse)
+
+    async def update_policy(self, stream: str, group: str, changes: Policy | None = None, *, remove: Iterable[str] = ()) -> None:
+        """Sets the options that `changes` has, removes those named in `remove`, such as "filter", and keeps the others.
+
+        An option is replaced as a whole. Raises InvalidArgumentError if the node is older than version 0.4.0.
+        """
+        changes = Policy() if changes is None else changes
+        with encoding():
+            update = convert.to_update(changes, remove)
+            request = delivery.SetPolicyRequest(stream=stream, group=group, policy=convert.to_policy(changes), update=update)
+        await self._require_0_4("update")
+        await self.call(request, delivery.SetPolicyResponse)
+
+    async def _require_0_4(self, field: str) -> None:
+        """Refuses `field` if the node is older than 0.4.0: it would ignore what it does not know, and store another policy.
+
+        The version in the status needs a permission of its own. An empty request for a call of 0.4.0 needs none, and changes
+        nothing.
+        """
+        try:
+            await self.call(delivery.RunScheduledRequest(), delivery.RunScheduledResponse)
+        except OutcomeUnknownError as error:
+            raise UnavailableError(str(error), error.reason, error.metadata) from None
+        except RefusedError as error:
+            if error.reason is Reason.UNSPECIFIED and ": UNIMPLEMENTED: " in str(error):
+                raise invalid(field, "needs version 0.4.0 or later on all nodes") from None
+            if error.reason not in (Reason.INVALID_ARGUMENT, Reason.LIMIT_EXCEEDED, Reason.PERMISSION_DENIED):
+                raise
 
     async def get_policy(self, stream: str, group: str) -> PolicyInfo:
         """Returns the policy of a group with its counters."""
@@ -134,7 +164,7 @@ class AsyncClient:
         return (await self.call(request, delivery.PauseGroupResponse)).changed
 
     async def resume_group(self, stream: str, group: str) -> bool:
-        """Continues the deliveries of a group. Returns False if it was not paused."""
+        """Continues the deliveries of a group, and closes its circuit breaker. Returns False if it was not paused."""
         with encoding():
             request = delivery.ResumeGroupRequest(stream=stream, group=group)
         return (await self.call(request, delivery.ResumeGroupResponse)).changed
@@ -173,16 +203,39 @@ class AsyncClient:
 
     async def schedule(self, stream: str, fields: Fields, *, delay: float | None = None, at: datetime | None = None) -> EntryId:
         """Stores an entry that the server appends after `delay` seconds or at a time. Returns its ticket."""
-        if (delay is None) == (at is None):
-            raise invalid("due", "exactly one of delay and at is needed")
         with encoding():
-            request = delivery.ScheduleRequest(
-                stream=stream,
-                fields=convert.to_fields(fields),
-                delay_ms=None if delay is None else convert.to_ms("delay", delay),
-                unix_ms=None if at is None else max(0, round(at.timestamp() * 1000)),
-            )
+            request = convert.to_schedule(stream, fields, delay, at)
         return convert.from_id((await self.call(request, delivery.ScheduleResponse)).ticket)
+
+    async def schedule_once(
+        self,
+        stream: str,
+        fields: Fields,
+        *,
+        producer: str | bytes,
+        key: str | bytes | None = None,
+        delay: float | None = None,
+        at: datetime | None = None,
+    ) -> Scheduled:
+        """Like `schedule`, unless `producer` has scheduled an entry with this key, or without a key one with these fields.
+
+        The key is remembered until the stream's idempotency duration after the entry is due. Nodes before 0.4.0 ignore it.
+        """
+        with encoding():
+            request = convert.to_schedule(stream, fields, delay, at)
+            request.idempotency.producer_id = convert.to_bytes(producer)
+            if key is None:
+                request.idempotency.from_fields = True
+            else:
+                request.idempotency.key = convert.to_bytes(key)
+        response = await self.call(request, delivery.ScheduleResponse)
+        return Scheduled(convert.from_id(response.ticket), response.duplicate)
+
+    async def run_scheduled(self, stream: str, tickets: Iterable[EntryId]) -> list[EntryId]:
+        """Appends 1 to 10,000 scheduled entries now, and returns their ids. Unknown tickets are ignored."""
+        with encoding():
+            request = delivery.RunScheduledRequest(stream=stream, tickets=[convert.to_id(ticket) for ticket in tickets])
+        return [convert.from_id(entry_id) for entry_id in (await self.call(request, delivery.RunScheduledResponse)).ids]
 
     async def list_scheduled(self, stream: str, start: EntryId | None = None, *, count: int | None = None) -> list[Entry]:
         """Returns the scheduled entries from the ticket `start` on: all of them, or the first `count`. Each id is a ticket."""

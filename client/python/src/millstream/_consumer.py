@@ -5,6 +5,7 @@ import dis
 import inspect
 import itertools
 import logging
+import math
 import os
 import secrets
 import socket
@@ -25,6 +26,7 @@ log = logging.getLogger("millstream")
 
 PATH = "/millstream.v1.DeliveryService/Consume"
 REASON_BYTES_MAX = 1024
+DELAY_SECONDS_MAX = 30 * 86400
 WINDOW_ENTRIES_MAX = 10_000
 # With the longest reasons, a message stays below the 4 MiB that a node accepts.
 MESSAGE_SETTLEMENTS_MAX = 1_000
@@ -34,13 +36,32 @@ class Reject(Exception):
     """A handler raises this for an entry that must not be delivered again. The text becomes the reason of the dead letter."""
 
 
+class Retry(Exception):
+    """A handler raises this to fail a delivery, and to have the entry wait `after` seconds instead of its backoff.
+
+    The delay is limited to the range from 0 to 30 days. Nodes before 0.4.0 use the backoff.
+    """
+
+    def __init__(self, after: float, reason: str = "") -> None:
+        if not isinstance(after, int | float) or (isinstance(after, float) and math.isnan(after)):
+            raise invalid("after", "must be a number of seconds")
+        # Both arguments are passed on, so that the exception can be pickled.
+        super().__init__(after, reason)
+        # The delay often comes from another service, and a refused settlement would end the consumer.
+        self.after = min(max(after, 0), DELAY_SECONDS_MAX)
+        self.reason = reason
+
+    def __str__(self) -> str:
+        return str(self.reason)
+
+
 def _reason(error: BaseException) -> str:
     text = ""
     with suppress(Exception):
         text = str(error)
     if not text:
         text = type(error).__name__
-    elif not isinstance(error, Reject):
+    elif not isinstance(error, Reject | Retry):
         text = f"{type(error).__name__}: {text}"
     # The cut can split a character.
     return text.encode(errors="replace")[:REASON_BYTES_MAX].decode(errors="ignore")
@@ -308,6 +329,9 @@ class AsyncConsumer:
             await result
         except Reject as error:
             self._settle(delivery, Action.REJECT, _reason(error))
+        except Retry as error:
+            log.info("delivery %d of entry %s asks for a delay of %g s", delivery.delivery_count, delivery.id, error.after)
+            self._settle(delivery, Action.FAIL, _reason(error), error.after)
         # A handler also raises CancelledError if it awaits a task that was cancelled.
         except (Exception, asyncio.CancelledError) as error:
             if self._abandoning:
@@ -330,9 +354,9 @@ class AsyncConsumer:
             self._extension.cancel()
         self._extension = asyncio.get_running_loop().call_later(self._lease / 3, self._extend_leases)
 
-    def _settle(self, delivery: Delivery, action: Action, reason: str = "") -> None:
+    def _settle(self, delivery: Delivery, action: Action, reason: str = "", delay: float | None = None) -> None:
         self._held.pop(delivery.token, None)
-        settlement = self._unconfirmed[delivery.token] = Settlement(delivery.id, action, delivery.token, reason)
+        settlement = self._unconfirmed[delivery.token] = Settlement(delivery.id, action, delivery.token, reason, delay)
         self._queue(settlement)
 
     def _queue(self, settlement: Settlement) -> None:

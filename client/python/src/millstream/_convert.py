@@ -2,15 +2,33 @@
 
 import math
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
+from datetime import datetime
 
 from ._errors import encoding, invalid
-from ._types import Backoff, Entry, EntryId, Fields, Policy, PolicyInfo, Settlement
+from ._types import Backoff, CircuitBreaker, Condition, Entry, EntryId, Fields, Policy, PolicyInfo, RateLimit, Settlement
 from .v1 import common_pb2 as common
 from .v1 import delivery_service_pb2 as delivery
 
 # Ten years, the longest duration that the server accepts anywhere.
 SECONDS_MAX = 3650 * 86400
+
+# By the names of the attributes of Policy.
+POLICY_OPTIONS = {
+    "lease": delivery.POLICY_OPTION_LEASE,
+    "backoff": delivery.POLICY_OPTION_BACKOFF,
+    "max_deliveries": delivery.POLICY_OPTION_MAX_DELIVERIES,
+    "dead_letter_stream": delivery.POLICY_OPTION_DEAD_LETTER_STREAM,
+    "ordering_key": delivery.POLICY_OPTION_ORDERING_KEY,
+    "max_in_flight": delivery.POLICY_OPTION_MAX_IN_FLIGHT,
+    "max_in_flight_per_consumer": delivery.POLICY_OPTION_MAX_IN_FLIGHT_PER_CONSUMER,
+    "jitter_percent": delivery.POLICY_OPTION_JITTER,
+    "circuit_breaker": delivery.POLICY_OPTION_CIRCUIT_BREAKER,
+    "filter": delivery.POLICY_OPTION_FILTER,
+    "rate_limit": delivery.POLICY_OPTION_RATE_LIMIT,
+    "priority_field": delivery.POLICY_OPTION_PRIORITY_FIELD,
+    "fairness_field": delivery.POLICY_OPTION_FAIRNESS_FIELD,
+    "lookahead": delivery.POLICY_OPTION_LOOKAHEAD,
+}
 
 
 def check_count(field: str, value: int, maximum: int) -> int:
@@ -38,6 +56,10 @@ def to_bytes(value: str | bytes) -> bytes:
     raise TypeError(f"expected str or bytes, not {type(value).__name__}")
 
 
+def to_optional_bytes(value: str | bytes | None) -> bytes | None:
+    return None if value is None else to_bytes(value)
+
+
 def to_fields(fields: Fields) -> list[common.Field]:
     with encoding("fields"):
         pairs: Iterable[tuple[str | bytes, str | bytes]] = fields.items() if isinstance(fields, Mapping) else fields
@@ -63,6 +85,55 @@ def to_bound(entry_id: EntryId | None) -> common.IdBound | None:
     return None if entry_id is None else common.IdBound(inclusive=to_id(entry_id))
 
 
+def to_condition(condition: Condition) -> delivery.FieldCondition:
+    tests = [condition.equals is not None, condition.one_of is not None, condition.prefix is not None, condition.exists]
+    if sum(tests) != 1:
+        raise invalid("filter", "a condition needs exactly one of equals, one_of, prefix and exists")
+    # A string would become a list of its characters.
+    if isinstance(condition.one_of, str | bytes):
+        raise invalid("filter", "one_of must be a sequence of values")
+    message = delivery.FieldCondition(
+        field=to_bytes(condition.field),
+        equals=to_optional_bytes(condition.equals),
+        one_of=None if condition.one_of is None else delivery.FieldValues(values=map(to_bytes, condition.one_of)),
+        prefix=to_optional_bytes(condition.prefix),
+    )
+    if condition.exists:
+        message.exists = True
+    return message
+
+
+def to_circuit_breaker(breaker: CircuitBreaker) -> delivery.CircuitBreaker:
+    return delivery.CircuitBreaker(failures=breaker.failures, pause_ms=to_ms("circuit_breaker", breaker.pause))
+
+
+def to_rate_limit(limit: RateLimit) -> delivery.RateLimit:
+    period_ms = to_ms("rate_limit", limit.period)
+    return delivery.RateLimit(entries=limit.entries, period_ms=period_ms, field=to_optional_bytes(limit.field), burst=limit.burst)
+
+
+def options_of(policy: Policy) -> set[delivery.PolicyOption]:
+    """Returns the options that are set."""
+    return {option for name, option in POLICY_OPTIONS.items() if getattr(policy, name) not in (None, (), [])}
+
+
+def to_update(changes: Policy, remove: Iterable[str]) -> list[delivery.PolicyOption]:
+    if isinstance(remove, str):
+        raise invalid("remove", "must be a list of names")
+    given = options_of(changes)
+    removed = set()
+    for name in remove:
+        if name not in POLICY_OPTIONS:
+            raise invalid("remove", f"Policy has no option {name!r}")
+        if POLICY_OPTIONS[name] in given:
+            raise invalid("remove", f"{name} cannot be both set and removed")
+        removed.add(POLICY_OPTIONS[name])
+    # A request without options would replace the whole policy.
+    if not given and not removed:
+        raise invalid("update", "at least one option is needed")
+    return sorted(given | removed)
+
+
 def to_policy(policy: Policy) -> delivery.Policy:
     backoff = None
     if policy.backoff is not None:
@@ -72,15 +143,38 @@ def to_policy(policy: Policy) -> delivery.Policy:
         backoff=backoff,
         max_deliveries=policy.max_deliveries,
         dead_letter_stream=policy.dead_letter_stream,
-        ordering_key=None if policy.ordering_key is None else to_bytes(policy.ordering_key),
+        ordering_key=to_optional_bytes(policy.ordering_key),
         max_in_flight=policy.max_in_flight,
         max_in_flight_per_consumer=policy.max_in_flight_per_consumer,
+        jitter_percent=policy.jitter_percent,
+        circuit_breaker=None if policy.circuit_breaker is None else to_circuit_breaker(policy.circuit_breaker),
+        filter=[to_condition(condition) for condition in policy.filter],
+        rate_limit=None if policy.rate_limit is None else to_rate_limit(policy.rate_limit),
+        priority_field=to_optional_bytes(policy.priority_field),
+        fairness_field=to_optional_bytes(policy.fairness_field),
+        lookahead=policy.lookahead,
+    )
+
+
+def to_schedule(stream: str, fields: Fields, delay: float | None, at: datetime | None) -> delivery.ScheduleRequest:
+    if (delay is None) == (at is None):
+        raise invalid("due", "exactly one of delay and at is needed")
+    return delivery.ScheduleRequest(
+        stream=stream,
+        fields=to_fields(fields),
+        delay_ms=None if delay is None else to_ms("delay", delay),
+        unix_ms=None if at is None else max(0, round(at.timestamp() * 1000)),
     )
 
 
 def to_settlement(settlement: Settlement) -> delivery.Settlement:
-    action = f"SETTLE_ACTION_{settlement.action.name}"
-    return delivery.Settlement(id=to_id(settlement.id), token=settlement.token, action=action, reason=settlement.reason)
+    return delivery.Settlement(
+        id=to_id(settlement.id),
+        token=settlement.token,
+        action=f"SETTLE_ACTION_{settlement.action.name}",
+        reason=settlement.reason,
+        delay_ms=None if settlement.delay is None else to_ms("delay", settlement.delay),
+    )
 
 
 def from_id(message: common.EntryId) -> EntryId:
@@ -95,10 +189,30 @@ def from_entry(message: common.Entry) -> Entry:
     return Entry(from_id(message.id), from_fields(message.fields))
 
 
+def from_bytes(value: bytes) -> str | bytes:
+    """Returns text if the value is UTF-8."""
+    try:
+        return value.decode()
+    except UnicodeDecodeError:
+        return value
+
+
+def from_condition(message: delivery.FieldCondition) -> Condition:
+    return Condition(
+        from_bytes(message.field),
+        equals=from_bytes(message.equals) if message.HasField("equals") else None,
+        one_of=tuple(map(from_bytes, message.one_of.values)) if message.HasField("one_of") else None,
+        prefix=from_bytes(message.prefix) if message.HasField("prefix") else None,
+        exists=message.exists,
+    )
+
+
+def from_rate_limit(message: delivery.RateLimit) -> RateLimit:
+    return RateLimit(message.entries, message.period_ms / 1000, from_bytes(message.field) or None, message.burst or None)
+
+
 def from_policy(message: delivery.Policy) -> Policy:
-    key: str | bytes = message.ordering_key
-    with suppress(UnicodeDecodeError):
-        key = message.ordering_key.decode()
+    breaker = CircuitBreaker(message.circuit_breaker.failures, message.circuit_breaker.pause_ms / 1000)
     backoff = Backoff(message.backoff.min_ms / 1000, message.backoff.max_ms / 1000)
     # A setting that is present is never 0 or empty.
     return Policy(
@@ -106,9 +220,16 @@ def from_policy(message: delivery.Policy) -> Policy:
         backoff=backoff if message.HasField("backoff") else None,
         max_deliveries=message.max_deliveries or None,
         dead_letter_stream=message.dead_letter_stream or None,
-        ordering_key=key or None,
+        ordering_key=from_bytes(message.ordering_key) or None,
         max_in_flight=message.max_in_flight or None,
         max_in_flight_per_consumer=message.max_in_flight_per_consumer or None,
+        jitter_percent=message.jitter_percent or None,
+        circuit_breaker=breaker if message.HasField("circuit_breaker") else None,
+        filter=tuple(map(from_condition, message.filter)),
+        rate_limit=from_rate_limit(message.rate_limit) if message.HasField("rate_limit") else None,
+        priority_field=from_bytes(message.priority_field) or None,
+        fairness_field=from_bytes(message.fairness_field) or None,
+        lookahead=message.lookahead or None,
     )
 
 
@@ -125,4 +246,8 @@ def from_policy_info(message: delivery.GetPolicyResponse) -> PolicyInfo:
         leases_expired=message.leases_expired,
         dead_lettered=message.dead_lettered,
         redriven=message.redriven,
+        filtered=message.filtered,
+        deferred=message.deferred,
+        circuit_open=message.circuit_open,
+        rate_limited=message.rate_limited,
     )

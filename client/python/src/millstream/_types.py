@@ -1,8 +1,8 @@
 """The values that the library takes and returns."""
 
 import re
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass
 from enum import Enum
 
 from ._errors import invalid
@@ -66,6 +66,42 @@ class Backoff:
     max: float
 
 
+@dataclass(frozen=True)
+class CircuitBreaker:
+    """Stops the deliveries after `failures` consecutive failures, and then tries one entry after each `pause`, in seconds.
+
+    Failures do not count against `max_deliveries` while it is open. The first acknowledgement closes it.
+    """
+
+    failures: int
+    pause: float
+
+
+@dataclass(frozen=True)
+class RateLimit:
+    """At most `entries` deliveries per `period`, in seconds. Retries count, too."""
+
+    entries: int
+    period: float = 1.0
+    field: str | bytes | None = None
+    """The limit applies to each value of this field instead of the group. It must not differ from `fairness_field`."""
+    burst: int | None = None
+    """After a time without deliveries, this many entries may be delivered at once. Default: those of about 4 % of the period."""
+
+
+@dataclass(frozen=True)
+class Condition:
+    """A condition of a filter on the first field with this name. Exactly one of the keyword arguments is needed."""
+
+    field: str | bytes
+    _: KW_ONLY
+    equals: str | bytes | None = None
+    one_of: Sequence[str | bytes] | None = None
+    """1 to 1,000 values. Returned as a tuple."""
+    prefix: str | bytes | None = None
+    exists: bool = False
+
+
 @dataclass(frozen=True, kw_only=True)
 class Policy:
     """How the server retries, limits and orders the deliveries of a group."""
@@ -80,6 +116,18 @@ class Policy:
     """Entries with the same value in this field are delivered in order, one at a time. Returned as text if it is UTF-8."""
     max_in_flight: int | None = None
     max_in_flight_per_consumer: int | None = None
+    jitter_percent: int | None = None
+    """Shortens each backoff by up to this many percent, 1 to 100. Requires `backoff`."""
+    circuit_breaker: CircuitBreaker | None = None
+    filter: Sequence[Condition] = ()
+    """The group receives only entries that meet all conditions; the others count as acknowledged. Returned as a tuple."""
+    rate_limit: RateLimit | None = None
+    priority_field: str | bytes | None = None
+    """Entries with a greater number in this field are delivered first. An entry without a number has the priority 0."""
+    fairness_field: str | bytes | None = None
+    """The values of this field take turns, so that the backlog of one does not delay the others."""
+    lookahead: int | None = None
+    """How many entries of one ordering key, or with one value and priority, may wait as pending entries. Default: 1,000."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -102,6 +150,13 @@ class PolicyInfo:
     leases_expired: int
     dead_lettered: int
     redriven: int
+    filtered: int = 0
+    """Entries that the filter has skipped."""
+    deferred: int = 0
+    """Entries beyond the lookahead, which the group will read later. They are not pending, and count in the lag."""
+    circuit_open: bool = False
+    rate_limited: bool = False
+    """The rate limit holds entries back."""
 
 
 class Action(Enum):
@@ -121,12 +176,22 @@ class Action(Enum):
 
 @dataclass(frozen=True)
 class Settlement:
-    """The result of a delivery. The token 0 means any delivery to the consumer. The reason has at most 1,024 bytes."""
+    """The result of a delivery. The token 0 means any delivery to the consumer. The reason is shortened to 1,024 bytes."""
 
     id: EntryId
     action: Action
     token: int = 0
     reason: str = ""
+    delay: float | None = None
+    """Only for FAIL: the entry waits this number of seconds instead of its backoff, at most 30 days."""
+
+
+@dataclass(frozen=True)
+class Scheduled:
+    """The result of `schedule_once`. If `duplicate` is true, nothing was scheduled, and the ticket is that of the first call."""
+
+    ticket: EntryId
+    duplicate: bool
 
 
 @dataclass(frozen=True)

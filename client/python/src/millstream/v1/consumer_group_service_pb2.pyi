@@ -257,7 +257,7 @@ class AckAndDeleteResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., results: _Optional[_Iterable[_Union[_common_pb2.Removal, str]]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ...) -> None: ...
 
 class NackRequest(_message.Message):
-    __slots__ = ("stream", "group", "ids", "mode", "delivery_count", "force", "request")
+    __slots__ = ("stream", "group", "ids", "mode", "delivery_count", "force", "request", "consumer")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     IDS_FIELD_NUMBER: _ClassVar[int]
@@ -265,6 +265,7 @@ class NackRequest(_message.Message):
     DELIVERY_COUNT_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
     stream: str
     group: str
     ids: _containers.RepeatedCompositeFieldContainer[_common_pb2.EntryId]
@@ -272,7 +273,8 @@ class NackRequest(_message.Message):
     delivery_count: int
     force: bool
     request: _common_pb2.RequestIdentity
-    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., ids: _Optional[_Iterable[_Union[_common_pb2.EntryId, _Mapping]]] = ..., mode: _Optional[_Union[NackMode, str]] = ..., delivery_count: _Optional[int] = ..., force: bool = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+    consumer: str
+    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., ids: _Optional[_Iterable[_Union[_common_pb2.EntryId, _Mapping]]] = ..., mode: _Optional[_Union[NackMode, str]] = ..., delivery_count: _Optional[int] = ..., force: bool = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ..., consumer: _Optional[str] = ...) -> None: ...
 
 class NackResponse(_message.Message):
     __slots__ = ("header", "released", "receipt")

@@ -1,5 +1,6 @@
 # mypy: ignore-errors
 from millstream.v1 import common_pb2 as _common_pb2
+from millstream.v1 import stream_service_pb2 as _stream_service_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
@@ -7,6 +8,24 @@ from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
+
+class PolicyOption(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    POLICY_OPTION_UNSPECIFIED: _ClassVar[PolicyOption]
+    POLICY_OPTION_LEASE: _ClassVar[PolicyOption]
+    POLICY_OPTION_BACKOFF: _ClassVar[PolicyOption]
+    POLICY_OPTION_MAX_DELIVERIES: _ClassVar[PolicyOption]
+    POLICY_OPTION_DEAD_LETTER_STREAM: _ClassVar[PolicyOption]
+    POLICY_OPTION_ORDERING_KEY: _ClassVar[PolicyOption]
+    POLICY_OPTION_MAX_IN_FLIGHT: _ClassVar[PolicyOption]
+    POLICY_OPTION_MAX_IN_FLIGHT_PER_CONSUMER: _ClassVar[PolicyOption]
+    POLICY_OPTION_JITTER: _ClassVar[PolicyOption]
+    POLICY_OPTION_CIRCUIT_BREAKER: _ClassVar[PolicyOption]
+    POLICY_OPTION_FILTER: _ClassVar[PolicyOption]
+    POLICY_OPTION_RATE_LIMIT: _ClassVar[PolicyOption]
+    POLICY_OPTION_PRIORITY_FIELD: _ClassVar[PolicyOption]
+    POLICY_OPTION_FAIRNESS_FIELD: _ClassVar[PolicyOption]
+    POLICY_OPTION_LOOKAHEAD: _ClassVar[PolicyOption]
 
 class SettleAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -16,6 +35,21 @@ class SettleAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     SETTLE_ACTION_RELEASE: _ClassVar[SettleAction]
     SETTLE_ACTION_FAIL: _ClassVar[SettleAction]
     SETTLE_ACTION_REJECT: _ClassVar[SettleAction]
+POLICY_OPTION_UNSPECIFIED: PolicyOption
+POLICY_OPTION_LEASE: PolicyOption
+POLICY_OPTION_BACKOFF: PolicyOption
+POLICY_OPTION_MAX_DELIVERIES: PolicyOption
+POLICY_OPTION_DEAD_LETTER_STREAM: PolicyOption
+POLICY_OPTION_ORDERING_KEY: PolicyOption
+POLICY_OPTION_MAX_IN_FLIGHT: PolicyOption
+POLICY_OPTION_MAX_IN_FLIGHT_PER_CONSUMER: PolicyOption
+POLICY_OPTION_JITTER: PolicyOption
+POLICY_OPTION_CIRCUIT_BREAKER: PolicyOption
+POLICY_OPTION_FILTER: PolicyOption
+POLICY_OPTION_RATE_LIMIT: PolicyOption
+POLICY_OPTION_PRIORITY_FIELD: PolicyOption
+POLICY_OPTION_FAIRNESS_FIELD: PolicyOption
+POLICY_OPTION_LOOKAHEAD: PolicyOption
 SETTLE_ACTION_UNSPECIFIED: SettleAction
 SETTLE_ACTION_ACK: SettleAction
 SETTLE_ACTION_EXTEND: SettleAction
@@ -24,7 +58,7 @@ SETTLE_ACTION_FAIL: SettleAction
 SETTLE_ACTION_REJECT: SettleAction
 
 class Policy(_message.Message):
-    __slots__ = ("lease_ms", "backoff", "max_deliveries", "dead_letter_stream", "ordering_key", "max_in_flight", "max_in_flight_per_consumer")
+    __slots__ = ("lease_ms", "backoff", "max_deliveries", "dead_letter_stream", "ordering_key", "max_in_flight", "max_in_flight_per_consumer", "jitter_percent", "circuit_breaker", "filter", "rate_limit", "priority_field", "fairness_field", "lookahead")
     LEASE_MS_FIELD_NUMBER: _ClassVar[int]
     BACKOFF_FIELD_NUMBER: _ClassVar[int]
     MAX_DELIVERIES_FIELD_NUMBER: _ClassVar[int]
@@ -32,6 +66,13 @@ class Policy(_message.Message):
     ORDERING_KEY_FIELD_NUMBER: _ClassVar[int]
     MAX_IN_FLIGHT_FIELD_NUMBER: _ClassVar[int]
     MAX_IN_FLIGHT_PER_CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    JITTER_PERCENT_FIELD_NUMBER: _ClassVar[int]
+    CIRCUIT_BREAKER_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    RATE_LIMIT_FIELD_NUMBER: _ClassVar[int]
+    PRIORITY_FIELD_FIELD_NUMBER: _ClassVar[int]
+    FAIRNESS_FIELD_FIELD_NUMBER: _ClassVar[int]
+    LOOKAHEAD_FIELD_NUMBER: _ClassVar[int]
     lease_ms: int
     backoff: Backoff
     max_deliveries: int
@@ -39,7 +80,54 @@ class Policy(_message.Message):
     ordering_key: bytes
     max_in_flight: int
     max_in_flight_per_consumer: int
-    def __init__(self, lease_ms: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., max_deliveries: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., ordering_key: _Optional[bytes] = ..., max_in_flight: _Optional[int] = ..., max_in_flight_per_consumer: _Optional[int] = ...) -> None: ...
+    jitter_percent: int
+    circuit_breaker: CircuitBreaker
+    filter: _containers.RepeatedCompositeFieldContainer[FieldCondition]
+    rate_limit: RateLimit
+    priority_field: bytes
+    fairness_field: bytes
+    lookahead: int
+    def __init__(self, lease_ms: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., max_deliveries: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., ordering_key: _Optional[bytes] = ..., max_in_flight: _Optional[int] = ..., max_in_flight_per_consumer: _Optional[int] = ..., jitter_percent: _Optional[int] = ..., circuit_breaker: _Optional[_Union[CircuitBreaker, _Mapping]] = ..., filter: _Optional[_Iterable[_Union[FieldCondition, _Mapping]]] = ..., rate_limit: _Optional[_Union[RateLimit, _Mapping]] = ..., priority_field: _Optional[bytes] = ..., fairness_field: _Optional[bytes] = ..., lookahead: _Optional[int] = ...) -> None: ...
+
+class CircuitBreaker(_message.Message):
+    __slots__ = ("failures", "pause_ms")
+    FAILURES_FIELD_NUMBER: _ClassVar[int]
+    PAUSE_MS_FIELD_NUMBER: _ClassVar[int]
+    failures: int
+    pause_ms: int
+    def __init__(self, failures: _Optional[int] = ..., pause_ms: _Optional[int] = ...) -> None: ...
+
+class FieldCondition(_message.Message):
+    __slots__ = ("field", "equals", "one_of", "prefix", "exists")
+    FIELD_FIELD_NUMBER: _ClassVar[int]
+    EQUALS_FIELD_NUMBER: _ClassVar[int]
+    ONE_OF_FIELD_NUMBER: _ClassVar[int]
+    PREFIX_FIELD_NUMBER: _ClassVar[int]
+    EXISTS_FIELD_NUMBER: _ClassVar[int]
+    field: bytes
+    equals: bytes
+    one_of: FieldValues
+    prefix: bytes
+    exists: bool
+    def __init__(self, field: _Optional[bytes] = ..., equals: _Optional[bytes] = ..., one_of: _Optional[_Union[FieldValues, _Mapping]] = ..., prefix: _Optional[bytes] = ..., exists: bool = ...) -> None: ...
+
+class FieldValues(_message.Message):
+    __slots__ = ("values",)
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    values: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, values: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
+class RateLimit(_message.Message):
+    __slots__ = ("entries", "period_ms", "field", "burst")
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    PERIOD_MS_FIELD_NUMBER: _ClassVar[int]
+    FIELD_FIELD_NUMBER: _ClassVar[int]
+    BURST_FIELD_NUMBER: _ClassVar[int]
+    entries: int
+    period_ms: int
+    field: bytes
+    burst: int
+    def __init__(self, entries: _Optional[int] = ..., period_ms: _Optional[int] = ..., field: _Optional[bytes] = ..., burst: _Optional[int] = ...) -> None: ...
 
 class Backoff(_message.Message):
     __slots__ = ("min_ms", "max_ms")
@@ -50,16 +138,18 @@ class Backoff(_message.Message):
     def __init__(self, min_ms: _Optional[int] = ..., max_ms: _Optional[int] = ...) -> None: ...
 
 class SetPolicyRequest(_message.Message):
-    __slots__ = ("stream", "group", "policy", "request")
+    __slots__ = ("stream", "group", "policy", "request", "update")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     POLICY_FIELD_NUMBER: _ClassVar[int]
     REQUEST_FIELD_NUMBER: _ClassVar[int]
+    UPDATE_FIELD_NUMBER: _ClassVar[int]
     stream: str
     group: str
     policy: Policy
     request: _common_pb2.RequestIdentity
-    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+    update: _containers.RepeatedScalarFieldContainer[PolicyOption]
+    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ..., update: _Optional[_Iterable[_Union[PolicyOption, str]]] = ...) -> None: ...
 
 class SetPolicyResponse(_message.Message):
     __slots__ = ("header", "receipt")
@@ -80,7 +170,7 @@ class GetPolicyRequest(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., options: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ...) -> None: ...
 
 class GetPolicyResponse(_message.Message):
-    __slots__ = ("header", "policy", "paused", "in_flight", "ready", "in_backoff", "held", "dead", "failed", "leases_expired", "dead_lettered", "redriven")
+    __slots__ = ("header", "policy", "paused", "in_flight", "ready", "in_backoff", "held", "dead", "failed", "leases_expired", "dead_lettered", "redriven", "filtered", "deferred", "circuit_open", "rate_limited")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     POLICY_FIELD_NUMBER: _ClassVar[int]
     PAUSED_FIELD_NUMBER: _ClassVar[int]
@@ -93,6 +183,10 @@ class GetPolicyResponse(_message.Message):
     LEASES_EXPIRED_FIELD_NUMBER: _ClassVar[int]
     DEAD_LETTERED_FIELD_NUMBER: _ClassVar[int]
     REDRIVEN_FIELD_NUMBER: _ClassVar[int]
+    FILTERED_FIELD_NUMBER: _ClassVar[int]
+    DEFERRED_FIELD_NUMBER: _ClassVar[int]
+    CIRCUIT_OPEN_FIELD_NUMBER: _ClassVar[int]
+    RATE_LIMITED_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
     policy: Policy
     paused: bool
@@ -105,7 +199,11 @@ class GetPolicyResponse(_message.Message):
     leases_expired: int
     dead_lettered: int
     redriven: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., paused: bool = ..., in_flight: _Optional[int] = ..., ready: _Optional[int] = ..., in_backoff: _Optional[int] = ..., held: _Optional[int] = ..., dead: _Optional[int] = ..., failed: _Optional[int] = ..., leases_expired: _Optional[int] = ..., dead_lettered: _Optional[int] = ..., redriven: _Optional[int] = ...) -> None: ...
+    filtered: int
+    deferred: int
+    circuit_open: bool
+    rate_limited: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., paused: bool = ..., in_flight: _Optional[int] = ..., ready: _Optional[int] = ..., in_backoff: _Optional[int] = ..., held: _Optional[int] = ..., dead: _Optional[int] = ..., failed: _Optional[int] = ..., leases_expired: _Optional[int] = ..., dead_lettered: _Optional[int] = ..., redriven: _Optional[int] = ..., filtered: _Optional[int] = ..., deferred: _Optional[int] = ..., circuit_open: bool = ..., rate_limited: bool = ...) -> None: ...
 
 class PauseGroupRequest(_message.Message):
     __slots__ = ("stream", "group", "request")
@@ -148,16 +246,18 @@ class ResumeGroupResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., changed: bool = ...) -> None: ...
 
 class Settlement(_message.Message):
-    __slots__ = ("id", "token", "action", "reason")
+    __slots__ = ("id", "token", "action", "reason", "delay_ms")
     ID_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    DELAY_MS_FIELD_NUMBER: _ClassVar[int]
     id: _common_pb2.EntryId
     token: int
     action: SettleAction
     reason: str
-    def __init__(self, id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., token: _Optional[int] = ..., action: _Optional[_Union[SettleAction, str]] = ..., reason: _Optional[str] = ...) -> None: ...
+    delay_ms: int
+    def __init__(self, id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., token: _Optional[int] = ..., action: _Optional[_Union[SettleAction, str]] = ..., reason: _Optional[str] = ..., delay_ms: _Optional[int] = ...) -> None: ...
 
 class SettlementResult(_message.Message):
     __slots__ = ("id", "token", "action", "accepted")
@@ -228,28 +328,32 @@ class RedriveResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., redriven: _Optional[int] = ..., skipped: _Optional[int] = ..., next_start: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ...) -> None: ...
 
 class ScheduleRequest(_message.Message):
-    __slots__ = ("stream", "fields", "delay_ms", "unix_ms", "request")
+    __slots__ = ("stream", "fields", "delay_ms", "unix_ms", "request", "idempotency")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]
     UNIX_MS_FIELD_NUMBER: _ClassVar[int]
     REQUEST_FIELD_NUMBER: _ClassVar[int]
+    IDEMPOTENCY_FIELD_NUMBER: _ClassVar[int]
     stream: str
     fields: _containers.RepeatedCompositeFieldContainer[_common_pb2.Field]
     delay_ms: int
     unix_ms: int
     request: _common_pb2.RequestIdentity
-    def __init__(self, stream: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_common_pb2.Field, _Mapping]]] = ..., delay_ms: _Optional[int] = ..., unix_ms: _Optional[int] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+    idempotency: _stream_service_pb2.Idempotency
+    def __init__(self, stream: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_common_pb2.Field, _Mapping]]] = ..., delay_ms: _Optional[int] = ..., unix_ms: _Optional[int] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ..., idempotency: _Optional[_Union[_stream_service_pb2.Idempotency, _Mapping]] = ...) -> None: ...
 
 class ScheduleResponse(_message.Message):
-    __slots__ = ("header", "receipt", "ticket")
+    __slots__ = ("header", "receipt", "ticket", "duplicate")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     RECEIPT_FIELD_NUMBER: _ClassVar[int]
     TICKET_FIELD_NUMBER: _ClassVar[int]
+    DUPLICATE_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
     receipt: _common_pb2.Receipt
     ticket: _common_pb2.EntryId
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., ticket: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ...) -> None: ...
+    duplicate: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., ticket: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., duplicate: bool = ...) -> None: ...
 
 class ListScheduledRequest(_message.Message):
     __slots__ = ("stream", "start", "count", "options")
@@ -302,6 +406,26 @@ class CancelScheduledResponse(_message.Message):
     receipt: _common_pb2.Receipt
     cancelled: int
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., cancelled: _Optional[int] = ...) -> None: ...
+
+class RunScheduledRequest(_message.Message):
+    __slots__ = ("stream", "tickets", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    TICKETS_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    tickets: _containers.RepeatedCompositeFieldContainer[_common_pb2.EntryId]
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., tickets: _Optional[_Iterable[_Union[_common_pb2.EntryId, _Mapping]]] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class RunScheduledResponse(_message.Message):
+    __slots__ = ("header", "receipt", "ids")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    ids: _containers.RepeatedCompositeFieldContainer[_common_pb2.EntryId]
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., ids: _Optional[_Iterable[_Union[_common_pb2.EntryId, _Mapping]]] = ...) -> None: ...
 
 class ConsumeRequest(_message.Message):
     __slots__ = ("start", "settle", "drain")

@@ -63,6 +63,11 @@ class DeliveryServiceStub(object):
                 request_serializer=millstream_dot_v1_dot_delivery__service__pb2.CancelScheduledRequest.SerializeToString,
                 response_deserializer=millstream_dot_v1_dot_delivery__service__pb2.CancelScheduledResponse.FromString,
                 )
+        self.RunScheduled = channel.unary_unary(
+                '/millstream.v1.DeliveryService/RunScheduled',
+                request_serializer=millstream_dot_v1_dot_delivery__service__pb2.RunScheduledRequest.SerializeToString,
+                response_deserializer=millstream_dot_v1_dot_delivery__service__pb2.RunScheduledResponse.FromString,
+                )
         self.Consume = channel.stream_stream(
                 '/millstream.v1.DeliveryService/Consume',
                 request_serializer=millstream_dot_v1_dot_delivery__service__pb2.ConsumeRequest.SerializeToString,
@@ -78,8 +83,8 @@ class DeliveryServiceServicer(object):
     """
 
     def SetPolicy(self, request, context):
-        """Replaces or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the dead-letter
-        stream.
+        """Replaces, changes or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the
+        dead-letter stream.
         Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -103,7 +108,7 @@ class DeliveryServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def ResumeGroup(self, request, context):
-        """Continues the deliveries of a paused group (XGROUP RESUME).
+        """Continues the deliveries of a paused group, and closes its circuit breaker (XGROUP RESUME).
         Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -148,6 +153,13 @@ class DeliveryServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def RunScheduled(self, request, context):
+        """Appends scheduled entries now, before they are due (XSCHEDULE RUN).
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def Consume(self, request_iterator, context):
         """Delivers the entries of a group to one consumer, and takes its settlements on the same call. The group must have a
         policy with a lease.
@@ -155,6 +167,9 @@ class DeliveryServiceServicer(object):
         The client sends `start`, and the server answers `started`. From then on the server sends `entries` while the
         limits in `start` allow, and confirms each settlement in `settled`. To stop, the client sends `drain`, waits for
         `drained`, settles what it has, and closes its side; the server then confirms the rest and ends the call.
+
+        An entry whose lease has expired may have crashed its worker. Until the client has settled such an entry, the
+        server sends no others.
 
         The call works at any node and continues after a change of the leader. If it ends with a retryable error, call
         again, at another node if possible. The tokens of the first call stay valid until their leases end.
@@ -211,6 +226,11 @@ def add_DeliveryServiceServicer_to_server(servicer, server):
                     servicer.CancelScheduled,
                     request_deserializer=millstream_dot_v1_dot_delivery__service__pb2.CancelScheduledRequest.FromString,
                     response_serializer=millstream_dot_v1_dot_delivery__service__pb2.CancelScheduledResponse.SerializeToString,
+            ),
+            'RunScheduled': grpc.unary_unary_rpc_method_handler(
+                    servicer.RunScheduled,
+                    request_deserializer=millstream_dot_v1_dot_delivery__service__pb2.RunScheduledRequest.FromString,
+                    response_serializer=millstream_dot_v1_dot_delivery__service__pb2.RunScheduledResponse.SerializeToString,
             ),
             'Consume': grpc.stream_stream_rpc_method_handler(
                     servicer.Consume,
@@ -381,6 +401,23 @@ class DeliveryService(object):
         return grpc.experimental.unary_unary(request, target, '/millstream.v1.DeliveryService/CancelScheduled',
             millstream_dot_v1_dot_delivery__service__pb2.CancelScheduledRequest.SerializeToString,
             millstream_dot_v1_dot_delivery__service__pb2.CancelScheduledResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def RunScheduled(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.v1.DeliveryService/RunScheduled',
+            millstream_dot_v1_dot_delivery__service__pb2.RunScheduledRequest.SerializeToString,
+            millstream_dot_v1_dot_delivery__service__pb2.RunScheduledResponse.FromString,
             options, channel_credentials,
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
 

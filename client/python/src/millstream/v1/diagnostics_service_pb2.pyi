@@ -27,6 +27,11 @@ class Finding(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     FINDING_CATCHING_UP: _ClassVar[Finding]
     FINDING_BEHIND: _ClassVar[Finding]
     FINDING_STUCK: _ClassVar[Finding]
+    FINDING_FILTERED: _ClassVar[Finding]
+    FINDING_DEFERRED: _ClassVar[Finding]
+    FINDING_RATE_LIMITED: _ClassVar[Finding]
+    FINDING_CIRCUIT_OPEN: _ClassVar[Finding]
+    FINDING_SKIPPING: _ClassVar[Finding]
 
 class GroupHealth(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -53,6 +58,11 @@ FINDING_UP_TO_DATE: Finding
 FINDING_CATCHING_UP: Finding
 FINDING_BEHIND: Finding
 FINDING_STUCK: Finding
+FINDING_FILTERED: Finding
+FINDING_DEFERRED: Finding
+FINDING_RATE_LIMITED: Finding
+FINDING_CIRCUIT_OPEN: Finding
+FINDING_SKIPPING: Finding
 GROUP_HEALTH_UNSPECIFIED: GroupHealth
 GROUP_HEALTH_OK: GroupHealth
 GROUP_HEALTH_DEAD_LETTERS: GroupHealth
