@@ -502,6 +502,7 @@ def tests() -> list[Test]:
         sources.reads_a_replica_on_request,
         sources.leaves_the_idle_times_of_the_source,
         way_back.reports_retries_that_cannot_be_handed_over,
+        way_back.reports_deferred_entries_until_workers_have_read_them,
         way_back.hands_over_each_entry_once_while_entries_become_due,
         way_back.a_handover_continues_after_a_failure,
     ]

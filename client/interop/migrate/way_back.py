@@ -62,6 +62,21 @@ def reports_retries_that_cannot_be_handed_over(servers: Servers) -> None:
     assert "need Millstream as the source" in Migration(servers, redis.url, node.url, "--append-scheduled").end(2, None).stderr
 
 
+def reports_deferred_entries_until_workers_have_read_them(servers: Servers) -> None:
+    node = servers.node()
+    redis = servers.redis()
+    client = node.client()
+    client.pipeline(("XADD", "s", "*", "n", number, "key", key) for number, key in enumerate("aaaaab"))
+    client("XGROUP", "CREATE", "s", "g", "0")
+    client("XGROUP", "POLICY", "s", "g", "ORDERBY", "key", "LOOKAHEAD", 1)
+    assert work(client, "s", "g") == [0, 5]
+    reasons = Migration(servers, node.url, redis.url, "--retries", "append").end(1, "incomplete").reasons("not_copied")
+    assert len(reasons) == 1 and "deferred entries" in reasons[0] and "let the workers run" in reasons[0], reasons
+    assert [work(client, "s", "g") for _ in range(4)] == [[1], [2], [3], [4]]
+    Migration(servers, node.url, redis.url, "--retries", "append", "--replace").end()
+    assert work(redis.client(), "s", "g") == []
+
+
 def hands_over_each_entry_once_while_entries_become_due(servers: Servers) -> None:
     node, redis = servers.node(), servers.redis()
     client, count = node.client(), 3000
