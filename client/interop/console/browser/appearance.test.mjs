@@ -30,6 +30,8 @@ async function prepare(cluster) {
   await call("XGROUP POLICY orders billing LEASE 3600000 BACKOFF 600000 3600000 MAXDELIVERIES 5 DEADLETTER orders:dead ORDERBY customer");
   await call("XREADGROUP GROUP billing worker-1 COUNT 6 STREAMS orders >");
   await call("XFAIL orders billing worker-1", "the card was declined", "FATAL", ids[0]);
+  const traceback = 'Traceback (most recent call last):\n  File "billing.py", line 17, in charge\nKeyError: \'currency\'';
+  await call("XFAIL orders billing worker-1", traceback, "FATAL", ids[2]);
   await call("XFAIL orders billing worker-1", "the payment provider did not answer", ids[1]);
   await call("XREAD BLOCK 0 STREAMS orders:dead 0");
   await call("XSCHEDULE ADD orders DELAY 900000 order 4090 action remind");
@@ -57,6 +59,9 @@ async function prepare(cluster) {
     key: "/key?key=job:17",
     append: "/action?do=append&stream=orders",
     trim: "/action?do=trim&stream=orders",
+    retention: "/action?do=retention&stream=orders",
+    discard: `/action?do=discard&${billing}`,
+    "release-all": `/action?do=release-all&${shipping}&consumer=worker-2`,
     "change-policy": `/action?do=policy&${billing}`,
     "not-found": "/stream?stream=returns",
     login: "/login",

@@ -1,6 +1,7 @@
 // What an operator does in the console.
 
 import { once } from "node:events";
+import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 
 import { expect } from "@playwright/test";
@@ -109,12 +110,84 @@ test("a policy is set, and a dead letter is redriven", async ({ page, cluster })
   const read = () => cluster.call("XREADGROUP", "GROUP", "billing", "worker-1", "STREAMS", "orders", ">");
   await read();
   await cluster.call("XFAIL", "orders", "billing", "worker-1", "card declined", id);
-  await expect(page.getByText("card declined")).toBeVisible();
+  await expect(link(page, "card declined")).toBeVisible();
   await link(page, `Redrive ${id}`).click();
   expect(await cluster.call("XLEN", "orders:dead")).toBe(1);
   await button(page, "Redrive").click();
   await expect(page.getByText("1 dead letter was returned to the group.")).toBeVisible();
   expect(await read()).toEqual([["orders", [[id, ["customer", "Ada"]]]]]);
+});
+
+test("dead letters are grouped, sorted, downloaded, selected and discarded", async ({ page, cluster }) => {
+  await cluster.call("XGROUP", "CREATE", "orders", "billing", "0", "MKSTREAM");
+  await cluster.call("XGROUP", "POLICY", "orders", "billing", "DEADLETTER", "orders:dead");
+  const traceback = "Traceback (most recent call last):\n  File \"billing.py\", line 17\nKeyError: 'currency'";
+  for (const reason of ["order 41001 timed out", traceback, "order 41002 timed out"]) {
+    const id = await cluster.call("XADD", "orders", "*", "customer", "Ada");
+    await cluster.call("XREADGROUP", "GROUP", "billing", "worker-1", "STREAMS", "orders", ">");
+    await cluster.call("XFAIL", "orders", "billing", "worker-1", reason, "FATAL", id);
+  }
+  await cluster.logIn(page, "/group/dead-letters?stream=orders&group=billing");
+  const reasons = page.locator("#reasons tbody tr");
+  await expect(reasons).toHaveText([/order # timed out\s*2/, /KeyError: 'currency'\s*1/]);
+  await button(page.locator("#reasons"), "Reason").click();
+  await expect(reasons).toHaveText([/KeyError/, /timed out/]);
+  await button(page.locator("#list"), "Reason and fields").click();
+  await expect(page.locator("#list tbody tr")).toHaveText([/KeyError/, /41001/, /41002/]);
+  await page.locator("#list summary").click();
+  await expect(page.locator("#list pre")).toBeVisible();
+  expect(await page.locator("#list pre").textContent()).toBe(traceback);
+
+  await link(page, "order # timed out").click();
+  const download = page.waitForEvent("download");
+  await link(page, "Download").click();
+  const lines = (await readFile(await (await download).path(), "utf8")).trimEnd().split("\n");
+  expect(lines).toEqual([expect.stringContaining("41001"), expect.stringContaining("41002")]);
+
+  await page.getByLabel("Select all rows").check();
+  await button(page, "Discard selected").click();
+  await expect(page.locator("#impact")).toHaveText("This affects 2 dead letters.");
+  await button(page, "Discard").click();
+  await expect(page.getByText("2 dead letters were discarded.")).toBeVisible();
+  expect(await cluster.call("XLEN", "orders:dead")).toBe(1);
+});
+
+test("a trim shows how many entries it deletes before it does", async ({ page, cluster }) => {
+  await cluster.call("XGROUP", "CREATE", "orders", "billing", "0", "MKSTREAM");
+  for (let n = 0; n < 5; n++) await cluster.call("XADD", "orders", "*", "order", n);
+  await cluster.logIn(page, "/stream?stream=orders");
+  await link(page, "Trim").click();
+  await page.getByLabel("Entries to keep").fill("2");
+  await page.getByLabel("Also unprocessed entries").check();
+  await button(page, "Continue").click();
+  await expect(page.locator("#impact p")).toHaveText(["This deletes 3 entries of 5.", "Of these, a group has not read 3 entries."]);
+  expect(await cluster.call("XLEN", "orders")).toBe(5);
+  await button(page, "Delete entries").click();
+  await expect(page.getByText("3 entries were deleted.")).toBeVisible();
+});
+
+test.describe("in another time zone", () => {
+  test.use({ timezoneId: "Asia/Kolkata" });
+
+  test("scheduled entries show their local time, and are run now", async ({ page, cluster }) => {
+    const due = Date.UTC(new Date().getUTCFullYear() + 2, 0, 31, 12);
+    await cluster.call("XSCHEDULE", "ADD", "orders", "AT", due, "action", "remind");
+    await cluster.logIn(page, "/stream/scheduled?stream=orders");
+    await expect(page.getByText("-01-31 12:00:00 UTC")).toBeVisible();
+    await button(page, "UTC").click();
+    await page.reload();
+    await expect(page.getByText("-01-31 17:30:00 +05:30")).toBeVisible();
+    await button(page, "Local").focus();
+    await cluster.call("XSCHEDULE", "ADD", "orders", "AT", due + 1000, "action", "cancel");
+    await expect(page.getByText("-01-31 17:30:01 +05:30")).toBeVisible();
+    // A reload instead of an update would take the focus.
+    await expect(button(page, "Local")).toBeFocused();
+    await page.getByLabel("Select all rows").check();
+    await button(page, "Run selected now").click();
+    await button(page, "Run now").click();
+    await expect(page.getByText("2 entries were appended.")).toBeVisible();
+    expect(await cluster.call("XLEN", "orders")).toBe(2);
+  });
 });
 
 test("a restricted user sees and does only what it may", async ({ page, cluster }) => {
