@@ -83,6 +83,7 @@ tests:
       - { series: 'millstream_group_dead_letters_total{instance="a", stream="s", group="g"}', values: "0x9 1x60" }
       - { series: 'millstream_group_stage_entries{instance="a", stream="s", group="g", stage="dead"}', values: "1x15 0x55" }
       - { series: 'millstream_group_stage_entries{instance="a", stream="s", group="g", stage="held"}', values: "100000x15 5x55" }
+      - { series: 'millstream_group_circuit_open{instance="a", stream="s", group="g"}', values: "1x15 0x55" }
       - { series: 'millstream_group_paused{instance="a", stream="s", group="g"}', values: "1x70" }
     promql_expr_test:
       - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 4m, exp_samples: [{ value: 0 }] }
@@ -92,6 +93,7 @@ tests:
           - { labels: '{alertname="MillstreamDeadLetters"}', value: 1 }
           - { labels: '{alertname="MillstreamDeadLettersWait"}', value: 1 }
           - { labels: '{alertname="MillstreamKeyBlocksGroup"}', value: 1 }
+          - { labels: '{alertname="MillstreamCircuitOpen"}', value: 1 }
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 65m
         exp_samples: [{ labels: '{alertname="MillstreamGroupPaused"}', value: 1 }]

@@ -123,7 +123,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Group {{ $labels.group }} holds back {{ $value }} entries of {{ $labels.stream }} for their ordering keys"
-          description: "At 100,000 it reads no new entries. XPENDING shows the oldest entry, which probably blocks the others."
+          description: "At 100,000 it reads no new entries. A hundred keys or more are blocked; XPENDING shows their oldest entries."
+      - alert: MillstreamCircuitOpen
+        expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_circuit_open) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "All deliveries of group {{ $labels.group }} of {{ $labels.stream }} fail"
+          description: "Its circuit breaker is open. Correct the consumers or what they depend on; the group then resumes by itself."
       - alert: MillstreamGroupPaused
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_paused) == 1
         for: 1h
