@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The Redis servers and the cells of the tables that compare.sh and delivery.sh share. Needs the functions of servers.sh.
+# The Redis servers and the cells of the tables that the benchmarks share. Needs the functions of servers.sh.
 
 # Redis syncs each write before it answers, as a node does.
 durable=(--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0)
@@ -23,6 +23,15 @@ start_replicated_redis() {
 await_replicas() {
   [[ $(printf 'SET ready 1\nWAIT 2 30000\n' | redis-cli -h "$SERVERS_HOST" -p "${replicated_ports[0]}" | tail -n 1) == 2 ]] ||
     servers_fail "the replicas of Redis do not follow"
+}
+
+# Prints the first number with the name $1 in the JSON on standard input.
+number() { grep -o "\"$1\":[0-9.]*" | sed -n '1s/.*://p'; }
+
+# Prints the CPU time of the processes in the list $1 in nanoseconds.
+cpu_ns() {
+  local pid
+  for pid in $1; do cat "/proc/$pid"/task/*/schedstat; done | awk '{ sum += $1 } END { printf "%.0f", sum }'
 }
 
 # Prints the number $1 with $2 decimals, by default none, and with commas between the thousands.

@@ -47,16 +47,9 @@ address[nodes]=$leader pids[nodes]=${SERVERS_NODE_PIDS[*]}
 
 load() { timeout 300 "$programs/millstream-bench-load" "$@"; }
 millstream() { timeout 300 "$programs/millstream" --output json --endpoints "$endpoint" "$@"; }
-# Prints the first number with the name $1 in the JSON on standard input.
-number() { grep -o "\"$1\":[0-9.]*" | sed -n '1s/.*://p'; }
 median() { xargs -n 1 <<<"$1" | sort -g | sed -n "$(((rounds + 1) / 2))p"; }
 # Sends the command in the other arguments to server $1.
 call() { redis-cli -e -h "$SERVERS_HOST" -p "${address[$1]#*:}" "${@:2}" >/dev/null; }
-# Prints the CPU time of the processes in the list $1 in nanoseconds.
-cpu_ns() {
-  local pid
-  for pid in $1; do cat "/proc/$pid"/task/*/schedstat; done | awk '{ sum += $1 } END { printf "%.0f", sum }'
-}
 
 # Waits until the leader has finished its checkpoints and uses less than 5 % of a core, for at most a minute.
 await_idle_leader() {

@@ -1,4 +1,4 @@
-//! Closed-loop load on Redis, Millstream, etcd or NATS, for `../compare.sh` and `../delivery.sh`.
+//! Closed-loop load on Redis, Millstream, etcd or NATS, for the scripts in `..`.
 //!
 //! `millstream-bench-load PEER HOST:PORT CLIENTS SECONDS`: each client has one connection and sends its next call when
 //! the last one has been answered. Prints the commands per second, the median latency in microseconds, and the number
@@ -10,6 +10,7 @@ mod delivery;
 mod etcd;
 mod mixed;
 mod nats;
+mod policies;
 mod resp;
 mod storage;
 
@@ -80,6 +81,13 @@ fn run(args: &[String]) -> Result<String> {
         "nats-create" => return local.block_on(&runtime, nats::create_stream(address)),
         "group-fill" => return local.block_on(&runtime, resp::Group::fill(address)).map(|()| String::new()),
         "lease-many" => return local.block_on(&runtime, delivery::lease_many(address)),
+        "policy-fill" | "policy-drain" => {
+            let [number] = rest else { return Err("expected ENTRIES or CLIENTS".into()) };
+            return match peer.as_str() {
+                "policy-fill" => local.block_on(&runtime, policies::fill(address, number.parse()?)),
+                _ => local.block_on(&runtime, policies::drain(address, number.parse()?)),
+            };
+        }
         _ => {}
     }
     let [clients, seconds] = rest else { return Err("expected CLIENTS SECONDS".into()) };
@@ -94,6 +102,7 @@ fn run(args: &[String]) -> Result<String> {
             "group-1000" => measure(clients, duration, |n| resp::Group::connect(address, n, 1000)).await,
             "lease" => return delivery::lateness(Deadline::Lease, address, clients, duration).await,
             "schedule" => return delivery::lateness(Deadline::Schedule, address, clients, duration).await,
+            "policy-blocked" => return policies::blocked(address, clients, duration).await,
             "etcd" => measure(clients, duration, |n| etcd::Put::connect(address, n)).await,
             "nats" => measure(clients, duration, |n| nats::Publish::connect(address, n)).await,
             "streams" => return many_streams::<1>(address, clients, duration).await,
@@ -106,7 +115,8 @@ fn run(args: &[String]) -> Result<String> {
                 let mixed = mixed::NAMES.join(", ");
                 Err(format!(
                     "the peers are xadd, xadd-wait, batch, pipeline, group, group-fill, group-1000, lease, lease-many, \
-                     schedule, {mixed}, streams, streams-pipeline, large, etcd, nats and nats-create"
+                     schedule, policy-fill, policy-drain, policy-blocked, {mixed}, streams, streams-pipeline, large, \
+                     etcd, nats and nats-create"
                 )
                 .into())
             }
