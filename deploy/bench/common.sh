@@ -28,6 +28,9 @@ await_replicas() {
 # Prints the first number with the name $1 in the JSON on standard input.
 number() { grep -o "\"$1\":[0-9.]*" | sed -n '1s/.*://p'; }
 
+# Prints the median of the numbers in the list $1; the lower one if their count is even.
+median() { xargs -n 1 <<<"$1" | sort -g | awk '{ numbers[NR] = $1 } END { print numbers[int((NR + 1) / 2)] }'; }
+
 # Prints the CPU time of the processes in the list $1 in nanoseconds.
 cpu_ns() {
   local pid

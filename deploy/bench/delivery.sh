@@ -47,7 +47,6 @@ address[nodes]=$leader pids[nodes]=${SERVERS_NODE_PIDS[*]}
 
 load() { timeout 300 "$programs/millstream-bench-load" "$@"; }
 millstream() { timeout 300 "$programs/millstream" --output json --endpoints "$endpoint" "$@"; }
-median() { xargs -n 1 <<<"$1" | sort -g | sed -n "$(((rounds + 1) / 2))p"; }
 # Sends the command in the other arguments to server $1.
 call() { redis-cli -e -h "$SERVERS_HOST" -p "${address[$1]#*:}" "${@:2}" >/dev/null; }
 

@@ -53,7 +53,6 @@ done
 
 load() { timeout 300 "$programs/millstream-bench-load" "$1" "$SERVERS_HOST:$port" "${@:2}"; }
 call() { timeout 60 redis-cli -e -h "$SERVERS_HOST" -p "$port" "$@"; }
-median() { xargs -n 1 <<<"$1" | sort -g | sed -n "$(((rounds + 1) / 2))p"; }
 applied_index() { "$programs/millstream" --output json --endpoints "$endpoint" cluster status | number applied_index; }
 
 # Creates the group again, with the options in the words of $1.

@@ -6,7 +6,7 @@ use crate::service::Explanation;
 const SUMMARY_BYTES: usize = 200;
 /// Any client can append an entry that looks like a dead letter, so a reason can be longer than the server's limit.
 const LINES_BYTES: usize = 4 << 10;
-/// A number with so many digits is probably an id or a time. A shorter one may be a status code, which tells causes apart.
+/// A number with at least this many digits is probably an id or a time. A shorter one may be a status code, which is kept.
 const ID_DIGITS_MIN: usize = 4;
 
 /// A reason as a page shows it.

@@ -122,7 +122,7 @@ impl Service {
                     Poll::Pending => proposing.await?,
                 };
                 let is_empty = match &done.outcome {
-                    // The read has only held entries back for their ordering keys. Others may follow them.
+                    // The read has only filtered, deferred or held back entries. Others may follow them.
                     Ok(Reply::Delivered(delivered)) if delivered.is_empty() && delivered.more && found.has_policy => {
                         continue;
                     }

@@ -126,6 +126,19 @@ fn a_trim_and_a_move_show_their_numbers_first() {
 }
 
 #[test]
+fn a_move_shows_the_deferred_entries_that_it_drops() {
+    let cluster = Cluster::start(1, with_console);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        redis.ask_all(&["XADD s * key a"; 5]).await;
+        let policy = "XGROUP POLICY s g ORDERBY key LOOKAHEAD 1";
+        prepare(redis, &["XGROUP CREATE s g 0", policy, "XREADGROUP GROUP g ada STREAMS s >"]).await;
+        let review = Browser::new(&cluster, 1).post("/action?do=move&stream=s&group=g", "to=end").await;
+        review.check(200, &["skips 0 entries", "has 3 deferred entries"]);
+    });
+}
+
+#[test]
 fn all_entries_of_one_consumer_are_released() {
     let cluster = Cluster::start(1, with_console);
     run(async {

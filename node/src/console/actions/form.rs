@@ -23,12 +23,12 @@ pub(super) struct Form {
     pub(super) impact: Vec<String>,
     /// The same action for the entries that this form does not cover.
     pub(super) later: Option<String>,
-    /// That number depends on the input. So the form comes back with it, and only then executes the action.
+    /// The number of affected entries depends on the input, so the form is shown again with that number before the action runs.
     pub(super) needs_review: bool,
     pub(super) button: &'static str,
     /// The action can lose entries.
     pub(super) is_destructive: bool,
-    /// It has so many inputs that they stand in two columns.
+    /// The inputs are shown in two columns.
     pub(super) is_wide: bool,
     /// The page to return to.
     pub(super) back: String,

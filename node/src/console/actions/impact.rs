@@ -129,7 +129,8 @@ async fn deletion(visit: &Visit, stream: &StreamName, limits: &Retention) -> Res
 
 async fn movement(visit: &Visit, command: &SetGroupPosition) -> Result<Vec<String>> {
     let Visit { service, caller, frame, .. } = visit;
-    let old = service.group_for(caller, &command.stream, &command.group).await?.position;
+    let report = service.group_for(caller, &command.stream, &command.group).await?;
+    let old = report.position;
     let new = match command.position {
         GroupPosition::After(id) => id,
         GroupPosition::End => service.stream_for(caller, &command.stream)?.0.last_id,
@@ -143,6 +144,10 @@ async fn movement(visit: &Visit, command: &SetGroupPosition) -> Result<Vec<Strin
         sentences.push(format!("The group reads {} again.", entries(between)));
     } else {
         sentences.push(format!("The group skips {}.", entries(between)));
+    }
+    if 0 < report.deferred {
+        let deferred = text::counted(report.deferred, "deferred entry", "deferred entries");
+        sentences.push(format!("It has {deferred}, and never delivers those that are before the new place."));
     }
     if frame.now_ms < new.ms && command.position != GroupPosition::End {
         sentences

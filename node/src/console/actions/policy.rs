@@ -61,7 +61,7 @@ pub(super) fn controls(policy: Option<Policy>) -> Vec<Control> {
         input(
             "failures",
             "Failures in a row",
-            "After so many, the group pauses",
+            "The group pauses after this number of failures",
             number(breaker.map(|it| it.failures)),
         ),
         input("pause", "Pause", "The time until it tries one entry, such as 30s", time(breaker.map(|it| it.pause_ms))),

@@ -164,7 +164,7 @@ impl Connection {
             while more || got == asked as usize {
                 let Some((delivery, _)) = gathered.streams.get(n) else { return };
                 let left = count.saturating_sub(delivery.ids.len() as u64);
-                // An entry that may crash the client must not get company.
+                // No entries are added after one that may crash the client.
                 let has_suspect = gathered.streams.iter().any(|(delivery, _)| delivery.is_suspect.is_some());
                 if left == 0 || has_suspect || server.options.reply_bytes_max <= gathered.bytes {
                     break;

@@ -209,9 +209,7 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
         explanation.reason = Some(reason.clone());
     }
     if status.is_suspect {
-        explanation
-            .sentences
-            .push("A lease has expired, so it is delivered alone: it may crash its consumer.".to_owned());
+        explanation.sentences.push("It may have crashed its last consumer, so it is delivered alone.".to_owned());
     }
     if status.is_redriven {
         explanation.sentences.push("It was a dead letter, and was redriven.".to_owned());

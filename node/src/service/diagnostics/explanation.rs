@@ -76,13 +76,11 @@ impl GroupFacts {
     /// Says how the group chooses among its entries, unless it takes them in the order of their ids.
     pub(super) fn order(&self) -> Option<String> {
         let policy = self.info.policy.as_ref()?;
-        let limited = policy.rate_limit.as_ref().and_then(|limit| limit.field.as_deref());
         let priority = policy
             .priority_field
             .as_deref()
             .map(|field| format!("Entries with a greater number in the field {} are delivered first.", quoted(field)));
-        let turns = policy.fairness_field.as_deref().or(limited);
-        let turns = turns.map(|field| format!("The values of the field {} take turns.", quoted(field)));
+        let turns = policy.turn_field().map(|field| format!("The values of the field {} take turns.", quoted(field)));
         match (priority, turns) {
             (Some(priority), Some(turns)) => Some(format!("{priority} {turns}")),
             (priority, turns) => priority.or(turns),

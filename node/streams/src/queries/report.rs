@@ -63,6 +63,8 @@ pub struct GroupReport {
     pub is_paused: bool,
     /// The group reads no new entries, because too many wait for their ordering keys or turns.
     pub is_stalled: bool,
+    /// The part of the lag that is before the position.
+    pub deferred: u64,
 }
 
 /// An entry that a consumer has.
@@ -268,6 +270,7 @@ impl State {
             is_skipping,
             is_paused: group.is_paused(),
             is_stalled: group.is_stalled(),
+            deferred: group.deferred_entries(),
         }
     }
 

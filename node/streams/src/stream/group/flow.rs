@@ -69,7 +69,7 @@ impl Queue {
 }
 
 impl Group {
-    /// Returns true if so many deliveries have failed in a row that the group delivers only probes.
+    /// Returns true if the circuit breaker has reached its limit of consecutive failures. The group then delivers only probes.
     pub(crate) fn is_circuit_open(&self) -> bool {
         self.queue().is_some_and(Queue::is_circuit_open)
     }

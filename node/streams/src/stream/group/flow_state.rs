@@ -7,7 +7,7 @@ use minicbor::{Decode, Encode};
 use super::rate::Bucket;
 use crate::types::entry_id::EntryId;
 
-/// It is a part of the row of the policy.
+/// The state that is stored in the row of the policy.
 #[derive(Debug, Clone, Default, Encode, Decode)]
 pub(crate) struct Flow {
     #[n(0)]

@@ -264,7 +264,7 @@ impl Policy {
     }
 
     /// The field whose values take turns.
-    pub(super) fn turn_field(&self) -> Option<&[u8]> {
+    pub fn turn_field(&self) -> Option<&[u8]> {
         self.fairness_field.as_deref().or_else(|| self.rate_limit.as_ref()?.field.as_deref())
     }
 

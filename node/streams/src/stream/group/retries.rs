@@ -110,7 +110,7 @@ impl Group {
         failure.filter(|failure| [LEASE_EXPIRED, CONSUMER_DELETED].contains(&failure.reason.as_str()))
     }
 
-    /// Returns true if an entry may have crashed its last consumer. It is delivered alone, so that it takes no others along.
+    /// Returns true if an entry may have crashed its last consumer. It is delivered alone, so that another crash affects no other entry.
     pub(crate) fn is_suspect(&self, id: EntryId) -> bool {
         self.silent_failure(id).is_some()
     }
