@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::Stream;
 use millstream_proto::v1 as pb;
-use millstream_proto::v1::idempotency::KeyChoice;
+use millstream_proto::v1::schedule_idempotency::KeyChoice;
 use millstream_proto::v1::schedule_request::Due;
 
 use super::pages;
@@ -47,7 +47,7 @@ impl Schedule {
     }
 
     fn idempotent(mut self, producer_id: Bytes, key: KeyChoice) -> Self {
-        self.0.idempotency = Some(pb::Idempotency { producer_id, key_choice: Some(key) });
+        self.0.idempotency = Some(pb::ScheduleIdempotency { producer_id, key_choice: Some(key) });
         self
     }
 

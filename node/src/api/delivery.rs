@@ -197,7 +197,7 @@ impl Call for pb::ScheduleRequest {
         };
         let stream = stream(&self.stream)?;
         let fields = fields(&self.fields, limits.entry_bytes_max)?;
-        let idempotency = self.idempotency.map(idempotency).transpose()?;
+        let idempotency = self.idempotency.map(as_for_append).map(idempotency).transpose()?;
         Ok(ScheduleEntry { stream, due, fields, idempotency }.into())
     }
 
@@ -256,4 +256,12 @@ impl Call for pb::RunScheduledRequest {
         let Reply::ScheduledRun(run) = reply else { return Err(ApiError::mismatched()) };
         Ok(pb::RunScheduledResponse { ids: run.ids.into_iter().map(response::id).collect(), ..Default::default() })
     }
+}
+
+fn as_for_append(pb::ScheduleIdempotency { producer_id, key_choice }: pb::ScheduleIdempotency) -> pb::Idempotency {
+    let key_choice = key_choice.map(|choice| match choice {
+        pb::schedule_idempotency::KeyChoice::Key(key) => pb::idempotency::KeyChoice::Key(key),
+        pb::schedule_idempotency::KeyChoice::FromFields(is_set) => pb::idempotency::KeyChoice::FromFields(is_set),
+    });
+    pb::Idempotency { producer_id, key_choice }
 }

@@ -5979,7 +5979,7 @@ pub struct ScheduleRequest {
     /// Schedule the entry only if the producer has not scheduled one with this key. The key is remembered from now until the
     /// stream's idempotency duration after the entry is due. Absent: always schedule it.
     #[prost(message, optional, tag = "6")]
-    pub idempotency: ::core::option::Option<Idempotency>,
+    pub idempotency: ::core::option::Option<ScheduleIdempotency>,
     /// When the entry is appended: at most ten years from now. One must be set.
     #[prost(oneof = "schedule_request::Due", tags = "3, 4")]
     pub due: ::core::option::Option<schedule_request::Due>,
@@ -5995,6 +5995,30 @@ pub mod schedule_request {
         /// At this time, in milliseconds since the Unix epoch. A time in the past is due at once.
         #[prost(uint64, tag = "4")]
         UnixMs(u64),
+    }
+}
+/// Prevents that an entry is scheduled twice. It has the fields of Idempotency, so that code for this file can be
+/// generated without stream_service.proto.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleIdempotency {
+    /// Identifies the producer: 1 to 65,536 bytes. Keys of different producers, or in different streams, are independent.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub producer_id: ::prost::bytes::Bytes,
+    /// The key. One must be set.
+    #[prost(oneof = "schedule_idempotency::KeyChoice", tags = "2, 3")]
+    pub key_choice: ::core::option::Option<schedule_idempotency::KeyChoice>,
+}
+/// Nested message and enum types in `ScheduleIdempotency`.
+pub mod schedule_idempotency {
+    /// The key. One must be set.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum KeyChoice {
+        /// The producer's key for this entry: 1 to 65,536 bytes (IDMP).
+        #[prost(bytes, tag = "2")]
+        Key(::prost::bytes::Bytes),
+        /// Derive the key from the entry's fields, in any order (IDMPAUTO). Must be true.
+        #[prost(bool, tag = "3")]
+        FromFields(bool),
     }
 }
 /// Response of DeliveryService.Schedule.

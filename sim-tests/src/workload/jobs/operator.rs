@@ -72,8 +72,8 @@ pub(super) async fn produce(workload: &Workload, number: u64) -> Result<(), Erro
 fn schedule_request(content: &str, fields: Vec<(&'static str, String)>, delay_ms: u64) -> pb::ScheduleRequest {
     let fields = fields.into_iter().map(|(name, value)| pb::Field { name: name.into(), value: value.into() }).collect();
     let due = Some(pb::schedule_request::Due::DelayMs(delay_ms));
-    let key_choice = Some(pb::idempotency::KeyChoice::FromFields(true));
-    let idempotency = Some(pb::Idempotency { producer_id: content.to_owned().into(), key_choice });
+    let key_choice = Some(pb::schedule_idempotency::KeyChoice::FromFields(true));
+    let idempotency = Some(pb::ScheduleIdempotency { producer_id: content.to_owned().into(), key_choice });
     pb::ScheduleRequest { stream: JOBS.0.into(), fields, due, request: None, idempotency }
 }
 

@@ -1,6 +1,5 @@
 # mypy: ignore-errors
 from millstream.v1 import common_pb2 as _common_pb2
-from millstream.v1 import stream_service_pb2 as _stream_service_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
@@ -340,8 +339,18 @@ class ScheduleRequest(_message.Message):
     delay_ms: int
     unix_ms: int
     request: _common_pb2.RequestIdentity
-    idempotency: _stream_service_pb2.Idempotency
-    def __init__(self, stream: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_common_pb2.Field, _Mapping]]] = ..., delay_ms: _Optional[int] = ..., unix_ms: _Optional[int] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ..., idempotency: _Optional[_Union[_stream_service_pb2.Idempotency, _Mapping]] = ...) -> None: ...
+    idempotency: ScheduleIdempotency
+    def __init__(self, stream: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_common_pb2.Field, _Mapping]]] = ..., delay_ms: _Optional[int] = ..., unix_ms: _Optional[int] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ..., idempotency: _Optional[_Union[ScheduleIdempotency, _Mapping]] = ...) -> None: ...
+
+class ScheduleIdempotency(_message.Message):
+    __slots__ = ("producer_id", "key", "from_fields")
+    PRODUCER_ID_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    FROM_FIELDS_FIELD_NUMBER: _ClassVar[int]
+    producer_id: bytes
+    key: bytes
+    from_fields: bool
+    def __init__(self, producer_id: _Optional[bytes] = ..., key: _Optional[bytes] = ..., from_fields: bool = ...) -> None: ...
 
 class ScheduleResponse(_message.Message):
     __slots__ = ("header", "receipt", "ticket", "duplicate")
