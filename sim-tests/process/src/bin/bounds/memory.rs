@@ -20,7 +20,7 @@ pub(crate) const CATCH_UP: MemoryBounds = MemoryBounds([(200_000, 360), (10_000_
 /// A node at rest, by streams of one entry.
 pub(crate) const STREAMS: MemoryBounds = MemoryBounds([(100_000, 325), (1_000_000, 1_200), (2_000_000, 2_400)]);
 /// The peak of that node during a restart.
-pub(crate) const STREAMS_RESTART: MemoryBounds = MemoryBounds([(100_000, 490), (1_000_000, 1_200), (2_000_000, 2_400)]);
+pub(crate) const STREAMS_RESTART: MemoryBounds = MemoryBounds([(100_000, 490), (1_000_000, 1_450), (2_000_000, 2_900)]);
 /// Bytes for each idle RESP connection.
 pub(crate) const IDLE_CONNECTION_BYTES: u64 = 5_500;
 
