@@ -78,8 +78,8 @@ def the_verdict_names_connected_writers(servers: Servers) -> None:
 def the_dry_run_lists_commands_that_millstream_lacks(servers: Servers, program: str) -> None:
     source, node = servers.redis(program=program), servers.node()
     client = source.client()
-    client.pipeline([("GEOADD", "places", 1, 1, "a"), ("GEOADD", "places", 2, 1, "b"), ("PFADD", "visitors", "a"), ("HSET", "h", "a", 1)])
-    client.pipeline([("XGROUP", "CREATE", "s", "g", "0", "MKSTREAM"), ("SAVE",)])
+    client.pipeline([("GEOADD", "places", 1, 1, "a"), ("GEOADD", "places", 2, 1, "b"), ("PFADD", "visitors", "a")])
+    client.pipeline([("HSET", "h", "a", 1), ("XGROUP", "CREATE", "s", "g", "0", "MKSTREAM"), ("SAVE",)])
     # The second run also finds the commands of the first one in the statistics.
     for _ in range(2):
         dry_run = Migration(servers, source.url, node.url, "--dry-run").end(verdict=None)
