@@ -1,0 +1,77 @@
+//! The object store of the archive: a bucket of S3, or a directory.
+//!
+//! [`ObjectStore`] has only the calls that every such store supports. In particular it has no conditional write, because some
+//! servers ignore the condition.
+
+mod adapter;
+mod credentials;
+mod directory;
+mod memory;
+mod s3;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+pub use crate::memory::MemoryStore;
+pub use crate::s3::{Encryption, S3Options};
+
+/// Why a request has failed. No text contains a credential.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error("the object {0} is missing")]
+    NotFound(String),
+    /// A write or a deletion may still take effect.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// An object in a listing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Listed {
+    /// The name within its folder.
+    pub name: String,
+    pub bytes: u64,
+}
+
+/// Stores objects under paths such as `folder/name`.
+#[async_trait::async_trait]
+pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
+    /// The URL or the directory, for messages.
+    fn location(&self) -> &str;
+
+    /// Creates or replaces an object, atomically and durably.
+    async fn put(&self, path: &str, content: Bytes) -> Result<(), Error>;
+
+    /// Reads an object, or a range of its bytes. The result is shorter if the object ends within the range.
+    async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes, Error>;
+
+    /// The first `limit` objects in a folder without subfolders whose names are greater than `after`, ordered by name.
+    async fn list(&self, folder: &str, after: &str, limit: usize) -> Result<Vec<Listed>, Error>;
+
+    /// Deletes an object. It is no error if there is none.
+    async fn delete(&self, path: &str) -> Result<(), Error>;
+}
+
+/// Prepares the access to `s3://BUCKET/PREFIX` or to a directory. It sends no request, and creates nothing.
+///
+/// # Errors
+///
+/// A message for the operator if the location or an option is invalid, or if there are no credentials.
+pub fn open(location: &str, options: &S3Options) -> Result<Arc<dyn ObjectStore>, String> {
+    match location.split_once("://") {
+        Some(("s3", rest)) => Ok(Arc::new(s3::open(rest, options, &|name| std::env::var(name).ok())?)),
+        None if !location.is_empty() => {
+            if options.encryption.is_some() {
+                return Err("only S3 has server-side encryption; encrypt the file system of a directory".to_owned());
+            }
+            Ok(Arc::new(directory::Directory::new(Path::new(location))?))
+        }
+        _ => Err("expected s3://BUCKET/PREFIX or a directory".to_owned()),
+    }
+}

@@ -1,0 +1,82 @@
+#![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+
+use std::os::unix::fs::PermissionsExt;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::*;
+use crate::credentials::CredentialsFile;
+
+#[tokio::test]
+async fn a_directory_and_the_memory_store_behave_alike() {
+    let parent = tempfile::tempdir().unwrap();
+    let root = parent.path().join("my archive ü");
+    let directory = open(root.to_str().unwrap(), &S3Options::default()).unwrap();
+    for store in [directory, Arc::new(MemoryStore::default())] {
+        assert_eq!(store.list("a/log", "", 9).await, Ok(Vec::new()));
+        for path in ["a/log/3", "a/log/1", "a/log/4", "a/log/2", "a/logs/5"] {
+            store.put(path, Bytes::from_static(b"content")).await.unwrap();
+        }
+        for _ in 0..2 {
+            store.delete("a/log/3").await.unwrap();
+        }
+        let listed = |name: &str| Listed { name: name.to_owned(), bytes: 7 };
+        assert_eq!(store.list("a/log", "1", 9).await.unwrap(), [listed("2"), listed("4")]);
+        assert_eq!(store.list("a/log", "", 1).await.unwrap(), [listed("1")]);
+        assert_eq!(store.get("a/log/1", Some(3..99)).await.unwrap(), "tent");
+        assert_eq!(store.get("a/log/3", None).await, Err(Error::NotFound("a/log/3".to_owned())));
+    }
+    assert_eq!(root.join("a").metadata().unwrap().permissions().mode() & 0o777, 0o700);
+}
+
+#[test]
+fn credentials_are_read_as_people_save_them() {
+    let parse = |text: &str| CredentialsFile("keys".into()).parse(Ok(text.into())).map(|it| (it.key_id, it.secret_key));
+    for text in [
+        "[default]\naws_access_key_id = id\naws_secret_access_key = se=cret\n",
+        "\u{feff}AWS_ACCESS_KEY_ID=id \r\n# a comment\r\nexport AWS_SECRET_ACCESS_KEY=\"se=cret\"",
+    ] {
+        assert_eq!(parse(text), Ok(("id".to_owned(), "se=cret".to_owned())));
+    }
+    assert_eq!(parse("id:secret").unwrap_err(), "keys: a line `aws_access_key_id = …` is missing");
+    assert!(parse("aws_access_key_id=a\naws_access_key_id=b").unwrap_err().contains("only one profile"));
+}
+
+#[test]
+fn invalid_settings_are_refused_without_repeating_them() {
+    let refusal = |place, endpoint: &str| {
+        let options = S3Options { endpoint: Some(endpoint.to_owned()), ..S3Options::default() };
+        s3::open(place, &options, &|_| None).unwrap_err()
+    };
+    assert!(refusal("bucket", "http://127.0.0.1:1").starts_with("there are no credentials"));
+    for problem in [refusal("id:secret@bucket", "http://127.0.0.1:1"), refusal("bucket", "http://id:secret@127.0.0.1")]
+    {
+        assert!(!problem.contains("secret") && !problem.contains("no credentials"), "{problem}");
+    }
+    assert!(open("gs://bucket", &S3Options::default()).is_err());
+}
+
+#[tokio::test]
+async fn a_request_asks_for_encryption_and_its_error_has_no_credential() {
+    let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = Some(format!("http://{}", server.local_addr().unwrap()));
+    let options = S3Options { endpoint, encryption: "kms:my-key".parse().ok(), ..S3Options::default() };
+    let store =
+        s3::open("bucket/a", &options, &|name| name.contains("ACCESS_KEY").then(|| "hidden".to_owned())).unwrap();
+    let serve = async {
+        let (mut connection, _) = server.accept().await.unwrap();
+        let mut request = Vec::new();
+        while !request.ends_with(b"\r\n\r\n") {
+            request.push(connection.read_u8().await.unwrap());
+        }
+        let body = "<Error><Code>InvalidAccessKeyId</Code><AWSAccessKeyId>hidden</AWSAccessKeyId></Error>";
+        let response = format!("HTTP/1.1 403 Forbidden\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        connection.write_all(response.as_bytes()).await.unwrap();
+        String::from_utf8(request).unwrap()
+    };
+    let (request, result) = tokio::join!(serve, store.put("log/1", Bytes::new()));
+    assert!(request.starts_with("PUT /bucket/a/log/1 "), "{request}");
+    assert!(request.contains("x-amz-server-side-encryption-aws-kms-key-id: my-key"), "{request}");
+    let shown = format!("{result:?} {store:?}");
+    assert!(shown.contains("InvalidAccessKeyId") && !shown.contains("hidden"), "{shown}");
+}
