@@ -185,6 +185,7 @@ impl From<Refusal> for ApiError {
             Refusal::OperationRefused { operation, refusal } => Self::from(*refusal).with("operation", operation),
             // No public call registers nodes.
             Refusal::NodeIncarnationMismatch { .. } => Self::invalid("node_id", message),
+            Refusal::Held => Self::invalid("node", message),
             Refusal::WrongType { .. } => Self::invalid("stream", message),
             // Only commands of Redis clients get these.
             Refusal::OutOfMemory | Refusal::Value(_) | Refusal::Outdated | Refusal::ReplyNotKept => {

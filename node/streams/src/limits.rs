@@ -218,3 +218,6 @@ pub const COPIED_ENTRIES_MAX: u64 = 100_000;
 pub const COPIED_STREAM_BYTES_MAX: u64 = 16 << 20;
 /// The latest expiry of a field of a hash, in milliseconds since the Unix epoch. It is that of Redis.
 pub const FIELD_EXPIRY_MS_MAX: u64 = (1 << 46) - 1;
+
+/// The temporary key of an [`Import`](crate::Import) expires this many milliseconds after its last step: 10 minutes.
+pub const IMPORT_EXPIRY_MS: u64 = 600_000;

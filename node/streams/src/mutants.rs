@@ -279,6 +279,22 @@ table! {
     /// A checkpoint stores the new pages of a collection, but not the changed ones.
     ChangedPageNotStored: "replicas are the same", ["leaders_fail_under_values"];
 
+    // The archive.
+    /// The leader uploads entries that are not committed.
+    UncommittedLogArchived: "the archive restores the states", ["archive_under_faults"];
+    /// An upload that has failed is not repeated.
+    FailedUploadCounted: "the archive restores the states", ["archive_under_faults"];
+    /// A new leader continues the archive at its own applied index.
+    NewLeaderSkipsLog: "the archive restores the states", ["archive_under_faults"];
+    /// The log is purged although the archive lacks it.
+    LogNotKeptForArchive: "the archive restores the states", ["archive_under_faults"];
+    /// A base counts without its last part.
+    UnfinishedBaseUsed: "the archive restores the states", ["archive_under_faults"];
+    /// Bases are deleted although the window needs them.
+    WindowIgnored: "the archive restores the states", ["archive_window_moves"];
+    /// The log object after the oldest base is deleted.
+    NeededLogDeleted: "the archive restores the states", ["archive_window_moves"];
+
     // Members and damage.
     /// A node whose disk was wiped is accepted under its old id.
     WipedNodeAccepted: "election safety; acknowledged appends stay", ["wiped_node_does_not_vote"];

@@ -385,6 +385,52 @@ fn story_of_large_values() -> Vec<Proposal> {
         .collect()
 }
 
+#[test]
+fn imports_of_version_10_stay_readable() {
+    let now = || Fixture::of(&story_of_imports());
+    let fixture = fixture("version-10-imports", now);
+    check(&fixture, &story_of_imports());
+    assert_eq!(fixture, now());
+    let (source, copy) = (exported_state(), fixture.store().restore());
+    for key in ["exported", "hash"].map(stream) {
+        assert!(source.has_same_content(&key, &copy, &key), "{key:?}");
+    }
+}
+
+fn exported_state() -> State {
+    let requests = [
+        "XADD exported IDMP p k * customer a",
+        "XADD exported * customer a",
+        "XGROUP CREATE exported g 0",
+        "XGROUP POLICY exported g LEASE 5000 MAXDELIVERIES 3 DEADLETTER dead ORDERBY customer",
+        "XREADGROUP GROUP g c STREAMS exported >",
+        "XSCHEDULE ADD exported DELAY 9000 f v",
+        "HSET hash f v",
+    ];
+    let mut state = State::new();
+    for (request, index) in requests.into_iter().zip(1..) {
+        let proposal = encode_proposal(1_000, None, &redis_command(0, request), 0, 0);
+        state.apply(index, &proposal, &NoBlocks, false).unwrap().outcome.unwrap();
+    }
+    state
+}
+
+/// Every kind of step.
+fn story_of_imports() -> Vec<Proposal> {
+    let state = exported_state();
+    let mut story = Vec::new();
+    for key in ["exported", "hash"].map(stream) {
+        let read = ReadQuery { stream: key.clone(), after: EntryId::MIN, count: 9 };
+        let entries = state.read(&read).run(&NoBlocks, usize::MAX).unwrap().entries;
+        let first = (!entries.is_empty()).then(|| ImportStep::entries(entries));
+        for (n, step) in first.into_iter().chain(state.export(&key, &key)).enumerate() {
+            let command = Import { key: stream("temporary"), is_first: n == 0, step }.into();
+            story.push(Proposal { at_ms: 2_000, request: None, command, bytes_max: 0, users_at: 0 });
+        }
+    }
+    story
+}
+
 fn story_of_time_steps() -> Vec<Proposal> {
     let commands = [
         SetTimeOffset { offset_ms: 7_000 }.into(),
@@ -667,6 +713,7 @@ fn the_stories_are_complete() {
         story_of_redis_addresses(),
         story_of_time_steps(),
         story_of_policy_options(),
+        story_of_imports(),
     ]
     .concat();
     let of_values = story_of_values();

@@ -79,6 +79,31 @@ pub fn parse(text: &str, zone: Zone) -> Result<Time, Error> {
     }
 }
 
+/// Parses a point in the past, in milliseconds since the Unix epoch. Besides the forms of [`parse`], it accepts a time of day
+/// such as `14:05` or `14:05:30` in `zone`, which means the last such time up to `now_ms`.
+///
+/// # Errors
+///
+/// Those of [`parse`].
+pub fn parse_past(text: &str, zone: Zone, now_ms: u64) -> Result<u64, Error> {
+    let text = trimmed(text)?;
+    let Some((hour, rest)) = text.split_once(':').filter(|(hour, _)| (1..=2).contains(&hour.len())) else {
+        return Ok(parse(text, zone)?.unix_ms(now_ms, Direction::Past));
+    };
+    // jiff would ignore an offset.
+    if !rest.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte)) {
+        return Err(Error::Date("a time of day is 14:05 or 14:05:30; with a time zone, it needs a date".to_owned()));
+    }
+    let zone = if zone == Zone::Utc { TimeZone::UTC } else { local_zone()? };
+    let last = || {
+        let now = Timestamp::from_millisecond(i64::try_from(now_ms).unwrap_or(i64::MAX))?.to_zoned(zone);
+        let today = now.with().time(format!("{hour:0>2}:{rest}").parse()?).build()?;
+        if today <= now { Ok(today) } else { today.yesterday() }
+    };
+    let time = last().map_err(|error: jiff::Error| Error::Date(error.to_string()))?;
+    Ok(u64::try_from(time.timestamp().as_millisecond()).unwrap_or(0))
+}
+
 /// Whether the text begins like `2026-12-`, or is a date in a rarer format of ISO 8601. Digits alone are a number.
 fn is_date(text: &str) -> bool {
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
@@ -130,6 +155,17 @@ mod tests {
 
     fn in_berlin(text: &str) -> Result<u64, Error> {
         parse_date(text, || Ok(TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").expect("valid")))
+    }
+
+    #[test]
+    fn a_time_of_day_is_the_last_such_time() {
+        const HOUR: u64 = 3_600_000;
+        let past = |text| parse_past(text, Zone::Utc, 36 * HOUR).ok();
+        assert_eq!(
+            ["9:30", "12:00:00", "14:00", "2h"].map(past),
+            [33 * HOUR + HOUR / 2, 36 * HOUR, 14 * HOUR, 34 * HOUR].map(Some)
+        );
+        assert_eq!(["25:00", "14:05+02:00", "2:05 pm", "1405"].map(past), [None; 4]);
     }
 
     #[test]

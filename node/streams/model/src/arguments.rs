@@ -188,6 +188,7 @@ fn may_be_in_batch(command: &Command) -> bool {
             | Command::CloseSession(_)
             | Command::CreateCluster(_)
             | Command::SetTimeOffset(_)
+            | Command::Import(_)
             | Command::RegisterNode(_)
             | Command::ChangeUsers(_)
     )

@@ -104,6 +104,7 @@ impl Model {
             | Command::CreateCluster(_)
             | Command::RegisterNode(_)
             | Command::RegisterRedisAddress(_)
+            | Command::Import(_)
             | Command::WriteValues(_)
             | Command::RunScript(_)
             | Command::CommitScripts(_)

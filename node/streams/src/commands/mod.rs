@@ -35,7 +35,9 @@ mod delete_entries;
 mod delete_group;
 mod delete_stream;
 mod enforce_retention;
+mod export;
 mod fire_timers;
+mod import;
 mod nack;
 mod open_session;
 mod pipeline;
@@ -71,6 +73,7 @@ pub use common::proposal::{
 pub use common::read_ahead::ReadAhead;
 pub use create_group::GroupPosition;
 pub use fire_timers::DeliveriesFired;
+pub use import::ImportStep;
 pub use nack::NackMode;
 pub use query::{Found, QueryPlan, ReadFrom, ReadStreams, StreamRead};
 pub use read_group::{Delivery, GroupRead, GroupReadFrom, Redelivery};
@@ -351,6 +354,8 @@ macro_rules! command_table {
                     .keys(SECOND, WRITE).rpcs(&["DeliveryService/RunScheduled"])
                     .docs("stream", "0.4.0", "Millstream only: appends scheduled entries now.", "key ticket ..."),
             ]
+            /// Adds a part of a key that is recovered from the archive.
+            43 "import" import::Import => Imported, Node, Unbounded, VERSION_0_4 []
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].
@@ -512,10 +517,14 @@ macro_rules! command_table {
                 Node(Local::Client(ClientCommand::Unblock)))
                 .docs("connection", "5.0.0", "Unblocks a blocked connection.",
                     "client-id:integer [unblock-type(TIMEOUT|ERROR)]"),
+            spec("cluster|archive", 0, "admin", GrpcOnly)
+                .rpcs(&["ArchiveService/GetArchive", "ArchiveService/VerifyArchive", "ArchiveService/GetHistory"]),
             spec("cluster|backup", 0, "admin", GrpcOnly)
                 .rpcs(&["ClusterService/Backup"]),
             spec("cluster|members", 0, "admin", GrpcOnly)
                 .rpcs(&["ClusterService/AddLearner", "ClusterService/ChangeVoters", "ClusterService/TransferLeader"]),
+            spec("cluster|recover", 0, "admin", GrpcOnly)
+                .rpcs(&["ArchiveService/RecoverKey", "ArchiveService/Release"]),
             spec("cluster|status", 0, "", GrpcOnly)
                 .rpcs(&["ClusterService/GetStatus"]),
             spec("command", -1, "loading stale @connection", Node(Local::Command(Introspection::All)))

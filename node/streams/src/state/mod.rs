@@ -77,6 +77,11 @@ impl State {
         TimeOffset(self.meta.time_offset_ms.unwrap_or(0))
     }
 
+    /// The time of the last command, in milliseconds since the Unix epoch.
+    pub fn unix_ms(&self) -> u64 {
+        self.time_offset().to_unix(self.clock_ms())
+    }
+
     /// The milliseconds by which Unix time has been set back, less later steps forward.
     pub fn set_back_ms(&self) -> u64 {
         self.meta.set_back_ms.unwrap_or(0)

@@ -113,6 +113,11 @@ impl Producers {
         self.counters
     }
 
+    /// All keys with their producers and entries, the oldest first.
+    pub(crate) fn export(&self) -> impl Iterator<Item = (ProducerId, IdempotencyKey, EntryId)> {
+        self.records.values().map(|record| (record.producer.clone(), record.key.clone(), record.id))
+    }
+
     /// The entry that the producer appended with this key; `None` if the key is not recorded.
     pub(crate) fn find(&self, producer: &ProducerId, key: &IdempotencyKey) -> Option<EntryId> {
         let number = self.by_producer.get(producer)?.numbers.get(key)?;

@@ -196,6 +196,10 @@ pub enum Refusal {
     #[n(24)]
     #[error("it was done, but its reply was lost, and was too large to keep")]
     ReplyNotKept,
+    /// A node refuses a write before it enters the log.
+    #[n(25)]
+    #[error("this node is held or a standby, and accepts no writes until `millstream cluster release`")]
+    Held,
 }
 
 impl ClusterLimits {

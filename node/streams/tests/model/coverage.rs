@@ -148,6 +148,7 @@ fn kind(refusal: &Refusal) -> &'static str {
         | Refusal::Outdated
         | Refusal::LimitReached { .. }
         | Refusal::ReplyNotKept
+        | Refusal::Held
         | Refusal::UsersChanged { .. } => "not of the model",
     }
 }

@@ -339,7 +339,7 @@ impl Command {
         let is_large = |bytes| !ClusterLimit::String.always_allows(bytes);
         let depends = |operation: &Command| match operation {
             Command::WriteValues(_) | Command::RunScript(_) | Command::ScheduleEntry(_) => true,
-            Command::SetPolicy(_) => true,
+            Command::SetPolicy(_) | Command::Import(_) => true,
             Command::Query(Query::Values(_)) => is_transaction,
             Command::Publish(publish) => is_large(publish.payload.len()),
             _ => false,
@@ -375,7 +375,7 @@ impl Command {
     }
 
     /// The [operations](Self::operations), and the effects of scripts: everything that applying the command executes.
-    pub(crate) fn operations_and_effects(&self) -> impl Iterator<Item = &Command> {
+    pub fn operations_and_effects(&self) -> impl Iterator<Item = &Command> {
         let effects = if let Command::CommitScripts(commit) = self { &commit.effects[..] } else { &[] };
         self.operations().chain(effects)
     }

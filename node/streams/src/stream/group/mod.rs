@@ -8,6 +8,7 @@ mod deferred;
 pub(crate) mod filter;
 mod flow;
 mod flow_state;
+pub(crate) mod import;
 pub(crate) mod pending;
 pub(crate) mod policy;
 pub(crate) mod queue;

@@ -1,0 +1,191 @@
+//! Builds a key in several log entries from the steps that [`State::export`](crate::State::export) makes of another state.
+//!
+//! The key has a temporary name until the last step. Each step postpones its expiry, so an import that is given up leaves nothing
+//! behind, and one whose key was deleted meanwhile is refused.
+
+use minicbor::{Decode, Encode};
+
+use super::common::apply::{Apply, Context, Stop};
+use super::values::{KeyWrite, ValueWrite, WriteValues};
+use crate::encoding::codec;
+use crate::levels;
+use crate::limits::IMPORT_EXPIRY_MS;
+use crate::stream::Stream;
+use crate::stream::config::StreamConfig;
+use crate::stream::counters::Counters;
+use crate::stream::group::Group;
+use crate::stream::group::import::{ExportedGroup, Member};
+use crate::stream::group::policy::Policy;
+use crate::stream::idempotency::{IdempotencyKey, ProducerId};
+use crate::stream::schedule::Schedule;
+use crate::types::blob::Blob;
+use crate::types::entry::{Entry, Fields};
+use crate::types::entry_id::EntryId;
+use crate::types::names::{GroupName, Key};
+use crate::types::refusal::Refusal;
+
+/// One step of the recovery of a key. Only nodes make this command.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Import {
+    /// The temporary key.
+    #[n(0)]
+    pub key: Key,
+    /// The step creates the key. Otherwise the key must exist.
+    #[n(1)]
+    pub is_first: bool,
+    #[n(2)]
+    pub step: ImportStep,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Imported {}
+
+/// A part of a key. It is encoded, because it consists of private types.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[cbor(transparent)]
+pub struct ImportStep(#[n(0)] Blob);
+
+#[derive(Debug, Encode, Decode)]
+pub(super) enum Step {
+    #[n(0)]
+    Stream(#[n(0)] StreamPart),
+    #[n(1)]
+    Value(#[n(0)] ValueWrite),
+    /// Completes the policies, and gives the key this name.
+    #[n(2)]
+    Finish(#[n(0)] Key, #[n(1)] Vec<(GroupName, Policy)>),
+}
+
+/// The parts of a stream, in the order of an import.
+#[derive(Debug, Encode, Decode)]
+pub(super) enum StreamPart {
+    #[n(0)]
+    Entries(#[n(0)] Vec<(EntryId, Fields)>),
+    /// The last number is that of the last ticket.
+    #[n(1)]
+    Head(#[n(0)] Counters, #[n(1)] StreamConfig, #[n(2)] u64),
+    #[n(2)]
+    IdempotencyKeys(#[n(0)] Vec<(ProducerId, IdempotencyKey, EntryId)>),
+    #[n(3)]
+    Group(#[n(0)] GroupName, #[n(1)] Box<ExportedGroup>),
+    #[n(4)]
+    Members(#[n(0)] GroupName, #[n(1)] Vec<Member>),
+    #[n(5)]
+    Scheduled(#[n(0)] Vec<(EntryId, Fields)>),
+}
+
+impl ImportStep {
+    /// Appends entries. These steps come before all others.
+    pub fn entries(entries: Vec<Entry>) -> ImportStep {
+        Self::of(Step::Stream(StreamPart::Entries(entries.into_iter().map(|it| (it.id, it.fields)).collect())))
+    }
+
+    pub(super) fn of(step: Step) -> ImportStep {
+        ImportStep(codec::encode(&step)[..].into())
+    }
+}
+
+/// The refusal of a step that does not continue the earlier ones.
+fn changed() -> Refusal {
+    Refusal::invalid("key", "the temporary key of the recovery was changed or deleted; recover the key again")
+}
+
+impl Apply for Import {
+    type Reply = Imported;
+
+    fn keys(&self) -> Vec<&Key> {
+        vec![&self.key]
+    }
+
+    fn byte_len(&self) -> usize {
+        self.step.0.len()
+    }
+
+    fn apply(&self, context: &mut Context<'_>) -> Result<Imported, Stop> {
+        let step = codec::decode(&self.step.0).map_err(|error| Refusal::invalid("step", error.to_string()))?;
+        if self.is_first == context.state.value_type(&self.key).is_some() {
+            return Err(changed().into());
+        }
+        context.undone_if_refused(|context| self.apply_step(step, context))?;
+        context.state.require_level(levels::VERSION_0_4);
+        Ok(Imported {})
+    }
+}
+
+impl Import {
+    fn apply_step(&self, step: Step, context: &mut Context<'_>) -> Result<(), Stop> {
+        let keyspace = &mut context.state.keyspace;
+        match step {
+            Step::Stream(part) => {
+                keyspace.check_stream(&self.key)?;
+                let incarnation = if let StreamPart::Group(..) = part { keyspace.next_incarnation() } else { 0 };
+                let mut stream = keyspace.stream_or_create(&self.key, None);
+                part.add_to(&mut stream, incarnation).ok_or_else(changed)?;
+                stream.touch(context.index);
+            }
+            Step::Value(write) => {
+                WriteValues { may_grow: true, ..WriteValues::internal(vec![self.key.clone()], write) }
+                    .apply(context)?;
+            }
+            Step::Finish(target, policies) => return self.finish(target, &policies, context),
+        }
+        let expiry_ms = context.now_ms.saturating_add(IMPORT_EXPIRY_MS);
+        context.state.keyspace.set_expiry(&self.key, Some(expiry_ms), context.index);
+        Ok(())
+    }
+
+    fn finish(&self, target: Key, policies: &[(GroupName, Policy)], context: &mut Context<'_>) -> Result<(), Stop> {
+        context.expire_key(&target);
+        if context.state.value_type(&target).is_some() {
+            return Err(Refusal::invalid("target", "the key was created meanwhile; choose another name").into());
+        }
+        for (name, policy) in policies {
+            policy.check_options(&target)?;
+            context.state.keyspace.find_group_mut(&self.key, name)?.1.set_policy(Some(policy))?;
+            context.state.has_policies = true;
+        }
+        context.state.keyspace.set_expiry(&self.key, None, context.index);
+        let rename = WriteValues::internal(vec![self.key.clone(), target], KeyWrite::Rename { replace: false });
+        rename.apply(context).map(drop)
+    }
+}
+
+impl StreamPart {
+    /// Returns `None` if the part does not fit the stream. `incarnation` is for a new group.
+    fn add_to(self, stream: &mut Stream, incarnation: u64) -> Option<()> {
+        let require = |condition: bool| condition.then_some(());
+        match self {
+            StreamPart::Entries(entries) => {
+                for (id, fields) in entries {
+                    require(stream.entries.counters().last_id < id)?;
+                    stream.entries.append(id, &fields);
+                }
+            }
+            StreamPart::Head(Counters { length, last_id, entries_added, max_deleted_id, .. }, config, last_ticket) => {
+                let present = stream.entries.counters();
+                require(present.length == length && present.last_id <= last_id && stream.schedule.is_none())?;
+                stream.entries.set_last_id(last_id, entries_added, max_deleted_id);
+                stream.set_config(config);
+                stream.schedule = (0 < last_ticket).then(|| Box::new(Schedule::new(last_ticket)));
+            }
+            StreamPart::IdempotencyKeys(keys) => {
+                keys.iter().for_each(|(producer, key, id)| stream.producers_mut().record(producer, key, *id, u32::MAX));
+            }
+            StreamPart::Group(name, group) => {
+                require(!stream.groups.contains_key(&name))?;
+                stream.add_group(name, Group::import(incarnation, *group));
+            }
+            StreamPart::Members(name, members) => {
+                let (_, group) = stream.with_group(&name)?;
+                members.into_iter().for_each(|member| group.import_member(member));
+            }
+            StreamPart::Scheduled(entries) => {
+                for (ticket, fields) in entries {
+                    require(ticket.seq <= stream.schedule_mut().added())?;
+                    stream.schedule_mut().set(ticket, Some(fields));
+                }
+            }
+        }
+        Some(())
+    }
+}
