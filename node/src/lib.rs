@@ -2,6 +2,7 @@
 
 mod access;
 pub mod api;
+pub mod archive;
 pub mod config;
 mod console;
 mod http;
