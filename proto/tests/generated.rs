@@ -10,7 +10,7 @@ use prost_types::{DescriptorProto, FileDescriptorSet};
 
 const GENERATED: &str = "src/generated";
 const SERVICES: &str = r#"#[cfg(feature = "services")]"#;
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "millstream/v1/errors.proto",
     "millstream/v1/session_service.proto",
     "millstream/v1/stream_service.proto",
@@ -20,6 +20,7 @@ const FILES: [&str; 10] = [
     "millstream/v1/diagnostics_service.proto",
     "millstream/admin/v1/cluster_service.proto",
     "millstream/admin/v1/user_service.proto",
+    "millstream/admin/v1/archive_service.proto",
     "millstream/internal/v1/raft.proto",
 ];
 

@@ -239,6 +239,16 @@ pub struct StatusExtension {
     /// unless this node leads, and absent up to version 0.3.0.
     #[prost(sint64, optional, tag = "39")]
     pub cluster_time_offset_ms: ::core::option::Option<i64>,
+    /// For how many milliseconds an entry that this node has applied has been missing in the archive. On a standby, the time
+    /// since it last had all of the archive. Absent without an archive.
+    #[prost(uint64, optional, tag = "40")]
+    pub archive_lag_ms: ::core::option::Option<u64>,
+    /// What needs attention in the archive, as sentences for people. Only the leader knows the causes of a lag.
+    #[prost(string, repeated, tag = "41")]
+    pub archive_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Why this node accepts no writes: `held` or `standby`. Empty: it does.
+    #[prost(string, tag = "42")]
+    pub hold: ::prost::alloc::string::String,
 }
 /// The role of a node in its Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -1449,6 +1459,909 @@ pub mod user_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "millstream.admin.v1.UserService";
     impl<T> tonic::server::NamedService for UserServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// What a call is doing.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Progress {
+    /// A description for people.
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+}
+/// The state after a log entry.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestorePoint {
+    /// The index of that entry.
+    #[prost(uint64, tag = "1")]
+    pub log_index: u64,
+    /// The time of the last command up to it.
+    #[prost(uint64, tag = "2")]
+    pub unix_ms: u64,
+}
+/// A range of points that can all be restored.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreWindow {
+    /// The earliest point.
+    #[prost(message, optional, tag = "1")]
+    pub first: ::core::option::Option<RestorePoint>,
+    /// The latest point.
+    #[prost(message, optional, tag = "2")]
+    pub last: ::core::option::Option<RestorePoint>,
+}
+/// Request of ArchiveService.GetArchive.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetArchiveRequest {}
+/// A message of ArchiveService.GetArchive.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetArchiveResponse {
+    /// Set in all messages but the last.
+    #[prost(message, optional, tag = "1")]
+    pub progress: ::core::option::Option<Progress>,
+    /// Set in the last message.
+    #[prost(message, optional, tag = "2")]
+    pub result: ::core::option::Option<ArchiveContent>,
+}
+/// What an archive has of one cluster.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ArchiveContent {
+    /// The URL or the directory.
+    #[prost(string, tag = "1")]
+    pub location: ::prost::alloc::string::String,
+    /// The cluster whose objects these are.
+    #[prost(string, tag = "2")]
+    pub cluster_id: ::prost::alloc::string::String,
+    /// The oldest first. There is a gap between two windows.
+    #[prost(message, repeated, tag = "3")]
+    pub windows: ::prost::alloc::vec::Vec<RestoreWindow>,
+    /// The number of complete copies of the state.
+    #[prost(uint64, tag = "4")]
+    pub bases: u64,
+    /// The size of the bases and the log.
+    #[prost(uint64, tag = "5")]
+    pub bytes: u64,
+    /// The ids of other clusters that have objects at the same location.
+    #[prost(string, repeated, tag = "6")]
+    pub other_cluster_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// What needs attention, as sentences for people.
+    #[prost(string, repeated, tag = "7")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Request of ArchiveService.VerifyArchive.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VerifyArchiveRequest {
+    /// Check all bases and the whole log. Otherwise only the newest base and the log after it are checked.
+    #[prost(bool, tag = "1")]
+    pub all: bool,
+}
+/// A message of ArchiveService.VerifyArchive.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VerifyArchiveResponse {
+    /// Set in all messages but the last.
+    #[prost(message, optional, tag = "1")]
+    pub progress: ::core::option::Option<Progress>,
+    /// Set in the last message.
+    #[prost(message, optional, tag = "2")]
+    pub result: ::core::option::Option<Verification>,
+}
+/// The result of a successful check.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Verification {
+    /// The points that were restored.
+    #[prost(message, optional, tag = "1")]
+    pub window: ::core::option::Option<RestoreWindow>,
+    /// The number of replayed log entries.
+    #[prost(uint64, tag = "2")]
+    pub log_entries: u64,
+    /// How often the digest of the restored state was compared with that of the cluster.
+    #[prost(uint64, tag = "3")]
+    pub digests_compared: u64,
+}
+/// Request of ArchiveService.GetHistory.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetHistoryRequest {
+    /// The name of a stream or of another key.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    /// The Redis database of the key.
+    #[prost(uint32, tag = "2")]
+    pub database: u32,
+    /// Earlier commands are left out.
+    #[prost(uint64, tag = "3")]
+    pub since_unix_ms: u64,
+}
+/// A message of ArchiveService.GetHistory.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetHistoryResponse {
+    /// Set in all messages but the last.
+    #[prost(message, optional, tag = "1")]
+    pub progress: ::core::option::Option<Progress>,
+    /// Set in the last message.
+    #[prost(message, optional, tag = "2")]
+    pub result: ::core::option::Option<History>,
+}
+/// What was removed from a key.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct History {
+    /// The newest 100 events, the oldest first.
+    #[prost(message, repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<HistoryEvent>,
+    /// The number of earlier events that were left out.
+    #[prost(uint64, tag = "2")]
+    pub omitted: u64,
+    /// The parts of the log that were searched.
+    #[prost(message, repeated, tag = "3")]
+    pub searched: ::prost::alloc::vec::Vec<RestoreWindow>,
+    /// Why other parts could not be searched, as sentences for people.
+    #[prost(string, repeated, tag = "4")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The key exists at the end of the archive.
+    #[prost(bool, tag = "5")]
+    pub exists: bool,
+}
+/// A command that has removed data, or a series of similar trims.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HistoryEvent {
+    /// The log entry of the command, or of the first in the series.
+    #[prost(message, optional, tag = "1")]
+    pub at: ::core::option::Option<RestorePoint>,
+    /// The name of the command, such as `del`, or `timer` for retention and expiry.
+    #[prost(string, tag = "2")]
+    pub command: ::prost::alloc::string::String,
+    /// `deleted`, `replaced`, `trimmed` or `group deleted`.
+    #[prost(string, tag = "3")]
+    pub effect: ::prost::alloc::string::String,
+    /// The number of entries, elements or groups that were removed.
+    #[prost(uint64, tag = "4")]
+    pub removed: u64,
+    /// The number of log entries in the series.
+    #[prost(uint64, tag = "5")]
+    pub commands: u64,
+    /// The user in the audit log. Empty if it has no record of the command.
+    #[prost(string, tag = "6")]
+    pub user: ::prost::alloc::string::String,
+    /// The address of the client in the audit log.
+    #[prost(string, tag = "7")]
+    pub address: ::prost::alloc::string::String,
+}
+/// Request of ArchiveService.RecoverKey.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoverKeyRequest {
+    /// The name that the key had.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    /// The Redis database of the key and of the target.
+    #[prost(uint32, tag = "2")]
+    pub database: u32,
+    /// The name of the new key. Absent: the same name.
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub target: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Which state is read.
+    #[prost(oneof = "recover_key_request::Before", tags = "4, 5")]
+    pub before: ::core::option::Option<recover_key_request::Before>,
+}
+/// Nested message and enum types in `RecoverKeyRequest`.
+pub mod recover_key_request {
+    /// Which state is read.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Before {
+        /// The state before the first command at or after this time.
+        #[prost(uint64, tag = "4")]
+        BeforeUnixMs(u64),
+        /// The state before this log entry. If several requests share the entry, the state before the one that has removed the
+        /// most from the key.
+        #[prost(uint64, tag = "5")]
+        BeforeLogIndex(u64),
+    }
+}
+/// A message of ArchiveService.RecoverKey.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoverKeyResponse {
+    /// Set in all messages but the last.
+    #[prost(message, optional, tag = "1")]
+    pub progress: ::core::option::Option<Progress>,
+    /// Set in the last message.
+    #[prost(message, optional, tag = "2")]
+    pub result: ::core::option::Option<Recovery>,
+}
+/// A recovered key.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Recovery {
+    /// The state that was read.
+    #[prost(message, optional, tag = "1")]
+    pub from: ::core::option::Option<RestorePoint>,
+    /// The type of the key, as TYPE returns it.
+    #[prost(string, tag = "2")]
+    pub key_type: ::prost::alloc::string::String,
+    /// The number of entries or elements; 1 for a string.
+    #[prost(uint64, tag = "3")]
+    pub length: u64,
+    /// The number of consumer groups.
+    #[prost(uint64, tag = "4")]
+    pub groups: u64,
+    /// The target had the same data already, and was not changed.
+    #[prost(bool, tag = "5")]
+    pub was_present: bool,
+    /// What the new key lacks, such as an expiry, as sentences for people.
+    #[prost(string, repeated, tag = "6")]
+    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Request of ArchiveService.Release.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReleaseRequest {}
+/// A message of ArchiveService.Release.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReleaseResponse {
+    /// Set in all messages but the last.
+    #[prost(message, optional, tag = "1")]
+    pub progress: ::core::option::Option<Progress>,
+    /// Set in the last message.
+    #[prost(message, optional, tag = "2")]
+    pub result: ::core::option::Option<Released>,
+}
+/// A node that is no longer held.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Released {
+    /// False if the call has changed nothing.
+    #[prost(bool, tag = "1")]
+    pub was_held: bool,
+    /// The node was a standby, and now restarts as the first node of a new cluster.
+    #[prost(bool, tag = "2")]
+    pub was_standby: bool,
+    /// The state with which the node continues.
+    #[prost(message, optional, tag = "3")]
+    pub at: ::core::option::Option<RestorePoint>,
+    /// Why a standby could not read the archive to its end. Empty if it could.
+    #[prost(string, tag = "4")]
+    pub problem: ::prost::alloc::string::String,
+}
+/// Generated client implementations.
+#[cfg(feature = "services")]
+pub mod archive_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Reads the archive. These calls can take long, so the node sends their progress every second, and then the result. It stops
+    /// the work if the client cancels the call. All times are milliseconds since the Unix epoch.
+    /// Errors of all calls: INVALID_ARGUMENT if the node has no archive, or the archive lacks what the call needs; NOT_READY if
+    /// the object store does not answer; OVERLOADED while the node replays the archive for another call.
+    #[derive(Debug, Clone)]
+    pub struct ArchiveServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> ArchiveServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ArchiveServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ArchiveServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists what can be restored. It reads only the names of the objects.
+        pub async fn get_archive(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::GetArchiveResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ArchiveService/GetArchive",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.admin.v1.ArchiveService", "GetArchive"),
+                );
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Restores the archive into a temporary directory, and checks all checksums and digests.
+        pub async fn verify_archive(
+            &mut self,
+            request: impl tonic::IntoRequest<super::VerifyArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::VerifyArchiveResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ArchiveService/VerifyArchive",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "millstream.admin.v1.ArchiveService",
+                        "VerifyArchive",
+                    ),
+                );
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Finds the commands that have removed data from a key.
+        pub async fn get_history(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetHistoryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::GetHistoryResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ArchiveService/GetHistory",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.admin.v1.ArchiveService", "GetHistory"),
+                );
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Copies a key from an earlier state into the cluster. The new key appears when it is complete.
+        /// Errors: INVALID_ARGUMENT if the key did not exist then, or if the target has other data.
+        pub async fn recover_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecoverKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::RecoverKeyResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ArchiveService/RecoverKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.admin.v1.ArchiveService", "RecoverKey"),
+                );
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Ends the hold of a restored node, or turns a standby into a new cluster. It needs no archive.
+        pub async fn release(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReleaseRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ReleaseResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ArchiveService/Release",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.admin.v1.ArchiveService", "Release"),
+                );
+            self.inner.server_streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "services")]
+pub mod archive_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ArchiveServiceServer.
+    #[async_trait]
+    pub trait ArchiveService: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the GetArchive method.
+        type GetArchiveStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::GetArchiveResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Lists what can be restored. It reads only the names of the objects.
+        async fn get_archive(
+            &self,
+            request: tonic::Request<super::GetArchiveRequest>,
+        ) -> std::result::Result<tonic::Response<Self::GetArchiveStream>, tonic::Status>;
+        /// Server streaming response type for the VerifyArchive method.
+        type VerifyArchiveStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::VerifyArchiveResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Restores the archive into a temporary directory, and checks all checksums and digests.
+        async fn verify_archive(
+            &self,
+            request: tonic::Request<super::VerifyArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::VerifyArchiveStream>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the GetHistory method.
+        type GetHistoryStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::GetHistoryResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Finds the commands that have removed data from a key.
+        async fn get_history(
+            &self,
+            request: tonic::Request<super::GetHistoryRequest>,
+        ) -> std::result::Result<tonic::Response<Self::GetHistoryStream>, tonic::Status>;
+        /// Server streaming response type for the RecoverKey method.
+        type RecoverKeyStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::RecoverKeyResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Copies a key from an earlier state into the cluster. The new key appears when it is complete.
+        /// Errors: INVALID_ARGUMENT if the key did not exist then, or if the target has other data.
+        async fn recover_key(
+            &self,
+            request: tonic::Request<super::RecoverKeyRequest>,
+        ) -> std::result::Result<tonic::Response<Self::RecoverKeyStream>, tonic::Status>;
+        /// Server streaming response type for the Release method.
+        type ReleaseStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ReleaseResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Ends the hold of a restored node, or turns a standby into a new cluster. It needs no archive.
+        async fn release(
+            &self,
+            request: tonic::Request<super::ReleaseRequest>,
+        ) -> std::result::Result<tonic::Response<Self::ReleaseStream>, tonic::Status>;
+    }
+    /// Reads the archive. These calls can take long, so the node sends their progress every second, and then the result. It stops
+    /// the work if the client cancels the call. All times are milliseconds since the Unix epoch.
+    /// Errors of all calls: INVALID_ARGUMENT if the node has no archive, or the archive lacks what the call needs; NOT_READY if
+    /// the object store does not answer; OVERLOADED while the node replays the archive for another call.
+    #[derive(Debug)]
+    pub struct ArchiveServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ArchiveServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ArchiveServiceServer<T>
+    where
+        T: ArchiveService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millstream.admin.v1.ArchiveService/GetArchive" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetArchiveSvc<T: ArchiveService>(pub Arc<T>);
+                    impl<
+                        T: ArchiveService,
+                    > tonic::server::ServerStreamingService<super::GetArchiveRequest>
+                    for GetArchiveSvc<T> {
+                        type Response = super::GetArchiveResponse;
+                        type ResponseStream = T::GetArchiveStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetArchiveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ArchiveService>::get_archive(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetArchiveSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.admin.v1.ArchiveService/VerifyArchive" => {
+                    #[allow(non_camel_case_types)]
+                    struct VerifyArchiveSvc<T: ArchiveService>(pub Arc<T>);
+                    impl<
+                        T: ArchiveService,
+                    > tonic::server::ServerStreamingService<super::VerifyArchiveRequest>
+                    for VerifyArchiveSvc<T> {
+                        type Response = super::VerifyArchiveResponse;
+                        type ResponseStream = T::VerifyArchiveStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::VerifyArchiveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ArchiveService>::verify_archive(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = VerifyArchiveSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.admin.v1.ArchiveService/GetHistory" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetHistorySvc<T: ArchiveService>(pub Arc<T>);
+                    impl<
+                        T: ArchiveService,
+                    > tonic::server::ServerStreamingService<super::GetHistoryRequest>
+                    for GetHistorySvc<T> {
+                        type Response = super::GetHistoryResponse;
+                        type ResponseStream = T::GetHistoryStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetHistoryRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ArchiveService>::get_history(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetHistorySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.admin.v1.ArchiveService/RecoverKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecoverKeySvc<T: ArchiveService>(pub Arc<T>);
+                    impl<
+                        T: ArchiveService,
+                    > tonic::server::ServerStreamingService<super::RecoverKeyRequest>
+                    for RecoverKeySvc<T> {
+                        type Response = super::RecoverKeyResponse;
+                        type ResponseStream = T::RecoverKeyStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecoverKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ArchiveService>::recover_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecoverKeySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.admin.v1.ArchiveService/Release" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReleaseSvc<T: ArchiveService>(pub Arc<T>);
+                    impl<
+                        T: ArchiveService,
+                    > tonic::server::ServerStreamingService<super::ReleaseRequest>
+                    for ReleaseSvc<T> {
+                        type Response = super::ReleaseResponse;
+                        type ResponseStream = T::ReleaseStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReleaseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ArchiveService>::release(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReleaseSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ArchiveServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millstream.admin.v1.ArchiveService";
+    impl<T> tonic::server::NamedService for ArchiveServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -1,0 +1,194 @@
+# mypy: ignore-errors
+from google.protobuf.internal import containers as _containers
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class Progress(_message.Message):
+    __slots__ = ("text",)
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    text: str
+    def __init__(self, text: _Optional[str] = ...) -> None: ...
+
+class RestorePoint(_message.Message):
+    __slots__ = ("log_index", "unix_ms")
+    LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    log_index: int
+    unix_ms: int
+    def __init__(self, log_index: _Optional[int] = ..., unix_ms: _Optional[int] = ...) -> None: ...
+
+class RestoreWindow(_message.Message):
+    __slots__ = ("first", "last")
+    FIRST_FIELD_NUMBER: _ClassVar[int]
+    LAST_FIELD_NUMBER: _ClassVar[int]
+    first: RestorePoint
+    last: RestorePoint
+    def __init__(self, first: _Optional[_Union[RestorePoint, _Mapping]] = ..., last: _Optional[_Union[RestorePoint, _Mapping]] = ...) -> None: ...
+
+class GetArchiveRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class GetArchiveResponse(_message.Message):
+    __slots__ = ("progress", "result")
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    progress: Progress
+    result: ArchiveContent
+    def __init__(self, progress: _Optional[_Union[Progress, _Mapping]] = ..., result: _Optional[_Union[ArchiveContent, _Mapping]] = ...) -> None: ...
+
+class ArchiveContent(_message.Message):
+    __slots__ = ("location", "cluster_id", "windows", "bases", "bytes", "other_cluster_ids", "problems")
+    LOCATION_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    WINDOWS_FIELD_NUMBER: _ClassVar[int]
+    BASES_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    OTHER_CLUSTER_IDS_FIELD_NUMBER: _ClassVar[int]
+    PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    location: str
+    cluster_id: str
+    windows: _containers.RepeatedCompositeFieldContainer[RestoreWindow]
+    bases: int
+    bytes: int
+    other_cluster_ids: _containers.RepeatedScalarFieldContainer[str]
+    problems: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, location: _Optional[str] = ..., cluster_id: _Optional[str] = ..., windows: _Optional[_Iterable[_Union[RestoreWindow, _Mapping]]] = ..., bases: _Optional[int] = ..., bytes: _Optional[int] = ..., other_cluster_ids: _Optional[_Iterable[str]] = ..., problems: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class VerifyArchiveRequest(_message.Message):
+    __slots__ = ("all",)
+    ALL_FIELD_NUMBER: _ClassVar[int]
+    all: bool
+    def __init__(self, all: bool = ...) -> None: ...
+
+class VerifyArchiveResponse(_message.Message):
+    __slots__ = ("progress", "result")
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    progress: Progress
+    result: Verification
+    def __init__(self, progress: _Optional[_Union[Progress, _Mapping]] = ..., result: _Optional[_Union[Verification, _Mapping]] = ...) -> None: ...
+
+class Verification(_message.Message):
+    __slots__ = ("window", "log_entries", "digests_compared")
+    WINDOW_FIELD_NUMBER: _ClassVar[int]
+    LOG_ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    DIGESTS_COMPARED_FIELD_NUMBER: _ClassVar[int]
+    window: RestoreWindow
+    log_entries: int
+    digests_compared: int
+    def __init__(self, window: _Optional[_Union[RestoreWindow, _Mapping]] = ..., log_entries: _Optional[int] = ..., digests_compared: _Optional[int] = ...) -> None: ...
+
+class GetHistoryRequest(_message.Message):
+    __slots__ = ("key", "database", "since_unix_ms")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
+    SINCE_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    key: bytes
+    database: int
+    since_unix_ms: int
+    def __init__(self, key: _Optional[bytes] = ..., database: _Optional[int] = ..., since_unix_ms: _Optional[int] = ...) -> None: ...
+
+class GetHistoryResponse(_message.Message):
+    __slots__ = ("progress", "result")
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    progress: Progress
+    result: History
+    def __init__(self, progress: _Optional[_Union[Progress, _Mapping]] = ..., result: _Optional[_Union[History, _Mapping]] = ...) -> None: ...
+
+class History(_message.Message):
+    __slots__ = ("events", "omitted", "searched", "problems", "exists")
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
+    OMITTED_FIELD_NUMBER: _ClassVar[int]
+    SEARCHED_FIELD_NUMBER: _ClassVar[int]
+    PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    EXISTS_FIELD_NUMBER: _ClassVar[int]
+    events: _containers.RepeatedCompositeFieldContainer[HistoryEvent]
+    omitted: int
+    searched: _containers.RepeatedCompositeFieldContainer[RestoreWindow]
+    problems: _containers.RepeatedScalarFieldContainer[str]
+    exists: bool
+    def __init__(self, events: _Optional[_Iterable[_Union[HistoryEvent, _Mapping]]] = ..., omitted: _Optional[int] = ..., searched: _Optional[_Iterable[_Union[RestoreWindow, _Mapping]]] = ..., problems: _Optional[_Iterable[str]] = ..., exists: bool = ...) -> None: ...
+
+class HistoryEvent(_message.Message):
+    __slots__ = ("at", "command", "effect", "removed", "commands", "user", "address")
+    AT_FIELD_NUMBER: _ClassVar[int]
+    COMMAND_FIELD_NUMBER: _ClassVar[int]
+    EFFECT_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    COMMANDS_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    at: RestorePoint
+    command: str
+    effect: str
+    removed: int
+    commands: int
+    user: str
+    address: str
+    def __init__(self, at: _Optional[_Union[RestorePoint, _Mapping]] = ..., command: _Optional[str] = ..., effect: _Optional[str] = ..., removed: _Optional[int] = ..., commands: _Optional[int] = ..., user: _Optional[str] = ..., address: _Optional[str] = ...) -> None: ...
+
+class RecoverKeyRequest(_message.Message):
+    __slots__ = ("key", "database", "target", "before_unix_ms", "before_log_index")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
+    TARGET_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    key: bytes
+    database: int
+    target: bytes
+    before_unix_ms: int
+    before_log_index: int
+    def __init__(self, key: _Optional[bytes] = ..., database: _Optional[int] = ..., target: _Optional[bytes] = ..., before_unix_ms: _Optional[int] = ..., before_log_index: _Optional[int] = ...) -> None: ...
+
+class RecoverKeyResponse(_message.Message):
+    __slots__ = ("progress", "result")
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    progress: Progress
+    result: Recovery
+    def __init__(self, progress: _Optional[_Union[Progress, _Mapping]] = ..., result: _Optional[_Union[Recovery, _Mapping]] = ...) -> None: ...
+
+class Recovery(_message.Message):
+    __slots__ = ("key_type", "length", "groups", "was_present", "notes")
+    FROM_FIELD_NUMBER: _ClassVar[int]
+    KEY_TYPE_FIELD_NUMBER: _ClassVar[int]
+    LENGTH_FIELD_NUMBER: _ClassVar[int]
+    GROUPS_FIELD_NUMBER: _ClassVar[int]
+    WAS_PRESENT_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
+    key_type: str
+    length: int
+    groups: int
+    was_present: bool
+    notes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, key_type: _Optional[str] = ..., length: _Optional[int] = ..., groups: _Optional[int] = ..., was_present: bool = ..., notes: _Optional[_Iterable[str]] = ..., **kwargs) -> None: ...
+
+class ReleaseRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ReleaseResponse(_message.Message):
+    __slots__ = ("progress", "result")
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    progress: Progress
+    result: Released
+    def __init__(self, progress: _Optional[_Union[Progress, _Mapping]] = ..., result: _Optional[_Union[Released, _Mapping]] = ...) -> None: ...
+
+class Released(_message.Message):
+    __slots__ = ("was_held", "was_standby", "at", "problem")
+    WAS_HELD_FIELD_NUMBER: _ClassVar[int]
+    WAS_STANDBY_FIELD_NUMBER: _ClassVar[int]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    was_held: bool
+    was_standby: bool
+    at: RestorePoint
+    problem: str
+    def __init__(self, was_held: bool = ..., was_standby: bool = ..., at: _Optional[_Union[RestorePoint, _Mapping]] = ..., problem: _Optional[str] = ...) -> None: ...
