@@ -59,6 +59,7 @@ pub use error::*;
 pub use millstream_proto::admin::v1::{GetStatusResponse as NodeStatus, Member, NodeRole, User};
 pub use millstream_proto::v1::{ConsumerInfo, ConsumerPending, ErrorReason};
 pub use producer::*;
+pub use requests::archive::*;
 pub use requests::backup::*;
 pub use requests::batch::*;
 pub use requests::cluster::*;

@@ -1,4 +1,4 @@
-//! What endangers a cluster although each of its members may serve: too few voters, and wrong clocks.
+//! What endangers a cluster although each of its members may serve: too few voters, wrong clocks, and a failing archive.
 
 use millstream_client::Member;
 use millstream_proto::status::CLOCK_OFFSET_MS_MAX;
@@ -13,6 +13,7 @@ pub(crate) fn dangers(view: &View) -> Vec<String> {
     let mut dangers = lack_of_tolerance(view);
     dangers.extend(clocks(view));
     dangers.extend(cluster_time(view));
+    dangers.extend(archive(view));
     dangers
 }
 
@@ -50,6 +51,19 @@ fn cluster_time(view: &View) -> Option<String> {
     let leader = view.reports().find(|report| view.leader_id() == Some(report.status.node_id))?;
     let offset = excessive(leader.cluster_time_offset_ms?)?;
     Some(format!("the cluster's time is {offset} the clocks of the majority: {CLOCKS}"))
+}
+
+/// The leader knows the causes. The others notice the lag even if the leader has no archive.
+fn archive(view: &View) -> Vec<String> {
+    let reports = view.reports().filter(|report| !report.archive_problems.is_empty());
+    let report = reports.max_by_key(|report| view.leader_id() == Some(report.status.node_id));
+    let problems = report.into_iter().flat_map(|report| &report.archive_problems);
+    let mut lines: Vec<_> = problems.map(|problem| millstream_escape::line(problem).into_owned()).collect();
+    // A standby is meant to stay one.
+    if view.reports().any(|report| report.hold.as_deref() == Some("held")) {
+        lines.push("the node is held, and accepts no writes until `millstream cluster release`".to_owned());
+    }
+    lines
 }
 
 /// `3s ahead of` or `2m05s behind`; `None` if the offset is no problem.

@@ -29,7 +29,7 @@ pub(crate) enum CliError {
     /// What the nodes that were asked for their status have answered, or why they have not.
     #[error("{0}")]
     NoStatus(String),
-    /// The result of `cluster health`, which has been printed.
+    /// The result of `cluster health` or of a check of the archive, which has been printed.
     #[error("the cluster is not healthy")]
     Unhealthy { exit_code: u8 },
     /// Each endpoint with the reason why the connection failed.

@@ -41,8 +41,8 @@ use crate::output::{Format, Output, say};
 use crate::reach::Reach;
 use crate::verbs::profile::Target;
 use crate::verbs::{
-    backup, batch, bench, certs, cluster, consume, explain, migrate, operation, policy, profile, read, report,
-    schedule, streams, top, users,
+    archive, backup, batch, bench, certs, cluster, consume, explain, migrate, operation, policy, profile, read,
+    recover, report, schedule, streams, top, users,
 };
 
 const AFTER_HELP: &str = "\
@@ -111,6 +111,11 @@ enum Verb {
     #[command(subcommand)]
     Cluster(cluster::Cluster),
     Backup(backup::Backup),
+    /// Shows and checks the continuous backup of the cluster
+    #[command(subcommand)]
+    Archive(archive::Archive),
+    History(recover::History),
+    Recover(recover::Recover),
     Migrate(Box<migrate::Migrate>),
     /// Shows and changes users and their permissions
     #[command(subcommand)]
@@ -196,6 +201,9 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
             Verb::Schedule(verb) => verb.run(&client, &mut out).await,
             Verb::Consume(verb) => verb.run(&client).await,
             Verb::Cluster(verb) => verb.run(&client, &reach, &mut out).await,
+            Verb::Archive(verb) => verb.run(&client, &mut out).await,
+            Verb::History(verb) => verb.run(&client, &mut out).await,
+            Verb::Recover(verb) => verb.run(&client, &mut out).await,
             Verb::Backup(verb) => verb.run(&client, &mut out).await,
             Verb::Migrate(verb) => {
                 verb.run(

@@ -5,3 +5,4 @@ pub(crate) mod message;
 pub(crate) mod retry;
 pub(crate) mod rpc;
 pub(crate) mod session;
+pub(crate) mod streaming;

@@ -203,7 +203,7 @@ mod tests {
                 let row = |rpc: &prost_types::MethodDescriptorProto| {
                     [path(rpc.name()), message(rpc.input_type()), message(rpc.output_type())]
                 };
-                // `backup` and `consumer` handle the streaming RPCs.
+                // `archive`, `backup` and `consumer` handle the streaming RPCs.
                 expected.extend(service.method.iter().filter(|rpc| !rpc.server_streaming()).map(row));
             }
         }

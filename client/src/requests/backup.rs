@@ -1,20 +1,14 @@
 //! Backups: the state of a running cluster at a log index, as bytes.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use millstream_proto::admin::v1 as admin;
 use millstream_proto::admin::v1::backup_response::Part;
-use prost::Message;
-use tokio::time::Instant;
 
-use crate::call::backoff::Backoff;
-use crate::call::retry::query_error;
+use crate::call::streaming::{invalid, next_message};
+use crate::transport::endpoints::Address;
 use crate::transport::grpc::{self, Messages};
 use crate::{Client, Error};
 
-/// A node that prepares a backup sends a message every second.
-const SILENCE_MAX: Duration = Duration::from_secs(15);
 const PATH: &str = "/millstream.admin.v1.ClusterService/Backup";
 
 /// A backup while it is received. Each chunk is verified. The backup is complete when [`Backup::next`] has returned
@@ -37,31 +31,11 @@ impl Client {
     /// file.
     pub async fn backup(&self) -> Result<Backup, Error> {
         // A backup changes nothing, so every failure can be retried.
-        let deadline = Instant::now() + self.deadline;
-        let mut delays = Backoff::new(&*self.shared.random);
-        loop {
-            let address = self.shared.endpoints.pick(true);
-            let error = match self.begin_backup(&address).await {
-                Err(error @ (Error::Unavailable { .. } | Error::Deadline)) => error,
-                begun => return begun,
-            };
-            self.shared.endpoints.move_on(&address);
-            let resume = Instant::now() + delays.next().unwrap_or_default();
-            if deadline <= resume {
-                return Err(error);
-            }
-            tokio::time::sleep_until(resume).await;
-        }
+        self.at_any_node(|address| self.begin_backup(address)).await
     }
 
-    async fn begin_backup(&self, address: &crate::transport::endpoints::Address) -> Result<Backup, Error> {
-        let connection = tokio::time::timeout(self.deadline, self.shared.pool.get(address)).await;
-        let connection =
-            connection.map_err(|_| Error::Deadline)?.map_err(|message| Error::Unavailable { reason: None, message })?;
-        let (authorization, body) = (self.shared.endpoints.authorization(), grpc::body(&admin::BackupRequest {}));
-        let sent = grpc::send(&connection, PATH, authorization, None, body).map_err(query_error)?;
-        let response = tokio::time::timeout(SILENCE_MAX, sent.response()).await.map_err(|_| Error::Deadline)?;
-        let (_, mut parts) = response.map_err(query_error)?;
+    async fn begin_backup(&self, address: Address) -> Result<Backup, Error> {
+        let mut parts = self.open_stream(&address, PATH, grpc::body(&admin::BackupRequest {})).await?;
         loop {
             match part(&mut parts).await? {
                 Part::Preparing(_) => {}
@@ -90,12 +64,6 @@ impl Backup {
 }
 
 async fn part(parts: &mut Messages) -> Result<Part, Error> {
-    let message = tokio::time::timeout(SILENCE_MAX, parts.next()).await.map_err(|_| Error::Deadline)?;
-    let message = message.map_err(query_error)?.map(admin::BackupResponse::decode).transpose();
-    let message = message.map_err(|error| invalid(&error.to_string()))?;
+    let message: Option<admin::BackupResponse> = next_message(parts).await?;
     message.and_then(|message| message.part).ok_or_else(|| invalid("the backup ended before its end"))
-}
-
-fn invalid(problem: &str) -> Error {
-    Error::Unavailable { reason: None, message: problem.to_owned() }
 }

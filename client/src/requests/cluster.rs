@@ -32,6 +32,13 @@ pub struct StatusReport {
     /// Positive: the cluster's time is ahead. More than 2,000 in either direction is a problem. It is 0 unless the node
     /// leads. Nodes up to version 0.3.0 report none.
     pub cluster_time_offset_ms: Option<i64>,
+    /// For how long an entry that the node has applied has been missing in the archive. On a standby, the time since it last had
+    /// all of the archive. `None` without an archive.
+    pub archive_lag: Option<Duration>,
+    /// What needs attention in the archive, as sentences for people.
+    pub archive_problems: Vec<String>,
+    /// Why the node accepts no writes: `held` or `standby`. `None`: it does.
+    pub hold: Option<String>,
 }
 
 impl Client {
@@ -58,6 +65,9 @@ impl Client {
             engine: Some(extension.engine).filter(|engine| !engine.is_empty()),
             clock_offset_ms: extension.clock_offset_ms,
             cluster_time_offset_ms: extension.cluster_time_offset_ms,
+            archive_lag: extension.archive_lag_ms.map(Duration::from_millis),
+            archive_problems: extension.archive_problems,
+            hold: Some(extension.hold).filter(|hold| !hold.is_empty()),
         })
     }
 

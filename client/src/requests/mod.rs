@@ -1,5 +1,6 @@
 //! The typed requests and their results, with the methods of the client that send them.
 
+pub(crate) mod archive;
 pub(crate) mod backup;
 pub(crate) mod batch;
 pub(crate) mod cluster;

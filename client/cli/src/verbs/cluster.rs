@@ -56,6 +56,8 @@ pub(crate) enum Cluster {
         #[arg(long)]
         yes: bool,
     },
+    /// Lets a node that was restored with --hold accept writes, or turns a standby into a new cluster. Stop the old cluster first
+    Release,
     /// Transfers leadership to a node and waits until it leads
     Transfer {
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
@@ -80,6 +82,7 @@ impl Cluster {
             Self::Keep { peer_addresses, yes } => {
                 keep(client, &View::when_reachable(client, reach).await?, &peer_addresses, yes, out).await
             }
+            Self::Release => super::archive::release(client, out).await,
             Self::Transfer { node_id } => {
                 let term = client.transfer_leader(node_id).await?;
                 Ok(out.result(format!("node {node_id} leads"), json!({ "leader_id": node_id, "term": term }))?)

@@ -14,7 +14,8 @@ Exit codes:
   0  healthy: the cluster has a leader, and there is no problem
   1  degraded: it serves, but a member is down, behind, short of disk space or has another state,
      or it has three or more members and would not survive the loss of a voter,
-     or a node's clock or the cluster's time is more than 2 s off;
+     or a node's clock or the cluster's time is more than 2 s off,
+     or the archive needs attention, or the node is held;
      or unknown: the nodes refuse to return their status to this user
   2  wrong usage
   3  unavailable: no node answers, or none knows a leader;
@@ -58,14 +59,22 @@ impl Health {
         };
         let leader_id = view.leader_id();
         let members = view.members().len();
+        let is_standby = view.reports().any(|report| report.hold.as_deref() == Some("standby"));
         let mut text = match leader_id {
+            Some(node_id) if is_standby => format!("{name}: node {node_id} is a standby"),
             Some(leader_id) if verdict != Verdict::Split => {
                 format!("{name}: node {leader_id} leads; members: {members}")
             }
             _ => name.to_owned(),
         };
+        let lag_ms = view.reports().filter_map(|report| report.archive_lag).max().map(|lag| lag.as_millis() as u64);
+        text.extend(lag_ms.map(|ms| format!("; archive lag: {ms} ms")));
         text.extend(problems.iter().map(|problem| format!("\n  {problem}")));
-        let json = json!({ "health": name, "leader_id": leader_id, "members": members, "problems": problems });
+        let mut json = json!({ "health": name, "leader_id": leader_id, "members": members, "problems": problems });
+        if lag_ms.is_some() {
+            json["archive_lag_ms"] = json!(lag_ms);
+            json["standby"] = json!(is_standby);
+        }
         let printed = out.result(text, json).and_then(|()| out.flush());
         // The verdict counts even if the output is not read.
         if exit_code == 0 { Ok(printed?) } else { Err(CliError::Unhealthy { exit_code }) }

@@ -1,6 +1,7 @@
 //! The verbs of the command line. Each module has the options of its verbs, runs them, and prints their results.
 
 pub(crate) mod append;
+pub(crate) mod archive;
 pub(crate) mod backup;
 pub(crate) mod batch;
 pub(crate) mod bench;
@@ -18,6 +19,7 @@ pub(crate) mod policy;
 mod policy_options;
 pub(crate) mod profile;
 pub(crate) mod read;
+pub(crate) mod recover;
 pub(crate) mod report;
 pub(crate) mod schedule;
 pub(crate) mod settings;

@@ -1,0 +1,125 @@
+//! `archive status|verify` and `cluster release`.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use clap::Subcommand;
+use indicatif::ProgressBar;
+use millstream_client::proto::admin::{self as pb, RestorePoint, RestoreWindow};
+use millstream_client::{ArchiveRequest, Client};
+use millstream_escape as escape;
+use millstream_units::size;
+use serde_json::{Value, json};
+
+use crate::clock;
+use crate::error::CliError;
+use crate::output::{Format, Output, warn};
+
+const NODE: &str = "millstream-node";
+
+#[derive(Subcommand)]
+pub(crate) enum Archive {
+    /// Shows the points that can be restored. Exit code: 1 if the archive needs attention
+    Status,
+    /// Proves that the archive can be restored: a node restores it into a temporary directory, and checks all checksums and
+    /// digests. Exit code: 1 if it is damaged
+    Verify {
+        /// Check this backup file instead, with the program millstream-node of this machine
+        file: Option<PathBuf>,
+        /// Check all bases and the whole log, and not only the newest base and the log after it
+        #[arg(long, conflicts_with = "file")]
+        all: bool,
+    },
+}
+
+impl Archive {
+    pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
+        match self {
+            Self::Status => status(call(client, pb::GetArchiveRequest {}).await?, out),
+            Self::Verify { file: Some(file), .. } => verify_file(&file, out.format()),
+            Self::Verify { file: None, all } => {
+                let pb::Verification { window, log_entries, digests_compared } =
+                    call(client, pb::VerifyArchiveRequest { all }).await?;
+                let window = window.unwrap_or_default();
+                let text =
+                    format!("restored {}; all checksums and {digests_compared} digests match", window_text(&window));
+                let json = json!({ "window": window_json(&window), "log_entries": log_entries, "digests_compared": digests_compared });
+                Ok(out.result(text, json)?)
+            }
+        }
+    }
+}
+
+/// Shows the progress on stderr, if that is a terminal.
+pub(super) async fn call<R: ArchiveRequest>(client: &Client, request: R) -> Result<R::Output, CliError> {
+    let spinner = ProgressBar::new_spinner();
+    let result = client.archive(request, |text| spinner.set_message(escape::line(text).into_owned())).await;
+    spinner.finish_and_clear();
+    Ok(result?)
+}
+
+pub(super) fn point_text(point: Option<RestorePoint>) -> String {
+    let RestorePoint { log_index, unix_ms } = point.unwrap_or_default();
+    format!("{} (log index {log_index})", clock::date(unix_ms))
+}
+
+pub(super) fn point_json(point: Option<RestorePoint>) -> Value {
+    let RestorePoint { log_index, unix_ms } = point.unwrap_or_default();
+    json!({ "log_index": log_index, "unix_ms": unix_ms })
+}
+
+pub(super) fn window_text(window: &RestoreWindow) -> String {
+    format!("from {} to {}", point_text(window.first), point_text(window.last))
+}
+
+fn window_json(window: &RestoreWindow) -> Value {
+    json!({ "first": point_json(window.first), "last": point_json(window.last) })
+}
+
+fn status(content: pb::ArchiveContent, out: &mut Output) -> Result<(), CliError> {
+    let pb::ArchiveContent { location, cluster_id, windows, bases, bytes, other_cluster_ids, problems } = content;
+    let mut text =
+        format!("{}, cluster {cluster_id}: {}, bases: {bases}", escape::line(&location), size::format(bytes));
+    text.extend(windows.iter().map(|window| format!("\ncan be restored {}", window_text(window))));
+    text.extend(other_cluster_ids.iter().map(|id| format!("\nthe cluster {id} has its archive at the same location")));
+    text.extend(problems.iter().map(|problem| format!("\nproblem: {}", escape::line(problem))));
+    let json = json!({
+        "location": location,
+        "cluster_id": cluster_id,
+        "windows": windows.iter().map(window_json).collect::<Vec<_>>(),
+        "bases": bases,
+        "bytes": bytes,
+        "other_cluster_ids": other_cluster_ids,
+        "problems": problems,
+    });
+    let printed = out.result(text, json).and_then(|()| out.flush());
+    if problems.is_empty() { Ok(printed?) } else { Err(CliError::Unhealthy { exit_code: 1 }) }
+}
+
+/// Only the server has the code that restores a state.
+fn verify_file(file: &Path, format: Format) -> Result<(), CliError> {
+    let beside = std::env::current_exe().ok().map(|own| own.with_file_name(NODE)).filter(|node| node.exists());
+    let mut node = Command::new(beside.unwrap_or_else(|| NODE.into()));
+    node.args(["archive", "verify"]).args(matches!(format, Format::Json).then_some("--json")).arg("--").arg(file);
+    let status = node
+        .status()
+        .map_err(|error| CliError::Usage(format!("{NODE} checks the file, and cannot be started: {error}")))?;
+    match status.code() {
+        Some(0) => Ok(()),
+        code => Err(CliError::Unhealthy { exit_code: if code == Some(1) { 1 } else { 2 } }),
+    }
+}
+
+pub(super) async fn release(client: &Client, out: &mut Output) -> Result<(), CliError> {
+    let pb::Released { was_held, was_standby, at, problem } = call(client, pb::ReleaseRequest {}).await?;
+    if !problem.is_empty() {
+        warn(format_args!("the standby may lack the end of the archive: {}", escape::line(&problem)));
+    }
+    let next = "It is the only voter: add and promote further nodes";
+    let text = match (was_held, was_standby) {
+        (false, _) => "the node is not held".to_owned(),
+        (_, false) => format!("the node accepts writes, and its clock runs. {next}"),
+        (_, true) => format!("the standby restarts as a new cluster with the data up to {}. {next}", point_text(at)),
+    };
+    Ok(out.result(text, json!({ "was_held": was_held, "was_standby": was_standby, "at": point_json(at) }))?)
+}
