@@ -2,6 +2,7 @@
 //!
 //! [`parse`] has the parsers of their values, [`sources`] reads them, and [`config`] builds the configuration.
 
+mod archive;
 mod config;
 mod parse;
 mod security;
@@ -372,4 +373,6 @@ pub(crate) struct Arguments {
         value_parser = parse::milliseconds
     )]
     compare_interval_ms: u64,
+    #[command(flatten)]
+    pub(crate) archive: archive::ArchiveArguments,
 }

@@ -1,6 +1,7 @@
 //! The configuration of a node: each option with its unit, its default and what it trades.
 
 mod advertise;
+mod archive;
 mod conflicts;
 mod security;
 mod unprotected;
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use crate::types::NodeId;
 pub use advertise::{Advertised, Told, advertised, with_host_of};
+pub use archive::ArchiveOptions;
 pub(crate) use conflicts::{check_initial_members, check_listeners};
 pub use security::{Administrator, ClientCertificates, SECRET_BYTES_MIN, Secret, Security, TlsFiles};
 pub(crate) use unprotected::is_console_unprotected;
@@ -53,6 +55,7 @@ pub struct Config {
     pub checks: CheckOptions,
     pub resp: RespOptions,
     pub security: Security,
+    pub archive: ArchiveOptions,
 }
 
 /// The storage engine of the state.
@@ -394,6 +397,7 @@ impl Config {
             checks: CheckOptions::default(),
             resp: RespOptions::default(),
             security: Security::default(),
+            archive: ArchiveOptions::default(),
         }
     }
 }

@@ -4,8 +4,9 @@ mod health_check;
 mod logging;
 
 use std::net::UdpSocket;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 use clap::CommandFactory;
 use millstream_node::offline;
@@ -34,7 +35,7 @@ fn main() -> ExitCode {
         }
     };
     match arguments.verb.take() {
-        Some(Verb::Tool(tool)) => offline::run(&World::real(), &arguments.data_dir, tool),
+        Some(Verb::Tool(tool)) => offline::run(&World::real(), &arguments.data_dir, &arguments.archive.store, tool),
         Some(Verb::Manual(manual)) => match manual.run(Arguments::command()) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => fail(&error.to_string()),
@@ -107,12 +108,28 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     let node_id = server.replica().position().node_id;
     tracing::info!(node_id, listen, peer_listen, resp_listen, engine, "millstream-node is up");
 
+    let mut is_promoted = false;
     let failure = tokio::select! {
         _ = terminate.recv() => None,
         _ = interrupt.recv() => None,
         message = server.failed() => Some(message),
+        () = server.replica().promoted() => {
+            is_promoted = true;
+            None
+        }
     };
     tracing::info!("stopping");
     let stopped = server.shutdown().await.map_err(|error| format!("did not stop cleanly: {error}"));
+    if is_promoted {
+        return Err(format!("the standby is released, but cannot restart by itself: {}; start it again", restart()));
+    }
     failure.map_or(stopped, Err)
+}
+
+/// Replaces this process by a new one with the same id and arguments. Returns only if that fails.
+fn restart() -> std::io::Error {
+    match std::env::current_exe() {
+        Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
+        Err(error) => error,
+    }
 }

@@ -50,6 +50,8 @@ pub enum StartError {
     Wal(#[from] WalError),
     #[error(transparent)]
     Replica(#[from] replica::StartError),
+    #[error("the standby cannot become a cluster: {0}")]
+    Promotion(#[from] replica::RestoreError),
     #[error("cannot listen at {address}: {error}; choose another address or stop what uses it")]
     Listen { address: String, error: io::Error },
     #[error("the gRPC services cannot be built: {0}; this is a bug in this program, please report it")]
@@ -153,6 +155,7 @@ impl Server {
             None => None,
         };
 
+        Box::pin(replica::promote(&world, &config, &data_dir)).await?;
         let options = WalOptions {
             segment_bytes: config.log.segment_bytes,
             tail_bytes_max: config.log.tail_bytes_max,
@@ -204,12 +207,12 @@ impl Server {
                 }
             });
         }
-        let (registering, mut stopped) = (service.clone(), stopping.clone());
+        let (background, mut stopped) = (service.clone(), stopping.clone());
         spawn(async move {
             tokio::select! {
                 biased;
                 _ = stopped.wait_for(|stop| *stop) => {}
-                () = registering.register_redis_address() => {}
+                () = background.register_redis_address() => {}
             }
         });
         let commands = Arc::new(LeaderCalls(service.clone()));

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 const LAYERS: [&[&str]; 9] = [
     &["world", "types", "watch", "access"],
     &["config", "metrics"],
-    &["storage", "network", "transport"],
+    &["storage", "network", "transport", "archive"],
     &["replica"],
     &["service"],
     &["api", "console", "http", "resp"],
@@ -36,7 +36,7 @@ const CORE_LAYERS: [&[&str]; 10] = [
 const SIMULATION_LAYERS: [&[&str]; 12] = [
     &["entropy"],
     &["sample", "trace"],
-    &["disk", "history", "net"],
+    &["disk", "history", "net", "objects"],
     &["checks", "rpc"],
     &["invariants", "plan"],
     &["clock", "generate", "marks"],

@@ -24,6 +24,7 @@ use super::parse;
 use crate::access::Caller;
 use crate::network::{MemberChange, MembersChanged, VOTERS_WAIT_MAX};
 use crate::replica::{self, Replica, Role};
+use crate::service::Service;
 use crate::transport::grpc::Handler;
 use crate::world::spawn;
 
@@ -110,11 +111,11 @@ impl Api {
 }
 
 /// The handler of [`BACKUP`].
-pub(super) fn backups(replica: Replica) -> Handler {
+pub(super) fn backups(service: Service) -> Handler {
     Arc::new(move |request, _| {
-        let replica = replica.clone();
+        let service = service.clone();
         let backup = tower::service_fn(move |request: Request<Bytes>| {
-            let parts = decode(request.into_inner()).map(|pb::BackupRequest {}| begin_backup(replica.clone()));
+            let parts = decode(request.into_inner()).map(|pb::BackupRequest {}| begin_backup(service.replica.clone()));
             let encoded = parts.map(|parts| parts.map(|part| part.map(|part| part.encode_to_vec())));
             ready(encoded.map(Response::new).map_err(Status::from))
         });
@@ -210,6 +211,8 @@ fn status(status: replica::Status) -> (pb::GetStatusResponse, pb::StatusExtensio
         engine,
         clock_offset_ms,
         cluster_time_offset_ms,
+        archive,
+        hold,
     } = status;
     let role = match role {
         Role::Leader => pb::NodeRole::Leader,
@@ -249,5 +252,8 @@ fn status(status: replica::Status) -> (pb::GetStatusResponse, pb::StatusExtensio
     extension.engine = engine.name().to_owned();
     extension.clock_offset_ms = Some(clock_offset_ms);
     extension.cluster_time_offset_ms = Some(cluster_time_offset_ms);
+    extension.archive_lag_ms = archive.as_ref().map(|archive| archive.lag.as_millis() as u64);
+    extension.archive_problems = archive.unwrap_or_default().problems;
+    extension.hold = hold.map_or("", replica::HoldKind::name).to_owned();
     (status, extension)
 }

@@ -89,7 +89,7 @@ pub(crate) fn handler(service: Service, stopping: watch::Receiver<bool>) -> Resu
         .rpcs(diagnostics_service_server::SERVICE_NAME, diagnostics::RPCS)
         .rpcs(batch_service_server::SERVICE_NAME, batch::RPCS)
         .rpcs(session_service_server::SERVICE_NAME, sessions::RPCS)
-        .method(cluster::BACKUP, cluster::backups(api.service.replica.clone()))
+        .method(cluster::BACKUP, cluster::backups(api.service.clone()))
         .rpcs(cluster_service_server::SERVICE_NAME, cluster::RPCS)
         .server(UserServiceServer::from_arc(api))
         .public_server(health)

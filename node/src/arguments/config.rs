@@ -33,6 +33,11 @@ impl Arguments {
             return Err("join and initial-members exclude each other".to_owned());
         }
         let security = self.security()?;
+        let archive = self.archive.options()?;
+        if archive.source.is_some() && (self.join || self.node_id == 0 || 1 < self.initial_members.len()) {
+            return Err("a standby is a single node: standby-of excludes join, node-id auto and other initial members"
+                .to_owned());
+        }
         let mut initial_members = BTreeMap::new();
         for (id, peer) in self.initial_members {
             if initial_members.insert(id, peer).is_some() {
@@ -120,6 +125,7 @@ impl Arguments {
                 ..RespOptions::default()
             },
             security,
+            archive,
         })
     }
 }

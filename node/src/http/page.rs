@@ -81,6 +81,15 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
             .rows(status.feature_level.map(|level| ([] as [(&str, &str); 0], f64::from(level)))),
         Family::gauge("store_format", "The format of the state store: 1 until its migration is complete, then 2")
             .value(f64::from(status.store_format)),
+        Family::gauge(
+            "archive_lag_seconds",
+            "Age of the oldest entry that the archive lacks; on a standby, time since it was current",
+        )
+        .rows(status.archive.as_ref().map(|archive| ([] as [(&str, &str); 0], archive.lag.as_secs_f64()))),
+        Family::gauge("archive_problems", "Problems of the archive, which `millstream cluster health` describes")
+            .rows(status.archive.as_ref().map(|archive| ([] as [(&str, &str); 0], archive.problems.len() as f64))),
+        Family::gauge("held", "Whether the node is held or a standby, and so accepts no writes")
+            .value(f64::from(status.hold.is_some())),
         Family::counter("log_entries", "Entries written to the log").count(log.entries),
         Family::counter("log_bytes", "Bytes written to the log").count(log.bytes),
         Family::histogram("log_sync_seconds", "Duration of the syncs of the log").record(service.replica.sync_times()),

@@ -3,15 +3,21 @@
 use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
+use parking_lot::Mutex;
 
+use super::archive::{ArchiveTool, run as run_archive};
 use super::backup::{BackupArguments, backup as run_backup, describe};
 use super::dump::{Dump, Part, dump as run_dump};
 use super::error::ToolError;
 use super::restore::{RestoreArguments, restore as run_restore};
+use super::source::StoreArguments;
 use super::verify::{Checked, Report, verify as run_verify};
+use crate::archive::ArchiveError;
+use crate::replica::OnProgress;
 use crate::world::World;
 
 /// Exit code: everything was checked and nothing is damaged.
@@ -38,11 +44,14 @@ pub enum Tool {
     /// It needs neither a majority nor a password. Exit code: 0 if the backup is complete, 1 if the directory is damaged,
     /// 2 for other errors.
     Backup(BackupArguments),
-    /// Creates the data directory of the first node of a new cluster from a backup
+    /// Creates the data directory of the first node of a new cluster from a backup or an archive
     ///
     /// The directory must be absent or empty. Start other nodes with --join, add them with `millstream cluster add`, and
     /// give them votes with `millstream cluster promote`.
     Restore(RestoreArguments),
+    /// Examines an archive or a backup file, without a running cluster
+    #[command(subcommand)]
+    Archive(ArchiveTool),
 }
 
 #[derive(Debug, Args)]
@@ -77,12 +86,13 @@ pub struct DumpArguments {
 }
 
 /// Runs a tool: prints to stdout and stderr, and returns the exit code.
-pub fn run(world: &World, data_dir: &Path, tool: Tool) -> ExitCode {
+pub fn run(world: &World, data_dir: &Path, store: &StoreArguments, tool: Tool) -> ExitCode {
     let code = match tool {
         Tool::Verify(arguments) => verify(world, data_dir, &arguments),
         Tool::Dump(arguments) => dump(world, data_dir, &arguments),
         Tool::Backup(arguments) => backup(world, data_dir, &arguments),
-        Tool::Restore(arguments) => restore(world, data_dir, arguments),
+        Tool::Restore(arguments) => restore(world, data_dir, store, arguments),
+        Tool::Archive(tool) => archive(world, store, tool),
     };
     ExitCode::from(code)
 }
@@ -139,8 +149,8 @@ fn backup(world: &World, data_dir: &Path, arguments: &BackupArguments) -> u8 {
     }
 }
 
-fn restore(world: &World, data_dir: &Path, arguments: RestoreArguments) -> u8 {
-    match block_on(run_restore(world, data_dir, arguments)).map_err(|error| error.to_string()).flatten() {
+fn restore(world: &World, data_dir: &Path, store: &StoreArguments, arguments: RestoreArguments) -> u8 {
+    match with_progress(|on_progress| run_restore(world, data_dir, arguments, store, on_progress)) {
         Ok(message) => {
             println!("{message}");
             EXIT_OK
@@ -150,6 +160,31 @@ fn restore(world: &World, data_dir: &Path, arguments: RestoreArguments) -> u8 {
             EXIT_FAILED
         }
     }
+}
+
+fn archive(world: &World, store: &StoreArguments, tool: ArchiveTool) -> u8 {
+    match with_progress(|on_progress| run_archive(world, tool, store, on_progress)) {
+        Ok((output, is_fine)) => {
+            // The reader may have closed the pipe.
+            let _ = writeln!(std::io::stdout(), "{output}");
+            if is_fine { EXIT_OK } else { EXIT_DAMAGED }
+        }
+        Err(error) => {
+            eprintln!("millstream-node: {error}");
+            if let ArchiveError::Damaged(_) = error { EXIT_DAMAGED } else { EXIT_FAILED }
+        }
+    }
+}
+
+/// Runs a future, and shows what it reports.
+fn with_progress<T, E: From<ArchiveError>, F: Future<Output = Result<T, E>>>(
+    work: impl FnOnce(OnProgress) -> F,
+) -> Result<T, E> {
+    let progress = Arc::new(Mutex::new(Progress::new()));
+    let shown = progress.clone();
+    let result = block_on(work(Arc::new(move |text| shown.lock().show_text(format_args!("{text}")))));
+    progress.lock().end();
+    result.map_err(ArchiveError::from)?
 }
 
 /// Runs a future. Fails if no runtime can be created.
@@ -221,6 +256,10 @@ impl Progress {
     }
 
     fn show(&mut self, what: &str, done: u64) {
+        self.show_text(format_args!("{what}: {done}"));
+    }
+
+    fn show_text(&mut self, text: std::fmt::Arguments<'_>) {
         let interval = if self.on_terminal { INTERVAL } else { 10 * INTERVAL };
         // The first update comes after one interval, so small directories get none.
         let since = *self.last.get_or_insert_with(Instant::now);
@@ -228,9 +267,8 @@ impl Progress {
             return;
         }
         self.last = Some(Instant::now());
-        let text = format!("{what}: {done}");
         if self.on_terminal {
-            eprint!("\r{text:<60}");
+            eprint!("\r{text}\x1b[K");
             self.shown = true;
         } else {
             eprintln!("{text}");
@@ -239,7 +277,7 @@ impl Progress {
 
     fn end(&mut self) {
         if self.shown {
-            eprint!("\r{:<60}\r", "");
+            eprint!("\r\x1b[K");
         }
     }
 }

@@ -1,16 +1,22 @@
-//! `millstream-node restore`: creates the first node of a new cluster from a backup.
+//! `millstream-node restore`: creates the first node of a new cluster from a backup or an archive.
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use millstream_escape::bytes_as_text;
+use millstream_streams::Overdue;
+use millstream_units::time::{self, Zone};
 
+use super::source::StoreArguments;
+use crate::archive::{ArchiveError, Until};
 use crate::config::{Engine, LogOptions};
-use crate::replica::{self, Restore, Restored};
+use crate::replica::{self, OnProgress, Restore, RestoreError, Restored};
 use crate::world::World;
 
 #[derive(Debug, Args)]
 pub struct RestoreArguments {
-    /// The backup file, as written by `millstream backup` or `millstream-node backup`
+    /// The backup file, as written by `millstream backup` or `millstream-node backup`; or an archive:
+    /// s3://BUCKET/PREFIX or a directory
     pub file: PathBuf,
     /// The node's id in the new cluster
     #[arg(long, env = "MILLSTREAM_NODE_ID", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
@@ -25,35 +31,107 @@ pub struct RestoreArguments {
     /// Restore without users and their passwords, for example if all administrators have lost theirs
     #[arg(long)]
     pub without_users: bool,
+    /// Restore the archive up to the last command before this time, such as 14:05, 10m or 2026-12-26T14:05:30Z [default: its end]
+    #[arg(long, value_name = "TIME")]
+    pub before: Option<String>,
+    /// Restore the archive up to this log index
+    #[arg(long, value_name = "N", conflicts_with = "before")]
+    pub index: Option<u64>,
+    /// The node starts read-only, and no retention, expiry or schedule runs until `millstream cluster release`
+    #[arg(long)]
+    pub hold: bool,
 }
 
-/// Restores a backup into an empty data directory, and returns a message with the next steps, or an error message.
-pub async fn restore(world: &World, data_dir: &Path, arguments: RestoreArguments) -> Result<String, String> {
-    let RestoreArguments { file, node_id, peer_advertise, engine, without_users } = arguments;
-    let engine = match engine {
-        Some(engine) => engine,
-        None => Restore::engine_of(world, &file).map_err(|error| error.to_string())?.unwrap_or_default(),
+/// Streams that the message names.
+const STREAMS_MAX: usize = 10;
+
+/// Restores a backup or an archive into an empty data directory, and returns a message with the next steps.
+pub async fn restore(
+    world: &World,
+    data_dir: &Path,
+    arguments: RestoreArguments,
+    store: &StoreArguments,
+    on_progress: OnProgress,
+) -> Result<String, RestoreError> {
+    let RestoreArguments { file, node_id, peer_advertise, engine, without_users, before, index, hold } = arguments;
+    let before = before.map(|text| time::parse_past(&text, Zone::Local, world.clock.wall_ms())).transpose();
+    let before = before.map_err(|error| ArchiveError::Invalid(format!("--before: {error}")))?;
+    let until = before.map(Until::BeforeTime).or(index.map(Until::Index));
+    let archive = store.archive_at(&file).await?;
+    let engine = match (engine, &archive) {
+        (Some(engine), _) => engine,
+        (None, Some(archive)) => Restore::engine_in(archive).await.unwrap_or_default(),
+        (None, None) => Restore::engine_of(world, &file)?.unwrap_or_default(),
     };
-    let data_dir = data_dir.to_owned();
-    let segment_bytes = LogOptions::default().segment_bytes;
-    let asked = Restore { file, data_dir, node_id, peer_advertise, engine, segment_bytes, with_users: !without_users };
-    let restored = replica::restore(world, &asked).await.map_err(|error| error.to_string())?;
+    let asked = Restore {
+        data_dir: data_dir.to_owned(),
+        node_id,
+        peer_advertise,
+        engine,
+        segment_bytes: LogOptions::default().segment_bytes,
+        with_users: !without_users,
+        is_held: hold,
+    };
+    let restored = match (archive, until) {
+        (Some(archive), _) => {
+            replica::restore_archive(world, archive, until.unwrap_or(Until::End), &asked, on_progress).await?
+        }
+        (None, None) => replica::restore(world, &file, &asked).await?,
+        (None, Some(_)) => {
+            return Err(
+                ArchiveError::Invalid("--before and --index need an archive, not a backup file".to_owned()).into()
+            );
+        }
+    };
     Ok(describe(&asked, &restored))
 }
 
 /// Describes the new node, and the steps that make it a cluster that tolerates failures.
 fn describe(asked: &Restore, restored: &Restored) -> String {
-    let Restore { data_dir, node_id, peer_advertise, engine, .. } = asked;
-    let Restored { cluster_id, log_index, restored_at, rows } = restored;
+    let Restore { data_dir, node_id, peer_advertise, engine, is_held, .. } = asked;
+    let Restored { cluster_id, log_index, unix_ms, restored_at, keys, overdue, digests_compared, damaged_bases } =
+        restored;
     let engine = engine.name();
-    format!(
-        "restored {rows} rows up to log index {log_index} into {}, as node {node_id} of the new cluster {cluster_id}, with \
-         the engine {engine}. Its log begins after index {restored_at}.\n\
-         This node is the only voter: until others are promoted, a write is acknowledged when one disk has it.\n\
-         1. Start it with --node-id {node_id} and --peer-advertise {peer_advertise}.\n\
+    let mut lines = vec![format!(
+        "restored {keys} keys up to log index {log_index} into {}, as node {node_id} of the new cluster {cluster_id}, with \
+         the engine {engine}. Its log begins after index {restored_at}.",
+        data_dir.display()
+    )];
+    let digest = if 0 < *digests_compared { ", and so does the digest of the replayed log" } else { "" };
+    lines.push(format!("The last command is from {}. All checksums match{digest}.", time::format(*unix_ms, Zone::Utc)));
+    lines.extend(damaged_bases.iter().map(|problem| format!("An older base was used, because {problem}.")));
+    lines.extend(describe_overdue(overdue, *is_held));
+    let release = if *is_held { " It serves only reads until `millstream cluster release`." } else { "" };
+    lines.push(format!(
+        "This node is the only voter: until others are promoted, a write is acknowledged when one disk has it.\n\
+         1. Start it with --node-id {node_id} and --peer-advertise {peer_advertise}.{release}\n\
          2. Start each further node with its own id, an empty directory and --join.\n\
          3. For each of them, run `millstream cluster add ID HOST:PORT` and then `millstream cluster promote ID`.\n\
-         4. Check that `millstream cluster status` shows all nodes, and no learner.",
-        data_dir.display()
-    )
+         4. Check that `millstream cluster status` shows all nodes, and no learner."
+    ));
+    lines.join("\n")
+}
+
+fn describe_overdue(Overdue { keys, trimmed, scheduled }: &Overdue, is_held: bool) -> Vec<String> {
+    let mut lines: Vec<_> = trimmed
+        .iter()
+        .take(STREAMS_MAX)
+        .map(|(stream, entries)| {
+            format!("- the retention of {} deletes up to {entries} entries", bytes_as_text(stream.as_bytes()))
+        })
+        .collect();
+    if STREAMS_MAX < trimmed.len() {
+        lines.push(format!("- the retention of {} further streams deletes entries", trimmed.len() - STREAMS_MAX));
+    }
+    lines.extend((0 < *keys).then(|| format!("- {keys} keys, or fields of them, expire")));
+    lines.extend((0 < *scheduled).then(|| format!("- {scheduled} scheduled entries are appended")));
+    if !lines.is_empty() {
+        let when = if is_held {
+            "When the node is released:"
+        } else {
+            "When the node starts, unless you restore with --hold:"
+        };
+        lines.insert(0, when.to_owned());
+    }
+    lines
 }

@@ -6,30 +6,11 @@ use std::sync::Arc;
 
 use super::error::ToolError;
 use crate::config::Engine;
-use crate::storage::{StateDir, StateStore, StoreError};
+use crate::storage::{Scratch, StateDir, StateStore, StoreError};
 use crate::world::{OpenMode, World};
 
 /// Bytes of one copy step: 1 MiB.
 const CHUNK_BYTES: usize = 1 << 20;
-
-/// A temporary directory, removed when it is dropped.
-pub struct Scratch {
-    world: World,
-    path: PathBuf,
-}
-
-impl Scratch {
-    pub(super) fn path(&self) -> &Path {
-        &self.path
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        // If the removal fails, a directory with a unique name stays among the temporary files, which does no harm.
-        let _ = self.world.fs.remove_dir_all(&self.path);
-    }
-}
 
 /// A state opened from its copy. The fields are dropped in order: the engine must close before its files are removed.
 pub(super) struct OpenedState {
@@ -100,7 +81,7 @@ impl StoredState {
     }
 
     pub(super) fn open(&self, world: &World, scratch: Scratch) -> Result<OpenedState, StoreError> {
-        let (directory, store) = StateDir::open(world, &scratch.path, self.engine)?;
+        let (directory, store) = StateDir::open(world, scratch.path(), self.engine)?;
         Ok(OpenedState { store, directory, generation: self.generation, _scratch: scratch })
     }
 }
@@ -137,11 +118,10 @@ fn copy_files(
     if free < needed {
         return Err(ToolError::DiskFull { path: shown, needed, free });
     }
-    let path = parent.join(format!("millstream-scratch-{:016x}", world.random.next_u64()));
-    let scratch = Scratch { world: world.clone(), path };
+    let scratch = Scratch::create(world, &parent).map_err(ToolError::io(format!("{shown} cannot be written")))?;
     let mut copied = 0;
     for (name, _) in files {
-        let (from, to) = (root.join(name), scratch.path.join(name));
+        let (from, to) = (root.join(name), scratch.path().join(name));
         let what = || format!("{} cannot be copied to {}", from.display(), to.display());
         copy(world, &from, &to, |bytes| {
             copied += bytes;

@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicBool;
 
 use tokio::sync::{RwLock, Semaphore, watch};
 
+use super::hold::HoldKind;
 use super::leader::leadership::View;
 use super::read::barrier::ReadIndex;
 use super::state_machine::Raft;
@@ -80,6 +81,15 @@ impl Replica {
     /// Whether the replica takes calls: false once it begins to stop.
     pub fn is_ready(&self) -> bool {
         *self.inner.ready.borrow()
+    }
+
+    /// Why this node accepts no writes; `None` if it does.
+    pub(crate) fn hold(&self) -> Option<HoldKind> {
+        self.inner.shared.hold.kind()
+    }
+
+    pub(crate) fn random(&self) -> u64 {
+        self.inner.shared.world.random.next_u64()
     }
 
     /// Resolves when this node must stop, with the reason for the operator.

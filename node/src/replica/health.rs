@@ -45,6 +45,7 @@ impl Replica {
         let applied = *shared.applied.borrow();
         let lag_max = BEHIND_AFTER_LEASES * shared.config.raft.lease();
         match self.leadership() {
+            _ if shared.hold.is_standby() && applied == 0 => Err(Unhealthy::Behind),
             leadership if !leadership.takes_calls() => Err(Unhealthy::NoLeader),
             Leadership::Follower { .. } if !shared.contact.is_current(applied, lag_max) => Err(Unhealthy::Behind),
             _ => Ok(()),

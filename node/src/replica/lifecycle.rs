@@ -7,11 +7,13 @@ use std::time::Duration;
 use openraft::SnapshotPolicy;
 use tokio::sync::{Semaphore, watch};
 
+use super::archive::{standby, tasks};
 use super::calls::Calls;
 use super::checkpoint::blocks::Uncached;
 use super::checkpoint::{gc, migrate, schedule};
 use super::disk::{compact, pressure, watchdog};
 use super::handle::{Inner, Replica};
+use super::hold::{self, HoldKind};
 use super::integrity::recover::{self, Recovered};
 use super::integrity::{compare, scrub};
 use super::leader::leadership::watch_leadership;
@@ -38,6 +40,8 @@ use crate::world::{StateAccess, World};
 /// How long an orderly stop may take: 60 s.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(60);
 
+/// How long a stopping leader waits for the archive.
+const FLUSH_MAX: Duration = Duration::from_secs(2);
 /// Queries that may read from the store at once. Each takes a thread, and memory for its answer.
 const DISK_READS_MAX: usize = 8;
 
@@ -60,6 +64,9 @@ impl Replica {
         send::prepare_spool(&world, &data_dir.spool_path()).map_err(StartError::Spool)?;
         let recovered = recover::recover(&world, &config, &data_dir, &log).await?;
         let Recovered { state_dir, store, machine, checkpoint } = recovered;
+        let is_empty = checkpoint.is_none() && log.vote().is_none();
+        let hold =
+            hold_at_start(&world, &config, &data_dir, is_empty).map_err(|error| StartError::Store(error.into()))?;
         let options = NetworkOptions::default();
         let raft_config = Arc::new(raft_config(&config)?);
 
@@ -73,6 +80,7 @@ impl Replica {
             store,
             machine,
             checkpoint,
+            hold,
             watch,
         });
         let shared = Subsystems::new(data);
@@ -115,35 +123,45 @@ impl Replica {
             ready,
         };
         let replica = Self { inner: Arc::new(inner) };
-        formation::form_cluster(&replica).await?;
+        if replica.inner.shared.hold.is_standby() {
+            standby::follow_archive(&replica);
+        } else {
+            formation::form_cluster(&replica).await?;
+            replica.start_member_tasks();
+        }
         replica.start_tasks();
         Ok(replica)
     }
 
-    /// Starts everything that runs until the replica stops.
-    fn start_tasks(&self) {
-        let Inner { shared, raft, ready, .. } = &*self.inner;
-        let access: Arc<dyn StateAccess> = shared.data.clone();
-        shared.world.probe.started(Arc::downgrade(&access));
-        bootstrap::abort_with_raft(self);
+    /// Starts the tasks of a member of a cluster, which a standby is not.
+    fn start_member_tasks(&self) {
         bootstrap::register(self);
         join::join_cluster(self);
         bootstrap::create_administrator(self);
-        schedule::schedule_checkpoints(self);
         bootstrap::maintain_membership(self);
         transfer::watch_transfers(self);
         loss::watch_leader(self);
         removed::detect_removal(self);
         other_clusters::detect_other_clusters(self);
+        steps::follow_wall_clocks(self);
+        timers::fire_timers(self);
+        compare::compare_replicas(self);
+        migrate::migrate_store(self);
+        tasks::run_archive(self);
+    }
+
+    /// Starts the tasks that look after the data of this node.
+    fn start_tasks(&self) {
+        let Inner { shared, raft, ready, .. } = &*self.inner;
+        let access: Arc<dyn StateAccess> = shared.data.clone();
+        shared.world.probe.started(Arc::downgrade(&access));
+        bootstrap::abort_with_raft(self);
+        schedule::schedule_checkpoints(self);
         watchdog::watch_disk(self);
         pressure::watch_space(shared, raft, ready.subscribe());
         compact::compact_when_short(shared, ready.subscribe());
-        steps::follow_wall_clocks(self);
-        timers::fire_timers(self);
         bootstrap::stop_serving_on_failure(self);
-        compare::compare_replicas(self);
         scrub::start_scrub(&shared.data, &shared.scrub, ready.subscribe());
-        migrate::migrate_store(self);
         gc::collect_garbage(&shared.checkpoints, ready.subscribe());
     }
 
@@ -166,6 +184,10 @@ impl Replica {
 
     async fn stop(&self) -> io::Result<()> {
         let Inner { shared, raft, ready, .. } = &*self.inner;
+        if shared.hold.kind().is_none() && self.archive().is_some() && self.leads_for().is_some() {
+            // No other node may be left to upload the last second.
+            self.flush_archive(FLUSH_MAX).await;
+        }
         ready.send_replace(false);
         shared.checkpoints.backpressure.end();
         transfer::hand_over(self).await;
@@ -174,6 +196,23 @@ impl Replica {
         }
         shared.checkpoints.write().await.map(drop)
     }
+}
+
+/// Reads the hold of the data directory. Only an empty node becomes a standby, so that a released one can keep its flags.
+fn hold_at_start(world: &World, config: &Config, data_dir: &DataDir, is_empty: bool) -> io::Result<Option<HoldKind>> {
+    if is_empty && config.archive.source.is_some() {
+        hold::store(world, data_dir, Some(HoldKind::Standby))?;
+    }
+    let kind = hold::load(world, data_dir)?;
+    if config.archive.source.is_some() && kind != Some(HoldKind::Standby) {
+        tracing::warn!(
+            "this node does not follow the archive of --standby-of, because it has the data of its own cluster"
+        );
+    }
+    if let Some(kind) = kind {
+        tracing::warn!(hold = kind.name(), "this node accepts no writes until `millstream cluster release`");
+    }
+    Ok(kind)
 }
 
 /// Whether openraft accepts the times of the configuration.

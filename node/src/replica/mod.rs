@@ -12,11 +12,13 @@
 //! subsystem owns its state; [`subsystems`] puts these together; [`state_machine`] and [`handle`] use them; background
 //! tasks work with the handle; [`lifecycle`] starts them all.
 
+mod archive;
 mod calls;
 mod checkpoint;
 mod disk;
 mod handle;
 mod health;
+mod hold;
 mod integrity;
 mod leader;
 mod lifecycle;
@@ -38,8 +40,15 @@ mod time;
 mod users;
 mod write;
 
+pub use archive::history::{History, HistoryEvent};
+pub use archive::progress::ArchiveStatus;
+pub use archive::replay::{OnProgress, Replay, Replayer};
+pub use archive::restore::restore_archive;
+pub(crate) use archive::standby::{Released, promote};
+pub use archive::verify::Verification;
 pub use handle::Replica;
 pub use health::Unhealthy;
+pub use hold::HoldKind;
 pub use integrity::digests::Comparison;
 pub(crate) use integrity::inspect;
 pub use integrity::scrub::ScrubStatus;

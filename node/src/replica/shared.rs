@@ -10,6 +10,7 @@ use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::watch;
 
 use super::checkpoint::blocks::{StoredBlocks, Uncached};
+use super::hold::{Hold, HoldKind};
 use super::integrity::failure::NodeFailure;
 use super::time::cluster_clock::ClusterClock;
 use crate::access::Users;
@@ -26,6 +27,7 @@ pub(crate) struct Shared {
     pub(crate) world: World,
     pub(crate) config: Config,
     pub(crate) clock: ClusterClock,
+    pub(crate) hold: Hold,
     pub(crate) data_dir: DataDir,
     pub(crate) log: LogStore,
     pub(crate) state_dir: Arc<StateDir>,
@@ -96,6 +98,7 @@ pub(crate) struct Parts {
     pub(crate) store: Arc<dyn StateStore>,
     pub(crate) machine: Machine,
     pub(crate) checkpoint: Option<SnapshotMeta>,
+    pub(crate) hold: Option<HoldKind>,
     pub(crate) watch: Arc<Watch>,
 }
 
@@ -108,7 +111,7 @@ impl StateAccess for Shared {
 
 impl Shared {
     pub(crate) fn new(parts: Parts) -> Arc<Self> {
-        let Parts { world, config, data_dir, log, state_dir, store, machine, checkpoint, watch } = parts;
+        let Parts { world, config, data_dir, log, state_dir, store, machine, checkpoint, hold, watch } = parts;
         // The data directory knows the cluster's id even while the state, which is rebuilt, does not.
         let cluster_id: Arc<str> = data_dir.identity().cluster_id.as_deref().unwrap_or_default().into();
         let applied = watch::Sender::new(machine.applied_index());
@@ -120,6 +123,7 @@ impl Shared {
         let blocks = StoredBlocks::new(store).reporting_to(Arc::downgrade(&failure));
         let shared = Arc::new(Self {
             clock: ClusterClock::new(world.clock.clone(), config.raft.lease()),
+            hold: Hold::new(hold),
             world,
             config,
             data_dir,
@@ -140,6 +144,7 @@ impl Shared {
             has_policies,
             failure,
         });
+        shared.clock.set_stopped(hold.is_some());
         shared.refresh_identities();
         shared
     }

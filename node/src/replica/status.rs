@@ -5,8 +5,10 @@ use std::sync::Arc;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
+use super::archive::progress::ArchiveStatus;
 use super::disk::pressure;
 use super::handle::Replica;
+use super::hold::HoldKind;
 use super::integrity::digests::Comparison;
 use super::integrity::scrub::ScrubStatus;
 use super::outcome::Leadership;
@@ -104,6 +106,10 @@ pub struct Status {
     /// The cluster's replicated time minus the time on which the clocks of a majority of the voters agree, in milliseconds.
     /// Positive: the cluster's time is ahead. It is 0 unless this node leads.
     pub cluster_time_offset_ms: i64,
+    /// `None` if this node neither has nor follows an archive.
+    pub archive: Option<ArchiveStatus>,
+    /// Why this node accepts no writes.
+    pub hold: Option<HoldKind>,
 }
 
 impl Status {
@@ -201,6 +207,9 @@ impl Replica {
             engine: shared.config.engine,
             clock_offset_ms: self.clock_offset_ms(),
             cluster_time_offset_ms: self.cluster_time_offset_ms(),
+            archive: (shared.hold.is_standby() || shared.config.archive.store.is_some())
+                .then(|| shared.archive.status(shared.hold.is_standby())),
+            hold: shared.hold.kind(),
         }
     }
 }

@@ -8,6 +8,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use super::archive::progress::Progress;
 use super::checkpoint::write::Checkpoints;
 use super::disk::space::FreeSpace;
 use super::integrity::digests::Digests;
@@ -37,6 +38,7 @@ pub(crate) struct Subsystems {
     pub(crate) feature_levels: FeatureLevels,
     pub(crate) digests: Arc<Digests>,
     pub(crate) scrub: Arc<Scrub>,
+    pub(crate) archive: Progress,
 }
 
 impl Subsystems {
@@ -59,6 +61,7 @@ impl Subsystems {
             feature_levels: FeatureLevels::default(),
             digests: Arc::default(),
             scrub: Arc::default(),
+            archive: Progress::default(),
         })
     }
 

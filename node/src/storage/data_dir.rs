@@ -248,6 +248,12 @@ impl DataDir {
         }
     }
 
+    /// Records durably that the node is the first of a new cluster, whichever cluster its data came from. Blocks on files.
+    pub fn replace_cluster_id(&self, cluster_id: &str) -> Result<(), DataDirError> {
+        self.identity.lock().cluster_id = None;
+        self.set_cluster_id(cluster_id)
+    }
+
     /// Records durably that the node has a log; from now on a missing log is an error. To be called after the log was
     /// opened and before the node promises anything.
     pub fn set_has_log(&self) -> Result<(), DataDirError> {

@@ -24,3 +24,6 @@ impl Logging for FixedLogging {
         Err("this program cannot change its log filter".to_owned())
     }
 }
+
+/// The target of audit records. No filter and no limit on repeated messages applies to them.
+pub const AUDIT_TARGET: &str = "audit";

@@ -24,7 +24,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub use abort::{Abort, ProcessAbort};
 pub use clock::{Clock, SystemClock};
 pub use fs::{File, Fs, OpenMode, RealFs, is_disk_full};
-pub use logging::{FixedLogging, LOG_FILTER, Logging};
+pub use logging::{AUDIT_TARGET, FixedLogging, LOG_FILTER, Logging};
 pub use net::{BoxedIo, Connect, Connection, Incoming, Listen, Net, TcpNet};
 pub use probe::{MARKS, NoProbe, Probe, StateAccess};
 pub use random::{OsRandom, Random};

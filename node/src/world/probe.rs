@@ -75,7 +75,11 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 47] = [
+pub const MARKS: [(&str, &str); 51] = [
+    ("archive_base_deleted", "a base has left the window of the archive"),
+    ("archive_base_uploaded", "a base was uploaded to the archive"),
+    ("archive_gap", "the archive was found to lack log entries"),
+    ("archive_log_uploaded", "log entries were uploaded to the archive"),
     ("asked_again", "a command with an unknown outcome was sent again, and answered"),
     ("back_pressure", "apply waited for a checkpoint"),
     ("blocks_read_ahead", "blocks were loaded on another thread before a command was applied"),

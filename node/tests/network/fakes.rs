@@ -73,6 +73,7 @@ impl Me {
             clocks: None,
             no_readers: false,
             busy: false,
+            archived_index: 0,
             cluster_feature_level: 0,
             feature_level: 0,
         }

@@ -115,6 +115,7 @@ fn start_errors() -> Vec<StartError> {
     all.extend(replica_errors().into_iter().map(StartError::Replica));
     for error in &all {
         match error {
+            StartError::Promotion(_) => {}
             StartError::DataDir(_)
             | StartError::Wal(_)
             | StartError::Replica(_)
@@ -138,6 +139,7 @@ fn restore_errors() -> Vec<RestoreError> {
     all.extend(store_errors().into_iter().map(RestoreError::Store));
     for error in &all {
         match error {
+            RestoreError::Archive(_) => {}
             RestoreError::Backup { .. }
             | RestoreError::NotEmpty { .. }
             | RestoreError::DataDir(_)

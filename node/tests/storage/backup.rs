@@ -37,15 +37,15 @@ pub(super) async fn back_up(client: &Client, path: &Path) -> u64 {
 
 pub(super) fn restore_to(file: &Path, data_dir: PathBuf) -> Result<millstream_node::replica::Restored, String> {
     let asked = Restore {
-        file: file.to_owned(),
         data_dir,
         node_id: 1,
         peer_advertise: peer(1),
         engine: Engine::default(),
         segment_bytes: 1 << 20,
         with_users: true,
+        is_held: false,
     };
-    run(restore(&World::real(), &asked)).map_err(|error| error.to_string())
+    run(restore(&World::real(), file, &asked)).map_err(|error| error.to_string())
 }
 
 #[test]

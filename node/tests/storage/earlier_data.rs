@@ -215,15 +215,15 @@ fn check_directory(release: &Release, name: &str, engine: Engine) {
 fn check_backup(release: &Release) {
     let cluster = Cluster::prepare(1, with_resp);
     let asked = Restore {
-        file: release.fixture("redb.backup"),
         data_dir: cluster.data_dir(1),
         node_id: 1,
         peer_advertise: peer(1),
         engine: Engine::default(),
         segment_bytes: 1 << 20,
         with_users: true,
+        is_held: false,
     };
-    run(restore(&World::real(), &asked)).expect("restored");
+    run(restore(&World::real(), &release.fixture("redb.backup"), &asked)).expect("restored");
     check_content(release, cluster, "redb.txt");
 }
 

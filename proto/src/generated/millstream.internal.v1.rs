@@ -44,6 +44,9 @@ pub struct Envelope {
     /// The sender leads, and commands wait there for a long script or a large command.
     #[prost(bool, tag = "21")]
     pub busy: bool,
+    /// The archive needs no log entry up to this index any more, as far as the sender knows. 0 without an archive.
+    #[prost(uint64, tag = "22")]
+    pub archived_index: u64,
 }
 /// The clocks of a node when it sent a message, in microseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

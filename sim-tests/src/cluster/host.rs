@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_node::config::{
-    CheckOptions, CheckpointOptions, Config, Engine, Limits, LogOptions, RaftTimes, RespOptions, Security,
+    ArchiveOptions, CheckOptions, CheckpointOptions, Config, Engine, Limits, LogOptions, RaftTimes, RespOptions,
+    Security,
 };
 use millstream_node::replica::{self, Restore};
 use millstream_node::server::Server;
@@ -19,7 +20,7 @@ use millstream_node::world::{
 };
 use millstream_streams::{Blocks, Outcome, RowKey, State};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::runtime::RngSeed;
+use tokio::runtime::{RngSeed, Runtime};
 use tokio::sync::Notify;
 
 use crate::clock::NodeClock;
@@ -118,38 +119,49 @@ pub(super) fn config(setup: &SetupPlan, node_id: u64, name: &str, names: &[Strin
         },
         // The simulated network has no untrusted hosts.
         security: Security { insecure: true, ..Security::default() },
+        archive: ArchiveOptions {
+            check_interval: Duration::from_secs(3),
+            object_bytes: 32 << 10,
+            base_log_bytes: 128 << 10,
+            ..ArchiveOptions::default()
+        },
     }
 }
 
-/// Restores a backup on a separate machine. Returns its log index, and its rows of the state.
-pub(super) fn restore(backup: &[u8], time: Time) -> Result<(u64, Vec<(RowKey, Bytes)>), String> {
-    let words = |error: io::Error| error.to_string();
+/// A machine outside the simulated network, with an empty disk.
+pub(super) fn separate_machine(time: Time) -> io::Result<(World, Runtime)> {
     let disk = Disk::new("scratch", Rng::stream(0, "scratch disk"), None);
-    prepare(&disk).map_err(words)?;
-    let file = Path::new(MOUNT).join("backup");
-    disk.mount().open(&file, OpenMode::CreateNew).and_then(|file| file.write_all_at(backup, 0)).map_err(words)?;
+    prepare(&disk)?;
     let world = World {
         fs: Arc::new(disk.mount()),
         clock: Arc::new(NodeClock::new(time.clone())),
         random: Arc::new(SimRandom::new(Rng::stream(0, "scratch identity"))),
         spawn: Arc::new(OneThread(disk.clone())),
-        net: Arc::new(SimNet::new(Faults::default(), Trace::new(time, None).map_err(words)?)),
+        net: Arc::new(SimNet::new(Faults::default(), Trace::new(time, None)?)),
         rpc: Arc::new(NoTap),
         abort: Arc::new(Doom { node: "scratch".into(), disk, stops: Stops::default() }),
         probe: Arc::new(NoProbe),
         logging: Arc::new(FixedLogging),
     };
+    // The log's flusher is a task that sleeps for each sync. With a paused clock, tokio skips that time.
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    Ok((world, runtime.enable_time().start_paused(true).rng_seed(RngSeed::from_bytes(b"restore")).build()?))
+}
+
+/// Restores a backup on a separate machine. Returns its log index, and its rows of the state.
+pub(super) fn restore(backup: &[u8], time: Time) -> Result<(u64, Vec<(RowKey, Bytes)>), String> {
+    let words = |error: io::Error| error.to_string();
+    let (world, runtime) = separate_machine(time).map_err(words)?;
+    let file = Path::new(MOUNT).join("backup");
+    world.fs.open(&file, OpenMode::CreateNew).and_then(|file| file.write_all_at(backup, 0)).map_err(words)?;
     let peer_advertise = format!("scratch:{PEER_PORT}");
     let segment_bytes = SetupPlan::default().segment_bytes;
     let (data_dir, engine) = (data_dir(), Engine::Memory);
-    let asked = Restore { file, data_dir, node_id: 1, peer_advertise, engine, segment_bytes, with_users: true };
-    // The log's flusher is a task that sleeps for each sync. With a paused clock, tokio skips that time.
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let seed = RngSeed::from_bytes(b"restore");
-    let runtime = runtime.enable_time().start_paused(true).rng_seed(seed).build().map_err(words)?;
-    let restored = runtime.block_on(replica::restore(&world, &asked));
+    let asked =
+        Restore { data_dir, node_id: 1, peer_advertise, engine, segment_bytes, with_users: true, is_held: false };
+    let restored = runtime.block_on(replica::restore(&world, &file, &asked));
     let log_index = restored.map_err(|error| error.to_string())?.log_index;
-    let rows: Vec<_> = SnapshotFile::open(&world, &asked.file).and_then(Iterator::collect).map_err(words)?;
+    let rows: Vec<_> = SnapshotFile::open(&world, &file).and_then(Iterator::collect).map_err(words)?;
     let of_state = |(key, value): (Vec<u8>, _)| Some((RowKey::from_bytes(key.strip_prefix(&[STATE_ROW])?), value));
     Ok((log_index, rows.into_iter().filter_map(of_state).collect()))
 }

@@ -73,15 +73,15 @@ fn with_backup(engine: Engine, seed: u64, backup: &[u8], is_there: bool) -> Mach
 
 fn try_restore(machine: &Machine) -> Result<(), String> {
     let restore_to = Restore {
-        file: BACKUP.into(),
         data_dir: DATA.into(),
         node_id: 1,
         peer_advertise: "n1:7421".into(),
         engine: machine.engine,
         segment_bytes: options().segment_bytes,
         with_users: true,
+        is_held: false,
     };
-    run(restore(&machine.world(), &restore_to)).map(drop).map_err(|error| error.to_string())
+    run(restore(&machine.world(), BACKUP.as_ref(), &restore_to)).map(drop).map_err(|error| error.to_string())
 }
 
 /// The expected content after a restore.

@@ -7,6 +7,7 @@
 //!
 //! The log behind a checkpoint is kept up to a number of bytes for followers that fall behind, and up to a larger
 //! number while a node is being sent a snapshot or catches up after one: it would need another snapshot otherwise.
+//! The larger number also applies to entries that the archive lacks.
 //!
 //! While less than twice the reserve of disk space is free, a checkpoint is due every second if there is anything new.
 //! Then the log is purged until one and a half times the reserve is free; log that followers need, until half of it is
@@ -134,13 +135,21 @@ fn purgeable(shared: &Subsystems, floor: Option<u64>) -> Option<u64> {
         bytes.max(options.segment_bytes)
     };
     let reserve_bytes = options.reserve_bytes;
-    let bytes_kept = options.bytes_kept.min(beside(reserve_bytes.saturating_add(reserve_bytes / 2)));
+    let bytes_beside_reserve = beside(reserve_bytes.saturating_add(reserve_bytes / 2));
+    let bytes_kept = options.bytes_kept.min(bytes_beside_reserve);
     let bytes_kept_for_transfer = options.bytes_kept_for_transfer.min(beside(reserve_bytes / 2));
     let wanted = kept(bytes_kept).max(by_entries);
     let needed = floor.into_iter().chain(shared.outgoing.needs_log_from()).min().map(|index| index + 1);
     let next = match needed {
         Some(needed) => next_kept(wanted, needed, kept(bytes_kept_for_transfer)),
         None => wanted,
+    };
+    // Unlike followers, the archive must not take the reserve, because writes would then wait for it.
+    let next = match shared.config.archive.store.is_some() && !millstream_streams::mutant!(LogNotKeptForArchive) {
+        true => {
+            next_kept(next, shared.archive.index() + 1, kept(options.bytes_kept_for_transfer.min(bytes_beside_reserve)))
+        }
+        false => next,
     };
     // Entries that the checkpoint does not cover are never purged.
     next.min(covered + 1).checked_sub(1).filter(|index| first <= *index)

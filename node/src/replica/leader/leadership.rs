@@ -33,6 +33,8 @@ pub(crate) fn leadership_of(shared: &Subsystems, raft: &Raft) -> Leadership {
     let contact = &shared.contact;
     let lease = shared.config.raft.lease();
     match metrics.current_leader {
+        // A standby answers all calls by itself.
+        _ if shared.hold.is_standby() => Leadership::Leader { term: metrics.current_term },
         _ if metrics.state == ServerState::Leader => match contact.leads(&metrics, lease) {
             true => Leadership::Leader { term: metrics.current_term },
             false => Leadership::NoLeader,

@@ -32,6 +32,7 @@ impl PeerContext for Identity {
             silent_members: self.0.contact.silent_members(),
             clocks: Some(self.0.clock.clocks_for(to)),
             busy: self.0.busy.is_busy(),
+            archived_index: self.0.archive.index(),
         }
     }
 
@@ -104,6 +105,7 @@ impl PeerContext for Identity {
                 self.0.free_space.note(envelope.from, envelope.no_room);
                 self.0.contact.note(envelope.from, envelope.lost_quorum);
                 self.0.contact.note_silent_members(envelope.from, &envelope.silent_members);
+                self.0.archive.advance(envelope.archived_index);
                 if envelope.busy {
                     self.0.busy.note_leader();
                 }

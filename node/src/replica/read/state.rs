@@ -21,6 +21,12 @@ impl Replica {
         self.inner.shared.note_read();
         let index = match freshness {
             Freshness::Local { min_applied_index } => min_applied_index,
+            // A standby has no newer state to wait for, but an empty one is not the state of the cluster.
+            Freshness::Linearizable if self.inner.shared.hold.is_standby() => match *self.inner.shared.applied.borrow()
+            {
+                0 => return Err(Unavailable::NotReady),
+                applied => applied,
+            },
             Freshness::Linearizable if millstream_streams::mutant!(StaleReads) => 0,
             Freshness::Linearizable => self.inner.read_index.get().await?,
         };

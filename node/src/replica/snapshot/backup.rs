@@ -9,24 +9,27 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millstream_streams::Overdue;
+use millstream_streams::limits::DATABASES;
 use millstream_streams::rows::NewCluster;
 use openraft::storage::RaftLogStorage;
 use tokio::sync::OwnedMutexGuard;
 
+use super::install::{fill, restore_state, why_not_restored};
 use super::restored_index::restored_index;
+use super::send;
+use crate::archive::ArchiveError;
 use crate::config::Engine;
 use crate::network::SnapshotBytes;
 use crate::replica::checkpoint::rows;
 use crate::replica::handle::Replica;
+use crate::replica::hold::{self, HoldKind};
 use crate::replica::outcome::{Freshness, Unavailable};
 use crate::storage::{
-    Batch, DataDir, DataDirError, Restoring, SnapshotFile, StateDir, StoreError, Wal, WalError, WalOptions,
+    Batch, DataDir, DataDirError, Restoring, SnapshotFile, StateDir, StateStore, StoreError, Wal, WalError, WalOptions,
 };
-use crate::types::{LogId, Membership, PeerNode, StoredMembership, Vote};
+use crate::types::{LogId, Membership, PeerNode, SnapshotMeta, StoredMembership, Vote};
 use crate::world::World;
-
-/// Bytes of rows written in one commit: 4 MiB.
-const BATCH_BYTES: usize = 4 << 20;
 
 /// A backup, which can be read while this lives.
 pub struct Backup {
@@ -83,11 +86,9 @@ impl Replica {
     }
 }
 
-/// How to create a node from a backup.
+/// How to create a node from a backup or an archive.
 #[derive(Debug, Clone)]
 pub struct Restore {
-    /// The backup.
-    pub file: PathBuf,
     /// The data directory of the node: absent or empty. An empty one is not replaced, since it may be a mount point.
     pub data_dir: PathBuf,
     /// The node's id in the new cluster.
@@ -99,6 +100,8 @@ pub struct Restore {
     pub segment_bytes: u64,
     /// Whether the new cluster gets the users of the old one.
     pub with_users: bool,
+    /// The node accepts no writes, and its clock stands still, until it is released.
+    pub is_held: bool,
 }
 
 impl Restore {
@@ -124,8 +127,16 @@ pub struct Restored {
     pub log_index: u64,
     /// The log of the new cluster begins after this index.
     pub restored_at: u64,
-    /// Number of rows of the state.
-    pub rows: u64,
+    /// The time of the last command, in milliseconds since the Unix epoch.
+    pub unix_ms: u64,
+    /// The number of streams and other keys.
+    pub keys: u64,
+    /// What the node deletes or appends as soon as its clock runs.
+    pub overdue: Overdue,
+    /// For an archive: how often the digest was found equal to that of the old cluster.
+    pub digests_compared: u64,
+    /// For an archive: why newer bases were not used.
+    pub damaged_bases: Vec<String>,
 }
 
 /// Why a backup was not restored. Each message says what to do.
@@ -137,6 +148,8 @@ pub enum RestoreError {
         path = path.display()
     )]
     Backup { path: PathBuf, problem: String },
+    #[error(transparent)]
+    Archive(#[from] ArchiveError),
     /// The data directory is not empty.
     #[error("{} is not empty: give the node an empty directory, or remove that one", path.display())]
     NotEmpty { path: PathBuf },
@@ -161,38 +174,70 @@ pub enum RestoreError {
 
 /// Creates the data directory of the first node of a new cluster from a backup. It is built elsewhere and renamed at
 /// the end, so a crash never leaves an incomplete node.
-pub async fn restore(world: &World, restore: &Restore) -> Result<Restored, RestoreError> {
-    let backup = |problem: io::Error| RestoreError::Backup { path: restore.file.clone(), problem: problem.to_string() };
+pub async fn restore(world: &World, file: &Path, restore: &Restore) -> Result<Restored, RestoreError> {
+    let backup = |problem: io::Error| RestoreError::Backup { path: file.to_owned(), problem: problem.to_string() };
     let target = &restore.data_dir;
     let not_empty = || RestoreError::NotEmpty { path: target.clone() };
     if !Restoring::is_possible(world, target)? {
         return Err(not_empty());
     }
     // Reads the whole file first, so that nothing is created from a damaged backup.
-    let covered = verify(world, &restore.file).map_err(backup)?;
-    let (Some(backup_log_id), _) = rows::decode_coverage(&covered).map_err(io::Error::other).map_err(backup)? else {
+    let covered = verify(world, file).map_err(backup)?;
+    let (Some(backup_log_id), last_membership) =
+        rows::decode_coverage(&covered).map_err(io::Error::other).map_err(backup)?
+    else {
         return Err(backup(io::Error::other("its cluster has no log entry")));
     };
 
     let restoring = Restoring::begin(world, target)?.ok_or_else(not_empty)?;
-    let cluster_id = format!("{:016x}{:016x}", world.random.next_u64(), world.random.next_u64());
-    let restored_at = restored_index(backup_log_id.index, world.clock.wall_ms(), world.random.next_u64());
-    let last_log_id = LogId { index: restored_at, ..backup_log_id };
-    let rows = {
+    let restored = {
         let data_dir = DataDir::open(world, restoring.path(), restore.node_id)?;
-        data_dir.set_cluster_id(&cluster_id)?;
-        seed_log(world, &data_dir, restore.segment_bytes, last_log_id).await?;
-        let membership = Membership::from(std::collections::BTreeMap::from([(
-            restore.node_id,
-            PeerNode { peer_address: restore.peer_advertise.clone() },
-        )]));
-        let membership = StoredMembership::new(Some(last_log_id), membership);
-        let coverage = rows::encode_coverage(Some(&last_log_id), &membership);
-        let new_cluster = NewCluster::new(&cluster_id, restored_at, restore.with_users);
-        seed_state(world, restore, &data_dir, new_cluster, coverage)?
+        let (state_dir, store) = StateDir::open(world, &data_dir.state_path(), restore.engine)?;
+        // This node is the only member of a new cluster. An empty store needs one step.
+        state_dir.allow_packs()?;
+        store.migrate()?;
+        let meta = SnapshotMeta { last_log_id: Some(backup_log_id), last_membership };
+        fill(world, &*store, &meta, file).map_err(StoreError::Io)?;
+        begin_cluster(world, &data_dir, &*store, restore, backup_log_id.index).await?
     };
     restoring.finish()?;
-    Ok(Restored { cluster_id, log_index: backup_log_id.index, restored_at, rows })
+    Ok(restored)
+}
+
+/// Turns the state in `store`, which is that of another cluster at `log_index`, into that of a new cluster with one node. Replaces
+/// the log. It can be repeated after a crash.
+pub(in crate::replica) async fn begin_cluster(
+    world: &World,
+    data_dir: &DataDir,
+    store: &dyn StateStore,
+    restore: &Restore,
+    log_index: u64,
+) -> Result<Restored, RestoreError> {
+    let corrupt = |what| StoreError::Corrupt { what };
+    let covered = send::coverage(store).map_err(StoreError::Io)?.last_log_id;
+    let covered = covered.ok_or_else(|| corrupt("it covers no log entry".to_owned()))?;
+    let cluster_id = format!("{:016x}{:016x}", world.random.next_u64(), world.random.next_u64());
+    let restored_at = restored_index(log_index.max(covered.index), world.clock.wall_ms(), world.random.next_u64());
+    let last_log_id = LogId { index: restored_at, ..covered };
+    data_dir.replace_cluster_id(&cluster_id)?;
+    seed_log(world, data_dir, restore.segment_bytes, last_log_id).await?;
+
+    let node = PeerNode { peer_address: restore.peer_advertise.clone() };
+    let membership = Membership::from(std::collections::BTreeMap::from([(restore.node_id, node)]));
+    let coverage = rows::encode_coverage(Some(&last_log_id), &StoredMembership::new(Some(last_log_id), membership));
+    convert_rows(store, NewCluster::new(&cluster_id, restored_at, restore.with_users), coverage)?;
+    let state = restore_state(store).map_err(|error| corrupt(why_not_restored(error)))?;
+    hold::store(world, data_dir, restore.is_held.then_some(HoldKind::Held)).map_err(StoreError::Io)?;
+    Ok(Restored {
+        cluster_id,
+        log_index,
+        unix_ms: state.unix_ms(),
+        restored_at,
+        keys: (0..DATABASES).map(|db| state.key_count(db) as u64).sum(),
+        overdue: state.overdue(world.clock.wall_ms()),
+        digests_compared: 0,
+        damaged_bases: Vec::new(),
+    })
 }
 
 /// Reads the whole backup, and returns its coverage row.
@@ -215,10 +260,13 @@ async fn seed_log(
     segment_bytes: u64,
     last_log_id: LogId,
 ) -> Result<(), RestoreError> {
-    let wal = Wal::open(world, &data_dir.wal_path(), WalOptions { segment_bytes, ..WalOptions::default() })?;
-    let mut log = wal.group(0);
     let wal_path = data_dir.wal_path();
     let io = |source| RestoreError::Io { path: wal_path.clone(), source };
+    if world.fs.exists(&wal_path).map_err(io)? {
+        world.fs.remove_dir_all(&wal_path).map_err(io)?;
+    }
+    let wal = Wal::open(world, &wal_path, WalOptions { segment_bytes, ..WalOptions::default() })?;
+    let mut log = wal.group(0);
     let leader_id = last_log_id.committed_leader_id();
     log.save_vote(&Vote::new(leader_id.term, leader_id.node_id)).await.map_err(io)?;
     log.purge(last_log_id).await.map_err(io)?;
@@ -227,47 +275,19 @@ async fn seed_log(
     Ok(())
 }
 
-fn seed_state(
-    world: &World,
-    restore: &Restore,
-    data_dir: &DataDir,
-    mut new_cluster: NewCluster,
-    coverage: Bytes,
-) -> Result<u64, RestoreError> {
-    let backup = |problem: io::Error| RestoreError::Backup { path: restore.file.clone(), problem: problem.to_string() };
-    let (state_dir, store) = StateDir::open(world, &data_dir.state_path(), restore.engine)?;
-    // This node is the only member of a new cluster. An empty store needs one step.
-    state_dir.allow_packs()?;
-    store.migrate()?;
-    let mut batch = Batch::new();
-    let mut bytes = 0;
-    let mut rows = 0;
-    for row in SnapshotFile::open(world, &restore.file).map_err(backup)? {
-        let (key, value) = row.map_err(backup)?;
-        if key == rows::COVERAGE {
-            continue;
-        }
-        let value = match rows::from_core_key(&key) {
-            Some(core_key) => {
-                new_cluster.convert(&core_key, value).map_err(|error| backup(io::Error::other(error.to_string())))?
-            }
-            None => Some(value),
-        };
-        let Some(value) = value else { continue };
-        rows += 1;
-        bytes += key.len() + value.len();
-        batch.push((key, Some(value)));
-        if BATCH_BYTES <= bytes {
-            store.commit(std::mem::take(&mut batch))?;
-            bytes = 0;
+/// Changes the rows that belong to the old cluster, in one commit.
+fn convert_rows(store: &dyn StateStore, mut new_cluster: NewCluster, coverage: Bytes) -> Result<(), StoreError> {
+    let mut batch: Batch = vec![(rows::COVERAGE.to_vec(), Some(coverage))];
+    let (start, end) = rows::index_range();
+    for row in store.scan(&start, &end) {
+        let (key, value) = row?;
+        let Some(core_key) = rows::from_core_key(&key) else { continue };
+        let converted = new_cluster.convert(&core_key, value.clone());
+        let converted = converted.map_err(|error| StoreError::Corrupt { what: error.to_string() })?;
+        if converted != Some(value) {
+            batch.push((key, converted));
         }
     }
-    for (key, value) in new_cluster.finish() {
-        rows += 1;
-        batch.push((rows::core_key(&key), Some(value)));
-    }
-    // Written last: without this row the store holds no state.
-    batch.push((rows::COVERAGE.to_vec(), Some(coverage)));
-    store.commit(batch)?;
-    Ok(rows)
+    batch.extend(new_cluster.finish().map(|(key, value)| (rows::core_key(&key), Some(value))));
+    store.commit(batch)
 }

@@ -148,6 +148,7 @@ impl PeerContext for Stateless {
             silent_members: Vec::new(),
             clocks: None,
             busy: false,
+            archived_index: 0,
             no_readers: false,
             cluster_feature_level: 0,
             feature_level: FEATURE_LEVEL,

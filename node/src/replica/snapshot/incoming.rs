@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use millstream_streams::State;
 use openraft::storage::Snapshot;
 use tokio::sync::watch;
 
@@ -17,7 +18,8 @@ use crate::network::{Reception, SnapshotOffer, SnapshotSink};
 use crate::replica::handle::Replica;
 use crate::replica::state_machine::Raft;
 use crate::replica::subsystems::Subsystems;
-use crate::types::Vote;
+use crate::storage::NextGeneration;
+use crate::types::{SnapshotMeta, Vote};
 use crate::world::spawn;
 
 /// Decides whether the bytes of an offered snapshot are needed.
@@ -97,12 +99,23 @@ async fn build_and_install(
     let job = shared.clone();
     let expected = meta.clone();
     let built = shared.world.blocking(move || build_generation(&job, &expected, &sink.path())).await;
-    let (next, state) = built.map_err(|error| error.to_string())?;
+    let built = built.map_err(|error| error.to_string())?;
     tracing::info!(
         index = meta.last_log_id.map_or(0, |id| id.index),
         built_ms = started.elapsed().as_millis(),
         "installing a snapshot"
     );
+    install_built(shared, raft, vote, meta, built).await
+}
+
+/// Passes a prepared generation and its state to openraft.
+pub(in crate::replica) async fn install_built(
+    shared: &Subsystems,
+    raft: &Raft,
+    vote: Vote,
+    meta: SnapshotMeta,
+    (next, state): (NextGeneration, State),
+) -> Result<Vote, String> {
     // These locks are taken here, so that openraft's worker waits neither for a checkpoint nor for a copy. While they
     // are held no checkpoint is written, so apply must not wait for one.
     let checkpoints = &shared.checkpoints;

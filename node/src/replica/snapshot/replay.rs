@@ -103,7 +103,7 @@ pub(crate) async fn replay_to_file(
     let log_index = last.index;
     let term = last.leader_id.term;
     let length = send::copy_all(world, &*store, engine, path)?;
-    Ok(Some(Replayed { log_index, term, unconfirmed, clock_ms: state.time_offset().to_unix(state.clock_ms()), length }))
+    Ok(Some(Replayed { log_index, term, unconfirmed, clock_ms: state.unix_ms(), length }))
 }
 
 /// Stores the changes of the state, and frees their memory.

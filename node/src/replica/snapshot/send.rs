@@ -354,7 +354,7 @@ impl SnapshotSource for Announced {
 }
 
 /// Stops this node if copying has found damage, but not if the copy could not be written.
-fn not_copied(shared: &Shared, error: StoreError) -> io::Error {
+pub(in crate::replica) fn not_copied(shared: &Shared, error: StoreError) -> io::Error {
     if matches!(error, StoreError::Corrupt { .. }) {
         shared.failure.store_failed(&error);
     }
@@ -362,7 +362,7 @@ fn not_copied(shared: &Shared, error: StoreError) -> io::Error {
 }
 
 /// Fails if the state store is corrupt: no other node may get a copy.
-fn check_sound(shared: &Shared) -> io::Result<()> {
+pub(in crate::replica) fn check_sound(shared: &Shared) -> io::Result<()> {
     if shared.failure.is_corrupt() {
         return Err(io::Error::other("the state store of this node is corrupt: ask another node"));
     }
@@ -370,7 +370,7 @@ fn check_sound(shared: &Shared) -> io::Result<()> {
 }
 
 /// The coverage of the checkpoint in the store.
-fn coverage(store: &dyn StateStore) -> io::Result<SnapshotMeta> {
+pub(in crate::replica) fn coverage(store: &dyn StateStore) -> io::Result<SnapshotMeta> {
     let row = store.get(rows::COVERAGE).map_err(io::Error::other)?;
     let row = row.ok_or_else(|| io::Error::other("no checkpoint has been written yet"))?;
     let (last_log_id, last_membership) = rows::decode_coverage(&row).map_err(io::Error::other)?;
@@ -403,7 +403,7 @@ pub(super) fn copy_all(world: &World, store: &dyn StateStore, engine: Engine, pa
 }
 
 /// Copies all rows but bodies and garbage. Returns the bodies that these rows name, with their numbers of entries.
-fn copy_index(
+pub(in crate::replica) fn copy_index(
     world: &World,
     store: &dyn StateStore,
     engine: Engine,
@@ -446,10 +446,14 @@ fn copy_bodies(
             writer.row(key, value)
         })?;
         if block.is_none() {
-            return Err(StoreError::Corrupt { what: format!("block {body:?} is named, but it is not there") });
+            return Err(missing_body(body));
         }
     }
     Ok(writer.finish()?)
+}
+
+pub(in crate::replica) fn missing_body(body: BlockKey) -> StoreError {
+    StoreError::Corrupt { what: format!("block {body:?} is named, but it is not there") }
 }
 
 #[cfg(test)]

@@ -33,6 +33,8 @@ struct Known {
     peers: BTreeMap<NodeId, Option<Peer>>,
     /// The last result of [`ClusterClock::unique_unix_us`], by the state's clock.
     unique_us: i64,
+    /// The node is held, so the time is that of the last command.
+    is_stopped: bool,
 }
 
 /// The last message of another node.
@@ -69,6 +71,11 @@ impl ClusterClock {
     /// `lease` is the time within which a majority answers a leader.
     pub(crate) fn new(clock: Arc<dyn Clock>, lease: Duration) -> Self {
         Self { clock, age_us_max: 2 * duration_us(lease), known: Mutex::default() }
+    }
+
+    /// Stops the clock of a node that has not started it, or allows it to be started.
+    pub(crate) fn set_stopped(&self, is_stopped: bool) {
+        self.known.lock().is_stopped = is_stopped;
     }
 
     fn monotonic_us(&self) -> i64 {
@@ -182,7 +189,9 @@ impl ClusterClock {
 
     /// The state's clock, continued to the present. Until this node has learned it, its wall clock gives an estimate.
     pub(crate) fn now_us(&self, state: &State) -> u64 {
-        let now_us = match self.known.lock().lead_us {
+        let known = self.known.lock();
+        let now_us = match known.lead_us {
+            _ if known.is_stopped => 0,
             Some(lead_us) => self.monotonic_us() + lead_us,
             None => duration_us(self.clock.wall()) - offset_us(state.time_offset()),
         };

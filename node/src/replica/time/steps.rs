@@ -75,6 +75,9 @@ impl Replica {
     /// Boxed, because a proposal calls it, and it makes a proposal.
     fn correct_time(&self) -> BoxFuture<'_, Result<(), Unavailable>> {
         Box::pin(async move {
+            if self.inner.shared.hold.kind().is_some() {
+                return Ok(());
+            }
             let correct = async {
                 let _only_one = self.inner.time_change.lock().await;
                 self.start_clock().await?;

@@ -145,6 +145,9 @@ impl Replica {
         if !*inner.ready.borrow() {
             return Err(Unavailable::NotReady);
         }
+        if !inner.shared.hold.permits(command) {
+            return Ok(Committed::refused(Refusal::Held));
+        }
         let arrived = inner.shared.config.traces.as_ref().map(|_| inner.shared.world.clock.monotonic());
         let probe = &*inner.shared.world.probe;
         let growth = command.growth();

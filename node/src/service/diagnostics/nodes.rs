@@ -19,6 +19,8 @@ pub(crate) struct ClusterView {
     /// Empty until known.
     pub(crate) cluster_id: String,
     pub(crate) committed_index: u64,
+    /// By how many milliseconds the archive is behind; `None` without one.
+    pub(crate) archive_lag_ms: Option<u64>,
     /// Why clients should not use this node.
     pub(crate) problem: Option<String>,
     pub(crate) nodes: Vec<NodeView>,
@@ -73,6 +75,7 @@ impl Service {
             nodes: join_all(nodes.collect::<Vec<_>>()).await,
             cluster_id: status.cluster_id.to_string(),
             committed_index: status.committed_index,
+            archive_lag_ms: status.archive.as_ref().map(|archive| archive.lag.as_millis() as u64),
             problem: self.replica.health().err().map(|problem| problem.to_string()),
         })
     }

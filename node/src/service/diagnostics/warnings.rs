@@ -36,6 +36,11 @@ fn warnings(status: &Status) -> Vec<String> {
         }
     }
     warnings.extend(lack_of_tolerance(status));
+    let problems = status.archive.iter().flat_map(|archive| &archive.problems);
+    warnings.extend(problems.map(|problem| format!("The archive needs attention: {problem}.")));
+    if let Some(hold) = status.hold {
+        warnings.push(format!("This node ({}) accepts no writes until \"millstream cluster release\".", hold.name()));
+    }
     if status.comparison.disputed.is_some() {
         warnings.push("The states of the nodes differ, and no majority agrees.".to_owned());
     }
@@ -116,6 +121,8 @@ mod tests {
             engine: Engine::Sled,
             clock_offset_ms: 0,
             cluster_time_offset_ms: 0,
+            archive: None,
+            hold: None,
         }
     }
 

@@ -1,0 +1,51 @@
+//! The flags for the archive and for a standby.
+
+use std::time::Duration;
+
+use clap::Args;
+use millstream_node::config::ArchiveOptions;
+use millstream_node::offline::{ARCHIVE_HEADING, StoreArguments};
+use millstream_objects::Encryption;
+
+/// A shorter window would make bases all the time.
+const WINDOW_MIN: Duration = Duration::from_secs(10);
+
+#[derive(Args)]
+pub(crate) struct ArchiveArguments {
+    /// Where the cluster keeps its continuous backup: s3://BUCKET/PREFIX, or a directory that all nodes share
+    #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE", value_name = "LOCATION")]
+    archive: Option<String>,
+    /// How much of the past can be restored; older objects are deleted
+    #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE_WINDOW", value_name = "TIME", default_value = "7d", value_parser = window)]
+    archive_window: Duration,
+    /// Server-side encryption of new objects: s3, kms or kms:KEY [default: that of the bucket]
+    #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE_ENCRYPTION", value_name = "KIND")]
+    archive_encryption: Option<Encryption>,
+    /// Makes a node without data a standby: it follows this archive and serves only reads, until `millstream cluster release`
+    #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_STANDBY_OF", value_name = "LOCATION")]
+    standby_of: Option<String>,
+    #[command(flatten)]
+    pub(crate) store: StoreArguments,
+}
+
+fn window(text: &str) -> Result<Duration, String> {
+    let window = millstream_units::duration::parse(text).map_err(|error| error.to_string())?;
+    if window < WINDOW_MIN { Err(format!("must be at least {}s", WINDOW_MIN.as_secs())) } else { Ok(window) }
+}
+
+impl ArchiveArguments {
+    /// Fails with a message for the operator.
+    pub(super) fn options(&self) -> Result<ArchiveOptions, String> {
+        let open = |flag: &str, location: &Option<String>, encryption| {
+            let store = location.as_ref().map(|location| self.store.open(location, encryption));
+            store.transpose().map_err(|problem| format!("{flag}: {problem}"))
+        };
+        Ok(ArchiveOptions {
+            store: open("--archive", &self.archive, self.archive_encryption.clone())?,
+            source: open("--standby-of", &self.standby_of, None)?,
+            source_cluster: self.store.source_cluster.clone(),
+            window: self.archive_window,
+            ..ArchiveOptions::default()
+        })
+    }
+}

@@ -1,0 +1,49 @@
+//! The options of the archive and of a standby.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_objects::ObjectStore;
+
+#[derive(Debug, Clone)]
+pub struct ArchiveOptions {
+    /// Where the cluster keeps its archive. `None`: it has none. All nodes must have the same.
+    pub store: Option<Arc<dyn ObjectStore>>,
+    /// The archive that this node follows as a standby, if it starts without data or is a standby already.
+    pub source: Option<Arc<dyn ObjectStore>>,
+    /// The cluster in that archive. `None`: the only one.
+    pub source_cluster: Option<String>,
+    /// Every point of this much of the past can be restored: 7 days.
+    pub window: Duration,
+    /// Time between two uploads of the log: 1 s. A shorter one loses less with a site, and costs more requests.
+    pub interval: Duration,
+    /// Time between two listings that check the archive and delete what has left the window: 5 minutes.
+    pub check_interval: Duration,
+    /// An object ends when its content has this many bytes before compression: 8 MiB.
+    pub object_bytes: usize,
+    /// A base is due when the log after the last one is larger than that base, and has this many bytes in the store: 256 MiB. That
+    /// bounds the replay of a restore.
+    pub base_log_bytes: u64,
+}
+
+impl ArchiveOptions {
+    /// A base is also due after this time, if anything has changed. Deleted data stays at most this long beyond the window.
+    pub(crate) fn base_interval(&self) -> Duration {
+        (self.window / 2).min(Duration::from_secs(24 * 3_600))
+    }
+}
+
+impl Default for ArchiveOptions {
+    fn default() -> Self {
+        Self {
+            store: None,
+            source: None,
+            source_cluster: None,
+            window: Duration::from_secs(7 * 24 * 3_600),
+            interval: Duration::from_secs(1),
+            check_interval: Duration::from_secs(300),
+            object_bytes: 8 << 20,
+            base_log_bytes: 256 << 20,
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! `millstream-node archive`: examines an archive or a backup file without a running cluster.
+
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use serde_json::{Value, json};
+
+use super::source::StoreArguments;
+use crate::archive::{ArchiveError, Point, Window};
+use crate::config::Engine;
+use crate::replica::{self, OnProgress, Replayer, Restore, RestoreError, Verification};
+use crate::storage::{Scratch, StoreError};
+use crate::world::World;
+
+#[derive(Debug, Subcommand)]
+pub enum ArchiveTool {
+    /// Lists the points that can be restored. Exit code: 1 if there is a gap or a missing object
+    Status {
+        /// s3://BUCKET/PREFIX or a directory
+        source: PathBuf,
+        /// Print the result as JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Restores an archive or a backup file into a temporary directory. Exit code: 1 if it is damaged
+    Verify {
+        /// s3://BUCKET/PREFIX, a directory, or a backup file
+        source: PathBuf,
+        /// Check all bases and the whole log, and not only the newest base and the log after it
+        #[arg(long)]
+        all: bool,
+        /// Directory for the temporary state [default: the system's temporary directory]
+        #[arg(long)]
+        scratch: Option<PathBuf>,
+        /// Print the result as JSON
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+/// Returns the output, and whether it names no problem.
+pub(super) async fn run(
+    world: &World,
+    tool: ArchiveTool,
+    store: &StoreArguments,
+    on_progress: OnProgress,
+) -> Result<(String, bool), ArchiveError> {
+    let output = |is_json: bool, json: Value, text: String| if is_json { json.to_string() } else { text };
+    match tool {
+        ArchiveTool::Status { source, json } => {
+            let absent = || ArchiveError::Invalid(format!("{} is no directory and no URL", source.display()));
+            let content = store.archive_at(&source).await?.ok_or_else(absent)?.content().await?;
+            let size = millstream_units::size::format(content.bytes);
+            let mut text = format!("cluster {}: {size}, bases: {}", content.cluster_id, content.bases);
+            text.extend(content.windows.iter().map(|window| format!("\ncan be restored {window}")));
+            text.extend(content.problems.iter().map(|problem| format!("\nproblem: {problem}")));
+            Ok((output(json, json!(content), text), content.problems.is_empty()))
+        }
+        ArchiveTool::Verify { source, all, scratch, json } => {
+            let scratch = scratch.unwrap_or_else(std::env::temp_dir);
+            let verified = match store.archive_at(&source).await? {
+                Some(archive) => Replayer::temporary(world, archive, &scratch, on_progress)?.verify(all, None).await?,
+                None => verify_file(world, &source, &scratch).await?,
+            };
+            let text = match verified.log_entries {
+                0 => format!("restored {}; all checksums match", verified.window.last),
+                _ => format!(
+                    "restored {}; all checksums and {} digests match",
+                    verified.window, verified.digests_compared
+                ),
+            };
+            Ok((output(json, json!(verified), text), true))
+        }
+    }
+}
+
+async fn verify_file(world: &World, file: &Path, scratch: &Path) -> Result<Verification, ArchiveError> {
+    if !world.fs.exists(file)? {
+        return Err(ArchiveError::Invalid(format!("{} does not exist", file.display())));
+    }
+    let scratch = Scratch::create(world, scratch)?;
+    let restore = Restore {
+        data_dir: scratch.path().join("node"),
+        node_id: 1,
+        peer_advertise: String::new(),
+        engine: Engine::Redb,
+        segment_bytes: 1 << 20,
+        with_users: true,
+        is_held: true,
+    };
+    let restored = replica::restore(world, file, &restore).await.map_err(|error| match error {
+        RestoreError::Backup { .. } => ArchiveError::Damaged(error.to_string()),
+        RestoreError::Store(StoreError::Corrupt { what }) => ArchiveError::Damaged(what),
+        error => ArchiveError::local(error),
+    })?;
+    let point = Point { log_index: restored.log_index, unix_ms: restored.unix_ms };
+    Ok(Verification { window: Window { first: point, last: point }, log_entries: 0, digests_compared: 0 })
+}

@@ -1,0 +1,50 @@
+//! Proves that an archive can be restored, by doing so in a temporary directory.
+
+use serde::Serialize;
+
+use super::replay::{Replayer, no_base};
+use crate::archive::{ArchiveError, Until, Window};
+
+/// The result of a successful check.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub struct Verification {
+    /// The points that were restored.
+    pub window: Window,
+    pub log_entries: u64,
+    /// How often the digest was found equal to that of the cluster.
+    pub digests_compared: u64,
+}
+
+impl Replayer {
+    /// Restores the newest base, or with `all` each base, and the log up to the next one. `end` is the last index that the cluster
+    /// has archived, if that is known.
+    ///
+    /// # Errors
+    ///
+    /// [`ArchiveError::Damaged`] for the first damage.
+    pub async fn verify(&self, all: bool, end: Option<u64>) -> Result<Verification, ArchiveError> {
+        let listed = self.archive.bases().await?;
+        let mut bases = [listed.complete, listed.damaged].concat();
+        bases.sort_by_key(|base| base.id.point.log_index);
+        let bases = &bases[if all { 0 } else { bases.len().saturating_sub(1) }..];
+        let first = bases.first().ok_or_else(no_base)?.id.point;
+        let mut window = Window { first, last: first };
+        let mut digests_compared = 0;
+        let mut digest = None;
+        for (position, base) in bases.iter().enumerate() {
+            let replay = self.load(base).await?;
+            if digest.is_some_and(|digest| digest != replay.state.digest()) {
+                let problem = format!("the base at {} has another digest than the log before it gives", base.id.point);
+                return Err(ArchiveError::Damaged(problem));
+            }
+            let next = bases.get(position + 1).map(|next| next.id.point.log_index);
+            let last = next.or(end).map(|last| last.max(base.id.point.log_index));
+            let replay = replay.advance(last.map_or(Until::End, Until::Index), last.unwrap_or(0)).await?;
+            digests_compared += replay.digests_compared + u64::from(digest.is_some());
+            digest = Some(replay.state.digest());
+            window.last = replay.point();
+            self.discard(replay).await;
+        }
+        Ok(Verification { window, log_entries: window.last.log_index - first.log_index, digests_compared })
+    }
+}
