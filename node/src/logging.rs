@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use millstream_node::world::{LOG_FILTER, Logging};
+use millstream_node::world::{AUDIT_TARGET, LOG_FILTER, Logging};
 use parking_lot::{Mutex, MutexGuard};
 use tracing::callsite::Identifier;
 use tracing::field::{Field, Visit};
-use tracing::{Event, Metadata};
-use tracing_subscriber::filter::FilterExt;
+use tracing::{Event, Level, Metadata};
+use tracing_subscriber::filter::{FilterExt, Targets};
 use tracing_subscriber::layer::{Context, Filter, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
@@ -42,7 +42,8 @@ pub(crate) fn start(format: LogFormat) -> Arc<dyn Logging> {
         }
         LogFormat::Json => lines.json().flatten_event(true).boxed(),
     };
-    tracing_subscriber::registry().with(lines.with_filter(filter.and(Omitting(repeats.clone())))).init();
+    let audit = Targets::new().with_target(AUDIT_TARGET, Level::INFO);
+    tracing_subscriber::registry().with(lines.with_filter(filter.or(audit).and(Omitting(repeats.clone())))).init();
     tokio::spawn(async move {
         loop {
             tokio::time::sleep(PERIOD).await;
@@ -127,7 +128,8 @@ impl<S> Filter<S> for Omitting {
     }
 
     fn event_enabled(&self, event: &Event<'_>, _: &Context<'_, S>) -> bool {
-        self.0.admits(event.metadata().callsite(), |text| event.record(&mut Message(text)))
+        event.metadata().target() == AUDIT_TARGET
+            || self.0.admits(event.metadata().callsite(), |text| event.record(&mut Message(text)))
     }
 }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join};
 use hyper::server::conn::http2::Builder;
 use hyper_util::rt::TokioExecutor;
 use tokio::sync::watch;
@@ -212,7 +212,7 @@ impl Server {
             tokio::select! {
                 biased;
                 _ = stopped.wait_for(|stop| *stop) => {}
-                () = background.register_redis_address() => {}
+                _ = join(background.register_redis_address(), background.archive_audit_log()) => {}
             }
         });
         let commands = Arc::new(LeaderCalls(service.clone()));

@@ -24,4 +24,4 @@ mod users;
 pub(crate) use log::{Refused, RefusedBecause, RefusedIn};
 pub(crate) use node::Access;
 pub(crate) use rules::{channels_text, hash, hex, patterns_text, unrestricted, user_text};
-pub(crate) use users::{Account, Caller, Denied, Users};
+pub(crate) use users::{Account, Caller, Denied, Origin, Users};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -244,7 +245,12 @@ impl Users {
         if must_authenticate || !self.default.is_open() {
             return Err(Denied::NotAuthenticated);
         }
-        Ok(Caller { account: self.default.clone(), is_anonymous: true, users_at: self.changed_at })
+        Ok(Caller {
+            account: self.default.clone(),
+            is_anonymous: true,
+            users_at: self.changed_at,
+            origin: Origin::default(),
+        })
     }
 
     /// Checks a password.
@@ -255,7 +261,12 @@ impl Users {
         if !is_right && !account.user.no_password {
             return Err(Denied::WrongPassword);
         }
-        Ok(Caller { account: account.clone(), is_anonymous: false, users_at: self.changed_at })
+        Ok(Caller {
+            account: account.clone(),
+            is_anonymous: false,
+            users_at: self.changed_at,
+            origin: Origin::default(),
+        })
     }
 }
 
@@ -267,6 +278,15 @@ pub(crate) struct Caller {
     pub(crate) is_anonymous: bool,
     /// The change of the users as of which the permissions are known.
     pub(crate) users_at: u64,
+    pub(crate) origin: Origin,
+}
+
+/// How a client is connected, for the audit log.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Origin {
+    /// `grpc`, `redis`, `console` or `script`.
+    pub(crate) protocol: &'static str,
+    pub(crate) address: Option<SocketAddr>,
 }
 
 impl Caller {
@@ -287,17 +307,17 @@ impl Caller {
                 channels: Vec::new(),
                 is_unrestricted: false,
             };
-            Self { account: Arc::new(account), is_anonymous: false, users_at: users.changed_at }
+            Self { account: Arc::new(account), is_anonymous: false, users_at: users.changed_at, origin: self.origin }
         })
     }
 
     /// The same caller with its current permissions. An error if the user was deleted or disabled.
     pub(crate) fn current(&self, users: &Users) -> Result<Self, Denied> {
         if self.is_anonymous {
-            return users.anonymous(false);
+            return users.anonymous(false).map(|caller| Self { origin: self.origin, ..caller });
         }
         let account = self.account_in(users).filter(|account| account.user.enabled).ok_or(Denied::NotAuthenticated)?;
-        Ok(Self { account: account.clone(), is_anonymous: false, users_at: users.changed_at })
+        Ok(Self { account: account.clone(), is_anonymous: false, users_at: users.changed_at, origin: self.origin })
     }
 
     /// Whether the user was deleted, even if a new one has its name. False if `users` are older than the caller.

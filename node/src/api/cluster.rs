@@ -24,7 +24,7 @@ use super::parse;
 use crate::access::Caller;
 use crate::network::{MemberChange, MembersChanged, VOTERS_WAIT_MAX};
 use crate::replica::{self, Replica, Role};
-use crate::service::Service;
+use crate::service::{Action, Service};
 use crate::transport::grpc::Handler;
 use crate::world::spawn;
 
@@ -115,6 +115,9 @@ pub(super) fn backups(service: Service) -> Handler {
     Arc::new(move |request, _| {
         let service = service.clone();
         let backup = tower::service_fn(move |request: Request<Bytes>| {
+            if let Ok(caller) = super::credentials::of(&request) {
+                service.audit(&caller, Action::administrative("cluster|backup", ""));
+            }
             let parts = decode(request.into_inner()).map(|pb::BackupRequest {}| begin_backup(service.replica.clone()));
             let encoded = parts.map(|parts| parts.map(|part| part.map(|part| part.encode_to_vec())));
             ready(encoded.map(Response::new).map_err(Status::from))

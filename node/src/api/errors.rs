@@ -13,6 +13,7 @@ use prost::Message;
 use tonic::{Code, Status};
 
 use crate::access::Denied;
+use crate::archive::ArchiveError;
 use crate::replica::{BackupError, LeaderHint, MembershipError, Unavailable};
 use crate::service::Error;
 
@@ -204,6 +205,8 @@ impl From<Error> for ApiError {
             Error::Denied(denied) => denied.into(),
             Error::Unavailable(unavailable) => unavailable.into(),
             Error::Storage(error) => error.into(),
+            Error::Archive(error @ ArchiveError::Unavailable(_)) => Self::new(ErrorReason::NotReady, error.to_string()),
+            Error::Archive(error) => Self::invalid("archive", error.to_string()),
             Error::Internal(problem) => Self::stopped(problem),
         }
     }

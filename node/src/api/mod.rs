@@ -1,6 +1,6 @@
 //! The gRPC API.
 //!
-//! - [`streams`], [`groups`], [`delivery`], [`diagnostics`], [`batch`], [`sessions`], [`cluster`]: a file for each service,
+//! - [`streams`], [`groups`], [`delivery`], [`diagnostics`], [`batch`], [`sessions`], [`cluster`], [`archive`]: a file for each service,
 //!   with the conversions of its messages. [`consume`]: the streaming call of deliveries.
 //! - [`call`]: the one handler for all calls that are one command or query of the state machine.
 //! - [`parse`], [`response`]: parts of requests and responses. [`codec`]: their bytes.
@@ -9,6 +9,7 @@
 //! - [`users`]: the service for users.
 //! - [`health`]: the health service, `grpc.health.v1`.
 
+mod archive;
 mod batch;
 mod call;
 mod cluster;
@@ -32,8 +33,8 @@ mod users;
 
 use std::sync::Arc;
 
-use millstream_proto::admin::v1::cluster_service_server;
 use millstream_proto::admin::v1::user_service_server::{self, UserServiceServer};
+use millstream_proto::admin::v1::{archive_service_server, cluster_service_server};
 use millstream_proto::v1::{
     batch_service_server, consumer_group_service_server, delivery_service_server, diagnostics_service_server,
     session_service_server, stream_service_server,
@@ -74,6 +75,7 @@ pub(crate) fn handler(service: Service, stopping: watch::Receiver<bool>) -> Resu
             .with_service_name(batch_service_server::SERVICE_NAME)
             .with_service_name(session_service_server::SERVICE_NAME)
             .with_service_name(cluster_service_server::SERVICE_NAME)
+            .with_service_name(archive_service_server::SERVICE_NAME)
             .with_service_name(user_service_server::SERVICE_NAME)
             .with_service_name(health::SERVICE_NAME)
             .with_service_name(tonic_reflection::pb::v1::server_reflection_server::SERVICE_NAME)
@@ -91,6 +93,7 @@ pub(crate) fn handler(service: Service, stopping: watch::Receiver<bool>) -> Resu
         .rpcs(session_service_server::SERVICE_NAME, sessions::RPCS)
         .method(cluster::BACKUP, cluster::backups(api.service.clone()))
         .rpcs(cluster_service_server::SERVICE_NAME, cluster::RPCS)
+        .method(archive_service_server::SERVICE_NAME, archive::handler(&api.service))
         .server(UserServiceServer::from_arc(api))
         .public_server(health)
         .public_server(reflection_v1)

@@ -24,7 +24,7 @@ use super::call::{Api, Rpc, Rpcs};
 use super::codec::BytesCodec;
 use super::credentials;
 use super::errors::{ApiError, explain_unreadable};
-use crate::access::Caller;
+use crate::access::{Caller, Origin};
 use crate::replica::{Leadership, Unavailable};
 use crate::transport::grpc::{self, Handler, ResponseFuture};
 use crate::world::Connection;
@@ -70,7 +70,7 @@ impl Router {
         self
     }
 
-    /// Adds a method that is not unary. It must precede the other methods of its service.
+    /// Adds a method that is not unary, or a whole service of such methods. A method must precede the other methods of its service.
     pub(super) fn method(mut self, path: &'static str, handler: Handler) -> Self {
         self.routes.push((path, Route::Server(handler)));
         self
@@ -139,15 +139,16 @@ impl Router {
         if let Some(unavailable) = self.refuse_forwarded(request.headers()) {
             return Err(unavailable.into());
         }
+        let origin = Origin { protocol: "grpc", address: connection.peer };
         if let Some(caller) = credentials::caller(&self.api.service, &request, connection) {
-            return Ok(handle(caller, request, connection));
+            return Ok(handle(Caller { origin, ..caller }, request, connection));
         }
         let caller = credentials::check_again(self.api.service.clone(), &request, connection);
         // The call may outlive the borrowed connection.
         let connection = Connection { peer: connection.peer, ..Connection::default() };
         Ok(Box::pin(async move {
             match caller.await {
-                Ok(caller) => handle(caller, request, &connection).await,
+                Ok(caller) => handle(Caller { origin, ..caller }, request, &connection).await,
                 Err(denied) => Ok(Status::from(ApiError::from(denied)).into_http()),
             }
         }))

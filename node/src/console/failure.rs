@@ -71,6 +71,7 @@ impl From<service::Error> for Failure {
             service::Error::Refused(refusal) => return refusal.into(),
             service::Error::Denied(denied) => return denied.into(),
             service::Error::Internal(problem) => return Self::internal(problem),
+            service::Error::Archive(error) => sentence(error.to_string()),
             service::Error::Storage(error) => format!("The store cannot be read: {error}."),
             service::Error::Unavailable(Unavailable::NoLeader | Unavailable::NotLeader(_)) => {
                 "The cluster has no leader. Nothing was changed; try again in a moment.".to_owned()

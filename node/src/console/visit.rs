@@ -14,7 +14,7 @@ use super::frame::{self, Frame};
 use super::parameters::Parameters;
 use super::sessions::Sessions;
 use super::{links, text};
-use crate::service::{Caller, Service};
+use crate::service::{Caller, Origin, Service};
 
 /// How long a page waits for a read barrier. It then shows the state of this node, with a warning.
 const BARRIER_TIME_MAX: Duration = Duration::from_millis(250);
@@ -63,6 +63,8 @@ impl Console {
             let next = uri.path_and_query().map_or("/", |next| next.as_str());
             return Redirect::to(&links::to("/login", &[("next", next)])).into_response();
         };
+        let caller =
+            Caller { origin: Origin { protocol: "console", address: request.extensions().get().copied() }, ..caller };
         let parameters = parameters(&uri);
         let count = parameters.text("count").parse().unwrap_or(0);
         let (leader_id, term) = self.service.leader_and_term();

@@ -48,7 +48,7 @@ pub(crate) fn outcome_of(reply: &Resp) -> metrics::Outcome {
 /// The error for a command that failed. The code shows whether it may have been executed: only after UNKNOWN.
 pub(crate) fn failed(error: &Error) -> Resp {
     Resp::Error(match error {
-        Error::Refused(refusal @ (Refusal::WrongType { .. } | Refusal::OutOfMemory)) => {
+        Error::Refused(refusal @ (Refusal::WrongType { .. } | Refusal::OutOfMemory | Refusal::Held)) => {
             return encode::refused(refusal);
         }
         Error::Refused(refusal) => format!("ERR {refusal}"),
@@ -72,6 +72,7 @@ pub(crate) fn failed(error: &Error) -> Resp {
             Unavailable::Overloaded { .. } => "TRYAGAIN too many calls are under way; nothing was done".into(),
         },
         Error::Storage(error) => format!("ERR the store cannot be read: {error}"),
+        Error::Archive(error) => format!("ERR {error}"),
         Error::Internal(problem) => format!("ERR {problem}; this is a fault of the program, please report it"),
     })
 }

@@ -41,19 +41,26 @@ impl Service {
     /// [`execute`](Self::execute) without a request id, perhaps in one log entry with the commands of other callers.
     pub(crate) async fn execute_coalesced(&self, caller: &Caller, command: &Command) -> Result<Committed> {
         let measured = self.measure(command.name());
+        let audited = self.begin_audit(caller, std::slice::from_ref(command));
+        let result = self.coalesce(caller, command).await;
+        audited.end(&result);
+        measured.end(result)
+    }
+
+    async fn coalesce(&self, caller: &Caller, command: &Command) -> Result<Committed> {
         // Boxed, so that the future of a command that shares an entry stays small.
         let alone = || self.execute_alone(caller, command).boxed();
-        let Some(bytes) = bytes_in_shared_entry(command) else { return measured.end(alone().await) };
+        let Some(bytes) = bytes_in_shared_entry(command) else { return alone().await };
         let in_progress = self.coalesce_queue.begin();
         if in_progress.is_alone {
-            return measured.end(alone().await);
+            return alone().await;
         }
         let (result, outcome) = oneshot::channel();
         if self.coalesce_queue.push(Queued { caller: caller.clone(), command: command.clone(), bytes, result }) {
             // In a task, because the other commands must continue if this caller is cancelled.
             spawn(self.clone().execute_queued());
         }
-        measured.end(outcome.await.unwrap_or(Err(Unavailable::Stopped.into())))
+        outcome.await.unwrap_or(Err(Unavailable::Stopped.into()))
     }
 
     async fn execute_queued(self) {

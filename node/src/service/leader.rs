@@ -124,6 +124,7 @@ fn to_executed(result: Result<Option<Committed>>) -> Executed {
         // Permissions are checked by the node that has the client.
         Err(Error::Denied(denied)) => Err(Unavailable::CommitUnknown(denied.to_string())),
         Err(Error::Storage(error)) => Err(Unavailable::CommitUnknown(error.to_string())),
+        Err(Error::Archive(error)) => Err(Unavailable::CommitUnknown(error.to_string())),
         Err(Error::Internal(problem)) => Err(Unavailable::CommitUnknown(problem.into())),
     }
 }

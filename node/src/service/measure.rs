@@ -114,6 +114,6 @@ fn outcome(error: &Error) -> Outcome {
     match error {
         Error::Refused(_) | Error::Denied(_) => Outcome::Refused,
         Error::Unavailable(Unavailable::CommitUnknown(_) | Unavailable::Stopped) => Outcome::Unknown,
-        Error::Unavailable(_) | Error::Storage(_) | Error::Internal(_) => Outcome::Unavailable,
+        Error::Unavailable(_) | Error::Storage(_) | Error::Archive(_) | Error::Internal(_) => Outcome::Unavailable,
     }
 }

@@ -4,8 +4,10 @@
 //! changed since. The change is sent once: the client can safely repeat it.
 
 use millstream_proto::admin::v1 as admin;
+use millstream_streams::Refusal;
 use millstream_streams::redis::CommandSpec;
 
+use super::audit_log::{Action, Effect};
 use super::{Service, remote_calls_max};
 use crate::access::{Caller, Denied};
 use crate::network::{ChangeOutcome, MemberChange, MembersChanged, MembershipError, PeerError, VOTERS_WAIT_MAX};
@@ -31,6 +33,7 @@ impl Service {
                 Leadership::Follower { leader } => self.change_members_at(leader, change, users_at).await,
                 Leadership::NoLeader => Err(Unavailable::NoLeader.into()),
             };
+            self.audit_change(caller, change, &outcome);
             let min_applied_index = match outcome? {
                 ChangeOutcome::Changed(changed) => return Ok(changed),
                 ChangeOutcome::UsersChanged(changed_at) => changed_at,
@@ -42,6 +45,20 @@ impl Service {
         }
     }
 
+    fn audit_change(&self, caller: &Caller, change: &MemberChange, outcome: &Result<ChangeOutcome, MembershipError>) {
+        let effect = match outcome {
+            Ok(ChangeOutcome::Changed(_)) => Effect::Done(None),
+            Err(MembershipError::Unavailable(Unavailable::CommitUnknown(_))) => Effect::Unknown,
+            _ => return,
+        };
+        let detail = match change {
+            MemberChange::AddLearner { node_id, peer_address } => format!("add {node_id} at {peer_address}"),
+            MemberChange::ChangeVoters { add, remove, .. } => format!("promote {add:?}, remove {remove:?}"),
+            MemberChange::TransferLeader { node_id } => format!("transfer to {node_id}"),
+        };
+        self.audit_as(caller.name(), caller.origin, Action::administrative("cluster|members", detail), effect);
+    }
+
     /// Makes a change if this node leads, and the users have not changed after the log index `users_at`.
     pub(super) async fn change_members_here(
         &self,
@@ -49,6 +66,9 @@ impl Service {
         users_at: u64,
     ) -> Result<ChangeOutcome, MembershipError> {
         let replica = &self.replica;
+        if replica.hold().is_some() {
+            return Err(MembershipError::Refused { node_id: self.node_id(), problem: Refusal::Held.to_string() });
+        }
         // A new leader may not have applied the last change of the users yet.
         replica.read_barrier(Freshness::Linearizable).await?;
         let changed_at = replica.users_changed_at();

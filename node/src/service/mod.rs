@@ -12,10 +12,15 @@
 //!   clients.
 //! - [`users`] authenticates callers and changes the users.
 //! - [`membership`] changes the members, on the leader or through it.
+//! - [`audit`] records destructive and administrative commands. [`archive`] and [`recover`] read the archive.
 //! - [`measure`] counts the calls.
 //! - [`consumer_times`] keeps the times of group reads that found nothing.
 //! - [`diagnostics`] explains entries and groups, and reads for the console. [`login`] keeps the users of browsers.
 
+mod archive;
+mod audit;
+mod audit_log;
+mod audit_rules;
 mod coalesce;
 mod coalesce_queue;
 mod consumer_times;
@@ -32,6 +37,7 @@ mod query;
 mod questions;
 mod read;
 mod read_group;
+mod recover;
 mod redis_address;
 mod routing;
 mod script_queue;
@@ -50,14 +56,17 @@ use millstream_streams::{BlockError, ClusterLimit, Refusal};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use self::audit_log::AuditLog;
 use crate::access::Access;
-pub(crate) use crate::access::{Caller, Denied};
+pub(crate) use crate::access::{Caller, Denied, Origin};
+use crate::archive::ArchiveError;
 use crate::config::{Limits, RaftTimes};
 use crate::metrics::Metrics;
 pub(crate) use crate::replica::Unavailable;
 use crate::replica::{Committed, Freshness, LeaderHint, Leadership, Replica};
 use crate::transport::Tls;
 use crate::watch::Full;
+pub(crate) use audit_log::Action;
 use coalesce_queue::CoalesceQueue;
 pub(crate) use diagnostics::{Amount, ClusterView, Examined, Explanation, NodeView, Report, words};
 use diagnostics::{LetterCounts, ReportCache, Trends};
@@ -67,6 +76,7 @@ pub(crate) use login::Login;
 pub(crate) use measure::operations;
 pub(crate) use query::Answered;
 use questions::Followers;
+pub(crate) use recover::Recovery;
 use script_queue::Scripts;
 pub(crate) use scripts::SCRIPTS_DISABLED;
 use sessions::Sessions;
@@ -87,6 +97,8 @@ pub(crate) enum Error {
     Unavailable(Unavailable),
     /// The state store cannot be read.
     Storage(BlockError),
+    /// The archive cannot be read, or lacks what is needed.
+    Archive(ArchiveError),
     /// A fault of the program.
     Internal(&'static str),
 }
@@ -114,6 +126,12 @@ impl From<Unavailable> for Error {
 impl From<BlockError> for Error {
     fn from(error: BlockError) -> Self {
         Self::Storage(error)
+    }
+}
+
+impl From<ArchiveError> for Error {
+    fn from(error: ArchiveError) -> Self {
+        Self::Archive(error)
     }
 }
 
@@ -161,6 +179,9 @@ pub(crate) struct Service {
     reports: Arc<ReportCache>,
     trends: Arc<Trends>,
     letter_counts: Arc<LetterCounts>,
+    audit_log: Arc<AuditLog>,
+    /// Held while this node replays the archive, which takes as much memory as its own state.
+    replaying: Arc<tokio::sync::Mutex<()>>,
     /// The TLS settings of the ports.
     certificates: Arc<[Arc<Tls>]>,
 }
@@ -176,6 +197,8 @@ impl Service {
         let blocked = replica.config().resp.wait.max(outcome);
         let timeouts = Timeouts { leader: Duration::ZERO, answer: limits.call_time_max, outcome, blocked };
         Self {
+            audit_log: Arc::new(AuditLog::new(replica.config().archive.store.is_some())),
+            replaying: Arc::default(),
             replica,
             limits,
             access: Arc::new(access),

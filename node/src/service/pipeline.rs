@@ -11,7 +11,9 @@ impl Service {
     /// caller must execute the others again. If the entry as a whole is refused, the commands may still succeed one by one.
     pub(crate) async fn execute_pipeline(&self, caller: &Caller, commands: Vec<Command>) -> Result<Vec<Committed>> {
         let measured = self.measure_pipeline(&commands);
+        let audited = self.begin_audit(caller, &commands);
         let result = self.execute_together(caller, commands).await;
+        audited.end_all(result.as_deref());
         measured.end(&result);
         result
     }

@@ -1060,6 +1060,7 @@ async fn health_and_reflection_are_served() {
         "grpc.health.v1.Health",
         "grpc.reflection.v1.ServerReflection",
         "grpc.reflection.v1alpha.ServerReflection",
+        "millstream.admin.v1.ArchiveService",
         "millstream.admin.v1.ClusterService",
         "millstream.admin.v1.UserService",
         "millstream.v1.BatchService",

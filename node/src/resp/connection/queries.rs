@@ -133,7 +133,9 @@ impl Connection {
                 self.server.service.replica.now_ms_of(state)
             };
             let mut keys = operation.commands.iter().flat_map(Command::keys);
-            state.may_have_expired(now_ms) && keys.any(|key| state.has_expired_data(key, now_ms))
+            state.may_have_expired(now_ms)
+                && keys.any(|key| state.has_expired_data(key, now_ms))
+                && self.server.service.replica.hold().is_none()
         })
     }
 

@@ -132,6 +132,9 @@ impl Connection {
 
     /// Updates the user as other connections see it. If it was deleted, the connection ends after the current reply.
     pub(crate) fn publish_user(&mut self) {
+        if let Ok(caller) = &mut self.caller {
+            caller.origin = self.client.origin();
+        }
         self.client.with_info(|info| info.caller = self.caller.as_ref().ok().cloned());
         // After the info, so that either this or `Clients::close_deleted` notices a deletion during a login.
         let users = self.server.service.replica.users();

@@ -20,7 +20,7 @@ use millstream_streams::redis::describe;
 use millstream_streams::redis::dispatch;
 use millstream_streams::redis::encode;
 use millstream_streams::redis::glob;
-use millstream_streams::redis::local::{self, ConfigCommand, Local};
+use millstream_streams::redis::local::{self, ClientCommand, ConfigCommand, Local};
 use millstream_streams::redis::{Resp, Version};
 use millstream_streams::{DEFAULT_DB, WriteValues};
 use tokio::time::Instant;
@@ -31,6 +31,7 @@ pub(super) use self::info::offer_info_to_scripts;
 use crate::resp::connection::{Connection, Replies};
 use crate::resp::errors;
 use crate::resp::server::clients::Blocked;
+use crate::service::Action;
 
 /// The shortest and the longest pause between two checks of WAIT.
 const CHECK_PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -113,7 +114,11 @@ impl Connection {
             Local::Command(subcommand) => describe::answer(subcommand, arguments),
             Local::Client(subcommand) => self.client_command(subcommand, &mut left).transpose()?,
         };
-        Some(answered.unwrap_or_else(|ErrorReply(text)| Resp::Error(text)))
+        let reply = answered.unwrap_or_else(|ErrorReply(text)| Resp::Error(text));
+        if let (Some(action), Ok(caller), false) = (audited(local, arguments), &self.caller, reply.is_error()) {
+            self.server.service.audit(caller, action);
+        }
+        Some(reply)
     }
 
     async fn hello(&mut self, found: &'static CommandSpec, left: &mut Arguments<'_>) -> Parsed<Resp> {
@@ -251,5 +256,18 @@ fn timeout(left: &mut Arguments<'_>) -> Parsed<Option<Duration>> {
         Err(_) => Err(ErrorReply::err("timeout is negative")),
         Ok(0) => Ok(None),
         Ok(ms) => Ok(Some(Duration::from_millis(ms))),
+    }
+}
+
+/// What the audit log records of a request that the node has answered by itself.
+fn audited(local: Local, arguments: &[Bytes]) -> Option<Action> {
+    let words =
+        |step| arguments.iter().step_by(step).map(|word| String::from_utf8_lossy(word)).collect::<Vec<_>>().join(" ");
+    match local {
+        // Only the names, because a value may be a secret.
+        Local::Config(ConfigCommand::Set) => Some(Action::administrative("config|set", words(2))),
+        Local::Config(ConfigCommand::ResetStat) => Some(Action::administrative("config|resetstat", "")),
+        Local::Client(ClientCommand::Kill) => Some(Action::administrative("client|kill", words(1))),
+        _ => None,
     }
 }

@@ -15,7 +15,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::time::Instant;
 
-use crate::access::{Caller, Users};
+use crate::access::{Caller, Origin, Users};
 
 /// Replies of this many bytes wait for each other while the clients hold much memory.
 pub(crate) const LARGE_REPLY_BYTES: usize = 256 << 10;
@@ -333,6 +333,10 @@ impl Client {
 
     pub(crate) fn peer_ip(&self) -> Option<IpAddr> {
         self.peer.map(|peer| peer.ip())
+    }
+
+    pub(crate) fn origin(&self) -> Origin {
+        Origin { protocol: "redis", address: self.peer }
     }
 
     pub(crate) fn local_address(&self) -> String {

@@ -36,7 +36,9 @@ impl Service {
         command: &Command,
     ) -> Result<Committed> {
         let measured = self.measure(command.name());
+        let audited = self.begin_audit(caller, std::slice::from_ref(command));
         let result = self.execute_permitted(request, caller, command).await;
+        audited.end(&result);
         if let Err(Error::Refused(refusal @ Refusal::LimitReached { limit, .. })) = &result {
             self.note_refusal(*limit, caller.name(), &refusal.to_string());
         }

@@ -1,5 +1,7 @@
 //! Executes the calls of one script.
 
+use std::cell::RefCell;
+
 use bytes::Bytes;
 use millstream_scripts::{Abort, CallFlags, Host};
 use millstream_streams::redis::arguments::{ErrorReply, Parsed};
@@ -12,6 +14,7 @@ use super::stopwatch::Stopwatch;
 use crate::access::{Access, Account, Denied, RefusedIn};
 use crate::config::Limits;
 use crate::replica::Sandbox;
+use crate::service::audit_log::Action;
 use crate::service::script_queue::Info;
 
 /// The bytes of a reply before the upgrade, when it must fit into one log entry beside the effects.
@@ -23,6 +26,8 @@ pub(super) struct Node<'a> {
     pub(super) access: &'a Access,
     pub(super) limits: &'a Limits,
     pub(super) info: Option<&'a Info>,
+    /// What the scripts of the round have done that the audit log records, with their users.
+    pub(super) actions: &'a RefCell<Vec<(String, Action)>>,
 }
 
 pub(super) struct ScriptHost<'h, 'r, 'a, 'c> {
@@ -132,10 +137,14 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
 
     /// Adds the size of the returned entries to `entry_bytes`, and stops a script that has reached a limit.
     fn execute_command(&mut self, command: &Command, entry_bytes: &mut u64) -> Result<Executed, Abort> {
+        let action = Action::of(command, &|key| self.calls.state().key_summary(key));
         let (outcome, entries) = self.calls.execute(command).map_err(|error| {
             self.failure = Some(error);
             Abort("ERR the store cannot be read".to_owned())
         })?;
+        if let Some(action) = action.and_then(|action| action.with_reply(outcome.as_ref().ok()?)) {
+            self.node.actions.borrow_mut().push((self.account.user.name.clone(), action));
+        }
         match command.reached_limit(&outcome, false, false) {
             Some(limit @ Refusal::LimitReached { .. }) => return Err(aborted(&limit)),
             Some(limit) => self.limit_reached(&limit.to_string())?,

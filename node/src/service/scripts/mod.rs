@@ -9,6 +9,7 @@ mod host;
 mod round;
 mod stopwatch;
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use millstream_streams::{Refusal, Tried};
@@ -17,8 +18,10 @@ use tokio::sync::oneshot;
 use self::host::Node;
 use self::round::Round;
 pub(crate) use self::round::SCRIPTS_DISABLED;
+use super::audit_log::Effect;
 use super::script_queue::{Info, ScriptRequest, Waiting};
 use super::{Error, Result, Service};
+use crate::access::Origin;
 use crate::network::Execute;
 use crate::replica::{Committed, Interrupted, Turn, Unavailable, clone_in_steps};
 use crate::world::spawn;
@@ -105,14 +108,15 @@ impl Service {
         let limits = self.limits.clone();
         let ran = self.replica.in_sandbox(move |sandbox, mut trial| {
             let interpreter = &mut *scripts.interpreter.lock();
-            let node = Node { access: &access, limits: &limits, info: scripts.info.get() };
+            let actions = RefCell::default();
+            let node = Node { access: &access, limits: &limits, info: scripts.info.get(), actions: &actions };
             let results = Round::new(sandbox, interpreter, node).execute(&mut trial, &requests)?;
             // An earlier attempt may still arrive, and have an effect. Only a recorded outcome prevents that.
             let only_reads =
                 trial.effects().is_empty() && requests.iter().take(results.len()).all(|it| it.is_first_attempt);
-            Ok((results, trial.finish(), sandbox.newest_in_term.filter(|_| only_reads)))
+            Ok((results, trial.finish(), sandbox.newest_in_term.filter(|_| only_reads), actions.into_inner()))
         });
-        let (results, commit, unconfirmed_term) = match ran.await {
+        let (results, commit, unconfirmed_term, actions) = match ran.await {
             Ok(ran) => ran,
             Err(Interrupted::Outdated) => return Ran::default(),
             Err(Interrupted::Storage(error)) => return Ran::each(Err(error.into()), count),
@@ -129,6 +133,10 @@ impl Service {
                 failed => return Ran::each(failed.map_err(Error::from), results.len()),
             },
         };
+        for (user, action) in actions {
+            // The client may be connected to another node.
+            self.audit_as(&user, Origin { protocol: "script", address: None }, action, Effect::Done(Some(log_index)));
+        }
         let committed = |Tried { outcome, entries }| Ok(Committed { log_index, term, outcome, entries });
         Ran { results: results.into_iter().map(committed).collect(), unconfirmed_term }
     }

@@ -103,12 +103,16 @@ impl Scripts for Round<'_> {
             self.stopwatch = Stopwatch::start(self.sandbox.clock(), time_max);
         }
         let request: Vec<_> = script.request.iter().map(Bytes::from).collect();
+        let actions = self.node.actions.borrow().len();
         let mut host = ScriptHost::new(calls, self.sandbox, &mut self.stopwatch, account, self.node, script.db);
         let executed = match script.is_call() {
             true => host.call(&request, CallFlags::default()),
             false => self.interpreter.execute(&request, &mut host),
         };
         host.finish().map_err(Stopped::Failed)?;
+        if executed.is_err() {
+            self.node.actions.borrow_mut().truncate(actions);
+        }
         let reply = executed.map_err(|Abort(text)| Stopped::Aborted(text))?;
         let mut encoded = BytesMut::with_capacity(reply.bytes());
         reply.encode(if script.is_resp3 { Version::Three } else { Version::Two }, &mut encoded);
