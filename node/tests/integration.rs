@@ -1,6 +1,7 @@
 //! The integration tests of the node. They are one program, because linking the node takes most of their build.
 
 mod api;
+mod archive;
 mod cluster;
 mod console;
 mod delivery;

@@ -1,0 +1,144 @@
+//! `history` and `recover`.
+
+use pb::recover_key_request::Before;
+
+use super::*;
+
+fn history(cluster: &Cluster, key: &'static str) -> Vec<pb::HistoryEvent> {
+    call(cluster, pb::GetHistoryRequest { key: key.into(), ..Default::default() }).expect("a history").events
+}
+
+fn before_last_event(cluster: &Cluster, key: &'static str) -> Before {
+    Before::BeforeLogIndex(history(cluster, key).pop().and_then(|event| event.at).expect("an event").log_index)
+}
+
+pub(super) fn recover(
+    cluster: &Cluster,
+    key: &'static str,
+    target: &'static str,
+    before: Before,
+) -> Result<pb::Recovery, String> {
+    call(
+        cluster,
+        pb::RecoverKeyRequest { key: key.into(), database: 0, target: Some(target.into()), before: Some(before) },
+    )
+}
+
+#[test]
+fn a_deleted_stream_returns_with_its_groups_policies_and_schedule() {
+    let (mut cluster, _) = start(3);
+    script(&cluster, "for n = 1, 5000 do redis.call('XADD', 'orders', '0-' .. n, 'customer', n % 2) end");
+    write(
+        &cluster,
+        &[
+            "XADD orders IDMP shop first * customer x",
+            "XGROUP CREATE orders plain 0",
+            "XREADGROUP GROUP plain worker COUNT 3000 STREAMS orders >",
+            "XDEL orders 0-3",
+            "XGROUP CREATE orders ordered 0",
+            "XGROUP POLICY orders ordered LEASE 3600000 MAXDELIVERIES 3 DEADLETTER dead ORDERBY customer",
+            "XREADGROUP GROUP ordered worker COUNT 5 STREAMS orders >",
+            "XSCHEDULE ADD orders DELAY 3600000 f v",
+        ],
+    );
+    let describe = |cluster: &Cluster| {
+        let requests = [
+            "XRANGE orders - +",
+            "XINFO GROUPS orders",
+            "XPENDING orders plain",
+            "XINFO POLICY orders ordered",
+            "XSCHEDULE LIST orders",
+            "KEYS *",
+            "TTL orders",
+        ];
+        write(cluster, &requests);
+        requests.map(|request| ask(cluster, request))
+    };
+    let expected = describe(&cluster);
+    write(&cluster, &["DEL orders"]);
+    cluster.kill(cluster.leader());
+    cluster.leader();
+
+    let before = before_last_event(&cluster, "orders");
+    let recovered = recover(&cluster, "orders", "orders", before).expect("recovered");
+    assert_eq!((recovered.length, recovered.groups, recovered.was_present), (5_000, 2, false));
+    assert!(describe(&cluster) == expected);
+    assert!(recover(&cluster, "orders", "orders", before).expect("it can be repeated").was_present);
+
+    cluster.running().into_iter().for_each(|id| cluster.stop(id));
+    (1..=3).for_each(|id| cluster.boot(id).expect("it starts"));
+    cluster.leader();
+    cluster.converged();
+    assert!(describe(&cluster) == expected);
+    // The next entry of the customer has waited for this one.
+    write(&cluster, &["XACK orders ordered 0-2"]);
+    assert!(ask(&cluster, "XREADGROUP GROUP ordered worker COUNT 1 STREAMS orders >").contains(r#""0-4""#));
+    assert!(recover(&cluster, "orders", "orders", before).expect_err("other data").contains("--as"));
+}
+
+#[test]
+fn values_of_all_types_return_after_a_flush_without_their_expiry() {
+    let (cluster, _) = start(1);
+    script(
+        &cluster,
+        "for n = 1, 5000 do redis.call('HSET', 'hash', n, n) redis.call('RPUSH', 'list', n) redis.call('ZADD', 'zset', n / 3, n) end",
+    );
+    write(&cluster, &["SADD set a b", "SETRANGE string 600000 end", "EXPIRE set 1000"]);
+    let reads = [
+        "HLEN hash",
+        "HGET hash 77",
+        "LRANGE list 0 -1",
+        "ZRANGE zset 0 -1 WITHSCORES",
+        "SMEMBERS set",
+        "GETRANGE string 599999 -1",
+    ];
+    let expected = reads.map(|read| ask(&cluster, read));
+    write(&cluster, &["FLUSHALL"]);
+    let before = before_last_event(&cluster, "set");
+    for key in ["hash", "list", "zset", "set", "string"] {
+        assert_eq!(recover(&cluster, key, key, before).expect(key).notes.len(), usize::from(key == "set"));
+        assert!(recover(&cluster, key, key, before).expect(key).was_present);
+    }
+    assert!(reads.map(|read| ask(&cluster, read)) == expected);
+    assert_eq!([ask(&cluster, "TTL set"), ask(&cluster, "DBSIZE")], [":-1", ":5"]);
+    assert!(recover(&cluster, "hash", "list", before).is_err());
+    assert!(recover(&cluster, "other", "other", before).expect_err("no such key").contains("did not exist"));
+}
+
+#[test]
+fn appends_in_the_log_entry_of_the_mistake_return_too() {
+    let (cluster, _) = start(1);
+    write(&cluster, &["XADD s 1 f v"]);
+    run(async {
+        Redis::connect(&cluster, 1).ask_all(&["XADD s 2 f v", "XADD s 3 f v", "DEL s", "XADD s 4 f v"]).await
+    });
+    assert_eq!(recover(&cluster, "s", "old", before_last_event(&cluster, "s")).expect("recovered").length, 3);
+}
+
+#[test]
+fn the_history_joins_routine_trims_and_shows_the_others() {
+    let (cluster, _) = start(1);
+    script(&cluster, "for n = 1, 100 do redis.call('XADD', 's', '*', 'f', 'v') end");
+    write(&cluster, &["XTRIM s MAXLEN 99", "XTRIM s MAXLEN 97", "XTRIM s MAXLEN 97", "XTRIM s MAXLEN 10", "DEL other"]);
+    script(&cluster, "redis.call('XTRIM', 's', 'MAXLEN', 5)");
+    write(&cluster, &["XGROUP CREATE s g 0", "XGROUP DESTROY s g", "PEXPIRE s 20"]);
+    cluster.eventually("the expiry", || (ask(&cluster, "DBSIZE") == ":0").then_some(()));
+    let events = history(&cluster, "s");
+    let found: Vec<_> =
+        events.iter().map(|it| (&*it.command, &*it.effect, it.removed, it.commands, &*it.user)).collect();
+    assert_eq!(
+        found,
+        [
+            ("xtrim", "trimmed", 3, 2, "default"),
+            ("xtrim", "trimmed", 87, 1, "default"),
+            ("script: xtrim", "trimmed", 5, 1, "default"),
+            ("xgroup|destroy", "group deleted", 1, 1, "default"),
+            ("timer", "deleted", 5, 1, ""),
+        ]
+    );
+    let expired = Before::BeforeUnixMs(events[4].at.expect("a time").unix_ms);
+    assert_eq!(recover(&cluster, "s", "s", expired).expect("recovered").length, 5);
+    assert!(
+        recover(&cluster, "s", "t", Before::BeforeUnixMs(1)).expect_err("too early").contains("the earliest point")
+    );
+}
