@@ -2,6 +2,7 @@
 //!
 //! The driver runs the simulation step by step and injects faults between the steps, never from inside a host.
 
+mod archive;
 mod faults;
 mod host;
 mod panics;
@@ -28,6 +29,7 @@ use crate::history::{History, Tally};
 use crate::invariants::{Events, Invariants};
 use crate::marks::Marks;
 use crate::net::{Between, Faults, SimNet};
+use crate::objects::SimObjects;
 use crate::plan::{Load, Plan, SetupPlan};
 use crate::rpc::RpcFaults;
 use crate::trace::Trace;
@@ -103,6 +105,7 @@ pub struct Cluster {
     faults: Faults,
     latency_max: Duration,
     rpc: RpcFaults,
+    objects: Arc<SimObjects>,
     nodes: Vec<Node>,
     /// Faults that turmoil currently applies, by pair of hosts.
     applied_links: BTreeMap<(String, String), Between>,
@@ -164,6 +167,7 @@ impl Cluster {
         let faults = Faults::default();
         let net = SimNet::new(faults.clone(), trace.clone());
         let rpc = RpcFaults::new(Rng::stream(seed, "rpc"), trace.clone());
+        let objects = Arc::new(SimObjects::new(Rng::stream(seed, "objects"), trace.clone()));
         let stops = Stops::default();
         let witness = Witness::new(trace.clone());
         let events = Events::default();
@@ -174,6 +178,8 @@ impl Cluster {
         for (node_id, (name, endpoint)) in (1..).zip(names.iter().zip(&endpoints)) {
             let disk = Disk::new(name, Rng::stream(seed, &format!("disk {name}")), Some(trace.clone()));
             host::prepare(&disk)?;
+            let mut config = host::config(&setup, node_id, name, first, 0 < load.resp_one_in);
+            config.archive.store = (0 < setup.archive_window_ms).then(|| objects.clone() as _);
             let host = Host {
                 name: name.clone(),
                 disk: disk.clone(),
@@ -181,7 +187,7 @@ impl Cluster {
                 timers: Timers::default(),
                 net: net.at(name),
                 random: Arc::new(SimRandom::new(Rng::stream(seed, &format!("identity {name}")))),
-                config: Arc::new(Mutex::new(host::config(&setup, node_id, name, first, 0 < load.resp_one_in))),
+                config: Arc::new(Mutex::new(config)),
                 stops: stops.clone(),
                 witness: witness.clone(),
                 events: events.clone(),
@@ -235,6 +241,7 @@ impl Cluster {
             marks,
             faults,
             rpc,
+            objects,
             latency_max,
             nodes,
             applied_links: Default::default(),

@@ -60,6 +60,7 @@ fn setup(rng: &mut Rng) -> SetupPlan {
         dirty_bytes,
         // Derived from another number, so that the rest of a seed's plan stays the same.
         part_bytes: if (dirty_bytes >> 10).is_multiple_of(3) { 400 } else { SetupPlan::default().part_bytes },
+        archive_window_ms: if (dirty_bytes >> 10).is_multiple_of(4) { 40_000 } else { 0 },
         dirty_bytes_max: dirty_bytes * between(2, 20),
         reserve_bytes: if between(0, 1) == 0 { 0 } else { between(64, 512) << 10 },
         compare_ms: between(500, 5_000),

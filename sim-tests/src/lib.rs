@@ -1,7 +1,8 @@
 //! Deterministic simulation of a whole Millstream cluster in one thread.
 //!
 //! Real nodes and clients run on turmoil hosts. The `World` of a node is simulated: its network ([`net`], and faults of
-//! single RPCs in [`rpc`]), disk ([`disk`]), clock ([`clock`]) and randomness ([`entropy`]). A [`plan`], generated from
+//! single RPCs in [`rpc`]), disk ([`disk`]), object store ([`objects`]),
+//! clock ([`clock`]) and randomness ([`entropy`]). A [`plan`], generated from
 //! a seed, or a scenario ([`scenarios`]) injects faults between the steps of the simulation ([`cluster`]), while
 //! clients work ([`workload`]) and record their calls ([`history`]). After each step, the [`invariants`] check Raft's
 //! guarantees on the durable content of all disks. At the end, [`checks`] verifies the history, and the [`witness`]
@@ -51,6 +52,7 @@ pub mod marks;
 pub mod mutants;
 pub mod nemesis;
 pub mod net;
+pub mod objects;
 pub mod plan;
 pub mod rpc;
 pub mod run;

@@ -73,6 +73,7 @@ pub const EXPECTED: &[&str] = &[
     "leader_removed",
     "leadership_transferred",
     "backup_made",
+    "archive_restored",
     "resp_clusterdown",
     "resp_outcome_unknown",
     "commands_batched",

@@ -206,6 +206,9 @@ impl<'a> Run<'a> {
         self.faults(plan).map_err(problem)?;
         self.recovery(plan.heal).map_err(problem)?;
         self.drain().map_err(problem)?;
+        if 0 < plan.setup.archive_window_ms {
+            self.cluster.archive_catches_up(2).map_err(problem)?;
+        }
         let found = violations(self.cluster);
         if !found.is_empty() {
             return Err(found);
@@ -215,6 +218,7 @@ impl<'a> Run<'a> {
 
     fn faults(&mut self, plan: &Plan) -> Result<(), Failure> {
         self.cluster.phase("faults");
+        self.cluster.objects().set_faults(8);
         let end = self.cluster.elapsed() + Duration::from_millis(plan.faults_ms);
         while self.cluster.elapsed() < end {
             self.step()?;
@@ -223,6 +227,7 @@ impl<'a> Run<'a> {
     }
 
     fn recovery(&mut self, heal: Heal) -> Result<(), Failure> {
+        self.cluster.objects().set_faults(0);
         self.nemesis.heal(self.cluster)?;
         if !self.nemesis.members_are_settled() {
             self.cluster.phase("changes of members come to their end");

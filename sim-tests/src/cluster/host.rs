@@ -120,6 +120,7 @@ pub(super) fn config(setup: &SetupPlan, node_id: u64, name: &str, names: &[Strin
         // The simulated network has no untrusted hosts.
         security: Security { insecure: true, ..Security::default() },
         archive: ArchiveOptions {
+            window: Duration::from_millis(setup.archive_window_ms),
             check_interval: Duration::from_secs(3),
             object_bytes: 32 << 10,
             base_log_bytes: 128 << 10,

@@ -50,6 +50,9 @@ pub struct SetupPlan {
     /// Larger commands on values and effects of scripts are written in parts of this many bytes.
     #[serde(default = "part_bytes_of_old_plans")]
     pub part_bytes: u64,
+    /// The window of the archive, in milliseconds. 0: there is no archive.
+    #[serde(default)]
+    pub archive_window_ms: u64,
 }
 
 /// The server's default, for plans without this field.
@@ -105,6 +108,7 @@ impl Default for SetupPlan {
             call_time_max_ms: call_time_of_old_plans(),
             heartbeat_ms: heartbeat_of_old_plans(),
             part_bytes: part_bytes_of_old_plans(),
+            archive_window_ms: 0,
         }
     }
 }

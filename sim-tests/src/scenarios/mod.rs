@@ -4,6 +4,7 @@
 //! if its situation does not occur. Each one ends in the same way ([`tools::repair_and_verify`]): everything is repaired,
 //! drained and read, and read again after a power cut of all nodes.
 
+mod archive;
 mod clients;
 mod clocks;
 mod disks;
@@ -66,6 +67,9 @@ pub const SCENARIOS: &[Scenario] = &[
     snapshots::TWO_IN_SHORT_ORDER,
     snapshots::PURGED_PAST_A_FOLLOWER,
     snapshots::BACKUP_DURING_FAULTS,
+    archive::UNDER_FAULTS,
+    archive::WINDOW_MOVES,
+    archive::LONG_OUTAGE,
     membership::LEARNER_AWAY_WHILE_PURGED,
     membership::REMOVE_THE_LEADER,
     membership::WIPED_AND_REJOINED,

@@ -142,6 +142,13 @@ impl Witness {
         self.lock().states.note_backup(index, rows);
     }
 
+    /// Records the rows of a state that was restored from the archive. [`Witness::check`] compares them with those of the replay.
+    pub fn note_restored(&self, index: u64, rows: &[(RowKey, Bytes)]) {
+        let mut inner = self.lock();
+        let seen = inner.states.rows("the archive", index, rows);
+        inner.note("replicas are the same", seen);
+    }
+
     /// Number of queries that [`Witness::check`] has compared with the model.
     pub fn queries(&self) -> u64 {
         self.lock().queries

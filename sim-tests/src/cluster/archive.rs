@@ -1,0 +1,66 @@
+//! Checks that the archive restores the states that the cluster has had.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use millstream_node::archive::{Archive, ArchiveError, Until, Window};
+use millstream_node::replica::Replayer;
+
+use super::{Cluster, Failure, failure, host};
+use crate::objects::SimObjects;
+
+const CHECK: &str = "the archive restores the states";
+/// Time limit for the archive to catch up, which may need a new base.
+const CATCH_UP: Duration = Duration::from_secs(30);
+
+impl Cluster {
+    pub fn objects(&self) -> &SimObjects {
+        &self.objects
+    }
+
+    /// The archive, read without faults and without latency.
+    fn archive(&self) -> Option<Archive> {
+        Archive::select(&(self.objects.content.clone() as _), None).now_or_never()?.ok()
+    }
+
+    /// What the archive claims that it can restore.
+    pub fn archive_windows(&self) -> Vec<Window> {
+        let content = self.archive().and_then(|archive| archive.content().now_or_never()?.ok());
+        content.map(|content| content.windows).unwrap_or_default()
+    }
+
+    /// Repairs the object store, and waits until the archive has all that is applied now. Then [checks](Self::check_archive) it.
+    pub fn archive_catches_up(&mut self, samples: usize) -> Result<(), Failure> {
+        self.objects.set_faults(0);
+        self.objects.set_down(false);
+        let applied = self.statuses().into_iter().filter_map(|(_, status)| Some(status?.applied_index)).max();
+        self.run_until(CHECK, CATCH_UP, |cluster| {
+            applied <= cluster.archive_windows().last().map(|it| it.last.log_index)
+        })?;
+        self.check_archive(samples)
+    }
+
+    /// Restores both ends of each window and `samples` random points in it, and passes the states to the witness.
+    pub fn check_archive(&mut self, samples: usize) -> Result<(), Failure> {
+        let archive = self.archive().ok_or_else(|| failure(CHECK, "there is no archive"))?;
+        let mut indexes = Vec::new();
+        for Window { first, last } in self.archive_windows() {
+            indexes.extend([first.log_index, last.log_index]);
+            indexes
+                .extend((0..samples).map(|_| first.log_index + self.rng.below(last.log_index - first.log_index + 1)));
+        }
+        let (world, runtime) = host::separate_machine(self.time.clone()).map_err(|error| failure(CHECK, error))?;
+        let restore = async {
+            let replayer = Replayer::temporary(&world, archive, &host::data_dir(), Arc::new(drop))?;
+            for index in indexes {
+                let replay = replayer.replay(Until::Index(index)).await?;
+                let rows = replay.state.all_rows(replay.blocks());
+                self.witness.note_restored(index, &rows.map_err(|error| ArchiveError::Damaged(error.to_string()))?);
+                self.marks.mark("archive_restored");
+            }
+            Ok(())
+        };
+        runtime.block_on(restore).map_err(|error: ArchiveError| failure(CHECK, error))
+    }
+}
