@@ -1,0 +1,41 @@
+#!/usr/bin/env bash
+# Tests the archive with real nodes and a real S3 server; see usage below.
+set -euo pipefail
+
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=SCRIPTDIR/../../../deploy/local/cluster.sh
+source "$here/../../../deploy/local/cluster.sh"
+
+usage() {
+  cat <<'TEXT'
+Usage: client/interop/archive/run.sh [-k TEXT | --measure [NAME...]]
+
+Runs nodes with an archive in SeaweedFS on loopback, and kills that server and the nodes under load.
+
+  -k TEXT    runs only the tests whose names contain this text
+  --measure  prints the figures of docs/performance.md, or those of the named functions in measure.py
+
+Needs Python 3.11, cargo, and micromamba, which downloads SeaweedFS into the user's cache folder. MILLSTREAM_NO_BUILD=1: the release
+binaries are there already. MILLSTREAM_NODE and MILLSTREAM_CLI: other programs than those.
+TEXT
+}
+
+if [[ ${1:-} == -h || ${1:-} == --help ]]; then
+  usage
+  exit 0
+fi
+
+seaweedfs=${XDG_CACHE_HOME:-$HOME/.cache}/millstream/seaweedfs-4.18
+if [[ ! -f $seaweedfs/complete ]]; then
+  command -v micromamba >/dev/null || cluster_fail "micromamba is missing, which downloads SeaweedFS"
+  rm -rf "$seaweedfs"
+  micromamba create --yes --quiet --prefix "$seaweedfs" --override-channels --channel conda-forge seaweedfs=4.18 </dev/null >&2
+  touch "$seaweedfs/complete"
+fi
+# shellcheck disable=SC2119 # nothing else to build
+[[ -n ${MILLSTREAM_NODE:-} && -n ${MILLSTREAM_CLI:-} ]] || cluster_build
+export MILLSTREAM_NODE=${MILLSTREAM_NODE:-$(cluster_binary millstream-node)} MILLSTREAM_CLI=${MILLSTREAM_CLI:-$(cluster_binary millstream)}
+export SEAWEEDFS=$seaweedfs/bin/weed PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/../common
+
+if [[ ${1:-} == --measure ]]; then exec python3 -u "$here/measure.py" "${@:2}"; fi
+exec python3 -u -m unittest discover --verbose --start-directory "$here" "$@"
