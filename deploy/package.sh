@@ -77,6 +77,7 @@ Architecture: $(dpkg --print-architecture)
 Maintainer: The Millstream authors
 Installed-Size: $(du -sk --apparent-size "$deb/usr" | cut -f 1)
 Depends: libc6 (>= $glibc), libgcc-s1, libstdc++6, passwd
+Recommends: ca-certificates
 Section: database
 Priority: optional
 Description: Replicated stream store: Redis Streams on Raft

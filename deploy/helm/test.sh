@@ -120,6 +120,7 @@ networkPolicy:
   clients: [{ podSelector: { matchLabels: { team: shop } } }]
   monitoring: [{ namespaceSelector: { matchLabels: { team: monitoring } } }]
   console: [{ namespaceSelector: { matchLabels: { team: ingress } } }]
+archive: { url: s3://bucket/streams, existingSecret: keys }
 backup: { existingClaim: backups }
 podSecurityContext: { runAsUser: 1000, runAsGroup: null, fsGroup: null }
 securityContext: { runAsGroup: 2000 }

@@ -67,3 +67,6 @@ assert (console["type"], console["sessionAffinity"]) == ("ClusterIP", "ClientIP"
 assert matches(console["selector"], node_labels)
 container_ports = {port["name"]: port["containerPort"] for port in node["spec"]["containers"][0]["ports"]}
 assert [(port["port"], container_ports[port["targetPort"]]) for port in console["ports"]] == [(7424, 7424)]
+
+archive_flags = {"--archive=s3://bucket/streams", "--archive-credentials-file=/etc/millstream/archive-credentials"}
+assert archive_flags <= set(node["spec"]["containers"][0]["args"])

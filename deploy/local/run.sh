@@ -13,7 +13,8 @@ Builds Millstream in release mode and runs three nodes on loopback in the foregr
 stay, and the next start goes on with them. Each node serves the console for browsers and a
 Sentinel, except with --demo.
 
-  --demo            run the order pipeline on a new cluster, kill and restart its leader on the way, verify, and exit
+  --demo            run the order pipeline on a new cluster, kill and restart its leader on the way, and verify; then
+                    delete the orders by mistake, recover them from the archive, and exit
   --traffic         run the order pipeline until Ctrl-C, to have something to watch in the console. It writes to the
                     streams orders, orders-dead, payments, shipments and reminders, and trims them
   --redis           node 1 listens for Redis clients at their standard port, 6379
@@ -24,6 +25,7 @@ Sentinel, except with --demo.
                     above, browsers four and clients of Sentinel five ports above   [env MILLSTREAM_LOCAL_PORT; 7420]
 
 The Sentinels know the leader as "mymaster". For cluster clients, set MILLSTREAM_RESP_MODE=cluster.
+For a continuous backup, set MILLSTREAM_ARCHIVE to a directory.
 TEXT
 }
 
@@ -96,7 +98,7 @@ trap 'exit 143' TERM
 if $demo || $traffic; then cluster_build --example order_pipeline; else cluster_build; fi
 if $wipe && ! cluster_taken_port >/dev/null; then rm -rf "$default_dir"; fi
 if $console && ! $demo && ! conflict=$(cluster_port_conflict console "${CLUSTER_NODES[@]}"); then CLUSTER_CONSOLE=true; fi
-if ! $demo; then CLUSTER_SENTINEL=true; fi
+if $demo; then export MILLSTREAM_ARCHIVE=$CLUSTER_DIR/archive; else CLUSTER_SENTINEL=true; fi
 cluster_start
 cluster_say "waiting for the nodes to agree (logs: $CLUSTER_DIR/N.log)"
 cluster_wait_agreed 60
@@ -117,6 +119,7 @@ if $demo; then
   wait "$pipeline_pid" || status=$?
   pipeline_pid=
   ((status == 0)) || cluster_fail "the order pipeline failed with status $status; the nodes' logs are in $CLUSTER_DIR"
+  MILLSTREAM_ENDPOINTS=$(cluster_endpoints) timeout --kill-after=5 120 "$CLUSTER_ROOT/deploy/local/undo.sh" "$(cluster_binary millstream)"
   exit 0
 fi
 

@@ -160,3 +160,18 @@ tests:
         eval_time: 4m
         exp_samples: [{ labels: '{alertname="MillstreamLimitReached", limit="reply-max-bytes"}', value: 1 }]
       - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 20m, exp_samples: [{ value: 0 }] }
+  # An archive that is behind causes one alert, and not two.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_archive_lag_seconds{instance="behind"}', values: "0+60x15" }
+      - { series: 'millstream_archive_problems{instance="behind"}', values: "1x15" }
+      - { series: 'millstream_archive_lag_seconds{instance="shared"}', values: "1x15" }
+      - { series: 'millstream_archive_problems{instance="shared"}', values: "1x15" }
+      - { series: 'millstream_events_total{instance="gap", event="archive_gap"}', values: "0 0 1x13" }
+    promql_expr_test:
+      - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="MillstreamArchiveBehind", instance="behind"}', value: 1 }
+          - { labels: '{alertname="MillstreamArchiveProblem", instance="shared"}', value: 1 }
+          - { labels: '{alertname="MillstreamArchiveGap", instance="gap"}', value: 1 }

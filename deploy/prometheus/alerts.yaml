@@ -168,3 +168,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has members that belong to another cluster"
           description: "Clients may be writing to two clusters. Delete no data directory, and see 'Two clusters' in docs/operations/troubleshooting.md."
+      - alert: MillstreamArchiveBehind
+        expr: millstream_archive_lag_seconds > 30
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The archive or the standby at {{ $labels.instance }} is more than 30 s behind"
+          description: "Newer writes would be lost with the site. `millstream cluster health` shows the cause; see docs/operations/archive.md."
+      - alert: MillstreamArchiveProblem
+        expr: millstream_archive_problems > 0 unless millstream_archive_lag_seconds > 30
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The archive needs attention, according to {{ $labels.instance }}"
+          description: "`millstream cluster health` describes the problem; see docs/operations/archive.md."
+      - alert: MillstreamArchiveGap
+        expr: increase(millstream_events_total{event="archive_gap"}[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has found a gap in the archive"
+          description: "A new base follows, but the points in the gap cannot be restored. `millstream archive status` shows them."

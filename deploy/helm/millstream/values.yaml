@@ -89,6 +89,21 @@ networkPolicy:
   # The same for port 7424, with the console. Empty: no other pod; `kubectl port-forward` needs no rule.
   console: []
 
+# A continuous backup; see docs/operations/archive.md.
+archive:
+  # s3://BUCKET/PREFIX. Empty: there is no archive.
+  url: ""
+  window: 7d
+  # Empty: Amazon's, in this region.
+  endpoint: ""
+  region: ""
+  # s3, kms or kms:KEY. Empty: the default of the bucket.
+  encryption: ""
+  # A Secret whose key `credentials` has the lines `aws_access_key_id = ...` and `aws_secret_access_key = ...`.
+  existingSecret: ""
+  # Gets credentials from the cloud's metadata service or token service instead.
+  cloudRole: false
+
 backup:
   # An existing PersistentVolumeClaim for the backups. Empty: no backups are made.
   existingClaim: ""
@@ -100,8 +115,11 @@ backup:
 
 # See "Restore" in docs/kubernetes.md.
 restore:
-  # A file on backup.existingClaim. While this is set, the chart has no nodes, but a job that fills the volume of the first one.
+  # A file on backup.existingClaim, or the s3:// URL of an archive. While this is set, the chart has no nodes, but a job that fills
+  # the volume of the first one.
   file: ""
+  # Further flags of `millstream-node restore`, such as --before=2026-12-26T14:05Z.
+  extraArgs: []
   # Leaves out the users of the backup, so that the cluster gets the administrator of the Secret.
   withoutUsers: false
 

@@ -66,6 +66,13 @@ volumes:
             items:
               - key: cluster-secret
                 path: cluster-secret
+        {{- with (.Values.archive).existingSecret }}
+        - secret:
+            name: {{ . }}
+            items:
+              - key: credentials
+                path: archive-credentials
+        {{- end }}
         {{- with .Values.tls.existingSecret }}
         - secret:
             name: {{ . }}
@@ -164,4 +171,20 @@ storageClassName: {{ . }}
 resources:
   requests:
     storage: {{ .Values.persistence.size }}
+{{- end }}
+
+{{- /* The flags with which nodes and the job of a restore reach the object store. */}}
+{{- define "millstream.archiveArgs" -}}
+{{- with (.Values.archive).endpoint }}
+- {{ printf "--archive-endpoint=%s" . | quote }}
+{{- end }}
+{{- with (.Values.archive).region }}
+- {{ printf "--archive-region=%s" . | quote }}
+{{- end }}
+{{- if (.Values.archive).existingSecret }}
+- --archive-credentials-file=/etc/millstream/archive-credentials
+{{- end }}
+{{- if (.Values.archive).cloudRole }}
+- --archive-cloud-role
+{{- end }}
 {{- end }}

@@ -1,7 +1,7 @@
 {{- /* Creates the volume of the first node and restores a backup into it. The other nodes start empty and join that one. */}}
 {{- if (.Values.restore).file }}
 {{- $fullname := include "millstream.fullname" . }}
-{{- $backups := required "restore.file needs backup.existingClaim, the volume with that file" (.Values.backup).existingClaim }}
+{{- $isArchive := hasPrefix "s3://" .Values.restore.file }}
 {{- if lookup "apps/v1" "StatefulSet" .Release.Namespace $fullname }}
 {{- fail "a restore creates a new cluster: uninstall this release and delete its volumes, or choose another name" }}
 {{- end }}
@@ -39,15 +39,25 @@ spec:
         - name: data
           persistentVolumeClaim:
             claimName: data-{{ $fullname }}-0
+        {{- if not $isArchive }}
         - name: backups
           persistentVolumeClaim:
-            claimName: {{ $backups }}
+            claimName: {{ required "restore.file needs backup.existingClaim, the volume with that file" (.Values.backup).existingClaim }}
+        {{- end }}
       restartPolicy: Never
       containers:
         - {{ include "millstream.container" . | indent 10 | trim }}
           args:
             - restore
+            {{- if $isArchive }}
+            - {{ .Values.restore.file | quote }}
+            {{- include "millstream.archiveArgs" . | trim | nindent 12 }}
+            {{- else }}
             - {{ printf "/backups/%s" .Values.restore.file | quote }}
+            {{- end }}
+            {{- range .Values.restore.extraArgs }}
+            - {{ . | quote }}
+            {{- end }}
             - --data-dir=/var/lib/millstream
             - --node-id=1
             - --peer-advertise={{ $fullname }}-0.{{ include "millstream.domain" . }}:7421
@@ -62,7 +72,7 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /var/lib/millstream
-            - name: backups
-              mountPath: /backups
+            - name: {{ ternary "secrets" "backups" $isArchive }}
+              mountPath: {{ ternary "/etc/millstream" "/backups" $isArchive }}
               readOnly: true
 {{- end }}

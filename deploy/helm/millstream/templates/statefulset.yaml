@@ -74,6 +74,14 @@ spec:
             - --peer-advertise=$(POD_NAME).{{ $domain }}:7421
             - {{ $initialMembers }}
             - --cluster-secret-file=/etc/millstream/cluster-secret
+            {{- if (.Values.archive).url }}
+            - {{ printf "--archive=%s" .Values.archive.url | quote }}
+            - {{ printf "--archive-window=%s" (.Values.archive.window | default "7d") | quote }}
+            {{- with .Values.archive.encryption }}
+            - {{ printf "--archive-encryption=%s" . | quote }}
+            {{- end }}
+            {{- include "millstream.archiveArgs" . | trim | nindent 12 }}
+            {{- end }}
           env:
             - name: POD_NAME
               valueFrom:
