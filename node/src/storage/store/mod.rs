@@ -14,6 +14,7 @@ mod rebuild;
 mod redb;
 mod rows;
 mod sled;
+mod sled_database;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod sled_power_tests;

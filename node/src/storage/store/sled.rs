@@ -18,32 +18,25 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use sled::IVec;
 
 use super::error::StoreError;
-use super::guard;
 use super::rows::{KeyRange, Obsolete, Piece, RawBatch, RawStore};
+use super::sled_database::{Database, guarded};
 use super::state_store::Rows;
 
 /// Size of sled's segments: 8 MiB. With our size of pieces, leaves stay inside them.
 const SEGMENT_BYTES: usize = 8 << 20;
-/// 32 MiB. sled's resident memory is up to ten times this.
-const CACHE_BYTES: u64 = 32 << 20;
 
-/// A value counts as one more access to its leaf for each of this many bytes: see [`SledStore::hasten_eviction`].
+/// A value counts as one more access to its leaf for each of this many bytes: see [`hasten_eviction`].
 const BYTES_PER_ACCESS: usize = 1 << 10;
 
 /// The number of spacers after each of four new values. Together they are the nine keys that a leaf has after a split.
 const SPACERS: [u8; 4] = [1, 1, 1, 2];
-
-/// Time between two attempts to take sled's lock.
-const LOCK_PAUSE: Duration = Duration::from_millis(10);
-/// Attempts to take sled's lock, for 2 s in all.
-const LOCK_ATTEMPTS: u32 = 200;
 
 /// Unit of [`MetadataExt::blocks`].
 const BLOCK_BYTES: u64 = 512;
@@ -52,9 +45,7 @@ const LOG: &str = "db";
 const BLOBS: &str = "blobs";
 
 pub(super) struct SledStore {
-    tree: sled::Tree,
-    /// Keeps the database of the tree open; dropped after it.
-    _db: sled::Db,
+    database: Database,
     directory: PathBuf,
     /// sled's log. Opened once, because a later handle might not report an earlier write error.
     log: File,
@@ -70,29 +61,8 @@ impl SledStore {
     }
 
     pub(super) fn open_with(directory: &Path, segment_bytes: usize) -> Result<Self, StoreError> {
-        let config = sled::Config::new()
-            .path(directory)
-            .segment_size(segment_bytes)
-            .cache_capacity(CACHE_BYTES)
-            .flush_every_ms(None);
-        let mut attempts = 1;
-        let (db, tree) = loop {
-            let opened = guarded(|| {
-                let db = config.open()?;
-                let tree = db.open_tree("rows")?;
-                Ok((db, tree))
-            });
-            match opened {
-                // sled's threads may keep the file locked for a moment after it was closed. No other process can have
-                // it open: the data directory is locked.
-                Err(StoreError::Io(error)) if is_lock(&error) && attempts < LOCK_ATTEMPTS => attempts += 1,
-                opened => break opened?,
-            }
-            std::thread::sleep(LOCK_PAUSE);
-        };
         let store = Self {
-            tree,
-            _db: db,
+            database: Database::open(directory, segment_bytes)?,
             directory: directory.to_owned(),
             log: File::open(directory.join(LOG))?,
             synced: Mutex::default(),
@@ -141,12 +111,6 @@ impl SledStore {
         Ok(())
     }
 
-    /// Accesses the leaf of a value again, more often for a larger value. sled evicts pages only after 64 accesses to one of its
-    /// 256 cache shards, so reads that visit each leaf once would keep 16,384 leaves in memory: gigabytes.
-    fn hasten_eviction(&self, key: &[u8], value: &[u8]) -> sled::Result<()> {
-        (0..value.len() / BYTES_PER_ACCESS).try_for_each(|_| self.tree.get(key).map(drop))
-    }
-
     /// Fails if sled has stored rows in files that it never syncs.
     fn check_blobs(&self) -> Result<(), StoreError> {
         match std::fs::read_dir(self.directory.join(BLOBS)).map(|mut blobs| blobs.next()) {
@@ -165,9 +129,10 @@ impl SledStore {
 
 impl RawStore for SledStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        let tree = self.database.tree()?;
         guarded(|| {
-            let Some(value) = self.tree.get(key)? else { return Ok(None) };
-            self.hasten_eviction(key, &value)?;
+            let Some(value) = tree.get(key)? else { return Ok(None) };
+            hasten_eviction(&tree, key, &value)?;
             Ok(Some(Bytes::from_owner(value)))
         })
     }
@@ -176,7 +141,11 @@ impl RawStore for SledStore {
         if end <= start {
             return Box::new(std::iter::empty());
         }
-        let mut range = self.tree.range(start..end);
+        let tree = match self.database.tree() {
+            Ok(tree) => tree,
+            Err(error) => return Box::new(std::iter::once(Err(error))),
+        };
+        let mut range = tree.range(start..end);
         let mut failed = false;
         Box::new(std::iter::from_fn(move || {
             if failed {
@@ -186,7 +155,7 @@ impl RawStore for SledStore {
                 let is_spacer =
                     |row: &sled::Result<(IVec, IVec)>| row.as_ref().is_ok_and(|(_, value)| value.is_empty());
                 let Some((key, value)) = range.find(|row| !is_spacer(row)).transpose()? else { return Ok(None) };
-                self.hasten_eviction(&key, &value)?;
+                hasten_eviction(&tree, &key, &value)?;
                 Ok(Some((key.to_vec(), Bytes::from_owner(value))))
             });
             failed = found.is_err();
@@ -195,54 +164,64 @@ impl RawStore for SledStore {
     }
 
     fn apply(&self, batch: RawBatch, obsolete: Obsolete) -> Result<(), StoreError> {
+        let tree = self.database.tree()?;
         let mut changes = sled::Batch::default();
         for (key, value) in batch {
-            let before = guarded(|| self.tree.get(&key))?;
+            let before = guarded(|| tree.get(&key))?;
             if let Some((start, end)) = before.and_then(|before| obsolete(&key, &before, value.as_deref())) {
                 for found in self.scan(start, end) {
                     changes.remove(found?.0);
                 }
             }
+            self.database.note_written(key.len() + value.as_ref().map_or(0, Bytes::len));
             match value {
                 Some(value) => changes.insert(key, &*value),
                 None => changes.remove(key),
             }
         }
-        guarded(|| self.tree.apply_batch(changes))
+        guarded(|| tree.apply_batch(changes))
     }
 
     fn add(&self, pieces: Vec<Piece>) -> Result<(), StoreError> {
+        let tree = self.database.tree()?;
         guarded(|| {
             for (piece, spacers) in pieces.iter().zip(SPACERS.into_iter().cycle()) {
-                self.tree.insert(&piece.key, &[])?;
+                tree.insert(&piece.key, &[])?;
                 for spacer in 0..spacers {
-                    self.tree.insert([&piece.key[..], &[spacer]].concat(), &[])?;
+                    tree.insert([&piece.key[..], &[spacer]].concat(), &[])?;
                 }
             }
-            pieces.iter().try_for_each(|piece| self.tree.insert(&piece.key, &*piece.value()).map(drop))
+            pieces.iter().try_for_each(|piece| {
+                let value = piece.value();
+                self.database.note_written(value.len());
+                tree.insert(&piece.key, &*value).map(drop)
+            })
         })
     }
 
     fn remove(&self, ranges: Vec<KeyRange>) -> Result<(), StoreError> {
+        let tree = self.database.tree()?;
         guarded(|| {
             let mut keys = Vec::new();
-            for row in ranges.into_iter().flat_map(|(start, end)| self.tree.range(start..end)) {
+            for row in ranges.into_iter().flat_map(|(start, end)| tree.range(start..end)) {
                 let (key, value) = row?;
                 if !value.is_empty() {
-                    self.tree.insert(&key, &[])?;
+                    tree.insert(&key, &[])?;
                 }
                 keys.push(key);
             }
             // Backwards, because sled merges a small leaf into the one before it, and then writes that one again.
-            keys.into_iter().rev().try_for_each(|key| self.tree.remove(key).map(drop))
+            keys.into_iter().rev().try_for_each(|key| tree.remove(key).map(drop))
         })
     }
 
     fn sync(&self) -> Result<(), StoreError> {
-        guarded(|| self.tree.flush())?;
+        let tree = self.database.tree()?;
+        guarded(move || tree.flush())?;
         self.check_blobs()?;
         self.log.sync_data()?;
         self.log_syncs.fetch_add(1, Ordering::Relaxed);
+        self.database.reopen_if_due(self.log.metadata()?.len())?;
         Ok(self.sync_other_files()?)
     }
 
@@ -263,19 +242,10 @@ impl RawStore for SledStore {
     }
 }
 
-fn is_lock(error: &io::Error) -> bool {
-    error.to_string().contains("could not acquire lock")
-}
-
-/// Calls sled. Panics and errors that report damage both become [`StoreError::Corrupt`].
-fn guarded<T>(call: impl FnOnce() -> sled::Result<T>) -> Result<T, StoreError> {
-    guard::guarded("sled", || {
-        call().map_err(|error| match error {
-            sled::Error::Io(error) => StoreError::Io(error),
-            // All other errors concern settings and names that only sled itself has written.
-            error => StoreError::corrupt(error.to_string()),
-        })
-    })
+/// Accesses the leaf of a value again, more often for a larger value. sled evicts pages only after 64 accesses to one of its
+/// 256 cache shards, so reads that visit each leaf once would keep 16,384 leaves in memory: gigabytes.
+fn hasten_eviction(tree: &sled::Tree, key: &[u8], value: &[u8]) -> sled::Result<()> {
+    (0..value.len() / BYTES_PER_ACCESS).try_for_each(|_| tree.get(key).map(drop))
 }
 
 #[cfg(test)]
@@ -296,6 +266,31 @@ mod tests {
         }
         let synced = store.synced.lock();
         assert!(synced.keys().any(|path| path.ends_with("conf")), "the settings are synced: {synced:?}");
+    }
+
+    #[test]
+    fn a_growing_store_writes_snapshots_unless_a_scan_is_in_progress() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let open = || SledStore::open_with(directory.path(), 32 << 10).expect("opens");
+        let store = open();
+        let snapshot = || store.synced.lock().keys().find(|path| path.to_string_lossy().contains("/snap.")).cloned();
+        let grow = |round: u32| {
+            let rows = (0..10_000)
+                .map(move |n| ((round * 10_000 + n).to_be_bytes().to_vec(), Some(Bytes::from_static(&[1; 120]))));
+            store.apply(Box::new(rows), |_, _, _| None).and_then(|()| store.sync()).expect("commits");
+            snapshot()
+        };
+        let first = grow(0);
+        assert!(first.is_some());
+        let scan = store.scan(Vec::new(), vec![0xff]);
+        assert_eq!(grow(1), first);
+        assert_eq!(scan.flatten().count(), 20_000);
+        assert!(first < grow(2));
+
+        // A crash has interrupted the next snapshot.
+        drop(store);
+        std::fs::write(directory.path().join("snap.00000000FFFFFFFF.generating"), b"").expect("writes");
+        assert_eq!(open().scan(Vec::new(), vec![0xff]).flatten().count(), 30_000);
     }
 
     #[test]
