@@ -186,6 +186,7 @@ impl From<Refusal> for ApiError {
             Refusal::OperationRefused { operation, refusal } => Self::from(*refusal).with("operation", operation),
             // No public call registers nodes.
             Refusal::NodeIncarnationMismatch { .. } => Self::invalid("node_id", message),
+            Refusal::Offloaded(_) => Self::new(ErrorReason::NotReady, message),
             Refusal::Held => Self::invalid("node", message),
             Refusal::WrongType { .. } => Self::invalid("stream", message),
             // Only commands of Redis clients get these.

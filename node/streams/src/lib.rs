@@ -50,6 +50,7 @@ pub use state::restore::RestoreError;
 pub use state::{State, rows};
 pub use stream::config::{Retention, StreamConfig, StreamDefaults};
 pub use stream::dead_letter::{DEAD_LETTER_FIELDS, DeadLetter};
+pub use stream::entries::segments::BlockRange;
 pub use stream::group::filter::{FieldCondition, FieldTest};
 pub use stream::group::policy::{Backoff, CircuitBreaker, Policy, PolicyCounters, PolicyOption};
 pub use stream::group::rate::RateLimit;
@@ -70,6 +71,7 @@ pub use types::key_info::KeyInfo;
 pub use types::names::{ConsumerName, DEFAULT_DB, GroupName, Key, NameError, SCRIPTS_DB, SUBSCRIBERS_DB, StreamName};
 pub use types::number::{Score, format_float, parse_float, parse_integer};
 pub use types::refusal::{LastIdBound, Refusal, ValueError};
+pub use types::segment::{LocalLimits, SegmentId, SegmentRef};
 pub use types::time_offset::TimeOffset;
 pub use types::value_type::ValueType;
 

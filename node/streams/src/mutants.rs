@@ -295,6 +295,18 @@ table! {
     /// The log object after the oldest base is deleted.
     NeededLogDeleted: "the archive restores the states", ["archive_window_moves"];
 
+    // Segments.
+    /// A segment replaces blocks from which entries were deleted during its upload.
+    ChangedBlocksOffloaded: "the archive restores the states; questions are answered as by the model", ["segments_under_faults"];
+    /// A loaded segment keeps its record when an entry is deleted.
+    ChangedSegmentEvicted: "questions are answered as by the model", ["segments_under_faults"];
+    /// A request that needs a segment keeps the changes that it has made before.
+    RequestNotUndoneForSegment: "outcomes are the model's", ["segments_under_faults"];
+    /// A segment is recorded without checking that it was stored.
+    SegmentNotReadBack: "the archive restores the states", ["segments_under_faults"];
+    /// A segment is deleted as soon as the newest state has no record of it.
+    SegmentDeletedWithinWindow: "the archive restores the states", ["segments_under_faults"];
+
     // Members and damage.
     /// A node whose disk was wiped is accepted under its old id.
     WipedNodeAccepted: "election safety; acknowledged appends stay", ["wiped_node_does_not_vote"];

@@ -120,6 +120,7 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         | Command::FireTimers(_)
         | Command::SetTimeOffset(_)
         | Command::Import(_)
+        | Command::Offload(_)
         | Command::ReportSubscribers(_)
         | Command::EnforceRetention(_) => return None,
         _ if command.keys().iter().any(|key| key.as_str() == Order::TEMPORARY_STREAM) => return None,

@@ -70,6 +70,7 @@ pub(super) fn commands(log: &Committed) -> Commands {
             Err(Refusal::SessionNotFound { .. }
                 | Refusal::SequenceOutOfWindow { .. }
                 | Refusal::SequenceReused { .. }
+                | Refusal::Offloaded(_)
                 | Refusal::UsersChanged { .. })
         );
         let done = match applied.repeated {

@@ -56,6 +56,7 @@ impl States {
         match state.all_rows(blocks) {
             Ok(rows) => self.rows(by, index, &rows),
             Err(BlockError::Missing { .. } | BlockError::Corrupt { .. }) => Ok(()),
+            Err(error @ BlockError::Offloaded(_)) => Err(format!("the rows of {by} cannot be read: {error}")),
         }
     }
 

@@ -189,6 +189,7 @@ fn may_be_in_batch(command: &Command) -> bool {
             | Command::CreateCluster(_)
             | Command::SetTimeOffset(_)
             | Command::Import(_)
+            | Command::Offload(_)
             | Command::RegisterNode(_)
             | Command::ChangeUsers(_)
     )

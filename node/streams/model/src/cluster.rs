@@ -67,6 +67,9 @@ impl Cluster {
         self.model.begin(proposal);
         self.applied = index;
         let done = match proposal.request.and_then(|request| self.admit(request, &proposal.command)) {
+            // The model has no segments. Moving them has no effect on it, and neither has an attempt that waits for one.
+            _ if matches!(proposal.command, Command::Offload(_)) && !repeated => Done::Now,
+            _ if matches!(observed, Err(Refusal::Offloaded(_))) => Done::NotTaken,
             Some(Ok(recorded)) => {
                 if recorded != *observed {
                     return Err(format!("answered before: {recorded:?}\nobserved: {observed:?}"));

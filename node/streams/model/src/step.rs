@@ -105,6 +105,7 @@ impl Model {
             | Command::RegisterNode(_)
             | Command::RegisterRedisAddress(_)
             | Command::Import(_)
+            | Command::Offload(_)
             | Command::WriteValues(_)
             | Command::RunScript(_)
             | Command::CommitScripts(_)

@@ -123,7 +123,11 @@ impl Apply for Append {
         }
         let given = context.budget.available_work(APPEND_SCAN_MAX);
         let mut passes = given;
-        let trimmed = self.trim.map_or(Ok(0), |policy| stream.trim(&policy, &mut passes, is_upgraded, blocks))?;
+        let trimmed = self.trim.map_or(Ok(0), |policy| {
+            stream.trim_locally(policy.threshold.into(), policy.references, |stream| {
+                stream.trim(&policy, &mut passes, is_upgraded, blocks)
+            })
+        })?;
         context.budget.spend_work(given - passes);
         stream.touch(index);
         context.changes.push(Change::Appended { stream: self.stream.clone(), entries: 1 });

@@ -73,7 +73,7 @@ pub(super) fn enforce(
     let unix_ms = offset.to_unix(now_ms);
     let is_upgraded = context.state.is_upgraded();
     let State { keyspace, timers, .. } = &mut *context.state;
-    let limit = RETENTION_ENTRIES_MAX - total.trimmed - total.expired;
+    let limit = RETENTION_ENTRIES_MAX.saturating_sub(total.trimmed + total.expired);
     let mut removed = 0;
     let trimmed_before = total.trimmed;
     if keyspace.stream(name).and_then(Stream::deadline_ms).is_some_and(|deadline_ms| deadline_ms <= unix_ms)

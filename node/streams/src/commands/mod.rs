@@ -39,6 +39,7 @@ mod export;
 mod fire_timers;
 mod import;
 mod nack;
+mod offload;
 mod open_session;
 mod pipeline;
 mod publish;
@@ -356,6 +357,8 @@ macro_rules! command_table {
             ]
             /// Adds a part of a key that is recovered from the archive.
             43 "import" import::Import => Imported, Node, Unbounded, VERSION_0_4 []
+            /// Moves blocks of a stream to the object store or back.
+            44 "offload" offload::Offload => Offloaded, Node, None, VERSION_0_4 []
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].
@@ -518,7 +521,8 @@ macro_rules! command_table {
                 .docs("connection", "5.0.0", "Unblocks a blocked connection.",
                     "client-id:integer [unblock-type(TIMEOUT|ERROR)]"),
             spec("cluster|archive", 0, "admin", GrpcOnly)
-                .rpcs(&["ArchiveService/GetArchive", "ArchiveService/VerifyArchive", "ArchiveService/GetHistory"]),
+                .rpcs(&["ArchiveService/GetArchive", "ArchiveService/VerifyArchive", "ArchiveService/GetHistory",
+                    "ArchiveService/ConfigureOffload"]),
             spec("cluster|backup", 0, "admin", GrpcOnly)
                 .rpcs(&["ClusterService/Backup"]),
             spec("cluster|members", 0, "admin", GrpcOnly)

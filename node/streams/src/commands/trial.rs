@@ -62,7 +62,12 @@ impl State {
         };
         let mut entries = Vec::new();
         if let Ok(reply) = &outcome {
-            command.collect_payloads(reply, self, blocks, &mut entries)?;
+            match command.collect_payloads(reply, self, blocks, &mut entries) {
+                Err(BlockError::Offloaded(segment)) => {
+                    return Ok(Some(Tried { outcome: Err(Refusal::Offloaded(segment)), entries: Vec::new() }));
+                }
+                collected => collected?,
+            }
         }
         Ok(Some(Tried { outcome, entries }))
     }
@@ -94,7 +99,7 @@ impl Trial {
             scripts: Some(scripts),
             ..Context::new(&mut self.state, index, now_ms, blocks, &mut self.changes, self.bytes_max)
         };
-        Ok(Tried { outcome: command.run(&mut context)?, entries })
+        Ok(Tried { outcome: command.run_request(&mut context)?, entries })
     }
 
     /// Applies an effect as [`CommitScripts`] does, and returns the outcome that its reply does not contain.

@@ -18,6 +18,7 @@ use super::row::{KeyPart, RowKey, RowKind, encode_key};
 use crate::limits::{BLOCK_BYTES, BLOCK_ENTRIES, COMMAND_BYTES_MAX};
 use crate::types::entry::{Entry, Fields};
 use crate::types::entry_id::EntryId;
+use crate::types::segment::{SegmentId, SegmentRef};
 use crate::types::varint;
 
 const VERSION: u8 = 1;
@@ -101,6 +102,11 @@ impl<'a> EntryRef<'a> {
 }
 
 impl Block {
+    /// The bytes that [`Block::decode`] reads.
+    pub fn encode(&self) -> Bytes {
+        self.row_from(0)
+    }
+
     pub(crate) const fn new() -> Block {
         Block { encoded: Buffer::Growing(Vec::new()), slots: Vec::new() }
     }
@@ -368,12 +374,21 @@ pub enum BlockError {
         /// A description for people.
         problem: String,
     },
+    /// The entries are only in the object store. For a command, this is equal on all replicas, and becomes a refusal.
+    #[error("the entries are in the segment {}", .0.id)]
+    Offloaded(SegmentRef),
 }
 
 /// Reads stored bodies.
 pub trait Blocks {
     /// Returns exactly the first `entries` entries of the body, verified. A body with fewer is [`BlockError::Corrupt`].
     fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError>;
+
+    /// Returns the blocks of a segment, for a query. `next` is the segment that the reader will probably need after it. The blocks
+    /// with which commands are applied must keep this default, because the outcome of a command cannot depend on a cache.
+    fn segment(&self, segment: SegmentRef, _next: Option<SegmentId>) -> Result<Arc<[Block]>, BlockError> {
+        Err(BlockError::Offloaded(segment))
+    }
 }
 
 /// No stored bodies: for a state that has all its blocks in memory, because it was never thawed.

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use self::changes::Changes;
 use self::object::Object;
-use crate::types::cow_map::CowMap;
+use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::names::{DEADLINES_DB, Key};
 use crate::value::Values;
 
@@ -42,6 +42,8 @@ pub(crate) struct Keyspace {
     counts: [usize; DEADLINES_DB as usize],
     /// A stream has had an expiry.
     streams_may_expire: bool,
+    /// The incarnations of the streams that may have segments.
+    pub(crate) offloading: CowSet<u64>,
     /// A command must delete a stream before it sets a value under the same key.
     pub(crate) values: Values,
     /// The last incarnation: the next one is greater by one.
@@ -90,6 +92,11 @@ impl Keyspace {
         self.objects.get(&self.incarnation(key)?).map(|object| &**object)
     }
 
+    /// The stream with this incarnation.
+    pub(crate) fn object(&self, incarnation: u64) -> Option<&Object> {
+        self.objects.get(&incarnation).map(|object| &**object)
+    }
+
     /// The streams of all databases from an incarnation on.
     pub(crate) fn objects_from(&self, incarnation: u64) -> impl Iterator<Item = &Object> {
         self.objects.range(incarnation..).map(|(_, object)| &**object)
@@ -130,6 +137,7 @@ impl Keyspace {
     fn delete_stream(&mut self, key: &Key) -> bool {
         let Some(incarnation) = self.unlink(key) else { return false };
         let Some(object) = self.objects.remove(&incarnation) else { return false };
+        self.offloading.remove(&incarnation);
         let mut deleted = Objects::default();
         deleted.insert(incarnation, object);
         self.keep_deleted(deleted);
@@ -141,6 +149,7 @@ impl Keyspace {
         let all = std::mem::take(&mut self.objects);
         let count = all.len() as u64;
         self.names = CowMap::default();
+        self.offloading = CowSet::default();
         self.counts = Default::default();
         if count > 0 {
             self.keep_deleted(all);

@@ -11,6 +11,7 @@ use crate::encoding::codec::DecodeError;
 use crate::encoding::row::{DeletedKey, RowError, RowKind};
 use crate::stream::Stream;
 use crate::stream::entries::BlockIndexKey;
+use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::group::pending::PendingKey;
 use crate::stream::group::queue::{NoteKey, PolicyKey};
 use crate::stream::group::turns::BucketKey;
@@ -50,6 +51,9 @@ impl KeyspaceBuilder {
         let keyspace = &mut self.keyspace;
         let incarnation = info.incarnation;
         keyspace.streams_may_expire |= info.expires_at_ms.is_some();
+        if stream.entries.segments().is_some() {
+            keyspace.offloading.insert(incarnation);
+        }
         let is_new = incarnation <= keyspace.incarnations
             && keyspace.link(&info.key, incarnation)
             && keyspace.objects.insert(incarnation, Object::new(info, stream)).is_none();
@@ -66,6 +70,12 @@ impl KeyspaceBuilder {
     ) -> Result<(), RowError> {
         let Some(object) = self.owner(stream, "blocks of stream") else { return Ok(()) };
         let restored = object.stream.entries.restore_block(first, BlockIndexKey::decode_value(row)?);
+        Ok(restored.map_err(|error| in_stream(object, &error))?)
+    }
+
+    pub(crate) fn add_segment(&mut self, SegmentKey { stream, first }: SegmentKey, row: &[u8]) -> Result<(), RowError> {
+        let Some(object) = self.owner(stream, "segments of stream") else { return Ok(()) };
+        let restored = object.stream.entries.restore_segment(first, SegmentKey::decode_value(row)?);
         Ok(restored.map_err(|error| in_stream(object, &error))?)
     }
 

@@ -143,6 +143,17 @@ impl EntryPlan {
                 }
                 true
             };
+            if let Some(&(segment, next)) = part.segment.as_deref() {
+                let all = blocks.segment(segment, next.filter(|_| 1 < self.count))?;
+                let from = all.partition_point(|block| block.last_id() < Some(self.start));
+                let to = all.partition_point(|block| block.first_id() <= Some(self.end));
+                let mut within = all.get(from..to).unwrap_or_default().iter();
+                while let Some(block) = if self.reverse { within.next_back() } else { within.next() } {
+                    if !visit(block, 0) {
+                        return Ok(true);
+                    }
+                }
+            }
             // In descending order, the entries in memory come first, and may be sufficient.
             if self.reverse && part.held.as_ref().is_some_and(|held| !visit(held, part.held_from)) {
                 return Ok(true);

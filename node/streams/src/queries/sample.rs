@@ -116,7 +116,10 @@ impl State {
         let reverse = rng.below(2) == 1;
         let (start, end) = if reverse { (EntryId::MIN, place) } else { (place, EntryId::MAX) };
         let query = RangeQuery { stream: name.clone(), start, end, reverse, count: ENTRIES };
-        plan.ranges.push(self.range(&query));
+        let mut range = self.range(&query);
+        // The replicas share the segments.
+        range.parts.retain(|part| part.segment.is_none());
+        plan.ranges.push(range);
 
         let groups = stream.groups.len() as u64;
         let nth = usize::try_from(rng.below(groups)).unwrap_or_default();

@@ -134,6 +134,7 @@ pub fn refused(refusal: &Refusal) -> Resp {
         }
         Refusal::WrongType { .. } => "WRONGTYPE Operation against a key holding the wrong kind of value".into(),
         Refusal::OutOfMemory => OUT_OF_MEMORY.into(),
+        Refusal::Offloaded(_) => format!("TRYAGAIN {refusal}"),
         Refusal::Held => format!("READONLY {refusal}"),
         Refusal::ReplyNotKept => format!("UNKNOWN {refusal}"),
         other => format!("ERR {other}"),

@@ -11,6 +11,7 @@ use crate::encoding::block::BodyKey;
 use crate::encoding::codec::{self, DecodeError};
 use crate::encoding::row::{DeletedKey, RowKey, RowKind, encode_key, row_kind};
 use crate::stream::entries::BlockIndexKey;
+use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::group::pending::PendingKey;
 use crate::stream::group::queue::{NoteKey, PolicyKey};
 use crate::stream::group::turns::BucketKey;
@@ -20,7 +21,7 @@ use crate::stream::schedule::ScheduledKey;
 use crate::value::rows::{FIRST_INCARNATION, HeadKey, PartKey, ValueKey};
 
 /// The kinds whose keys start with the incarnation of a stream or of a group.
-const OWNED_KINDS: [u8; 10] = [
+const OWNED_KINDS: [u8; 11] = [
     BlockIndexKey::NUMBER,
     GroupKey::NUMBER,
     ProducersKey::NUMBER,
@@ -31,6 +32,7 @@ const OWNED_KINDS: [u8; 10] = [
     NoteKey::NUMBER,
     ScheduledKey::NUMBER,
     BucketKey::NUMBER,
+    SegmentKey::NUMBER,
 ];
 
 row_kind! {

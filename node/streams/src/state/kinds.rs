@@ -18,6 +18,7 @@ use crate::encoding::codec::DecodeError;
 use crate::encoding::row::{DeletedKey, RowError, RowKey, RowKind};
 use crate::keyspace::restore::KeyspaceBuilder;
 use crate::stream::entries::BlockIndexKey;
+use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::group::pending::PendingKey;
 use crate::stream::group::queue::{NoteKey, PolicyKey};
 use crate::stream::group::turns::BucketKey;
@@ -97,6 +98,7 @@ kinds! {
     HeadKey => |builder, key, row| Ok(builder.keyspace.values.add_head(key, &row)?);
     PartKey => |builder, key, row| Ok(builder.keyspace.values.add_part(key, &row)?);
     BucketKey => |builder, key, row| builder.keyspace.add_bucket(key, &row);
+    SegmentKey => |builder, key, row| builder.keyspace.add_segment(key, &row);
     BodyKey => |_, _, _| Ok(());
 }
 

@@ -40,17 +40,19 @@ impl Stream {
         }
         // The blocks of the clone stay in the store until the next checkpoint.
         let before = self.entries.clone();
-        let trimmed = trim(&mut self.entries)?;
+        // A trim that has stopped at a segment may have deleted the entries before it.
+        let trimmed = trim(&mut self.entries);
         let counters = *self.entries.counters();
         let is_trimmed = |id: &EntryId| counters.length == 0 || *id < counters.first_id;
         let mut cursor = before.cursor(blocks);
-        for name in names.iter().filter(|_| 0 < trimmed) {
+        for name in names.iter().filter(|_| counters.length < before.counters().length) {
             let Some((_, group)) = self.with_group(name) else { continue };
             let mut from = Some(before.counters().first_id);
             while let Some(id) =
                 from.and_then(|from| Some(group.pending().iter_from(from).next()?.id)).filter(is_trimmed)
             {
-                if let Some(entry) = cursor.get(id)?
+                if group.copy_of(id).is_none()
+                    && let Some(entry) = cursor.get(id)?
                     && !group.keep_fields(id, entry)
                 {
                     break;
@@ -58,6 +60,6 @@ impl Stream {
                 from = id.next();
             }
         }
-        Ok(trimmed)
+        trimmed
     }
 }

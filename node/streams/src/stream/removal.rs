@@ -7,6 +7,7 @@ use super::trim::{Bound, TrimPolicy, TrimThreshold, Verdict};
 use crate::encoding::block::{BlockError, BlockKey, Blocks};
 use crate::types::entry_id::EntryId;
 use crate::types::names::GroupName;
+use crate::types::segment::SegmentRef;
 
 impl Stream {
     /// Deletes the entry.
@@ -50,7 +51,10 @@ impl Stream {
         }
         match policy.references {
             References::Keep if policy.approximate => {
-                self.trim_and_keep((bound, limit), is_upgraded, blocks, |entries| Ok(entries.trim_blocks(bound, limit)))
+                self.trim_and_keep((bound, limit), is_upgraded, blocks, |entries| {
+                    let trimmed = entries.trim_blocks(bound, limit);
+                    entries.check_trimmed(bound).map(|()| trimmed)
+                })
             }
             references => self.trim_to(bound, limit, references, passes, is_upgraded, blocks),
         }
@@ -105,13 +109,55 @@ impl Stream {
         is_upgraded: bool,
         blocks: &dyn Blocks,
     ) -> Result<u64, BlockError> {
-        match references {
-            References::Keep => {
-                self.trim_and_keep((bound, limit), is_upgraded, blocks, |entries| entries.trim(bound, limit, blocks))
+        let length = self.entries.counters().length;
+        let removed = |stream: &Stream| length - stream.entries.counters().length;
+        let left = |stream: &Stream| limit.map(|limit| limit.saturating_sub(removed(stream)));
+        loop {
+            let limit = left(self);
+            let trimmed = match references {
+                References::Keep => self
+                    .trim_and_keep((bound, limit), is_upgraded, blocks, |entries| entries.trim(bound, limit, blocks)),
+                References::Delete => self.trim_and_forget(bound, limit, blocks),
+                References::Acked => self.trim_acked(bound, limit, passes, blocks),
+            };
+            match trimmed {
+                Err(BlockError::Offloaded(segment)) if self.trim_segment(segment, bound, left(self), references) => {}
+                trimmed => return trimmed.map(|_| removed(self)),
             }
-            References::Delete => self.trim_and_forget(bound, limit, blocks),
-            References::Acked => self.trim_acked(bound, limit, passes, blocks),
         }
+    }
+
+    /// Runs a trim that must not depend on the object store: that of an append or of the retention. If it reaches an offloaded
+    /// segment, it deletes all of it, whatever its own limit, or nothing of it.
+    #[inline]
+    pub(crate) fn trim_locally(
+        &mut self,
+        bound: Bound,
+        references: References,
+        trim: impl FnOnce(&mut Stream) -> Result<u64, BlockError>,
+    ) -> Result<u64, BlockError> {
+        let length = self.entries.counters().length;
+        match trim(self) {
+            Err(BlockError::Offloaded(segment)) => {
+                self.trim_segment(segment, bound, None, references);
+                Ok(length - self.entries.counters().length)
+            }
+            trimmed => trimmed,
+        }
+    }
+
+    /// Deletes the segment that a trim has reached, if it is known without its entries that the trim deletes all of them.
+    fn trim_segment(&mut self, segment: SegmentRef, bound: Bound, limit: Option<u64>, references: References) -> bool {
+        let Some(last) = self.entries.record_of(segment).map(|record| record.last) else { return false };
+        let is_unread =
+            references == References::Acked && self.smallest_position().is_some_and(|position| position < last);
+        let is_referenced = is_unread || references != References::Keep && self.has_pending(segment.first, last);
+        !is_referenced && self.entries.trim_segment(segment.first, bound, limit)
+    }
+
+    /// Returns true if a group has a pending entry with an id from `first` to `last`.
+    pub(crate) fn has_pending(&self, first: EntryId, last: EntryId) -> bool {
+        self.groups.values().any(|group| group.pending().iter_from(first).next().is_some_and(|it| it.id <= last))
     }
 
     fn trim_and_forget(&mut self, bound: Bound, limit: Option<u64>, blocks: &dyn Blocks) -> Result<u64, BlockError> {
@@ -122,11 +168,12 @@ impl Stream {
         let removed = self.entries.trim_where(bound, limit, blocks, |id| {
             deleted.push(id);
             Verdict::Remove
-        })?;
+        });
+        // Also if the trim has stopped at a segment.
         for id in deleted {
             self.forget(id);
         }
-        Ok(removed)
+        removed
     }
 
     fn trim_acked(

@@ -79,9 +79,12 @@ impl Stream {
         let retention = self.config().retention;
         let mut trimmed = 0;
         for bound in retention.bounds(now_ms) {
-            trimmed += self.trim_to(bound, Some(limit - trimmed), retention.references, passes, is_upgraded, blocks)?;
+            let left = Some(limit.saturating_sub(trimmed));
+            let trim =
+                |stream: &mut Stream| stream.trim_to(bound, left, retention.references, passes, is_upgraded, blocks);
+            trimmed += self.trim_locally(bound, retention.references, trim)?;
         }
-        Ok((trimmed, self.expire_keys(now_ms, limit - trimmed)))
+        Ok((trimmed, self.expire_keys(now_ms, limit.saturating_sub(trimmed))))
     }
 
     /// The entry that the producer appended with this key; `None` if there is none, or if the key has expired at

@@ -17,6 +17,7 @@ use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
 use crate::types::cow_map::CowMap;
 use crate::types::key_info::KeyInfo;
 use crate::types::names::{GroupName, Key};
+use crate::types::segment::LocalLimits;
 
 row_kind! {
     3 "Stream" StreamKey { name: Key } => StreamHead,
@@ -25,7 +26,7 @@ row_kind! {
         "counters", "counters.length", "counters.last_id", "counters.max_deleted_id", "counters.entries_added", "counters.bytes",
         "counters.bodies",
         "config", "config.idempotency_duration_s", "config.idempotency_keys_max", "config.retention",
-        "last_change_index", "producers", "expires_at_ms", "scheduled",
+        "last_change_index", "producers", "expires_at_ms", "scheduled", "local_limits",
     ]
 }
 
@@ -46,6 +47,9 @@ pub(crate) struct StreamHead {
     /// See [`Schedule::added`]. `None`: 0.
     #[n(6)]
     scheduled: Option<u64>,
+    /// `None` if the stream has never had any.
+    #[n(7)]
+    local_limits: Option<LocalLimits>,
 }
 
 /// The deleted groups of the stream with this incarnation.
@@ -68,8 +72,17 @@ impl Deleted for StreamKey {
 impl Stream {
     /// Creates a stream from its head row. Its blocks, groups and idempotency keys are added later.
     pub(crate) fn restore(StreamKey { name }: StreamKey, head: StreamHead) -> (KeyInfo, Stream) {
-        let StreamHead { incarnation, counters, config, last_change_index, producers, expires_at_ms, scheduled } = head;
-        let stream = Stream {
+        let StreamHead {
+            incarnation,
+            counters,
+            config,
+            last_change_index,
+            producers,
+            expires_at_ms,
+            scheduled,
+            local_limits,
+        } = head;
+        let mut stream = Stream {
             entries: Entries::restore(incarnation, counters),
             producers: (producers != ProducerCounters::default())
                 .then(|| Box::new(Producers::with_counters(producers))),
@@ -78,6 +91,9 @@ impl Stream {
             stored: true,
             ..Stream::new(incarnation, config)
         };
+        if let Some(limits) = local_limits {
+            stream.entries.set_local_limits(limits);
+        }
         (KeyInfo { key: name, incarnation, last_change_index, expires_at_ms }, stream)
     }
 
@@ -90,6 +106,7 @@ impl Stream {
             producers: self.producers().counters(),
             expires_at_ms: info.expires_at_ms,
             scheduled: self.schedule.as_ref().map(|schedule| schedule.added()).filter(|added| 0 < *added),
+            local_limits: self.entries.segments().map(|segments| segments.limits),
         };
         frozen.put(StreamKey { name: info.key.clone() }, head);
     }

@@ -5,6 +5,7 @@ use minicbor::{Decode, Decoder, Encode};
 use super::cluster_limits::{ClusterLimit, ClusterLimits};
 use super::entry_id::EntryId;
 use super::names::{GroupName, StreamName};
+use super::segment::SegmentRef;
 use super::value_type::ValueType;
 use crate::levels;
 
@@ -200,6 +201,11 @@ pub enum Refusal {
     #[n(25)]
     #[error("this node is held or a standby, and accepts no writes until `millstream cluster release`")]
     Held,
+    /// The command needs entries that are only in the object store. No session records this: the node loads the segment, and
+    /// repeats the command.
+    #[n(26)]
+    #[error("the entries are in the segment {}", .0.id)]
+    Offloaded(#[n(0)] SegmentRef),
 }
 
 impl ClusterLimits {

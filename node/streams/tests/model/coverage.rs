@@ -149,6 +149,7 @@ fn kind(refusal: &Refusal) -> &'static str {
         | Refusal::LimitReached { .. }
         | Refusal::ReplyNotKept
         | Refusal::Held
+        | Refusal::Offloaded(_)
         | Refusal::UsersChanged { .. } => "not of the model",
     }
 }

@@ -198,6 +198,37 @@ impl Command {
         Ok(Ok(reply))
     }
 
+    /// [Runs](Self::run) a whole request. If it needs an offloaded segment, it is undone and refused.
+    #[inline]
+    pub(crate) fn run_request(&self, context: &mut Context<'_>) -> Result<Outcome, BlockError> {
+        if !self.may_need_segments(context.state) {
+            return self.run(context);
+        }
+        let outcome = context.undone_if_refused(|context| match self.run(context) {
+            Err(BlockError::Offloaded(segment)) if crate::mutant!(RequestNotUndoneForSegment) => {
+                Ok(Err(Refusal::Offloaded(segment)))
+            }
+            Err(BlockError::Offloaded(segment)) => Err(Refusal::Offloaded(segment).into()),
+            outcome => Ok(outcome?),
+        });
+        outcome.or_else(|stop| match stop {
+            Stop::Refused(refusal) => Ok(Err(refusal)),
+            Stop::Failed(error) => Err(error),
+        })
+    }
+
+    /// Returns false if the command certainly reads no offloaded entry. The effects of scripts have run on the same state before.
+    #[inline]
+    pub(crate) fn may_need_segments(&self, state: &State) -> bool {
+        let is_offloaded = |key| state.offload_info(key).is_some_and(|info| 0 < info.offloaded_entries);
+        !state.keyspace.offloading.is_empty()
+            && self.operations().any(|operation| match operation {
+                Command::Append(_) | Command::Ack(_) => false,
+                Command::RunScript(_) | Command::Redrive(_) => true,
+                operation => operation.keys().into_iter().any(is_offloaded),
+            })
+    }
+
     /// Deletes what has expired in the command's keys, and refuses a command on streams whose key has another type.
     #[inline]
     fn prepare_keys(&self, context: &mut Context<'_>) -> Result<(), Refusal> {
@@ -302,6 +333,7 @@ impl Command {
         match self {
             Command::ConfigureStream(configure) if configure.create_stream => Growth::Unbounded,
             Command::FireTimers(fire) if fire.timers.iter().any(Timer::appends) => Growth::Unbounded,
+            Command::Offload(Offload::Load(..)) => Growth::Unbounded,
             Command::WriteValues(write) if write.may_grow => Growth::Unbounded,
             Command::CommitScripts(commit) => commit.effects.iter().map(Command::growth).max().unwrap_or_default(),
             Command::Batch(_) | Command::Pipeline(_) => {

@@ -72,6 +72,7 @@ pub enum ApplyError {
 /// changed nothing, and a caller that continues to wait with the same request must not get that outcome.
 fn is_recorded_later(command: &Command, outcome: &Outcome) -> bool {
     command.found_nothing(outcome)
+        || matches!(outcome, Err(Refusal::Offloaded(_)))
         || matches!(outcome, Ok(Reply::Delivered(_))) && crate::mutant!(DeliveriesNotRecorded)
 }
 
@@ -127,6 +128,8 @@ impl State {
         self.peak_value_bytes = self.peak_value_memory();
         let mut changes = Vec::new();
         let mut entries = Vec::new();
+        // Whether a payload is offloaded is part of the outcome, so all replicas must look for it.
+        let collects = serve || command.may_need_segments(self);
         let (outcome, repeated) = match admission {
             // Not recorded: the request is repeated after another check.
             Admission::New if command.needs_permission() && users_at != self.users.changed_at() => {
@@ -136,8 +139,8 @@ impl State {
                 let now_ms = self.meta.clock_ms;
                 let changes = &mut changes;
                 let mut context = Context::new(self, index, now_ms, blocks, changes, bytes_max);
-                context.payloads = serve.then_some(&mut entries);
-                let outcome = command.run(&mut context)?;
+                context.payloads = collects.then_some(&mut entries);
+                let outcome = command.run_request(&mut context)?;
                 let offset = self.time_offset();
                 self.keyspace.update_timers(&mut self.timers, now_ms, offset, changes);
                 if outcome.is_err() {
@@ -154,14 +157,18 @@ impl State {
             }
             Admission::Repeated(encoded) => {
                 let outcome = decode_outcome(&encoded)?;
-                if serve && let Ok(reply) = &outcome {
-                    command.collect_payloads(reply, self, blocks, &mut entries)?;
+                let reply = outcome.as_ref().ok().filter(|_| collects);
+                match reply.map_or(Ok(()), |reply| command.collect_payloads(reply, self, blocks, &mut entries)) {
+                    Err(BlockError::Offloaded(segment)) => (Err(Refusal::Offloaded(segment)), false),
+                    collected => collected.map(|()| (outcome, true))?,
                 }
-                (outcome, true)
             }
             Admission::Refused(refusal) => (Err(refusal), false),
         };
 
+        if !serve || outcome.is_err() {
+            entries.clear();
+        }
         self.keyspace.check_invariants();
         debug_assert_eq!(
             entries.len(),

@@ -31,6 +31,8 @@ pub(super) struct IndexedBlock {
     pub(super) written: u8,
     /// An index row was passed on for writing.
     pub(super) indexed: bool,
+    /// It stands for all blocks of an offloaded [segment](super::segments), and has neither a body nor an index row.
+    pub(super) is_segment: bool,
 }
 
 /// The metadata of a block, which is part of its index row.
@@ -144,7 +146,15 @@ impl IndexedBlock {
     /// A new block whose body is in memory; `None` if the body is empty.
     pub(super) fn of(body: Block, version: u64) -> Option<IndexedBlock> {
         let meta = BlockMeta::of(&body, version)?;
-        Some(IndexedBlock { meta, parts: 0, held: Some(Arc::new(body)), held_from: 0, written: 0, indexed: false })
+        Some(IndexedBlock {
+            meta,
+            parts: 0,
+            held: Some(Arc::new(body)),
+            held_from: 0,
+            written: 0,
+            indexed: false,
+            is_segment: false,
+        })
     }
 
     /// Number of entries that are only in the store.

@@ -13,10 +13,13 @@
 mod block_map;
 mod index;
 mod rows;
+pub(crate) mod segment_records;
+pub(crate) mod segments;
 
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
+use self::segment_records::Segments;
 use super::counters::Counters;
 use super::trim::{Bound, Verdict};
 use crate::encoding::block::{Block, BlockError, BlockKey, Blocks, EntryRef};
@@ -24,6 +27,7 @@ use crate::limits::ENTRIES_ADDED_MAX;
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
+use crate::types::segment::{SegmentId, SegmentRef};
 use block_map::BlockMap;
 pub(crate) use index::{BlockIndexKey, IndexRow, is_dead};
 use index::{GoneBlock, IndexedBlock, Open, View, size};
@@ -47,6 +51,7 @@ pub(crate) struct Entries {
     gone_rows: u64,
     /// The size of the entries that the next freeze writes although no command since the last one contains them.
     copied_bytes: u64,
+    segments: Option<Box<Segments>>,
 }
 
 /// What a query plan needs of one block.
@@ -61,6 +66,8 @@ pub(crate) struct PlanPart {
     pub(crate) dead: u128,
     /// Number of entries that are not deleted.
     pub(crate) live: u64,
+    /// For an offloaded segment: the segment, and the next one in the direction of the query.
+    pub(crate) segment: Option<Box<(SegmentRef, Option<SegmentId>)>>,
 }
 
 impl Entries {
@@ -75,6 +82,7 @@ impl Entries {
             gone: CowMap::default(),
             gone_rows: 0,
             copied_bytes: 0,
+            segments: None,
         }
     }
 
@@ -177,12 +185,7 @@ impl Entries {
         let mut removed = 0;
         while let Some((first, block)) = self.blocks.first() {
             let live = block.meta.live();
-            let is_excess = match bound {
-                Bound::Length(keep) => keep.saturating_add(live) <= self.counters.length,
-                Bound::MinId(min_id) => block.meta.last_live < min_id,
-                Bound::Bytes(keep) => keep.saturating_add(block.meta.live_bytes.into()) <= self.counters.bytes,
-            };
-            if !is_excess || limit.is_some_and(|limit| limit < removed + live) {
+            if !self.is_excess(bound, block) || limit.is_some_and(|limit| limit < removed + live) {
                 break;
             }
             self.drop_block(first);
@@ -192,6 +195,34 @@ impl Entries {
             self.refresh_first_id();
         }
         removed
+    }
+
+    /// Returns true if a trim that reaches a block deletes all of it.
+    fn is_excess(&self, bound: Bound, block: &IndexedBlock) -> bool {
+        match bound {
+            Bound::Length(keep) => keep.saturating_add(block.meta.live()) <= self.counters.length,
+            Bound::MinId(min_id) => block.meta.last_live < min_id,
+            Bound::Bytes(keep) => keep.saturating_add(block.meta.live_bytes.into()) <= self.counters.bytes,
+        }
+    }
+
+    /// Fails if [`Entries::trim_blocks`] has stopped at an offloaded segment, some of whose blocks it might delete.
+    pub(crate) fn check_trimmed(&self, bound: Bound) -> Result<(), BlockError> {
+        let Counters { length, bytes, first_id, .. } = self.counters;
+        let first = self.segments().and_then(|_| self.blocks.first()).filter(|_| !bound.holds(length, bytes, first_id));
+        first.map_or(Ok(()), |(first, block)| self.require_local(first, block))
+    }
+
+    /// Deletes the offloaded segment that a trim has reached, if it deletes all of it and at most `limit` entries.
+    pub(crate) fn trim_segment(&mut self, first: EntryId, bound: Bound, limit: Option<u64>) -> bool {
+        let is_excess =
+            |block: &IndexedBlock| self.is_excess(bound, block) && block.meta.live() <= limit.unwrap_or(u64::MAX);
+        let is_deleted = self.blocks.get(first).is_some_and(is_excess);
+        if is_deleted {
+            self.drop_block(first);
+            self.refresh_first_id();
+        }
+        is_deleted
     }
 
     /// An id after which a trim deletes no entry; `None` if it deletes none. Reads no block.
@@ -344,6 +375,9 @@ impl Entries {
     fn mark_deleted(&mut self, first: EntryId, body: &View, marks: u128) {
         let is_last = self.is_last(first);
         let Some(block) = self.blocks.get_mut(first) else { return };
+        if let Some(segments) = self.segments.as_mut().filter(|_| !crate::mutant!(ChangedSegmentEvicted)) {
+            segments.forget(block.meta.first_live);
+        }
         let dead = block.meta.dead | marks;
         let (Some((_, oldest)), Some((_, newest))) = (body.live(dead).next(), body.live(dead).next_back()) else {
             self.drop_block(first);
@@ -384,6 +418,7 @@ impl Entries {
             self.open = None;
         }
         let Some(block) = self.blocks.remove(first) else { return };
+        self.forget_segment(block.meta.first_live);
         self.counters.length = self.counters.length.saturating_sub(block.meta.live());
         self.counters.bytes = self.counters.bytes.saturating_sub(block.meta.live_bytes.into());
         if let Some(gone) = GoneBlock::whole(first, &block) {
@@ -427,6 +462,7 @@ impl Entries {
         block: &IndexedBlock,
         blocks: &dyn Blocks,
     ) -> Result<View, BlockError> {
+        self.require_local(first, block)?;
         let stored = match self.stored_from(start, first, block) {
             Some((key, entries)) => {
                 let stored = get(blocks, key, entries)?;
@@ -517,6 +553,9 @@ impl Entries {
             held_from: block.held_from.into(),
             dead: block.meta.dead,
             live: block.meta.live(),
+            segment: self
+                .segment_of(first, block)
+                .map(|segment| Box::new((segment, self.next_segment(first, reverse)))),
         })
     }
 }

@@ -19,7 +19,10 @@ const KEY_BYTES: u64 = 36;
 impl Entries {
     /// The approximate size of the rows that the next freeze takes, besides the entries in the commands since the last one.
     pub(crate) fn dirty_bytes(&self) -> u64 {
-        INDEX_ROW_BYTES * self.dirty_blocks.len() as u64 + KEY_BYTES * self.gone_rows + self.copied_bytes
+        INDEX_ROW_BYTES * self.dirty_blocks.len() as u64
+            + KEY_BYTES * self.gone_rows
+            + self.copied_bytes
+            + self.segments().map_or(0, |segments| segments.dirty_bytes())
     }
 
     /// Returns true if the head row must be written, and resets the mark.
@@ -31,12 +34,15 @@ impl Entries {
     pub(crate) fn freeze(&mut self, frozen: &mut Piece) {
         self.gone_rows = 0;
         self.copied_bytes = 0;
+        if let Some(segments) = &mut self.segments {
+            segments.freeze(self.stream, frozen);
+        }
         if !self.gone.is_empty() {
             frozen.delete(GoneBlocks(self.stream, std::mem::take(&mut self.gone)));
         }
         for &first in std::mem::take(&mut self.dirty_blocks).iter() {
             let open = self.open_at(first).map(|open| open.last);
-            let Some(block) = self.blocks.get_mut(first) else { continue };
+            let Some(block) = self.blocks.get_mut(first).filter(|block| !block.is_segment) else { continue };
             if let Some(held) = &block.held
                 && u32::from(block.written) < block.meta.entries
             {
@@ -72,7 +78,10 @@ impl Entries {
     /// All rows, with each body in a single one. Does not depend on which entries are in memory or on how bodies are
     /// stored.
     pub(crate) fn all_rows(&self, blocks: &dyn Blocks, frozen: &mut Piece) -> Result<(), BlockError> {
-        for (first, block) in self.blocks.range(..) {
+        if let Some(segments) = self.segments() {
+            segments.all_rows(self.stream, frozen);
+        }
+        for (first, block) in self.blocks.range(..).filter(|(_, block)| !block.is_segment) {
             let open = self.open_at(first).map(|open| open.last);
             let row = IndexRow { meta: block.meta, body: None, open, parts: None };
             frozen.put(BlockIndexKey { stream: self.stream, first }, row);
@@ -148,7 +157,8 @@ impl IndexRow {
                 return Err("the rows of its body do not match its length".to_owned());
             }
             let written = meta.entries as u8;
-            let block = IndexedBlock { meta, parts, held: None, held_from: written, written, indexed: true };
+            let block =
+                IndexedBlock { meta, parts, held: None, held_from: written, written, indexed: true, is_segment: false };
             return Ok((block, open.map(|last| Open { last, last_stored: last })));
         };
         // An open block as written by the first release.
@@ -157,7 +167,7 @@ impl IndexRow {
             return Err("its body does not match its index row".to_owned());
         };
         let held = Some(Arc::new(body));
-        let block = IndexedBlock { meta, parts: 0, held, held_from: 0, written: 0, indexed: true };
+        let block = IndexedBlock { meta, parts: 0, held, held_from: 0, written: 0, indexed: true, is_segment: false };
         Ok((block, Some(Open { last, last_stored: EntryId::MIN })))
     }
 }

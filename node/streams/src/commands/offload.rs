@@ -1,0 +1,102 @@
+//! Moves blocks of a stream to the object store and back. Clients read the same entries before and after.
+
+use minicbor::{Decode, Encode};
+
+use super::common::apply::{Apply, Context, Stop};
+use crate::encoding::block::Block;
+use crate::levels;
+use crate::stream::Stream;
+use crate::stream::entries::segments::BlockRange;
+use crate::types::blob::Blob;
+use crate::types::key_info::KeyInfo;
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
+use crate::types::segment::{LocalLimits, SegmentId, SegmentRef};
+
+/// Only nodes make this command. It is refused as [`Refusal::Outdated`] if it no longer fits the stream, so it can be repeated.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum Offload {
+    #[n(0)]
+    Configure(#[n(0)] StreamName, #[n(1)] LocalLimits),
+    /// Replaces blocks of the stream with this incarnation by a segment that was uploaded and read back.
+    #[n(1)]
+    Record(#[n(0)] u64, #[n(1)] BlockRange, #[n(2)] SegmentId),
+    /// Puts the encoded blocks of a segment back. If the stream has no local limits, it also removes the record.
+    #[n(2)]
+    Load(#[n(0)] SegmentRef, #[n(1)] Vec<Blob>),
+    /// Removes the blocks of a loaded segment again.
+    #[n(3)]
+    Evict(#[n(0)] SegmentRef),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Offloaded {}
+
+impl Offload {
+    /// The command that loads a segment with these blocks.
+    pub fn load(segment: SegmentRef, blocks: &[Block]) -> Offload {
+        Offload::Load(segment, blocks.iter().map(|block| Blob::from(&block.encode())).collect())
+    }
+
+    /// Returns `None`, and changes nothing, if the command does not fit the stream.
+    ///
+    /// Pending entries always stay local, because timers write them to dead-letter streams, and cannot wait for a segment.
+    fn apply_to(&self, stream: &mut Stream, now_ms: u64) -> Option<()> {
+        let is_on = stream.entries.segments().is_some_and(|segments| segments.limits != LocalLimits::default());
+        match *self {
+            Offload::Configure(_, limits) => stream.entries.set_local_limits(limits),
+            Offload::Record(_, range, id) => {
+                (is_on && now_ms <= id.deadline_ms && !stream.has_pending(range.first, range.last)).then_some(())?;
+                stream.entries.offload(range, id)?;
+            }
+            Offload::Load(segment, ref blocks) => {
+                let record = stream.entries.record_of(segment)?;
+                if record.loaded_ms.is_none() {
+                    let blocks = blocks.iter().map(|bytes| Block::decode(bytes.into()).ok()).collect::<Option<_>>()?;
+                    stream.entries.load(segment.first, record, blocks, now_ms)?;
+                }
+                if !is_on {
+                    stream.entries.forget_segment(segment.first);
+                }
+            }
+            Offload::Evict(segment) => {
+                let record = stream.entries.record_of(segment).filter(|record| is_on && record.loaded_ms.is_some())?;
+                (!stream.has_pending(segment.first, record.last)).then_some(())?;
+                stream.entries.evict(segment.first, record);
+            }
+        }
+        Some(())
+    }
+}
+
+impl Apply for Offload {
+    type Reply = Offloaded;
+
+    fn keys(&self) -> Vec<&StreamName> {
+        if let Offload::Configure(stream, _) = self { vec![stream] } else { Vec::new() }
+    }
+
+    fn byte_len(&self) -> usize {
+        if let Offload::Load(_, blocks) = self { blocks.iter().map(|block| block.len()).sum() } else { 0 }
+    }
+
+    fn apply(&self, context: &mut Context<'_>) -> Result<Offloaded, Stop> {
+        let keyspace = &mut context.state.keyspace;
+        let object = match self {
+            Offload::Configure(name, _) => {
+                keyspace.get(name).ok_or_else(|| Refusal::StreamNotFound { stream: name.clone() })
+            }
+            Offload::Record(stream, ..)
+            | Offload::Load(SegmentRef { stream, .. }, _)
+            | Offload::Evict(SegmentRef { stream, .. }) => keyspace.object(*stream).ok_or(Refusal::Outdated),
+        };
+        let KeyInfo { key, incarnation, last_change_index, .. } = object?.info.clone();
+        let mut stream = keyspace.find_stream_mut(&key)?;
+        self.apply_to(&mut stream, context.now_ms).ok_or(Refusal::Outdated)?;
+        // WATCH and guards must not take this for a change.
+        stream.touch(last_change_index);
+        keyspace.offloading.insert(incarnation);
+        context.state.require_level(levels::VERSION_0_4);
+        Ok(Offloaded {})
+    }
+}

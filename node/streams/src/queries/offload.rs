@@ -1,0 +1,234 @@
+//! Which blocks of the streams should move to the object store or back, and which segments the state names.
+
+use crate::encoding::block::{Block, BlockError, Blocks};
+use crate::keyspace::object::Object;
+use crate::queries::entries::EntryPlan;
+use crate::state::State;
+use crate::stream::Stream;
+use crate::stream::entries::segment_records::Segments;
+use crate::stream::entries::segments::BlockRange;
+use crate::types::entry_id::EntryId;
+use crate::types::names::StreamName;
+use crate::types::segment::{LocalLimits, SegmentId, SegmentRef};
+
+/// The tasks for one stream in one plan, so that the other streams get their turn.
+const TASKS_MAX: usize = 16;
+/// Retention by age deletes whole segments. It has one loaded if that would make it later than this: an hour.
+const RETENTION_DELAY_MS: u64 = 3_600_000;
+
+/// Where the entries of a stream are.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct OffloadInfo {
+    pub limits: LocalLimits,
+    pub segments: u64,
+    /// The entries and their bytes that are only in the object store.
+    pub offloaded_entries: u64,
+    pub offloaded_bytes: u64,
+    pub local_entries: u64,
+    pub local_bytes: u64,
+}
+
+/// The settings of the leader for [`State::plan_offloads`].
+#[derive(Debug, Clone, Copy)]
+pub struct OffloadOptions {
+    /// The bytes of entries in a segment. Only a segment with one block has more.
+    pub segment_bytes: u64,
+    /// A loaded segment stays for this many milliseconds, so that a command can use it together with others.
+    pub loaded_ms: u64,
+}
+
+/// What the leader should do.
+#[derive(Debug)]
+pub enum OffloadTask {
+    Upload(SegmentPlan),
+    Evict(SegmentRef),
+    Load(SegmentRef),
+}
+
+/// The blocks for a new segment. It needs no lock.
+#[derive(Debug)]
+pub struct SegmentPlan {
+    /// The incarnation of the stream.
+    pub stream: u64,
+    pub range: BlockRange,
+    blocks: Vec<EntryPlan>,
+}
+
+impl SegmentPlan {
+    /// The blocks without their deleted entries. [`BlockError::Missing`]: the plan is stale.
+    pub fn read(&self, blocks: &dyn Blocks) -> Result<Vec<Block>, BlockError> {
+        let read = |plan: &EntryPlan| {
+            if let [part] = &plan.parts[..]
+                && let (Some((key, entries)), None, 0) = (part.stored, &part.held, part.dead)
+            {
+                return blocks.get(key, entries).map(std::sync::Arc::unwrap_or_clone);
+            }
+            let mut block = Block::default();
+            plan.run(blocks, usize::MAX)?.entries.iter().for_each(|entry| block.push(entry.id, &entry.fields));
+            Ok(block)
+        };
+        self.blocks.iter().map(read).collect()
+    }
+}
+
+fn info_of(stream: &Stream) -> OffloadInfo {
+    let counters = stream.entries.counters();
+    let none = Segments::default();
+    let segments = stream.entries.segments().unwrap_or(&none);
+    OffloadInfo {
+        limits: segments.limits,
+        segments: segments.len(),
+        offloaded_entries: segments.entries,
+        offloaded_bytes: segments.bytes,
+        local_entries: counters.length - segments.entries,
+        local_bytes: counters.bytes - segments.bytes,
+    }
+}
+
+impl State {
+    fn offloading(&self) -> impl Iterator<Item = (&Object, &Segments)> {
+        let objects = self.keyspace.offloading.iter().filter_map(|incarnation| self.keyspace.object(*incarnation));
+        objects.filter_map(|object| Some((object, object.stream.entries.segments()?)))
+    }
+
+    /// `None` if the stream does not exist.
+    pub fn offload_info(&self, stream: &StreamName) -> Option<OffloadInfo> {
+        self.keyspace.stream(stream).map(info_of)
+    }
+
+    /// The streams that have had local limits.
+    pub fn offload_infos(&self) -> impl Iterator<Item = (&StreamName, OffloadInfo)> {
+        self.offloading().map(|(object, _)| (&object.info.key, info_of(&object.stream)))
+    }
+
+    /// The segments that have a record.
+    pub fn segments(&self) -> impl Iterator<Item = SegmentRef> {
+        self.offloading().flat_map(|(object, segments)| {
+            segments.iter().map(|(first, segment)| SegmentRef {
+                stream: object.info.incarnation,
+                first,
+                id: segment.id,
+            })
+        })
+    }
+
+    /// Returns true if a segment has entries that are nowhere else.
+    pub fn is_offloaded(&self, segment: SegmentRef) -> bool {
+        let record = self.keyspace.object(segment.stream).and_then(|object| object.stream.entries.record_of(segment));
+        record.is_some_and(|record| record.loaded_ms.is_none())
+    }
+
+    /// The id of the last entry in a segment that has a record.
+    pub fn last_in_segment(&self, segment: SegmentRef) -> Option<EntryId> {
+        Some(self.keyspace.object(segment.stream)?.stream.entries.record_of(segment)?.last)
+    }
+
+    /// The smallest id that is pending in a group of a stream. No segment may have a pending entry.
+    pub fn first_pending(&self, stream: &StreamName) -> Option<EntryId> {
+        let groups = self.keyspace.stream(stream)?.groups.values();
+        groups.filter_map(|group| group.pending().iter_from(EntryId::MIN).next().map(|pending| pending.id)).min()
+    }
+
+    /// The offloaded segment after this one.
+    pub fn next_segment(&self, segment: SegmentRef) -> Option<SegmentId> {
+        self.keyspace.object(segment.stream)?.stream.entries.next_segment(segment.first, false)
+    }
+
+    /// The next tasks at `now_ms` of the state's clock. It visits all segments, and the local blocks beyond the limits.
+    pub fn plan_offloads(&self, now_ms: u64, options: OffloadOptions) -> Vec<OffloadTask> {
+        let unix_ms = self.time_offset().to_unix(now_ms);
+        let mut tasks = Vec::new();
+        for (object, segments) in self.offloading() {
+            let planner = Planner {
+                incarnation: object.info.incarnation,
+                stream: &object.stream,
+                segments,
+                options,
+                now_ms,
+                unix_ms,
+            };
+            tasks.extend(planner.tasks_for_records().take(TASKS_MAX));
+            tasks.extend(planner.uploads());
+        }
+        tasks
+    }
+}
+
+struct Planner<'a> {
+    incarnation: u64,
+    stream: &'a Stream,
+    segments: &'a Segments,
+    options: OffloadOptions,
+    now_ms: u64,
+    unix_ms: u64,
+}
+
+impl Planner<'_> {
+    fn tasks_for_records(&self) -> impl Iterator<Item = OffloadTask> {
+        let is_off = self.segments.limits == LocalLimits::default();
+        self.segments.iter().filter_map(move |(first, record)| {
+            let segment = SegmentRef { stream: self.incarnation, first, id: record.id };
+            match record.loaded_ms {
+                _ if is_off => Some(OffloadTask::Load(segment)),
+                None => self
+                    .expires(first, self.unix_ms.saturating_sub(RETENTION_DELAY_MS))
+                    .then_some(OffloadTask::Load(segment)),
+                Some(loaded_ms) if self.now_ms < loaded_ms.saturating_add(self.options.loaded_ms) => None,
+                Some(_) => (!self.is_needed(first, record.last)).then_some(OffloadTask::Evict(segment)),
+            }
+        })
+    }
+
+    /// Returns true if `id` is the first entry, and beyond the age of the retention at this Unix time.
+    fn expires(&self, id: EntryId, unix_ms: u64) -> bool {
+        let age_ms = self.stream.config().retention.max_age_ms;
+        id == self.stream.entries.counters().first_id
+            && age_ms.is_some_and(|age_ms| id.ms.saturating_add(age_ms) < unix_ms)
+    }
+
+    /// Returns true if entries must stay local: one is pending, or the next one of a group or of the retention.
+    fn is_needed(&self, first: EntryId, last: EntryId) -> bool {
+        let positions = self.stream.entries.last_before_block(first)..last;
+        self.stream.has_pending(first, last)
+            || self.stream.groups.values().any(|group| positions.contains(&group.last_id()))
+            || self.expires(first, self.unix_ms.saturating_add(RETENTION_DELAY_MS))
+    }
+
+    /// Divides the old blocks into segments. The rest stays until it fills one, unless it lies before another segment.
+    fn uploads(&self) -> Vec<OffloadTask> {
+        let LocalLimits { max_age_ms, max_bytes } = self.segments.limits;
+        let mut newer_bytes = self.stream.entries.counters().bytes;
+        let mut tasks = Vec::new();
+        let mut collected: Option<(BlockRange, u64)> = None;
+        for extent in self.stream.entries.extents() {
+            let is_complete =
+                |(_, bytes): &mut (_, u64)| extent.has_record || self.options.segment_bytes < *bytes + extent.bytes;
+            if let Some((range, _)) = collected.take_if(is_complete)
+                && !self.is_needed(range.first, range.last)
+            {
+                tasks.push(self.upload(range));
+            }
+            newer_bytes -= extent.bytes;
+            let is_old = max_bytes.is_some_and(|max| max <= newer_bytes)
+                || max_age_ms.is_some_and(|age_ms| extent.range.last.ms.saturating_add(age_ms) < self.unix_ms);
+            if !is_old || tasks.len() == TASKS_MAX {
+                break;
+            }
+            if !extent.has_record {
+                let (range, bytes) = collected.get_or_insert((BlockRange { entries: 0, ..extent.range }, 0));
+                range.last = extent.range.last;
+                range.entries += extent.range.entries;
+                *bytes += extent.bytes;
+            }
+        }
+        tasks
+    }
+
+    fn upload(&self, range: BlockRange) -> OffloadTask {
+        let (start, end) = (range.first, range.last);
+        let plan =
+            |part| EntryPlan { parts: vec![part], start, end, reverse: false, count: u32::MAX, truncated: false };
+        let blocks = self.stream.entries.plan(start, end, false).map(plan).collect();
+        OffloadTask::Upload(SegmentPlan { stream: self.incarnation, range, blocks })
+    }
+}
