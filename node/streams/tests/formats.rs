@@ -397,6 +397,39 @@ fn imports_of_version_10_stay_readable() {
     }
 }
 
+#[test]
+fn segments_of_version_10_stay_readable() {
+    let now = || Fixture::of(&story_of_segments());
+    let fixture = fixture("version-10-segments", now);
+    check(&fixture, &story_of_segments());
+    assert_eq!(fixture, now());
+    let info = fixture.store().restore().offload_info(&stream("long")).unwrap();
+    assert_eq!((info.segments, info.offloaded_entries, info.local_entries), (2, 100, 201));
+}
+
+/// Ends with one offloaded and one loaded segment.
+fn story_of_segments() -> Vec<Proposal> {
+    let proposal = |command: Command| Proposal { at_ms: 1_000, request: None, command, bytes_max: 0, users_at: 0 };
+    // Four blocks, which begin at the ids 1-0 to 4-0.
+    let mut commands: Vec<_> = (100..=400).map(|n| redis_command(0, &format!("XADD long {}-* f v", n / 100))).collect();
+    commands.push(Offload::Configure(stream("long"), LocalLimits { max_age_ms: Some(1), max_bytes: Some(2) }).into());
+    let mut state = State::new();
+    for (command, index) in commands.iter().zip(1..) {
+        state.apply(index, &proposal(command.clone()).encode(), &NoBlocks, false).unwrap().outcome.unwrap();
+    }
+    for (task, n) in state.plan_offloads(1_000, OffloadOptions { segment_bytes: 0, loaded_ms: 0 }).into_iter().zip(1..)
+    {
+        let OffloadTask::Upload(plan) = task else { panic!("{task:?}") };
+        let segment =
+            SegmentRef { stream: plan.stream, first: id(n, 0), id: SegmentId { deadline_ms: 9_000, random: n } };
+        commands.push(Offload::Record(plan.stream, plan.range, segment.id).into());
+        commands.push(Offload::load(segment, &plan.read(&NoBlocks).unwrap()).into());
+        commands.extend((n == 1).then(|| Offload::Evict(segment).into()));
+    }
+    commands.push(redis_command(0, "XDEL long 1-0"));
+    commands.into_iter().map(proposal).collect()
+}
+
 fn exported_state() -> State {
     let requests = [
         "XADD exported IDMP p k * customer a",
@@ -707,6 +740,7 @@ fn story_of_settings() -> Vec<Proposal> {
 fn the_stories_are_complete() {
     let (story, of_users) = (story(), story_of_users());
     let later = [
+        story_of_segments(),
         story_of_pipelines(),
         story_of_timers(),
         story_of_policies(),
@@ -738,7 +772,7 @@ fn the_stories_are_complete() {
         };
     }
     assert_eq!(replies, (0..Command::NAMES.len() as u32).collect());
-    assert_eq!(refusals, (0..=22).collect());
+    assert_eq!(refusals, (0..=22).chain([26]).collect());
     let kinds = |fixture: &Fixture| fixture.rows.iter().map(|(key, _)| key[0]).collect::<BTreeSet<u8>>();
     assert_eq!(kinds(&fixture), (1..=10).chain([240]).collect());
     assert_eq!(kinds(&of_users), [1, 13].into());

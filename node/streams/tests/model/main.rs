@@ -29,6 +29,7 @@
 mod compare;
 mod coverage;
 mod generate;
+mod offload;
 mod random;
 mod run;
 mod script;
