@@ -9,17 +9,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use object_store::local::LocalFileSystem;
+use tokio::sync::Semaphore;
 
 use crate::adapter::Adapter;
 use crate::{Error, Listed, ObjectStore};
 
 /// A temporary file of this age was left by a process that has died.
 const ABANDONED: Duration = Duration::from_secs(24 * 3_600);
+/// Writes and deletions that run at the same time. Each needs a thread, and under load tokio keeps its threads, each of which then
+/// keeps memory.
+const CHANGES_MAX: usize = 2;
 
 #[derive(Debug)]
 pub(crate) struct Directory {
     root: PathBuf,
     files: Adapter,
+    changes: Semaphore,
 }
 
 impl Directory {
@@ -34,7 +39,11 @@ impl Directory {
         }
         let prefix = object_store::path::Path::from_absolute_path(&root).map_err(|error| error.to_string())?;
         let store = Box::new(LocalFileSystem::new().with_fsync(true));
-        Ok(Self { files: Adapter { location: root.display().to_string(), store, prefix }, root })
+        Ok(Self {
+            files: Adapter { location: root.display().to_string(), store, prefix },
+            root,
+            changes: Semaphore::new(CHANGES_MAX),
+        })
     }
 }
 
@@ -93,6 +102,7 @@ impl ObjectStore for Directory {
     }
 
     async fn put(&self, path: &str, content: Bytes) -> Result<(), Error> {
+        let _permit = self.changes.acquire().await;
         let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
         blocking(self.root.join(folder), create_private).await?;
         self.files.put(path, content).await
@@ -108,6 +118,7 @@ impl ObjectStore for Directory {
     }
 
     async fn delete(&self, path: &str) -> Result<(), Error> {
+        let _permit = self.changes.acquire().await;
         self.files.delete(path).await
     }
 }
