@@ -34,7 +34,7 @@ impl ArchiveError {
     pub(crate) fn after(self, latest: Point) -> Self {
         match self {
             Self::Damaged(text) => {
-                Self::Damaged(format!("{text}; the latest point before that which can be restored is {latest}"))
+                Self::Damaged(format!("{text}; before that, the latest point that can be restored is {latest}"))
             }
             other => other,
         }

@@ -5,6 +5,7 @@
 //! content       items, each a length u32 and bytes
 //! of the log    the digest of the state after the last entry, or nothing; then each proposal, or nothing for other entries
 //! of a base     key and value of each row, as in a snapshot
+//! of a segment  each block, as in the state store
 //! ```
 //! All numbers are little-endian.
 

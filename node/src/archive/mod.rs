@@ -11,6 +11,7 @@ mod format;
 mod log_reader;
 mod names;
 mod point;
+mod segments;
 mod store;
 
 pub use catalog::{Base, Content};
@@ -20,4 +21,5 @@ pub(crate) use format::{LogObject, decode_rows, push_item, seal};
 pub(crate) use log_reader::LogReader;
 pub(crate) use names::{BaseId, Folder, LogName, PartName};
 pub use point::{Point, Until, Window};
+pub(crate) use segments::{Tombstone, decode_segment, encode_segment, find_segment};
 pub use store::Archive;

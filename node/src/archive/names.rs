@@ -10,6 +10,8 @@ pub(crate) enum Folder {
     Log,
     Base,
     Audit,
+    Segments,
+    Tombstones,
 }
 
 impl Folder {
@@ -18,6 +20,8 @@ impl Folder {
             Folder::Log => "log",
             Folder::Base => "base",
             Folder::Audit => "audit",
+            Folder::Segments => "segments",
+            Folder::Tombstones => "tombstones",
         }
     }
 }

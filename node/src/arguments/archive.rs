@@ -9,6 +9,8 @@ use millstream_objects::Encryption;
 
 /// A shorter window would make bases all the time.
 const WINDOW_MIN: Duration = Duration::from_secs(10);
+/// A smaller cache would drop a segment while the next one is read ahead.
+const CACHE_BYTES_MIN: usize = 16 << 20;
 
 #[derive(Args)]
 pub(crate) struct ArchiveArguments {
@@ -24,6 +26,12 @@ pub(crate) struct ArchiveArguments {
     /// Makes a node without data a standby: it follows this archive and serves only reads, until `millstream cluster release`
     #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_STANDBY_OF", value_name = "LOCATION")]
     standby_of: Option<String>,
+    /// Memory for old entries that were read from the archive; each concurrent reader needs 10 MiB
+    #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE_CACHE_BYTES", value_name = "SIZE", default_value = "128MiB", value_parser = cache_bytes)]
+    archive_cache_bytes: usize,
+    /// For a restored cluster: the archive with the offloaded entries of the old cluster, if it differs from --archive
+    #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_SEGMENTS_FROM", value_name = "LOCATION")]
+    segments_from: Option<String>,
     #[command(flatten)]
     pub(crate) store: StoreArguments,
 }
@@ -31,6 +39,14 @@ pub(crate) struct ArchiveArguments {
 fn window(text: &str) -> Result<Duration, String> {
     let window = millstream_units::duration::parse(text).map_err(|error| error.to_string())?;
     if window < WINDOW_MIN { Err(format!("must be at least {}s", WINDOW_MIN.as_secs())) } else { Ok(window) }
+}
+
+fn cache_bytes(text: &str) -> Result<usize, String> {
+    let bytes = millstream_units::size::parse(text).map_err(|error| error.to_string())?;
+    usize::try_from(bytes)
+        .ok()
+        .filter(|bytes| CACHE_BYTES_MIN <= *bytes)
+        .ok_or_else(|| format!("must be at least {}MiB", CACHE_BYTES_MIN >> 20))
 }
 
 impl ArchiveArguments {
@@ -45,6 +61,8 @@ impl ArchiveArguments {
             source: open("--standby-of", &self.standby_of, None)?,
             source_cluster: self.store.source_cluster.clone(),
             window: self.archive_window,
+            cache_bytes: self.archive_cache_bytes,
+            segments_from: open("--segments-from", &self.segments_from, None)?,
             ..ArchiveOptions::default()
         })
     }

@@ -24,9 +24,25 @@ pub struct ArchiveOptions {
     /// A base is due when the log after the last one is larger than that base, and has this many bytes in the store: 256 MiB. That
     /// bounds the replay of a restore.
     pub base_log_bytes: u64,
+    /// The bytes of old entries in a segment, before compression: 4 MiB. A command that needs one sends all of it through the log.
+    pub segment_bytes: u64,
+    /// The memory for segments that were read: 128 MiB.
+    pub cache_bytes: usize,
+    /// The archive with the segments of the cluster that this one was restored from, if that is not `store` or `source`.
+    pub segments_from: Option<Arc<dyn ObjectStore>>,
 }
 
 impl ArchiveOptions {
+    /// The other locations that may have segments.
+    pub(crate) fn segment_sources(&self) -> Vec<Arc<dyn ObjectStore>> {
+        self.segments_from.iter().chain(&self.source).cloned().collect()
+    }
+
+    /// Time between two checks of the archive.
+    pub(crate) fn maintenance_interval(&self) -> Duration {
+        self.check_interval.min(self.base_interval())
+    }
+
     /// A base is also due after this time, if anything has changed. Deleted data stays at most this long beyond the window.
     pub(crate) fn base_interval(&self) -> Duration {
         (self.window / 2).min(Duration::from_secs(24 * 3_600))
@@ -44,6 +60,9 @@ impl Default for ArchiveOptions {
             check_interval: Duration::from_secs(300),
             object_bytes: 8 << 20,
             base_log_bytes: 256 << 20,
+            segment_bytes: 4 << 20,
+            cache_bytes: 128 << 20,
+            segments_from: None,
         }
     }
 }

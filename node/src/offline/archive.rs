@@ -26,7 +26,7 @@ pub enum ArchiveTool {
     Verify {
         /// s3://BUCKET/PREFIX, a directory, or a backup file
         source: PathBuf,
-        /// Check all bases and the whole log, and not only the newest base and the log after it
+        /// Check all bases, the whole log and all offloaded entries, and not only the newest base and the log after it
         #[arg(long)]
         all: bool,
         /// Directory for the temporary state [default: the system's temporary directory]

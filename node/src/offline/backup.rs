@@ -98,7 +98,11 @@ fn store_failed(error: StoreError) -> ToolError {
 
 /// Describes a backup to the operator: what it contains, and what it may lack.
 pub(super) fn describe(file: &Path, replayed: &Replayed) -> String {
-    let Replayed { log_index, term, unconfirmed, clock_ms, length } = replayed;
+    let Replayed { log_index, term, unconfirmed, segments, clock_ms, length } = replayed;
+    let offloaded = match segments {
+        0 => String::new(),
+        _ => format!("\nnot contained: the old entries in {segments} segments, for which a restore needs the archive"),
+    };
     let time =
         i64::try_from(clock_ms / 1_000).ok().and_then(|seconds| OffsetDateTime::from_unix_timestamp(seconds).ok());
     let time = time.map_or_else(
@@ -109,7 +113,7 @@ pub(super) fn describe(file: &Path, replayed: &Replayed) -> String {
         "wrote {length} bytes to {}: the log up to term {term}, index {log_index}; its last command is from {time}\n\
          may be missing: writes that other nodes acknowledged after that command. If other nodes still have their data, \
          use the one with the highest term, and then the highest index\n\
-         may never have been acknowledged: the last {unconfirmed} commands, which this node did not know to be committed",
+         may never have been acknowledged: the last {unconfirmed} commands, which this node did not know to be committed{offloaded}",
         file.display()
     )
 }

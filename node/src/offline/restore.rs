@@ -89,8 +89,17 @@ pub async fn restore(
 /// Describes the new node, and the steps that make it a cluster that tolerates failures.
 fn describe(asked: &Restore, restored: &Restored) -> String {
     let Restore { data_dir, node_id, peer_advertise, engine, is_held, .. } = asked;
-    let Restored { cluster_id, log_index, unix_ms, restored_at, keys, overdue, digests_compared, damaged_bases } =
-        restored;
+    let Restored {
+        cluster_id,
+        log_index,
+        unix_ms,
+        restored_at,
+        keys,
+        segments,
+        overdue,
+        digests_compared,
+        damaged_bases,
+    } = restored;
     let engine = engine.name();
     let mut lines = vec![format!(
         "restored {keys} keys up to log index {log_index} into {}, as node {node_id} of the new cluster {cluster_id}, with \
@@ -100,6 +109,12 @@ fn describe(asked: &Restore, restored: &Restored) -> String {
     let digest = if 0 < *digests_compared { ", and so does the digest of the replayed log" } else { "" };
     lines.push(format!("The last command is from {}. All checksums match{digest}.", time::format(*unix_ms, Zone::Utc)));
     lines.extend(damaged_bases.iter().map(|problem| format!("An older base was used, because {problem}.")));
+    if 0 < *segments {
+        lines.push(format!(
+            "Old entries are in {segments} segments in the archive of the old cluster. Start all nodes with that location as \
+             --archive or --segments-from, and keep it until `millstream cluster health` reports no segments to copy."
+        ));
+    }
     lines.extend(describe_overdue(overdue, *is_held));
     let release = if *is_held { " It serves only reads until `millstream cluster release`." } else { "" };
     lines.push(format!(

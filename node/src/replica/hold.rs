@@ -6,7 +6,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use millstream_streams::Command;
+use millstream_streams::{Command, Offload};
 
 use crate::storage::DataDir;
 use crate::world::World;
@@ -102,6 +102,7 @@ impl Hold {
                         | Command::RegisterRedisAddress(_)
                         | Command::ReportSubscribers(_)
                         | Command::ChangeUsers(_)
+                        | Command::Offload(Offload::Load(..))
                 )
             }),
             Some(HoldKind::Standby | HoldKind::Promoted) => false,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use openraft::SnapshotPolicy;
 use tokio::sync::{Semaphore, watch};
 
+use super::archive::segments::offload;
 use super::archive::{standby, tasks};
 use super::calls::Calls;
 use super::checkpoint::blocks::Uncached;
@@ -148,6 +149,7 @@ impl Replica {
         compare::compare_replicas(self);
         migrate::migrate_store(self);
         tasks::run_archive(self);
+        offload::offload_segments(self);
     }
 
     /// Starts the tasks that look after the data of this node.

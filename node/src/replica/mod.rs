@@ -44,6 +44,7 @@ pub use archive::history::{History, HistoryEvent};
 pub use archive::progress::ArchiveStatus;
 pub use archive::replay::{OnProgress, Replay, Replayer};
 pub use archive::restore::restore_archive;
+pub(crate) use archive::segments::read::SEGMENT_WAIT;
 pub(crate) use archive::standby::{Released, promote};
 pub use archive::verify::Verification;
 pub use handle::Replica;

@@ -106,7 +106,7 @@ pub struct Status {
     /// The cluster's replicated time minus the time on which the clocks of a majority of the voters agree, in milliseconds.
     /// Positive: the cluster's time is ahead. It is 0 unless this node leads.
     pub cluster_time_offset_ms: i64,
-    /// `None` if this node neither has nor follows an archive.
+    /// `None` if this node does not have, follow or need an archive.
     pub archive: Option<ArchiveStatus>,
     /// Why this node accepts no writes.
     pub hold: Option<HoldKind>,
@@ -141,9 +141,9 @@ impl Replica {
     pub fn status(&self) -> Status {
         let shared = &self.inner.shared;
         let metrics = self.inner.raft.metrics().borrow_watched().clone();
-        let (applied_index, state_digest) = {
+        let (applied_index, state_digest, has_segments) = {
             let machine = shared.machine();
-            (machine.applied_index(), machine.state.digest())
+            (machine.applied_index(), machine.state.digest(), machine.state.segments().next().is_some())
         };
         let identities = shared.identities().clone();
         let lease = shared.config.raft.lease();
@@ -208,7 +208,8 @@ impl Replica {
             clock_offset_ms: self.clock_offset_ms(),
             cluster_time_offset_ms: self.cluster_time_offset_ms(),
             archive: (shared.hold.is_standby() || shared.config.archive.store.is_some())
-                .then(|| shared.archive.status(shared.hold.is_standby())),
+                .then(|| shared.archive.status(shared.hold.is_standby()))
+                .or_else(|| has_segments.then(ArchiveStatus::missing)),
             hold: shared.hold.kind(),
         }
     }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use super::archive::progress::Progress;
+use super::archive::segments::cache::SegmentCache;
 use super::checkpoint::write::Checkpoints;
 use super::disk::space::FreeSpace;
 use super::integrity::digests::Digests;
@@ -39,6 +40,7 @@ pub(crate) struct Subsystems {
     pub(crate) digests: Arc<Digests>,
     pub(crate) scrub: Arc<Scrub>,
     pub(crate) archive: Progress,
+    pub(crate) segments: Arc<SegmentCache>,
 }
 
 impl Subsystems {
@@ -48,6 +50,7 @@ impl Subsystems {
         let checkpoints = Checkpoints::new(data.clone(), free_space.clone());
         Arc::new(Self {
             outgoing: Arc::new(Outgoing::new(checkpoints.clone())),
+            segments: Arc::new(SegmentCache::new(data.config.archive.cache_bytes)),
             data,
             admission,
             checkpoints,

@@ -75,7 +75,7 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 51] = [
+pub const MARKS: [(&str, &str); 57] = [
     ("archive_base_deleted", "a base has left the window of the archive"),
     ("archive_base_uploaded", "a base was uploaded to the archive"),
     ("archive_gap", "the archive was found to lack log entries"),
@@ -109,6 +109,12 @@ pub const MARKS: [(&str, &str); 51] = [
     ("log_purged_past_follower", "the log was purged past what a follower still needed"),
     ("log_truncated", "entries of the log were replaced by another leader's"),
     ("log_waits_for_room", "the log waited for free disk space"),
+    ("offload_damaged", "a segment with old entries was missing or damaged"),
+    ("offload_deleted", "a segment that nothing needs was deleted from the object store"),
+    ("offload_downloaded", "a segment was read from the object store"),
+    ("offload_loaded", "a segment was sent to all nodes through the log"),
+    ("offload_unavailable", "a segment could not be read, because the object store failed"),
+    ("offload_uploaded", "a segment has replaced old entries of a stream"),
     ("other_cluster_found", "a member turned out to belong to another cluster"),
     ("overloaded", "a proposal was refused with OVERLOADED"),
     ("permission_renewed", "a permission was checked again, as the users had changed"),

@@ -19,7 +19,7 @@ const RUNNING_MS: u64 = 3_600_000;
 /// Maintains the archive as the leader of `term`, until the future is dropped.
 pub(super) async fn maintain(shared: &Subsystems, archive: &Archive, term: u64) {
     let options = &shared.config.archive;
-    let interval = options.check_interval.min(options.base_interval());
+    let interval = options.maintenance_interval();
     let mut backoff = options.interval;
     loop {
         let result = round(shared, archive, term).await;

@@ -5,6 +5,8 @@
 //! for any of this.
 //!
 //! [`replay`] rebuilds an earlier state, for [`restore`], [`verify`] and [`history`]. A [`standby`] applies the archive continuously.
+//!
+//! The same store has the [`segments`] with old entries.
 
 mod base;
 pub(super) mod history;
@@ -12,6 +14,7 @@ mod maintain;
 pub(super) mod progress;
 pub(super) mod replay;
 pub(super) mod restore;
+pub(super) mod segments;
 pub(super) mod standby;
 pub(super) mod tasks;
 mod upload;

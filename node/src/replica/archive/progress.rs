@@ -27,6 +27,16 @@ pub struct ArchiveStatus {
     pub problems: Vec<String>,
 }
 
+impl ArchiveStatus {
+    /// The status of a node that has records of segments, and no archive for them.
+    pub(crate) fn missing() -> Self {
+        Self {
+            problems: vec!["streams have offloaded entries, but --archive is not set".to_owned()],
+            ..Self::default()
+        }
+    }
+}
+
 /// What a problem is about. Each subject has at most one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
@@ -35,6 +45,8 @@ pub(super) enum Subject {
     Base,
     OtherCluster,
     Standby,
+    Offload,
+    Segments,
 }
 
 #[derive(Default)]

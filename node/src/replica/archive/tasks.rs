@@ -6,6 +6,7 @@ use futures::FutureExt;
 
 use super::maintain::maintain;
 use super::replay::{OnProgress, Replayer};
+use super::segments::sweep::sweep_segments;
 use super::upload::upload_log;
 use crate::archive::{Archive, ArchiveError};
 use crate::replica::handle::Replica;
@@ -42,6 +43,7 @@ pub(crate) fn run_archive(replica: &Replica) {
                     () = changed => {}
                     () = upload_log(shared, &archive).boxed() => {}
                     () = maintain(shared, &archive, term).boxed() => {}
+                    () = sweep_segments(&replica, &archive).boxed() => {}
                 },
                 _ => changed.await,
             }

@@ -1,9 +1,10 @@
 //! Proves that an archive can be restored, by doing so in a temporary directory.
 
+use millstream_streams::State;
 use serde::Serialize;
 
 use super::replay::{Replayer, no_base};
-use crate::archive::{ArchiveError, Until, Window};
+use crate::archive::{ArchiveError, Until, Window, decode_segment, find_segment};
 
 /// The result of a successful check.
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -16,8 +17,20 @@ pub struct Verification {
 }
 
 impl Replayer {
+    /// Checks that the segments of a state exist, and with `reads` that they are intact.
+    pub async fn check_segments(&self, state: &State, reads: bool) -> Result<(), ArchiveError> {
+        let listed = if reads { Default::default() } else { self.archive.segments().await? };
+        let ids: Vec<_> = state.segments().map(|segment| segment.id).filter(|id| !listed.contains(id)).collect();
+        for (number, id) in (1..).zip(&ids) {
+            (self.on_progress)(format!("reading segment {number} of {}", ids.len()));
+            let object = find_segment(Some(&self.archive), &[], *id).await?;
+            self.blocking(move |_| decode_segment(&object).map(drop)).await?;
+        }
+        Ok(())
+    }
+
     /// Restores the newest base, or with `all` each base, and the log up to the next one. `end` is the last index that the cluster
-    /// has archived, if that is known.
+    /// has archived, if that is known. With `all`, it also reads every segment of the newest state.
     ///
     /// # Errors
     ///
@@ -43,7 +56,9 @@ impl Replayer {
             digests_compared += replay.digests_compared + u64::from(digest.is_some());
             digest = Some(replay.state.digest());
             window.last = replay.point();
+            let checked = self.check_segments(&replay.state, all && next.is_none()).await;
             self.discard(replay).await;
+            checked?;
         }
         Ok(Verification { window, log_entries: window.last.log_index - first.log_index, digests_compared })
     }

@@ -221,6 +221,16 @@ impl Blocks for Cached<'_> {
     }
 }
 
+/// Reads blocks that are needed only once, without putting them into the cache.
+pub(crate) struct Bypass<'a>(pub(crate) &'a StoredBlocks);
+
+impl Blocks for Bypass<'_> {
+    fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
+        let read = |_| Arc::new(self.0.read(key, entries)?).cut(entries).ok_or(BlockError::Missing { key });
+        Cached(self.0).get(key, entries).or_else(read)
+    }
+}
+
 impl Blocks for StoredBlocks {
     fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
         if let Ok(block) = Cached(self).get(key, entries) {

@@ -36,6 +36,8 @@ pub struct Backup {
     pub cluster_id: Arc<str>,
     /// The backup contains the effects of exactly the commands up to this log index.
     pub log_index: u64,
+    /// It may name segments, whose entries it does not contain.
+    pub needs_segments: bool,
     world: World,
     bytes: Arc<dyn SnapshotBytes>,
     /// Excludes other backups.
@@ -78,11 +80,21 @@ impl Replica {
         let alone = alone.ok_or(BackupError::Unavailable(Unavailable::Overloaded { limit: 1 }))?;
         self.read_barrier(Freshness::Linearizable).await.map_err(BackupError::Unavailable)?;
         let shared = &self.inner.shared;
+        // Also before the copy, because the last segment can get or lose its record meanwhile.
+        let has_segments = || self.with_state(|state| state.segments().next().is_some());
+        let had_segments = has_segments();
         let copy = shared.outgoing.copy_applied(shared).await.map_err(BackupError::Io)?;
         let cluster_id = shared.identities().cluster_id.clone();
         let log_index = copy.index();
         let bytes = Arc::from(copy.bytes());
-        Ok(Backup { cluster_id, log_index, world: shared.world.clone(), bytes, _alone: alone })
+        Ok(Backup {
+            cluster_id,
+            log_index,
+            needs_segments: had_segments || has_segments(),
+            world: shared.world.clone(),
+            bytes,
+            _alone: alone,
+        })
     }
 }
 
@@ -131,6 +143,8 @@ pub struct Restored {
     pub unix_ms: u64,
     /// The number of streams and other keys.
     pub keys: u64,
+    /// The segments with old entries, which are still in the archive of the old cluster.
+    pub segments: u64,
     /// What the node deletes or appends as soon as its clock runs.
     pub overdue: Overdue,
     /// For an archive: how often the digest was found equal to that of the old cluster.
@@ -234,6 +248,7 @@ pub(in crate::replica) async fn begin_cluster(
         unix_ms: state.unix_ms(),
         restored_at,
         keys: (0..DATABASES).map(|db| state.key_count(db) as u64).sum(),
+        segments: state.segments().count() as u64,
         overdue: state.overdue(world.clock.wall_ms()),
         digests_compared: 0,
         damaged_bases: Vec::new(),

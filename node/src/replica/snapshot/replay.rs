@@ -34,6 +34,8 @@ pub struct Replayed {
     pub term: u64,
     /// The number of commands at the end of the log that the node did not know to be committed.
     pub unconfirmed: u64,
+    /// The number of segments, whose entries it does not contain.
+    pub segments: u64,
     /// The time of the last command, in milliseconds since the Unix epoch.
     pub clock_ms: u64,
     /// The length of the backup in bytes.
@@ -103,7 +105,14 @@ pub(crate) async fn replay_to_file(
     let log_index = last.index;
     let term = last.leader_id.term;
     let length = send::copy_all(world, &*store, engine, path)?;
-    Ok(Some(Replayed { log_index, term, unconfirmed, clock_ms: state.unix_ms(), length }))
+    Ok(Some(Replayed {
+        log_index,
+        term,
+        unconfirmed,
+        segments: state.segments().count() as u64,
+        clock_ms: state.unix_ms(),
+        length,
+    }))
 }
 
 /// Stores the changes of the state, and frees their memory.
