@@ -168,6 +168,7 @@ tests:
       - { series: 'millstream_archive_lag_seconds{instance="shared"}', values: "1x15" }
       - { series: 'millstream_archive_problems{instance="shared"}', values: "1x15" }
       - { series: 'millstream_events_total{instance="gap", event="archive_gap"}', values: "0 0 1x13" }
+      - { series: 'millstream_events_total{instance="lost", event="offload_damaged"}', values: "0 0 1x13" }
     promql_expr_test:
       - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
         eval_time: 12m
@@ -175,3 +176,4 @@ tests:
           - { labels: '{alertname="MillstreamArchiveBehind", instance="behind"}', value: 1 }
           - { labels: '{alertname="MillstreamArchiveProblem", instance="shared"}', value: 1 }
           - { labels: '{alertname="MillstreamArchiveGap", instance="gap"}', value: 1 }
+          - { labels: '{alertname="MillstreamSegmentDamaged", instance="lost"}', value: 1 }

@@ -188,3 +188,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found a gap in the archive"
           description: "A new base follows, but the points in the gap cannot be restored. `millstream archive status` shows them."
+      - alert: MillstreamSegmentDamaged
+        expr: increase(millstream_events_total{event="offload_damaged"}[15m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has found a missing or damaged segment with old entries"
+          description: "Check the lifecycle rules of the bucket now. The node's log names the segment; see docs/operations/offload.md."

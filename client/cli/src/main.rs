@@ -41,8 +41,8 @@ use crate::output::{Format, Output, say};
 use crate::reach::Reach;
 use crate::verbs::profile::Target;
 use crate::verbs::{
-    archive, backup, batch, bench, certs, cluster, consume, explain, migrate, operation, policy, profile, read,
-    recover, report, schedule, streams, top, users,
+    archive, backup, batch, bench, certs, cluster, consume, explain, migrate, offload, operation, policy, profile,
+    read, recover, report, schedule, streams, top, users,
 };
 
 const AFTER_HELP: &str = "\
@@ -116,6 +116,7 @@ enum Verb {
     Archive(archive::Archive),
     History(recover::History),
     Recover(recover::Recover),
+    Offload(offload::Offload),
     Migrate(Box<migrate::Migrate>),
     /// Shows and changes users and their permissions
     #[command(subcommand)]
@@ -204,6 +205,7 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
             Verb::Archive(verb) => verb.run(&client, &mut out).await,
             Verb::History(verb) => verb.run(&client, &mut out).await,
             Verb::Recover(verb) => verb.run(&client, &mut out).await,
+            Verb::Offload(verb) => verb.run(&client, &mut out).await,
             Verb::Backup(verb) => verb.run(&client, &mut out).await,
             Verb::Migrate(verb) => {
                 verb.run(

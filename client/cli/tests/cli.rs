@@ -433,7 +433,10 @@ async fn a_backup_file_gets_its_name_only_when_complete() {
     };
     let (code, stdout, stderr) = millstream(&node, &["backup", name]);
     assert_eq!((code, stderr.as_str()), (0, ""));
-    assert!(stdout.ends_with("\"bytes\":8,\"log_index\":42,\"cluster_id\":\"abc\"}\n"), "{stdout}");
+    assert!(
+        stdout.ends_with("\"bytes\":8,\"log_index\":42,\"cluster_id\":\"abc\",\"needs_segments\":false}\n"),
+        "{stdout}"
+    );
     assert_eq!((std::fs::read(&file).expect("readable"), names()), (b"backed u".to_vec(), vec!["backup".into()]));
 
     let (code, _, stderr) = millstream(&node, &["backup", name]);

@@ -1,4 +1,4 @@
-//! The archive of a cluster: its content, the history and the recovery of a key, and the release of a held node.
+//! The archive of a cluster: its content, the history and the recovery of a key, offloading, and the release of a held node.
 
 use millstream_proto::admin::v1 as admin;
 use prost::Message;
@@ -43,6 +43,7 @@ requests! {
     "GetHistory" GetHistoryRequest => GetHistoryResponse: History;
     "RecoverKey" RecoverKeyRequest => RecoverKeyResponse: Recovery;
     "Release" ReleaseRequest => ReleaseResponse: Released;
+    "ConfigureOffload" ConfigureOffloadRequest => ConfigureOffloadResponse: OffloadInfo;
 }
 
 impl Client {

@@ -22,6 +22,8 @@ pub struct Backup {
     pub log_index: u64,
     /// Total length in bytes.
     pub length: u64,
+    /// Streams have offloaded entries. The backup does not contain them, so a restore also needs the archive.
+    pub needs_segments: bool,
     received: u64,
     parts: Messages,
 }
@@ -39,8 +41,8 @@ impl Client {
         loop {
             match part(&mut parts).await? {
                 Part::Preparing(_) => {}
-                Part::Header(admin::BackupHeader { cluster_id, log_index, length }) => {
-                    return Ok(Backup { cluster_id, log_index, length, received: 0, parts });
+                Part::Header(admin::BackupHeader { cluster_id, log_index, length, needs_segments }) => {
+                    return Ok(Backup { cluster_id, log_index, length, needs_segments, received: 0, parts });
                 }
                 Part::Chunk(_) | Part::End(_) => return Err(invalid("the backup does not begin with a header")),
             }

@@ -604,8 +604,12 @@ impl admin::v1::cluster_service_server::ClusterService for Node {
             let chunk = |offset: u64, data: &'static [u8]| {
                 Part::Chunk(admin::v1::BackupChunk { offset, crc32c: crc32c::crc32c(data), data: data.into() })
             };
-            let header =
-                Part::Header(admin::v1::BackupHeader { cluster_id: "abc".to_owned(), log_index: 42, length: 8 });
+            let header = Part::Header(admin::v1::BackupHeader {
+                cluster_id: "abc".to_owned(),
+                log_index: 42,
+                length: 8,
+                needs_segments: false,
+            });
             let mut parts = vec![Part::Preparing(true), header, chunk(0, b"back"), chunk(4, b"ed u")];
             // The second backup is incomplete.
             if self.cluster.seen("backup").len() < 2 {

@@ -10,8 +10,8 @@ use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
 use millstream_proto::admin::v1 as pb;
 use millstream_proto::admin::v1::recover_key_request::Before;
-use millstream_streams::Key;
 use millstream_streams::limits::DATABASES;
+use millstream_streams::{Key, LocalLimits, OffloadInfo};
 use parking_lot::Mutex;
 use prost::Message;
 use tonic::server::Grpc;
@@ -40,12 +40,13 @@ struct Call {
 /// Returns the last message of a call.
 type Rpc = fn(Call) -> BoxFuture<'static, Result<Encoded>>;
 
-const RPCS: [(&str, Rpc); 5] = [
+const RPCS: [(&str, Rpc); 6] = [
     ("GetArchive", |call| Box::pin(get_archive(call))),
     ("VerifyArchive", |call| Box::pin(verify_archive(call))),
     ("GetHistory", |call| Box::pin(get_history(call))),
     ("RecoverKey", |call| Box::pin(recover_key(call))),
     ("Release", |call| Box::pin(release(call))),
+    ("ConfigureOffload", |call| Box::pin(configure_offload(call))),
 ];
 
 /// The handler of all methods.
@@ -113,6 +114,16 @@ async fn verify_archive(call: Call) -> Result<Encoded> {
         call.service.verify_archive(all, call.on_progress).await?;
     let result = pb::Verification { window: Some(window(verified)), log_entries, digests_compared };
     Ok(pb::VerifyArchiveResponse { progress: None, result: Some(result) }.encode_to_vec())
+}
+
+async fn configure_offload(call: Call) -> Result<Encoded> {
+    let pb::ConfigureOffloadRequest { stream, database, limits } = decode(call.request)?;
+    let limits = limits.map(|pb::LocalLimits { max_age_ms, max_bytes }| LocalLimits { max_age_ms, max_bytes });
+    let OffloadInfo { limits, segments, offloaded_entries, offloaded_bytes, local_entries, local_bytes } =
+        call.service.configure_offload(&call.caller, &key("stream", database, &stream)?, limits).await?;
+    let limits = Some(pb::LocalLimits { max_age_ms: limits.max_age_ms, max_bytes: limits.max_bytes });
+    let result = pb::OffloadInfo { limits, local_entries, local_bytes, offloaded_entries, offloaded_bytes, segments };
+    Ok(pb::ConfigureOffloadResponse { progress: None, result: Some(result) }.encode_to_vec())
 }
 
 async fn get_history(call: Call) -> Result<Encoded> {

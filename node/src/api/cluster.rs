@@ -158,7 +158,9 @@ async fn send_backup(
     let cluster_id = backup.cluster_id.to_string();
     let log_index = backup.log_index;
     let length = backup.length();
-    if !send(Part::Header(pb::BackupHeader { cluster_id, log_index, length })).await {
+    if !send(Part::Header(pb::BackupHeader { cluster_id, log_index, length, needs_segments: backup.needs_segments }))
+        .await
+    {
         return Ok(());
     }
     let mut offset = 0;

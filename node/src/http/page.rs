@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use millstream_streams::limits::DATABASES;
-use millstream_streams::{Answer, EntryId, PendingQuery, PolicyCounters, PolicyInfo, Query, StreamName};
+use millstream_streams::{Answer, EntryId, OffloadInfo, PendingQuery, PolicyCounters, PolicyInfo, Query, StreamName};
 
 use millstream_streams::ClusterLimit;
 
@@ -88,6 +88,12 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
         .rows(status.archive.as_ref().map(|archive| ([] as [(&str, &str); 0], archive.lag.as_secs_f64()))),
         Family::gauge("archive_problems", "Problems of the archive, which `millstream cluster health` describes")
             .rows(status.archive.as_ref().map(|archive| ([] as [(&str, &str); 0], archive.problems.len() as f64))),
+        Family::gauge("offloaded_entries", "Entries that are only in the object store")
+            .value(offloaded(service, |info| info.offloaded_entries)),
+        Family::gauge("offloaded_bytes", "Size of the offloaded entries before compression")
+            .value(offloaded(service, |info| info.offloaded_bytes)),
+        Family::gauge("offloaded_segments", "Objects with offloaded entries")
+            .value(offloaded(service, |info| info.segments)),
         Family::gauge("held", "Whether the node is held or a standby, and so accepts no writes")
             .value(f64::from(status.hold.is_some())),
         Family::counter("log_entries", "Entries written to the log").count(log.entries),
@@ -279,4 +285,9 @@ fn policy_families(groups: &[([(&'static str, String); 2], PolicyInfo)]) -> Vec<
         counter("group_redriven", "Dead letters that were returned to a group", |it| it.redriven),
         counter("group_filtered", "Entries that the filter of a group has skipped", |it| it.filtered.unwrap_or(0)),
     ]
+}
+
+/// The sum of a figure over the streams that may have segments.
+fn offloaded(service: &Service, figure: fn(&OffloadInfo) -> u64) -> f64 {
+    service.replica.with_state(|state| state.offload_infos().map(|(_, info)| figure(&info)).sum::<u64>() as f64)
 }

@@ -5,6 +5,7 @@ use millstream_streams::redis::arguments::ErrorReply;
 use millstream_streams::redis::{Resp, encode};
 
 use crate::access::Denied;
+use crate::archive::ArchiveError;
 use crate::metrics;
 use crate::replica::Unavailable;
 use crate::service::Error;
@@ -72,6 +73,7 @@ pub(crate) fn failed(error: &Error) -> Resp {
             Unavailable::Overloaded { .. } => "TRYAGAIN too many calls are under way; nothing was done".into(),
         },
         Error::Storage(error) => format!("ERR the store cannot be read: {error}"),
+        Error::Archive(error @ ArchiveError::Unavailable(_)) => format!("TRYAGAIN {error}; nothing was done"),
         Error::Archive(error) => format!("ERR {error}"),
         Error::Internal(problem) => format!("ERR {problem}; this is a fault of the program, please report it"),
     })

@@ -31,13 +31,16 @@ pub(super) fn check_readable(caller: &Caller, key: &Key) -> std::result::Result<
 }
 
 impl Service {
-    fn archive(&self) -> Result<Archive> {
-        let problem = match self.replica.hold() {
-            Some(HoldKind::Held) => "a held node has no archive yet",
-            _ => "this node has no archive; start all nodes with --archive",
+    pub(super) fn archive(&self) -> Result<Archive> {
+        let options = &self.replica.config().archive;
+        let problem = match (self.replica.hold(), self.replica.archive()) {
+            (Some(HoldKind::Held), _) => "a held node has no archive yet",
+            (_, Some(archive)) => return Ok(archive),
+            (None, None) if options.store.is_none() => "this node has no archive; start all nodes with --archive",
+            // The id of the cluster is not known yet.
+            (_, None) => return Err(Unavailable::NotReady.into()),
         };
-        let archive = self.replica.archive().filter(|_| self.replica.hold() != Some(HoldKind::Held));
-        Ok(archive.ok_or_else(|| ArchiveError::Invalid(problem.to_owned()))?)
+        Err(ArchiveError::Invalid(problem.to_owned()).into())
     }
 
     pub(super) async fn begin_replay(&self, on_progress: OnProgress) -> Result<Replaying<'_>> {

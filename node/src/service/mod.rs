@@ -30,6 +30,7 @@ mod limit_refusals;
 mod login;
 mod measure;
 mod membership;
+mod offload;
 mod pipeline;
 mod pop;
 mod presence;
@@ -182,6 +183,8 @@ pub(crate) struct Service {
     audit_log: Arc<AuditLog>,
     /// Held while this node replays the archive, which takes as much memory as its own state.
     replaying: Arc<tokio::sync::Mutex<()>>,
+    /// Held while this node sends a segment through the log, so that other commands wait behind at most one.
+    loading: Arc<tokio::sync::Mutex<()>>,
     /// The TLS settings of the ports.
     certificates: Arc<[Arc<Tls>]>,
 }
@@ -199,6 +202,7 @@ impl Service {
         Self {
             audit_log: Arc::new(AuditLog::new(replica.config().archive.store.is_some())),
             replaying: Arc::default(),
+            loading: Arc::default(),
             replica,
             limits,
             access: Arc::new(access),

@@ -56,14 +56,19 @@ impl Service {
             Ok(plan) => run(plan, &self.replica.cached_blocks(), bytes_max),
             Err(error) => Err(error),
         };
-        Some(answered).filter(|answered| !matches!(answered, Err(Error::Storage(BlockError::Missing { .. }))))
+        Some(answered).filter(|answered| {
+            !matches!(answered, Err(Error::Storage(BlockError::Missing { .. } | BlockError::Offloaded(_))))
+        })
     }
 
-    /// Answers from the state as it is, on another thread.
+    /// Answers from the state as it is, on another thread. Downloads the segments that the query needs.
     pub(crate) async fn look_up_slowly(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
         let query = query.clone();
-        let answered = self.replica.with_blocks(move |replica, blocks| run_stored(replica, blocks, &query, bytes_max));
-        answered.await.unwrap_or(Err(Error::Internal("a query panicked")))
+        self.replica
+            .with_segments(move |replica, blocks, segments| {
+                run_stored(replica, &segments.with(blocks), &query, bytes_max)
+            })
+            .await?
     }
 
     /// Passes all entries of a range to `take`, at most `count` if that is given, without the limits of a single query, until

@@ -8,20 +8,23 @@ use std::time::Duration;
 
 use millstream_streams::redis::table;
 use millstream_streams::{
-    DeleteStream, Entry, EntryId, Import, ImportStep, Key, KeySummary, Query, RangeQuery, Refusal, Retention, Trial,
+    DeleteStream, Entry, EntryId, Import, ImportStep, Key, KeySummary, LocalLimits, Offload, Query, RangeQuery,
+    Refusal, Retention, Trial,
 };
 
 use super::archive::{BEHIND, check_readable};
 use super::audit_log::{Action, Effect, text};
 use super::{Caller, Error, Result, Service, Unavailable};
 use crate::archive::{ArchiveError, Point, Until};
-use crate::replica::{Freshness, OnProgress, Replay, Replayer};
+use crate::replica::{Freshness, OnProgress, Replay, Replayer, Replica};
 
 /// Limits on the entries of one step.
 const PAGE_ENTRIES: u32 = 4_096;
 const PAGE_BYTES: usize = 512 << 10;
 /// The pause after the leader has refused a step because it is busy or absent.
 const PAUSE: Duration = Duration::from_millis(200);
+/// No further entries are offloaded, and none return.
+const NOTHING_IS_OLD: LocalLimits = LocalLimits { max_age_ms: None, max_bytes: Some(u64::MAX) };
 
 /// A recovered key.
 #[derive(Debug)]
@@ -53,14 +56,14 @@ fn refused(field: &str, problem: String) -> Error {
 
 impl Source {
     /// The next entries from the id `next` on, which is then advanced. `None` after the last.
-    async fn page(self: &Arc<Self>, next: &mut Option<EntryId>) -> Result<Option<Vec<Entry>>> {
+    async fn page(self: &Arc<Self>, replica: &Replica, next: &mut Option<EntryId>) -> Result<Option<Vec<Entry>>> {
         let Some(start) = *next else { return Ok(None) };
         let source = self.clone();
-        let read = move |_: &Replayer| {
+        let page = replica.with_segments(move |_, _, segments| {
             let plan = source.trial.state().range(&range(&source.key, start, PAGE_ENTRIES));
-            plan.run(source.replay.blocks(), PAGE_BYTES).map_err(ArchiveError::local)
-        };
-        let entries = self.replayer.blocking(read).await?.entries;
+            plan.run(&segments.with(source.replay.blocks()), PAGE_BYTES).map_err(ArchiveError::local)
+        });
+        let entries = page.await??.entries;
         *next = entries.last().and_then(|last| last.id.next());
         Ok(Some(entries).filter(|entries| !entries.is_empty()))
     }
@@ -153,9 +156,30 @@ impl Service {
         let mut next = Some(EntryId::MIN);
         let mut copied = 0;
         let mut log_index = 0;
+        // A stream with segments may be larger than the disks, so its copy is offloaded while it grows.
+        let limits = source
+            .trial
+            .state()
+            .offload_info(&source.key)
+            .map(|info| info.limits)
+            .filter(|it| *it != LocalLimits::default());
+        let first_pending = source.trial.state().first_pending(&source.key);
+        let mut is_offloading = false;
         loop {
-            let entries = source.page(&mut next).await?.inspect(|entries| copied += entries.len());
+            let entries = source.page(&self.replica, &mut next).await?.inspect(|entries| copied += entries.len());
+            // The groups come last, and their pending entries must be local then.
+            let may_offload = 0 < log_index
+                && entries.is_some()
+                && first_pending.is_none_or(|id| next.is_some_and(|next| next <= id));
+            if let Some(limits) = limits.filter(|_| may_offload != is_offloading) {
+                let limits = if may_offload { limits } else { NOTHING_IS_OLD };
+                self.execute_for_node(&Offload::Configure(temporary.clone(), limits).into()).await?;
+                is_offloading = may_offload;
+            }
             let Some(step) = entries.map(ImportStep::entries).or_else(|| other_steps.next()) else {
+                if let Some(limits) = limits {
+                    self.execute_for_node(&Offload::Configure(target.clone(), limits).into()).await?;
+                }
                 return Ok(log_index);
             };
             on_progress(format!("copying the key: {copied} entries so far"));
@@ -181,7 +205,7 @@ impl Service {
         }
         let mut next = Some(EntryId::MIN);
         while let Some(start) = next
-            && let Some(entries) = source.page(&mut next).await?
+            && let Some(entries) = source.page(&self.replica, &mut next).await?
         {
             let query = Query::Range(range(target, start, entries.len() as u32));
             let found = self.look_up(&query, PAGE_BYTES).await?.entries;

@@ -194,6 +194,9 @@ pub struct BackupHeader {
     /// The length of the backup in bytes.
     #[prost(uint64, tag = "3")]
     pub length: u64,
+    /// Streams have offloaded entries. The backup does not contain them, so a restore also needs the archive.
+    #[prost(bool, tag = "4")]
+    pub needs_segments: bool,
 }
 /// A part of a backup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1530,7 +1533,7 @@ pub struct ArchiveContent {
 /// Request of ArchiveService.VerifyArchive.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VerifyArchiveRequest {
-    /// Check all bases and the whole log. Otherwise only the newest base and the log after it are checked.
+    /// Check all bases, the whole log and the content of all segments. Otherwise only the newest base and the log after it are checked.
     #[prost(bool, tag = "1")]
     pub all: bool,
 }
@@ -1714,6 +1717,62 @@ pub struct Released {
     /// Why a standby could not read the archive to its end. Empty if it could.
     #[prost(string, tag = "4")]
     pub problem: ::prost::alloc::string::String,
+}
+/// How much of a stream stays on the nodes. An entry moves to the object store when it is beyond one of the limits. Without any
+/// limit, all entries stay or return.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LocalLimits {
+    /// By the time in an entry's id, in milliseconds.
+    #[prost(uint64, optional, tag = "1")]
+    pub max_age_ms: ::core::option::Option<u64>,
+    /// The size of the newest entries.
+    #[prost(uint64, optional, tag = "2")]
+    pub max_bytes: ::core::option::Option<u64>,
+}
+/// Request of ArchiveService.ConfigureOffload.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConfigureOffloadRequest {
+    /// The name of the stream.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub stream: ::prost::bytes::Bytes,
+    /// Its Redis database.
+    #[prost(uint32, tag = "2")]
+    pub database: u32,
+    /// Replaces the limits. If it is absent, the call changes nothing.
+    #[prost(message, optional, tag = "3")]
+    pub limits: ::core::option::Option<LocalLimits>,
+}
+/// A message of ArchiveService.ConfigureOffload.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConfigureOffloadResponse {
+    /// Set in all messages but the last.
+    #[prost(message, optional, tag = "1")]
+    pub progress: ::core::option::Option<Progress>,
+    /// Set in the last message.
+    #[prost(message, optional, tag = "2")]
+    pub result: ::core::option::Option<OffloadInfo>,
+}
+/// Where the entries of a stream are.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OffloadInfo {
+    /// The present limits.
+    #[prost(message, optional, tag = "1")]
+    pub limits: ::core::option::Option<LocalLimits>,
+    /// The entries that the nodes have.
+    #[prost(uint64, tag = "2")]
+    pub local_entries: u64,
+    /// Their size.
+    #[prost(uint64, tag = "3")]
+    pub local_bytes: u64,
+    /// The entries that are only in the object store.
+    #[prost(uint64, tag = "4")]
+    pub offloaded_entries: u64,
+    /// Their size before compression.
+    #[prost(uint64, tag = "5")]
+    pub offloaded_bytes: u64,
+    /// The number of objects with entries of the stream.
+    #[prost(uint64, tag = "6")]
+    pub segments: u64,
 }
 /// Generated client implementations.
 #[cfg(feature = "services")]
@@ -1939,6 +1998,37 @@ pub mod archive_service_client {
                 );
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Shows or sets how much of a stream stays on the nodes. Older entries move to the archive's object store, and stay readable.
+        /// Errors: STREAM_NOT_FOUND.
+        pub async fn configure_offload(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ConfigureOffloadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ConfigureOffloadResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ArchiveService/ConfigureOffload",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "millstream.admin.v1.ArchiveService",
+                        "ConfigureOffload",
+                    ),
+                );
+            self.inner.server_streaming(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2014,6 +2104,24 @@ pub mod archive_service_server {
             &self,
             request: tonic::Request<super::ReleaseRequest>,
         ) -> std::result::Result<tonic::Response<Self::ReleaseStream>, tonic::Status>;
+        /// Server streaming response type for the ConfigureOffload method.
+        type ConfigureOffloadStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<
+                    super::ConfigureOffloadResponse,
+                    tonic::Status,
+                >,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Shows or sets how much of a stream stays on the nodes. Older entries move to the archive's object store, and stay readable.
+        /// Errors: STREAM_NOT_FOUND.
+        async fn configure_offload(
+            &self,
+            request: tonic::Request<super::ConfigureOffloadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::ConfigureOffloadStream>,
+            tonic::Status,
+        >;
     }
     /// Reads the archive. These calls can take long, so the node sends their progress every second, and then the result. It stops
     /// the work if the client cancels the call. All times are milliseconds since the Unix epoch.
@@ -2310,6 +2418,54 @@ pub mod archive_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReleaseSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.admin.v1.ArchiveService/ConfigureOffload" => {
+                    #[allow(non_camel_case_types)]
+                    struct ConfigureOffloadSvc<T: ArchiveService>(pub Arc<T>);
+                    impl<
+                        T: ArchiveService,
+                    > tonic::server::ServerStreamingService<
+                        super::ConfigureOffloadRequest,
+                    > for ConfigureOffloadSvc<T> {
+                        type Response = super::ConfigureOffloadResponse;
+                        type ResponseStream = T::ConfigureOffloadStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ConfigureOffloadRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ArchiveService>::configure_offload(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ConfigureOffloadSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -26,7 +26,7 @@ pub(crate) enum Archive {
     Verify {
         /// Check this backup file instead, with the program millstream-node of this machine
         file: Option<PathBuf>,
-        /// Check all bases and the whole log, and not only the newest base and the log after it
+        /// Check all bases, the whole log and all offloaded entries, and not only the newest base and the log after it
         #[arg(long, conflicts_with = "file")]
         all: bool,
     },

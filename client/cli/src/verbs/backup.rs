@@ -62,6 +62,7 @@ impl Backup {
             "bytes": backup.length,
             "log_index": backup.log_index,
             "cluster_id": backup.cluster_id,
+            "needs_segments": backup.needs_segments,
         });
         Ok(out.result(text, json)?)
     }
@@ -97,7 +98,9 @@ async fn to_stdout(client: &Client) -> Result<(), CliError> {
 
 fn summary(backup: &millstream_client::Backup) -> String {
     let millstream_client::Backup { length, log_index, cluster_id, .. } = backup;
-    format!("{length} bytes up to log index {log_index} of cluster {cluster_id}")
+    let without =
+        if backup.needs_segments { ", without the offloaded entries: a restore also needs the archive" } else { "" };
+    format!("{length} bytes up to log index {log_index} of cluster {cluster_id}{without}")
 }
 
 fn already_exists(file: &Path) -> CliError {

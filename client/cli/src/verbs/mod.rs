@@ -13,6 +13,7 @@ pub(crate) mod groups;
 pub(crate) mod health;
 pub(crate) mod info;
 pub(crate) mod migrate;
+pub(crate) mod offload;
 pub(crate) mod operation;
 pub(crate) mod pending;
 pub(crate) mod policy;

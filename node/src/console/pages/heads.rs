@@ -1,7 +1,9 @@
 //! What all pages of a stream show at their top, and all pages of a group.
 
 use millstream_streams::redis::{CommandSpec, table};
-use millstream_streams::{Answer, GroupHealth, GroupName, GroupReport, PolicyInfo, Query, StreamInfo, StreamName};
+use millstream_streams::{
+    Answer, GroupHealth, GroupName, GroupReport, OffloadInfo, PolicyInfo, Query, StreamInfo, StreamName,
+};
 
 use crate::console::failure::{Failure, Result, if_permitted};
 use crate::console::visit::Visit;
@@ -11,6 +13,8 @@ pub(super) struct StreamHead {
     pub(super) name: StreamName,
     /// The counters, and the number of scheduled entries. `None` if the user may not see them.
     pub(super) info: Option<(StreamInfo, u64)>,
+    /// `None` unless old entries move to the object store, or are still there.
+    pub(super) offload: Option<OffloadInfo>,
     pub(super) may_append: bool,
     pub(super) may_trim: bool,
     pub(super) may_configure: bool,
@@ -21,6 +25,7 @@ impl StreamHead {
         let name = visit.parameters.stream()?;
         Ok(Self {
             info: if_permitted(visit.service.stream_for(&visit.caller, &name))?,
+            offload: visit.service.offload_info(&name).filter(|it| 0 < it.segments || it.limits != Default::default()),
             may_append: may(visit, const { table::named("xadd") }, &name),
             may_trim: may(visit, const { table::named("xtrim") }, &name),
             may_configure: may(visit, const { table::named("xcfgset") }, &name),

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use crate::network::{Committed, Execute, NetworkOptions, PeerError};
 use crate::replica::{Leadership, Unavailable};
+use crate::service::offload::Needed;
 use crate::service::{Error, Result, Service, remote_calls_max};
 
 /// The shortest and the longest pause before a command is sent again. A change of leaders ends the pause.
@@ -44,6 +45,7 @@ impl Service {
     /// after the service's timeouts.
     pub(super) async fn send_with_retries(&self, routed: &mut Routed<'_>, until: Instant) -> Result<Option<Committed>> {
         let mut pause = PAUSE_MIN;
+        let mut needed = Needed::default();
         // The timeouts count from the last time at which a leader had the command.
         let mut idle_since = Instant::now();
         loop {
@@ -65,6 +67,15 @@ impl Service {
                 pause = PAUSE_MIN;
             }
             let error = match failed {
+                // The commands of a refused pipeline are repeated one by one, so that appends do not depend on the object store.
+                Failed::Final(Error::Refused(Refusal::Offloaded(segment)))
+                    if routed.outcome_unknown.is_some() || !matches!(routed.execute.command, Command::Pipeline(_)) =>
+                {
+                    needed.add(segment, routed.execute.command).map_err(|error| routed.final_error(error))?;
+                    self.load_segment(segment).await.map_err(|error| routed.final_error(error))?;
+                    idle_since = Instant::now();
+                    continue;
+                }
                 Failed::Final(error) => return Err(routed.final_error(error)),
                 Failed::NotProposed(unavailable) => unavailable.into(),
                 Failed::OutcomeUnknown(problem) if !may_repeat(&routed.execute) => return Err(unknown(problem)),

@@ -78,7 +78,13 @@ impl<'a> Round<'a> {
         if changed_at != *users_at {
             return Ok(Tried { outcome: Err(Refusal::UsersChanged { changed_at }), entries: Vec::new() });
         }
+        let actions = self.node.actions.borrow().len();
         let tried = trial.run(command, self.sandbox.blocks(), self)?;
+        if matches!(tried.outcome, Err(Refusal::Offloaded(_))) {
+            // The request was undone, and comes again with the same id.
+            self.node.actions.borrow_mut().truncate(actions);
+            return Ok(tried);
+        }
         if let Some((id, fingerprint)) = id
             && !millstream_streams::mutant!(ScriptOutcomeNotRecorded)
         {

@@ -192,3 +192,45 @@ class Released(_message.Message):
     at: RestorePoint
     problem: str
     def __init__(self, was_held: bool = ..., was_standby: bool = ..., at: _Optional[_Union[RestorePoint, _Mapping]] = ..., problem: _Optional[str] = ...) -> None: ...
+
+class LocalLimits(_message.Message):
+    __slots__ = ("max_age_ms", "max_bytes")
+    MAX_AGE_MS_FIELD_NUMBER: _ClassVar[int]
+    MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
+    max_age_ms: int
+    max_bytes: int
+    def __init__(self, max_age_ms: _Optional[int] = ..., max_bytes: _Optional[int] = ...) -> None: ...
+
+class ConfigureOffloadRequest(_message.Message):
+    __slots__ = ("stream", "database", "limits")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
+    LIMITS_FIELD_NUMBER: _ClassVar[int]
+    stream: bytes
+    database: int
+    limits: LocalLimits
+    def __init__(self, stream: _Optional[bytes] = ..., database: _Optional[int] = ..., limits: _Optional[_Union[LocalLimits, _Mapping]] = ...) -> None: ...
+
+class ConfigureOffloadResponse(_message.Message):
+    __slots__ = ("progress", "result")
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    progress: Progress
+    result: OffloadInfo
+    def __init__(self, progress: _Optional[_Union[Progress, _Mapping]] = ..., result: _Optional[_Union[OffloadInfo, _Mapping]] = ...) -> None: ...
+
+class OffloadInfo(_message.Message):
+    __slots__ = ("limits", "local_entries", "local_bytes", "offloaded_entries", "offloaded_bytes", "segments")
+    LIMITS_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_BYTES_FIELD_NUMBER: _ClassVar[int]
+    OFFLOADED_ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    OFFLOADED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SEGMENTS_FIELD_NUMBER: _ClassVar[int]
+    limits: LocalLimits
+    local_entries: int
+    local_bytes: int
+    offloaded_entries: int
+    offloaded_bytes: int
+    segments: int
+    def __init__(self, limits: _Optional[_Union[LocalLimits, _Mapping]] = ..., local_entries: _Optional[int] = ..., local_bytes: _Optional[int] = ..., offloaded_entries: _Optional[int] = ..., offloaded_bytes: _Optional[int] = ..., segments: _Optional[int] = ...) -> None: ...

@@ -43,6 +43,11 @@ class ArchiveServiceStub(object):
                 request_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ReleaseRequest.SerializeToString,
                 response_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ReleaseResponse.FromString,
                 )
+        self.ConfigureOffload = channel.unary_stream(
+                '/millstream.admin.v1.ArchiveService/ConfigureOffload',
+                request_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ConfigureOffloadRequest.SerializeToString,
+                response_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ConfigureOffloadResponse.FromString,
+                )
 
 
 class ArchiveServiceServicer(object):
@@ -88,6 +93,14 @@ class ArchiveServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ConfigureOffload(self, request, context):
+        """Shows or sets how much of a stream stays on the nodes. Older entries move to the archive's object store, and stay readable.
+        Errors: STREAM_NOT_FOUND.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ArchiveServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -115,6 +128,11 @@ def add_ArchiveServiceServicer_to_server(servicer, server):
                     servicer.Release,
                     request_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ReleaseRequest.FromString,
                     response_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ReleaseResponse.SerializeToString,
+            ),
+            'ConfigureOffload': grpc.unary_stream_rpc_method_handler(
+                    servicer.ConfigureOffload,
+                    request_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ConfigureOffloadRequest.FromString,
+                    response_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ConfigureOffloadResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -212,5 +230,22 @@ class ArchiveService(object):
         return grpc.experimental.unary_stream(request, target, '/millstream.admin.v1.ArchiveService/Release',
             millstream_dot_admin_dot_v1_dot_archive__service__pb2.ReleaseRequest.SerializeToString,
             millstream_dot_admin_dot_v1_dot_archive__service__pb2.ReleaseResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def ConfigureOffload(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_stream(request, target, '/millstream.admin.v1.ArchiveService/ConfigureOffload',
+            millstream_dot_admin_dot_v1_dot_archive__service__pb2.ConfigureOffloadRequest.SerializeToString,
+            millstream_dot_admin_dot_v1_dot_archive__service__pb2.ConfigureOffloadResponse.FromString,
             options, channel_credentials,
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)

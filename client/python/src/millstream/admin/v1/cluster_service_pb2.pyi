@@ -168,14 +168,16 @@ class BackupResponse(_message.Message):
     def __init__(self, preparing: bool = ..., header: _Optional[_Union[BackupHeader, _Mapping]] = ..., chunk: _Optional[_Union[BackupChunk, _Mapping]] = ..., end: _Optional[_Union[BackupEnd, _Mapping]] = ...) -> None: ...
 
 class BackupHeader(_message.Message):
-    __slots__ = ("cluster_id", "log_index", "length")
+    __slots__ = ("cluster_id", "log_index", "length", "needs_segments")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
     LENGTH_FIELD_NUMBER: _ClassVar[int]
+    NEEDS_SEGMENTS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     log_index: int
     length: int
-    def __init__(self, cluster_id: _Optional[str] = ..., log_index: _Optional[int] = ..., length: _Optional[int] = ...) -> None: ...
+    needs_segments: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., log_index: _Optional[int] = ..., length: _Optional[int] = ..., needs_segments: bool = ...) -> None: ...
 
 class BackupChunk(_message.Message):
     __slots__ = ("offset", "data", "crc32c")
