@@ -46,7 +46,7 @@ suite checks default --needs=test-build python3 -B -m unittest discover --start-
 suite client-crates rotation .ci/client-crates
 suite redis-clients default --needs=programs client/interop/redis/run.sh --quick
 suite redis-compare default --needs=programs client/interop/redis/differential/run.sh --seconds 20 --seed 1
-suite archive default --needs=programs client/interop/archive/run.sh
+suite archive default --needs=programs client/interop/archive/run.sh -k ArchiveTest -k store_is_down
 suite redis-secure rotation --needs=programs client/interop/redis/run.sh --quick --secure
 suite frameworks rotation --needs=programs client/interop/frameworks/run.sh --quick
 suite failover rotation --needs=programs client/interop/failover/run.sh --quick
@@ -63,6 +63,7 @@ suite instructions-build build cargo build --release -p millstream-node -p mills
 suite instructions rotation --needs=instructions-build "$built/examples/instructions"
 suite growth rotation --needs=instructions-build "$built/examples/instructions" --growth
 suite backlogs release --needs=programs client/interop/frameworks/run.sh --backlogs --size 200000
+suite small-disks release --needs=programs client/interop/archive/run.sh -k small_disks
 suite packages release --needs=programs deploy/package-test.sh
 suite containers release --needs=programs deploy/compose-test.sh
 suite kubernetes release --needs=programs deploy/helm/test.sh

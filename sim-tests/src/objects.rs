@@ -1,4 +1,4 @@
-//! An object store whose requests are lost, take effect late, or take effect twice.
+//! An object store whose requests are lost, take effect late, or take effect twice. It also truncates some segments.
 
 use std::fmt;
 use std::ops::Range;
@@ -30,6 +30,12 @@ struct State {
     is_down: bool,
     /// Writes and deletions with the time at which they arrive.
     late: Vec<(Duration, String, Option<Bytes>)>,
+}
+
+impl State {
+    fn has_fault(&mut self) -> bool {
+        0 < self.fault_one_in && self.rng.one_in(self.fault_one_in)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,7 +119,11 @@ impl ObjectStore for SimObjects {
         "the simulated store"
     }
 
-    async fn put(&self, path: &str, content: Bytes) -> Result<(), Error> {
+    async fn put(&self, path: &str, mut content: Bytes) -> Result<(), Error> {
+        // Only segments are read back, because they replace all other copies.
+        if path.contains("/segments/") && self.state.lock().has_fault() {
+            content.truncate(content.len() / 2);
+        }
         self.change("put", path, Some(content)).await
     }
 

@@ -208,6 +208,8 @@ impl<'a> Run<'a> {
         self.drain().map_err(problem)?;
         if 0 < plan.setup.archive_window_ms {
             self.cluster.archive_catches_up(2).map_err(problem)?;
+            // The leader may have moved segments meanwhile.
+            self.wait_for_catch_up().map_err(problem)?;
         }
         let found = violations(self.cluster);
         if !found.is_empty() {

@@ -30,11 +30,16 @@ impl Cluster {
         content.map(|content| content.windows).unwrap_or_default()
     }
 
+    /// The greatest index that a running node has applied.
+    pub fn applied_index(&self) -> u64 {
+        self.statuses().into_iter().filter_map(|(_, status)| Some(status?.applied_index)).max().unwrap_or(0)
+    }
+
     /// Repairs the object store, and waits until the archive has all that is applied now. Then [checks](Self::check_archive) it.
     pub fn archive_catches_up(&mut self, samples: usize) -> Result<(), Failure> {
         self.objects.set_faults(0);
         self.objects.set_down(false);
-        let applied = self.statuses().into_iter().filter_map(|(_, status)| Some(status?.applied_index)).max();
+        let applied = Some(self.applied_index());
         self.run_until(CHECK, CATCH_UP, |cluster| {
             applied <= cluster.archive_windows().last().map(|it| it.last.log_index)
         })?;
@@ -44,6 +49,12 @@ impl Cluster {
     /// Restores both ends of each window and `samples` random points in it, and passes the states to the witness.
     pub fn check_archive(&mut self, samples: usize) -> Result<(), Failure> {
         let archive = self.archive().ok_or_else(|| failure(CHECK, "there is no archive"))?;
+        // A restore would hide this, because it uses an older base in place of a damaged one.
+        let is_last_part = |path: &&String| path.contains("/base/") && path.ends_with("-1");
+        let finished = self.objects.content.objects().keys().filter(is_last_part).count() as u64;
+        if archive.content().now_or_never().and_then(Result::ok).is_some_and(|content| finished < content.bases) {
+            return Err(failure(CHECK, "a base counts although it lacks its last part"));
+        }
         let mut indexes = Vec::new();
         for Window { first, last } in self.archive_windows() {
             indexes.extend([first.log_index, last.log_index]);
@@ -53,8 +64,13 @@ impl Cluster {
         let (world, runtime) = host::separate_machine(self.time.clone()).map_err(|error| failure(CHECK, error))?;
         let restore = async {
             let replayer = Replayer::temporary(&world, archive, &host::data_dir(), Arc::new(drop))?;
-            for index in indexes {
-                let replay = replayer.replay(Until::Index(index)).await?;
+            for until in indexes.into_iter().map(Until::Index).chain([Until::End]) {
+                let replay = replayer.replay(until).await?;
+                let index = replay.point().log_index;
+                if ![Until::End, Until::Index(index)].contains(&until) {
+                    return Err(ArchiveError::Invalid(format!("a restore to {until:?} has ended at {index}")));
+                }
+                replayer.check_segments(&replay.state, true).await?;
                 let rows = replay.state.all_rows(replay.blocks());
                 self.witness.note_restored(index, &rows.map_err(|error| ArchiveError::Damaged(error.to_string()))?);
                 self.marks.mark("archive_restored");

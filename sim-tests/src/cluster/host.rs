@@ -32,7 +32,7 @@ use crate::plan::{EnginePlan, SetupPlan};
 use crate::rpc::RpcFaults;
 use crate::trace::Trace;
 use crate::witness::Witness;
-use crate::workload::resp;
+use crate::workload::{configure_offloading, resp};
 
 const CLIENT_PORT: u16 = 7420;
 const PEER_PORT: u16 = 7421;
@@ -124,6 +124,8 @@ pub(super) fn config(setup: &SetupPlan, node_id: u64, name: &str, names: &[Strin
             check_interval: Duration::from_secs(3),
             object_bytes: 32 << 10,
             base_log_bytes: 128 << 10,
+            segment_bytes: 16 << 10,
+            cache_bytes: 64 << 10,
             ..ArchiveOptions::default()
         },
     }
@@ -172,6 +174,7 @@ impl Host {
     pub(super) async fn live(self) -> Result<(), Box<dyn std::error::Error>> {
         let Self { name, disk, clock, timers, net, random, config, stops, witness, events, rpc } = self;
         let config = config.lock().clone();
+        let has_archive = config.archive.store.is_some();
         let leaps = timers.new_life();
         let probe: Arc<dyn Probe> = match config.data_dir == data_dir() {
             true => Arc::new(Probes { witness: witness.probe(&name), events: events.listener(config.node_id) }),
@@ -190,7 +193,11 @@ impl Host {
         };
         let node = async {
             match Server::start(world, config).await {
-                Ok(server) => server.failed().await,
+                Ok(server) => tokio::select! {
+                    biased;
+                    problem = server.failed() => problem,
+                    never = configure_offloading(server.replica()), if has_archive => match never {},
+                },
                 Err(error) => error.to_string(),
             }
         };

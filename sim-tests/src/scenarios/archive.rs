@@ -3,6 +3,7 @@
 use super::tools::*;
 use super::{Scenario, values};
 use crate::cluster::{Cluster, Failure, Life, Setup};
+use crate::plan::Load;
 
 pub(super) const UNDER_FAULTS: Scenario =
     Scenario { name: "archive_under_faults", setup: long_window, run: under_faults };
@@ -10,6 +11,7 @@ pub(super) const WINDOW_MOVES: Scenario =
     Scenario { name: "archive_window_moves", setup: short_window, run: window_moves };
 pub(super) const LONG_OUTAGE: Scenario =
     Scenario { name: "archive_down_beyond_the_log", setup: little_log, run: long_outage };
+pub(super) const SEGMENTS: Scenario = Scenario { name: "segments_under_faults", setup: old_entries, run: segments };
 
 const SHORT_WINDOW_MS: u64 = 8_000;
 
@@ -37,7 +39,8 @@ fn boot_with_base(cluster: &mut Cluster) -> Result<(), Failure> {
 /// The log is kept for the archive, so it gets no gap.
 fn under_faults(cluster: &mut Cluster) -> Result<(), Failure> {
     boot_with_base(cluster)?;
-    for round in 0..6 {
+    isolate_leader_before_upload(cluster)?;
+    for round in 0..4 {
         cluster.objects().set_faults(4);
         cluster.run_for(secs(3))?;
         let leader = a_leader(cluster)?;
@@ -55,13 +58,29 @@ fn under_faults(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.archive_catches_up(1)?;
     }
     interrupt_a_base(cluster)?;
-    repair_and_verify(cluster)?;
+    work_goes_on(cluster)?;
     cluster.archive_catches_up(20)?;
     require(
         "the archive has no gap",
         cluster.archive_windows().len() == 1 && marks(cluster, "archive_gap") == 0,
         cluster,
-    )
+    )?;
+    repair_and_verify(cluster)
+}
+
+/// The leader uploads while it has entries that will never be committed.
+fn isolate_leader_before_upload(cluster: &mut Cluster) -> Result<(), Failure> {
+    let leader = a_leader(cluster)?;
+    let uploads = marks(cluster, "archive_log_uploaded");
+    let has_uploaded = steps_until(cluster, secs(5), |cluster| uploads < marks(cluster, "archive_log_uploaded"))?;
+    require("the log is uploaded", has_uploaded, cluster)?;
+    cluster.run_for(ms(750))?;
+    cut_from_nodes(cluster, &leader);
+    cluster.run_for(ms(450))?;
+    cluster.check_archive(0)?;
+    other_leader(cluster, &leader)?;
+    heal(cluster);
+    Ok(())
 }
 
 /// Whether the newest base lacks its last part.
@@ -95,14 +114,13 @@ fn window_moves(cluster: &mut Cluster) -> Result<(), Failure> {
             cycle(cluster, &[leader], Life::Dead, ms(300))?;
         }
         let start_ms = cluster.witness().unix_ms() - SHORT_WINDOW_MS;
-        let acknowledged = cluster.acknowledged_index();
+        let applied = cluster.applied_index();
         let first_ms = |cluster: &Cluster| {
             let windows = cluster.archive_windows();
-            windows.iter().find(|window| acknowledged <= window.last.log_index).map(|window| window.first.unix_ms)
+            windows.iter().find(|window| applied <= window.last.log_index).map(|window| window.first.unix_ms)
         };
         let began = cluster.elapsed();
-        cluster
-            .run_until("the archive has the acknowledged entries", secs(20), |cluster| first_ms(cluster).is_some())?;
+        cluster.run_until("the archive has the applied entries", secs(20), |cluster| first_ms(cluster).is_some())?;
         // The window has moved meanwhile, and the last command may be a moment ago.
         let start_ms = start_ms + (cluster.elapsed() - began).as_millis() as u64 + 1_000;
         let is_pending = |cluster: &Cluster| cluster.archive_windows().last().is_some_and(|it| it.first == it.last);
@@ -120,7 +138,7 @@ fn long_outage(cluster: &mut Cluster) -> Result<(), Failure> {
     boot_with_base(cluster)?;
     cluster.objects().set_down(true);
     cluster.run_for(secs(1))?;
-    let archived = cluster.acknowledged_index();
+    let archived = cluster.applied_index();
     cluster.run_until("the log is purged past the archive", secs(120), |cluster| {
         cluster
             .statuses()
@@ -130,5 +148,31 @@ fn long_outage(cluster: &mut Cluster) -> Result<(), Failure> {
     work_goes_on(cluster)?;
     cluster.archive_catches_up(3)?;
     require("the gap is reported", 2 <= cluster.archive_windows().len() && 0 < marks(cluster, "archive_gap"), cluster)?;
+    repair_and_verify(cluster)
+}
+
+fn old_entries(setup: &mut Setup) {
+    short_log(setup);
+    setup.nodes.archive_window_ms = SHORT_WINDOW_MS;
+    setup.load =
+        Load { deleters: 3, producers: 2, large_one_in: 15, resp_one_in: 2, pause_max_ms: 200, ..Load::default() };
+}
+
+/// Clients read and delete old entries, while leaders and the store fail, and nodes catch up from snapshots.
+fn segments(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot_with_base(cluster)?;
+    for round in 0..4 {
+        cluster.objects().set_faults(20);
+        cluster.run_for(secs(8))?;
+        let leader = a_leader(cluster)?;
+        cluster.objects().set_down(round == 1);
+        cycle(cluster, &[leader], Life::PoweredOff, secs(4))?;
+        work_goes_on(cluster)?;
+        cluster.archive_catches_up(2)?;
+    }
+    for mark in ["offload_uploaded", "offload_loaded", "offload_deleted"] {
+        cluster.run_until("segments are uploaded, loaded and deleted", secs(60), |cluster| 0 < marks(cluster, mark))?;
+    }
+    cluster.archive_catches_up(3)?;
     repair_and_verify(cluster)
 }

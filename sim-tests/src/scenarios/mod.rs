@@ -70,6 +70,7 @@ pub const SCENARIOS: &[Scenario] = &[
     archive::UNDER_FAULTS,
     archive::WINDOW_MOVES,
     archive::LONG_OUTAGE,
+    archive::SEGMENTS,
     membership::LEARNER_AWAY_WHILE_PURGED,
     membership::REMOVE_THE_LEADER,
     membership::WIPED_AND_REJOINED,

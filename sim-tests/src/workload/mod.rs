@@ -13,6 +13,7 @@ mod impatient;
 mod jobs;
 mod keyed;
 mod observer;
+mod offloading;
 mod perform;
 mod pipeliners;
 mod producers;
@@ -37,6 +38,7 @@ use crate::plan::Load;
 
 pub use admin::{Admin, Order, OrderResult};
 pub use observer::Observer;
+pub use offloading::configure_offloading;
 
 /// The stream that gets most of the entries.
 const HOT: &str = "orders";

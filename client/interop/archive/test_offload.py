@@ -1,0 +1,90 @@
+"""Old entries in a real S3 server."""
+
+import os
+import random
+import shlex
+import subprocess
+import unittest
+from contextlib import ExitStack
+from unittest import mock
+
+from servers import Nodes, RedisError, Seaweed, eventually
+
+DISK_MIB = 288
+VALUE_BYTES = 128 << 10
+SMALL_NODE = [
+    "--log-reserve-bytes=56MiB",
+    "--log-segment-bytes=4MiB",
+    "--checkpoint-dirty-bytes=4MiB",
+    "--checkpoint-dirty-bytes-max=12MiB",
+]
+
+
+def value(number):
+    return random.Random(number).randbytes(VALUE_BYTES // 16).hex() * 8
+
+
+def append(redis, number):
+    """Repeats the append while the disks are full."""
+    eventually("room for an entry", lambda: redis.call("XADD", "events", number, "f", value(number)))
+
+
+class OffloadTest(unittest.TestCase):
+    def setUp(self):
+        self.stack = self.enterContext(ExitStack())
+        self.store = Seaweed(self.stack)
+
+    def cluster(self, *flags):
+        return Nodes(self.stack, 3, f"--archive={self.store.url}", *self.store.flags, *flags)
+
+    def start_on_small_disks(self, nodes):
+        """Each node gets a file system of its own, in a mount namespace."""
+        program = nodes.folder / "small-disk"
+        mount = f'mount -t tmpfs -o size={DISK_MIB}m tmpfs {shlex.quote(str(nodes.folder))} && exec "$0" "$@"'
+        command = ["unshare", "--map-root-user", "--mount", "sh", "-c", mount]
+        self.assertEqual(subprocess.run([*command, "true"], check=False).returncode, 0, "needs mount namespaces")
+        program.write_text(f'#!/bin/sh\nexec {shlex.join([*command, os.environ["MILLSTREAM_NODE"]])} "$@"\n')
+        program.chmod(0o700)
+        with mock.patch.dict(os.environ, MILLSTREAM_NODE=str(program)):
+            return nodes.start_all()
+
+    def test_small_disks_hold_a_stream_of_ten_times_their_size(self):
+        nodes = self.start_on_small_disks(self.cluster(*SMALL_NODE))
+        self.assertLess(nodes.metric(1, "disk_free_bytes"), DISK_MIB << 20)
+        numbers = range(1, 10 * (DISK_MIB << 20) // VALUE_BYTES + 1)
+        nodes.call("XGROUP", "CREATE", "events", "replay", 0, "MKSTREAM")
+        nodes.cli("offload", "events", "--keep-bytes=4MiB")
+        with nodes.redis() as redis:
+            for number in numbers:
+                append(redis, number)
+            for first in numbers[::16]:
+                expected = [[f"{number}-0", ["f", value(number)]] for number in range(first, first + 16)]
+                self.assertTrue(redis.call("XRANGE", "events", first, "+", "COUNT", 16) == expected, first)
+            # The segments that a group has passed must leave the disks again.
+            request = ["XREADGROUP", "GROUP", "replay", "c", "COUNT", 1, "NOACK", "STREAMS", "events", ">"]
+            for number in numbers[: len(numbers) // 9]:
+                [[_, entries]] = eventually("room for a segment", lambda: redis.call(*request))
+                self.assertTrue(entries == [[f"{number}-0", ["f", value(number)]]], number)
+        self.assertEqual([process.poll() for process in nodes.processes.values()], [None] * 3, nodes.logs()[-5_000:])
+
+    def test_appends_and_current_groups_continue_while_the_store_is_down(self):
+        nodes = self.cluster().start_all()
+        with nodes.redis() as redis:
+            for number in range(1, 101):
+                append(redis, number)
+            redis.call("XGROUP", "CREATE", "events", "current", "$")
+            nodes.cli("offload", "events", "--keep-age=1h")
+            eventually("three segments", lambda: nodes.metric(1, "offloaded_segments") == 3)
+            self.store.kill()
+            for number in range(101, 201):
+                redis.call("XADD", "events", "MINID", 2, number, "f", value(number))
+                [[_, [[entry, _]]]] = redis.call("XREADGROUP", "GROUP", "current", "c", "STREAMS", "events", ">")
+                self.assertEqual(redis.call("XACK", "events", "current", entry), 1)
+            for request in (["XRANGE", "events", 5, 5], ["XDEL", "events", 5]):
+                with self.assertRaisesRegex(RedisError, "^TRYAGAIN a request to the object store has failed"):
+                    redis.call(*request)
+            nodes.wait_for_problem("old entries cannot be moved")
+            self.store.start()
+            self.assertEqual(eventually("the deletion", lambda: redis.call("XDEL", "events", 5)), 1)
+            eventually("the uploads", lambda: nodes.cli("offload", "events")[0]["local_entries"] < 40)
+        self.assertEqual([entry["id"] for entry in nodes.cli("range", "events")], [f"{n}-0" for n in range(1, 201) if n != 5])

@@ -1,0 +1,207 @@
+//! Old entries in segments.
+
+use millstream_node::archive::Until;
+use pb::recover_key_request::Before;
+
+use super::recover::recover;
+use super::restore::restore;
+use super::*;
+
+const ENTRIES: u64 = 3_001;
+
+/// Each block of 100 entries becomes a segment, and the cache has room for few of them.
+fn with_segments(store: &Arc<MemoryStore>) -> impl Fn(&mut Config) {
+    |config| {
+        with_archive(store)(config);
+        config.archive.segment_bytes = 1;
+        config.archive.cache_bytes = 20_000;
+    }
+}
+
+fn configure(
+    cluster: &Cluster,
+    stream: &'static str,
+    limits: Option<pb::LocalLimits>,
+) -> Result<pb::OffloadInfo, String> {
+    call(cluster, pb::ConfigureOffloadRequest { stream: stream.into(), database: 0, limits })
+}
+
+const KEEP_NOTHING: Option<pb::LocalLimits> = Some(pb::LocalLimits { max_bytes: Some(0), max_age_ms: None });
+
+fn wait_for(cluster: &Cluster, stream: &'static str, holds: impl Fn(&pb::OffloadInfo) -> bool) {
+    cluster.eventually("the entries have moved", || configure(cluster, stream, None).ok().filter(&holds));
+}
+
+/// The streams `old` and `local` have the same entries, and `old` has 29 segments.
+fn start_with(nodes: u64, change: impl Fn(&mut Config)) -> (Cluster, Arc<MemoryStore>) {
+    let store = Arc::default();
+    let cluster = Cluster::start(nodes, |config| {
+        with_segments(&store)(config);
+        change(config);
+    });
+    wait_until_restorable(&cluster);
+    script(
+        &cluster,
+        &format!(
+            "for n = 1, {ENTRIES} do for _, s in ipairs{{'old', 'local'}} do redis.call('XADD', s, n, 'n', n) end end"
+        ),
+    );
+    configure(&cluster, "old", KEEP_NOTHING).expect("configured");
+    wait_for(&cluster, "old", |info| (info.segments, info.offloaded_entries) == (29, 2_900));
+    (cluster, store)
+}
+
+fn assert_same(cluster: &Cluster, requests: &[&str]) {
+    for request in requests {
+        let [old, local] =
+            ["old", "local"].map(|name| ask(cluster, &request.replace('@', name)).replace(&format!("\"{name}\""), "@"));
+        assert!(!local.starts_with('-'), "{request}: {local}");
+        assert_eq!(old, local, "{request}");
+    }
+}
+
+#[test]
+fn commands_have_the_same_replies_as_on_local_entries() {
+    let (cluster, _) = start_with(3, |_| {});
+    assert_same(
+        &cluster,
+        &[
+            "XRANGE @ - +",
+            "XREVRANGE @ + 150",
+            "XREAD COUNT 250 STREAMS @ 2700",
+            "XLEN @",
+            "XDEL @ 555 1555 1555-1",
+            "XTRIM @ MINID 250",
+            "XGROUP CREATE @ g 0",
+            "XCLAIM @ g c 0 2222 FORCE",
+            "EVAL return{redis.call('XADD',KEYS[1],4000,'f','v'),redis.call('XRANGE',KEYS[1],1790,1810)} 1 @",
+        ],
+    );
+    assert_same(&cluster, &["XREADGROUP GROUP g c COUNT 333 NOACK STREAMS @ >"; 10]);
+    assert_same(&cluster, &["XPENDING @ g", "XINFO GROUPS @", "XACK @ g 2222"]);
+    wait_for(&cluster, "old", |info| info.local_entries < 200);
+    assert_same(&cluster, &["XRANGE @ - +", "XLEN @"]);
+    call(&cluster, pb::VerifyArchiveRequest { all: true }).expect("intact");
+}
+
+#[test]
+fn pipelines_keep_their_order_and_transactions_take_effect_once() {
+    let (cluster, _) = start_with(1, |_| {});
+    let requests = ["INCR n", "XDEL old 5", "INCR n", "XDEL old 5", "MULTI", "INCR n", "XDEL old 505 1505", "EXEC"];
+    let replies = run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        client.send(&requests.map(|text| request(&text.split(' ').collect::<Vec<_>>())).concat()).await;
+        let mut replies = Vec::new();
+        for _ in requests {
+            replies.push(client.reply().await);
+        }
+        replies
+    });
+    assert_eq!(replies.join(" "), ":1 :1 :2 :0 OK QUEUED QUEUED [:3 :2]");
+    assert!(ask(&cluster, "COPY old copy").contains("more than 16 segments"));
+    write(&cluster, &["XTRIM old MINID 2500", "XTRIM local MINID 2500", "COPY old copy"]);
+    assert_eq!(configure(&cluster, "copy", None).expect("it exists").segments, 0);
+    assert_eq!(ask(&cluster, "XRANGE copy - +"), ask(&cluster, "XRANGE local - +"));
+}
+
+#[test]
+fn one_group_read_can_cross_more_segments_than_other_commands() {
+    let (cluster, _) = start_with(1, |_| {});
+    assert_same(&cluster, &["XGROUP CREATE @ g 0", "XREADGROUP GROUP g c COUNT 2000 STREAMS @ >"]);
+}
+
+#[test]
+fn a_missing_or_damaged_segment_is_named_until_it_is_back() {
+    let (cluster, store) = start_with(1, |_| {});
+    let path = paths(&store, "segments").swap_remove(10);
+    let content = store.objects().remove(&path).expect("a segment");
+    let problems = || cluster.status(1).archive.expect("an archive").problems.concat();
+    cluster.eventually("the report", || problems().contains(&path).then_some(()));
+    for problem in ["is missing", "is damaged"] {
+        let expected = format!("{path} {problem}");
+        let reply = ask(&cluster, "XRANGE old - +");
+        assert!(reply.starts_with("-ERR the entries from ") && reply.contains(&expected), "{reply}");
+        assert!(call(&cluster, pb::VerifyArchiveRequest { all: true }).expect_err("damage").contains(&expected));
+        store.objects().insert(path.clone(), content.slice(..100));
+    }
+    store.objects().insert(path, content);
+    assert_same(&cluster, &["XRANGE @ - +"]);
+    cluster.eventually("the end of the report", || problems().is_empty().then_some(()));
+}
+
+#[test]
+fn entries_return_and_segments_without_a_record_leave_the_store_of_an_idle_cluster() {
+    let (cluster, store) = start_with(1, |config| config.archive.window = Duration::from_secs(2));
+    assert!(run(async { cluster.client([1]).backup().await }).expect("a backup").needs_segments);
+    let orphan = paths(&store, "segments")[0].rsplit_once('-').expect("a name").0.to_owned() + "-7";
+    store.objects().insert(orphan, "an interrupted upload".into());
+    configure(&cluster, "old", Some(pb::LocalLimits::default())).expect("switched off");
+    wait_for(&cluster, "old", |info| (info.segments, info.local_entries) == (0, ENTRIES));
+    cluster.eventually("the deletions", || {
+        ["segments", "tombstones"].iter().all(|it| paths(&store, it).is_empty()).then_some(())
+    });
+    assert_same(&cluster, &["XRANGE @ - +"]);
+    assert!(!run(async { cluster.client([1]).backup().await }).expect("a backup").needs_segments);
+}
+
+#[test]
+fn a_restored_cluster_copies_the_segments_and_leaves_those_of_its_source() {
+    let (mut source, store) = start_with(1, |config| config.archive.window = Duration::from_secs(3));
+    wait_until_restorable(&source);
+    source.stop(1);
+    let objects = store.objects().clone();
+    for target in [Arc::default(), store.clone()] {
+        let own = || paths(&target, "segments").into_iter().filter(|path| !objects.contains_key(path)).count();
+        let mut cluster = Cluster::prepare(1, |config| {
+            with_segments(&target)(config);
+            config.archive.window = Duration::from_secs(1);
+            config.archive.segments_from = (!Arc::ptr_eq(&target, &store)).then(|| store.clone() as _);
+        });
+        assert_eq!(restore(store.clone(), Until::End, &cluster, true).expect("restored").segments, 29);
+        cluster.boot(1).expect("it starts");
+        cluster.leader();
+        assert_same(&cluster, &["XRANGE @ - +"]);
+        call(&cluster, pb::ReleaseRequest {}).expect("released");
+        cluster.eventually("the copies", || (own() == 29).then_some(()));
+        write(&cluster, &["DEL old"]);
+        cluster.eventually("the deletions", || (own() == 0).then_some(()));
+        assert!(objects.iter().all(|(path, content)| store.objects().get(path) == Some(content)));
+    }
+}
+
+#[test]
+fn a_restored_cluster_without_an_archive_reports_that_until_its_entries_are_back() {
+    let (source, store) = start_with(1, |_| {});
+    wait_until_restorable(&source);
+    drop(source);
+    let mut cluster = Cluster::prepare(1, |config| {
+        with_short_intervals(config);
+        config.archive.segments_from = Some(store.clone());
+    });
+    restore(store, Until::End, &cluster, false).expect("restored");
+    cluster.boot(1).expect("it starts");
+    assert!(cluster.status(cluster.leader()).archive.expect("a problem").problems[0].contains("--archive is not set"));
+    configure(&cluster, "old", Some(pb::LocalLimits::default())).expect("switched off");
+    cluster.eventually("the entries", || cluster.status(1).archive.is_none().then_some(()));
+    assert_same(&cluster, &["XRANGE @ - +"]);
+}
+
+#[test]
+fn a_deleted_stream_is_recovered_with_its_segments_and_limits() {
+    let (cluster, _) = start_with(1, |_| {});
+    assert_same(&cluster, &["XGROUP CREATE @ g 2000", "XREADGROUP GROUP g c COUNT 5 STREAMS @ >"]);
+    let index = wait_until_restorable(&cluster);
+    write(&cluster, &["DEL old"]);
+    recover(&cluster, "old", "old", Before::BeforeLogIndex(index + 1)).expect("recovered");
+    wait_for(&cluster, "old", |info| info.offloaded_entries == 2_800);
+    assert_same(&cluster, &["XRANGE @ - +", "XREADGROUP GROUP g c STREAMS @ 0"]);
+}
+
+#[test]
+fn offloading_needs_an_archive_and_a_stream() {
+    let cluster = Cluster::start(1, with_resp);
+    write(&cluster, &["XADD s * f v"]);
+    assert!(configure(&cluster, "s", KEEP_NOTHING).expect_err("refused").contains("--archive"));
+    assert_eq!(configure(&cluster, "s", None).expect("shown").limits, Some(pb::LocalLimits::default()));
+    assert!(configure(&cluster, "absent", None).expect_err("refused").contains("absent"));
+}
