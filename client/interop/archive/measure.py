@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from servers import Nodes, Seaweed, run, temporary_folder
+from servers import Nodes, Seaweed, encode, eventually, run, temporary_folder
 
 
 def cpu_seconds(processes):
@@ -88,7 +88,76 @@ def restore(stack):
             run("MILLSTREAM_NODE", *Nodes(stack, 1).restore_arguments(store.url, *store.flags, *flags))
 
 
-MEASUREMENTS = {measurement.__name__: measurement for measurement in (cost, restore)}
+def replay(nodes, entries, request):
+    """Reads pages of 1,000 entries without decoding them. `request` gets the last id. Returns the same as `fill`."""
+    with nodes.redis() as redis:
+        cpu, began, last = cpu_seconds(nodes.processes.values()), time.monotonic(), "0"
+        for _ in range(entries // 1_000):
+            redis.socket.sendall(encode(*request(last)))
+            page = b""
+            while page.count(b"\nf\r") < 1_000 or page[-108:-102] != b"$100\r\n":
+                page += redis.reader.read1()
+                assert page.startswith(b"*1"), page[:200]
+            last = page.rsplit(b"\r\n", 7)[1].decode()
+        return entries / (time.monotonic() - began), (cpu_seconds(nodes.processes.values()) - cpu) * 1e6 / entries
+
+
+def tail_latencies(nodes, stream, is_done):
+    """The milliseconds from an append until a group at the end has read it."""
+    latencies = []
+    with nodes.redis() as redis:
+        while not is_done():
+            began = time.monotonic()
+            redis.call("XADD", stream, "*", "f", "v")
+            assert redis.call("XREADGROUP", "GROUP", "tail", "c", "NOACK", "STREAMS", stream, ">")
+            latencies.append(1_000 * (time.monotonic() - began))
+            time.sleep(0.005)
+    return latencies
+
+
+def offload(stack):
+    store = Seaweed(stack)
+    nodes = Nodes(stack, 3, f"--archive={store.url}", *store.flags).start_all()
+    streams, entries = ("local", "offloaded"), 2_000_000
+    for stream in streams:
+        fill(nodes, stream, 500_000)
+    nodes.cli("offload", "offloaded", "--keep-bytes=32MiB")
+
+    def rest():
+        eventually("the uploads", lambda: nodes.cli("offload", "offloaded")[0]["local_bytes"] < 48 << 20)
+        time.sleep(1.5)
+
+    def appends(stream):
+        return fill(nodes, stream, 1_000_000)
+
+    def by_range(stream):
+        return replay(nodes, entries, lambda last: ["XRANGE", stream, f"({last}", "+", "COUNT", 1_000])
+
+    def by_group(stream):
+        nodes.call("XGROUP", "CREATE", stream, "replay", 0)
+        request = ["XREADGROUP", "GROUP", "replay", "c", "COUNT", 1_000, "NOACK", "STREAMS", stream, ">"]
+        result = replay(nodes, entries, lambda _: request)
+        nodes.call("XGROUP", "DESTROY", stream, "replay")
+        return result
+
+    for load, rounds in [(appends, 5), (by_range, 3), (by_group, 3)]:
+        compare({f"{load.__name__}, {name}": lambda name=name, load=load: rest() or load(name) for name in streams}, rounds)
+    for stream in streams:
+        rest()
+        nodes.call("XGROUP", "CREATE", stream, "tail", "$")
+        with ThreadPoolExecutor() as threads:
+            replaying = threads.submit(by_group, stream)
+            percentiles = statistics.quantiles(tail_latencies(nodes, stream, replaying.done), n=100)
+            replaying.result()
+        print(f"a group at the end during a replay, {stream}: median {percentiles[49]:.0f} ms, p99 {percentiles[98]:.0f} ms")
+    rest()
+    follower = nodes.health()["leader_id"] % 3 + 1
+    nodes.call("XRANGE", "offloaded", "-", "+", "COUNT", 1, node=follower)
+    time.sleep(1)
+    print("downloads for one old entry:", nodes.metric(follower, 'events_total{event="offload_downloaded"}'))
+
+
+MEASUREMENTS = {measurement.__name__: measurement for measurement in (cost, restore, offload)}
 
 if __name__ == "__main__":
     for name in sys.argv[1:] or MEASUREMENTS:

@@ -135,7 +135,7 @@ async fn run(cli: &Cli, nodes: &mut Vec<NodeProcess>, endpoints: &[String], tabl
 }
 
 /// Adds the node as a learner once it answers.
-async fn add(client: &Client, spec: &NodeSpec) -> Outcome<()> {
+pub(crate) async fn add(client: &Client, spec: &NodeSpec) -> Outcome<()> {
     wait_for("new member", TIMEOUT, async || match client.add_learner(spec.id, spec.peer_address()).await {
         Ok(_) => Ok(Some(())),
         Err(error) if error.is_retryable() => Ok(None),

@@ -6,7 +6,8 @@
 //! during appends, and restarts the node after a clean stop and after `kill -9`. Each figure is printed with its bound;
 //! the exit code is 1 if a bound is broken. With `--catch-up` it measures instead how a node that is far behind catches
 //! up ([`catch_up`]), with `--scaling` whether operations cost more with more data ([`scaling`]), and with
-//! `--small-streams` the memory of many streams with one entry each ([`small_streams`]).
+//! `--small-streams` the memory of many streams with one entry each ([`small_streams`]). `--offload` measures a
+//! stream whose old entries are in object storage ([`offload`]).
 //!
 //! The bounds of memory depend on the size of the run ([`memory`]). Runs with fewer than 10 million entries have weaker
 //! bounds of rates, so that they do not fail on a slow machine.
@@ -15,6 +16,7 @@ mod catch_up;
 mod idle;
 mod load;
 mod memory;
+mod offload;
 mod scaling;
 mod single;
 mod small_streams;
@@ -69,6 +71,9 @@ pub(crate) struct Cli {
     #[arg(long, value_name = "STREAMS", value_parser = clap::value_parser!(u64).range(1..))]
     #[arg(conflicts_with_all = ["catch_up", "scaling", "entries", "pending", "slow_streams", "rounds"])]
     small_streams: Option<u64>,
+    /// Measure a node that moves old entries to an archive; the bounds are meant for 100,000,000 entries
+    #[arg(long, conflicts_with_all = ["catch_up", "scaling", "small_streams"])]
+    offload: bool,
     /// Path of the server [default: millstream-node beside this program]
     #[arg(long, value_name = "PROGRAM")]
     node: Option<PathBuf>,
@@ -115,6 +120,8 @@ async fn run(cli: &Cli) -> Outcome<Table> {
     let mut table = Table::default();
     let outcome = if cli.catch_up {
         catch_up::measure(cli, &program, scratch.path(), &mut table).await
+    } else if cli.offload {
+        offload::measure(cli, &program, scratch.path(), &mut table).await
     } else if let Some(only) = cli.scaling {
         scaling::measure(cli, only, &program, scratch.path(), &mut table).await
     } else if let Some(streams) = cli.small_streams {
