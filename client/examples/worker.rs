@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! millstream group create jobs workers 0 --create-stream
-//! millstream policy set jobs workers --lease 30s --min-backoff 1s --max-deliveries 5 --dead-letter-stream jobs-dead
+//! millstream policy set jobs workers --lease 30s --min-backoff 1s --max-deliveries 5 --dead-letter-stream '{jobs}:dead'
 //! cargo run -p millstream-client --example worker
 //! millstream append jobs task=boil
 //! ```
