@@ -1,6 +1,6 @@
 //! The producer of jobs, and the operator of their group.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use millstream_client::{Append, Client, CreateGroup, EntryId, Error, ErrorReason, GroupPosition};
 use millstream_proto::v1 as pb;
@@ -15,6 +15,8 @@ const DEAD_LETTERS: &str = "failed-jobs";
 /// The number of ordering keys.
 const KEYS: u64 = 8;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The longest delay of a scheduled job.
+const DELAY_MS_MAX: u64 = 3_000;
 
 /// Appends and schedules jobs, and cancels some or runs them early. Most jobs have an ordering key.
 pub(super) async fn produce(workload: &Workload, number: u64) -> Result<(), Error> {
@@ -33,7 +35,7 @@ pub(super) async fn produce(workload: &Workload, number: u64) -> Result<(), Erro
             fields.push(("priority", rng.below(3).to_string()));
         }
         let must_arrive = if rng.one_in(4) {
-            let request = schedule_request(&content, fields, rng.below(3_000));
+            let request = schedule_request(&content, fields, rng.below(DELAY_MS_MAX));
             let mut ticket = answer(scheduler.schedule(request.clone())).await.and_then(|response| response.ticket);
             if ticket.is_none() {
                 // The idempotency key makes that safe.
@@ -176,14 +178,26 @@ impl Operator {
         self.repeat(|mut client| async move { client.resume_group(request.clone()).await }).await;
     }
 
+    /// A job that was scheduled while the clocks of a majority were ahead is due at a date that is just as far ahead. The operator runs
+    /// those jobs, as docs/operations/clocks.md says. All others must be appended by their timer.
+    async fn run_postdated(&mut self, scheduled: Vec<pb::ScheduledEntry>) {
+        let latest_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64 + 2 * DELAY_MS_MAX;
+        let tickets: Vec<_> = scheduled.iter().filter_map(|job| job.ticket).filter(|it| latest_ms < it.ms).collect();
+        if !tickets.is_empty() {
+            let request = &pb::RunScheduledRequest { stream: JOBS.0.into(), tickets, request: None };
+            self.repeat(|mut client| async move { client.run_scheduled(request.clone()).await }).await;
+        }
+    }
+
     /// Waits until no job is scheduled, unread or pending. Only blocked calls of Consume read the group meanwhile, so a lost
     /// wake-up makes this wait without end.
     pub(super) async fn until_drained(&mut self) {
         let list = &pb::ListScheduledRequest { stream: JOBS.0.into(), ..Default::default() };
         let get = &pb::GetPolicyRequest { stream: JOBS.0.into(), group: JOBS.1.into(), options: None };
         loop {
-            let scheduled =
-                self.repeat(|mut client| async move { client.list_scheduled(list.clone()).await }).await.total;
+            let pb::ListScheduledResponse { entries, total: scheduled, .. } =
+                self.repeat(|mut client| async move { client.list_scheduled(list.clone()).await }).await;
+            self.run_postdated(entries).await;
             let groups = self.client.list_groups_all(JOBS.0).await.unwrap_or_default();
             if scheduled == 0 && groups.iter().any(|group| (group.pending, group.lag) == (0, Some(0))) {
                 return;
