@@ -5,7 +5,7 @@ use crate::keyspace::object::Object;
 use crate::queries::entries::EntryPlan;
 use crate::state::State;
 use crate::stream::Stream;
-use crate::stream::entries::segment_records::Segments;
+use crate::stream::entries::segment_records::{Segment, Segments};
 use crate::stream::entries::segments::BlockRange;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
@@ -81,7 +81,7 @@ fn info_of(stream: &Stream) -> OffloadInfo {
         offloaded_entries: segments.entries,
         offloaded_bytes: segments.bytes,
         local_entries: counters.length - segments.entries,
-        local_bytes: counters.bytes - segments.bytes,
+        local_bytes: stream.entries.local_bytes(),
     }
 }
 
@@ -134,7 +134,7 @@ impl State {
         self.keyspace.object(segment.stream)?.stream.entries.next_segment(segment.first, false)
     }
 
-    /// The next tasks at `now_ms` of the state's clock. It visits all segments, and the local blocks beyond the limits.
+    /// The next tasks at `now_ms` of the state's clock. It visits the loaded segments, and the local blocks beyond the limits.
     pub fn plan_offloads(&self, now_ms: u64, options: OffloadOptions) -> Vec<OffloadTask> {
         let unix_ms = self.time_offset().to_unix(now_ms);
         let mut tasks = Vec::new();
@@ -147,7 +147,7 @@ impl State {
                 now_ms,
                 unix_ms,
             };
-            tasks.extend(planner.tasks_for_records().take(TASKS_MAX));
+            tasks.extend(planner.tasks_for_records());
             tasks.extend(planner.uploads());
         }
         tasks
@@ -164,19 +164,20 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    fn tasks_for_records(&self) -> impl Iterator<Item = OffloadTask> {
-        let is_off = self.segments.limits == LocalLimits::default();
-        self.segments.iter().filter_map(move |(first, record)| {
-            let segment = SegmentRef { stream: self.incarnation, first, id: record.id };
-            match record.loaded_ms {
-                _ if is_off => Some(OffloadTask::Load(segment)),
-                None => self
-                    .expires(first, self.unix_ms.saturating_sub(RETENTION_DELAY_MS))
-                    .then_some(OffloadTask::Load(segment)),
-                Some(loaded_ms) if self.now_ms < loaded_ms.saturating_add(self.options.loaded_ms) => None,
-                Some(_) => (!self.is_needed(first, record.last)).then_some(OffloadTask::Evict(segment)),
-            }
-        })
+    fn tasks_for_records(&self) -> Vec<OffloadTask> {
+        let reference = |(first, record): (_, &Segment)| SegmentRef { stream: self.incarnation, first, id: record.id };
+        if self.segments.limits == LocalLimits::default() {
+            return self.segments.iter().take(TASKS_MAX).map(reference).map(OffloadTask::Load).collect();
+        }
+        let overdue = self.segments.iter().take(1).filter(|(first, record)| {
+            record.loaded_ms.is_none() && self.expires(*first, self.unix_ms.saturating_sub(RETENTION_DELAY_MS))
+        });
+        let unused = self.segments.loaded().filter(|(first, record)| {
+            record.loaded_ms.is_some_and(|since_ms| since_ms.saturating_add(self.options.loaded_ms) <= self.now_ms)
+                && !self.is_needed(*first, record.last)
+        });
+        let evictions = unused.take(TASKS_MAX).map(reference).map(OffloadTask::Evict);
+        overdue.map(reference).map(OffloadTask::Load).chain(evictions).collect()
     }
 
     /// Returns true if `id` is the first entry, and beyond the age of the retention at this Unix time.
@@ -197,18 +198,19 @@ impl Planner<'_> {
     /// Divides the old blocks into segments. The rest stays until it fills one, unless it lies before another segment.
     fn uploads(&self) -> Vec<OffloadTask> {
         let LocalLimits { max_age_ms, max_bytes } = self.segments.limits;
-        let mut newer_bytes = self.stream.entries.counters().bytes;
+        let mut newer_bytes = self.stream.entries.local_bytes();
         let mut tasks = Vec::new();
         let mut collected: Option<(BlockRange, u64)> = None;
         for extent in self.stream.entries.extents() {
-            let is_complete =
-                |(_, bytes): &mut (_, u64)| extent.has_record || self.options.segment_bytes < *bytes + extent.bytes;
+            let is_complete = |(_, bytes): &mut (_, u64)| {
+                extent.has_record || self.options.segment_bytes < *bytes + extent.local_bytes
+            };
             if let Some((range, _)) = collected.take_if(is_complete)
                 && !self.is_needed(range.first, range.last)
             {
                 tasks.push(self.upload(range));
             }
-            newer_bytes -= extent.bytes;
+            newer_bytes -= extent.local_bytes;
             let is_old = max_bytes.is_some_and(|max| max <= newer_bytes)
                 || max_age_ms.is_some_and(|age_ms| extent.range.last.ms.saturating_add(age_ms) < self.unix_ms);
             if !is_old || tasks.len() == TASKS_MAX {
@@ -218,7 +220,7 @@ impl Planner<'_> {
                 let (range, bytes) = collected.get_or_insert((BlockRange { entries: 0, ..extent.range }, 0));
                 range.last = extent.range.last;
                 range.entries += extent.range.entries;
-                *bytes += extent.bytes;
+                *bytes += extent.local_bytes;
             }
         }
         tasks

@@ -42,6 +42,16 @@ impl Offloading {
         self.execute(Offload::load(segment, &self.objects[&segment.id])).unwrap();
     }
 
+    /// The next tasks, without the blocks that they would read.
+    fn planned(&self) -> Vec<String> {
+        let describe = |task| match task {
+            OffloadTask::Upload(plan) => format!("{} {:?}", plan.stream, plan.range),
+            task => format!("{task:?}"),
+        };
+        let options = OffloadOptions { segment_bytes: 0, loaded_ms: 0 };
+        self.state.plan_offloads(self.state.clock_ms(), options).into_iter().map(describe).collect()
+    }
+
     fn offload(&mut self, streams: &[&StreamName], segment_bytes: u64) {
         let limits = LocalLimits { max_bytes: Some(0), max_age_ms: None };
         let settings = streams.iter().take(5).map(|stream| Offload::Configure((*stream).clone(), limits));
@@ -95,7 +105,9 @@ fn segments_change_no_reply() {
             let Event::Propose(proposal) = event else {
                 other.store.checkpoint(&mut other.state);
                 if *event == Event::Restart {
+                    let tasks = other.planned();
                     other.state = other.store.restore();
+                    assert_eq!(other.planned(), tasks, "seed {seed}, event {n}");
                 }
                 continue;
             };

@@ -5,6 +5,7 @@ use minicbor::{Decode, Encode};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::{RowValue, TrackedMap};
+use crate::types::cow_map::CowSet;
 use crate::types::entry_id::EntryId;
 use crate::types::segment::{LocalLimits, SegmentId};
 
@@ -42,6 +43,10 @@ impl RowValue for Segment {
 pub(crate) struct Segments {
     pub(crate) limits: LocalLimits,
     pub(super) records: TrackedMap<EntryId, Segment>,
+    /// The records whose blocks are loaded.
+    pub(super) loaded: CowSet<EntryId>,
+    /// The offloaded segments that local blocks may follow. With these two sets, a plan need not visit all records.
+    pub(super) before_local: CowSet<EntryId>,
     /// The entries and their bytes that are only in the object store.
     pub(crate) entries: u64,
     pub(crate) bytes: u64,
@@ -51,6 +56,11 @@ impl Segments {
     /// The records by the ids of their first entries.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (EntryId, &Segment)> {
         self.records.items().iter().map(|(first, segment)| (*first, segment))
+    }
+
+    /// The records of the loaded segments.
+    pub(crate) fn loaded(&self) -> impl Iterator<Item = (EntryId, &Segment)> {
+        self.loaded.iter().filter_map(|first| Some((*first, self.records.items().get(first)?)))
     }
 
     pub(crate) fn len(&self) -> u64 {
@@ -78,9 +88,15 @@ impl Segments {
     pub(super) fn forget(&mut self, id: EntryId) {
         let Some((first, segment)) = self.containing(id) else { return };
         self.records.set(first, None);
-        if segment.loaded_ms.is_none() {
-            self.entries -= u64::from(segment.entries);
-            self.bytes -= u64::from(segment.bytes);
+        if segment.loaded_ms.is_some() {
+            self.loaded.remove(&first);
+            return;
+        }
+        self.entries -= u64::from(segment.entries);
+        self.bytes -= u64::from(segment.bytes);
+        self.before_local.remove(&first);
+        if let Some((previous, Segment { loaded_ms: None, .. })) = self.records.items().floor(&first) {
+            self.before_local.insert(*previous);
         }
     }
 }

@@ -37,7 +37,8 @@ pub struct BlockRange {
 /// A sealed block or an offloaded segment.
 pub(crate) struct Extent {
     pub(crate) range: BlockRange,
-    pub(crate) bytes: u64,
+    /// 0 for an offloaded segment.
+    pub(crate) local_bytes: u64,
     /// It belongs to a segment, which may be loaded.
     pub(crate) has_record: bool,
 }
@@ -45,6 +46,11 @@ pub(crate) struct Extent {
 impl Entries {
     pub(crate) fn segments(&self) -> Option<&Segments> {
         self.segments.as_deref()
+    }
+
+    /// The bytes of the entries that are not only in the object store.
+    pub(crate) fn local_bytes(&self) -> u64 {
+        self.counters.bytes - self.segments().map_or(0, |segments| segments.bytes)
     }
 
     pub(crate) fn set_local_limits(&mut self, limits: LocalLimits) {
@@ -79,13 +85,20 @@ impl Entries {
         next.filter(|(_, segment)| segment.loaded_ms.is_none()).map(|(_, segment)| segment.id)
     }
 
-    /// All but the open block, the oldest first.
+    /// The sealed blocks, the oldest first. Of several offloaded segments in a row, it visits at least the first one, and usually no other.
     pub(crate) fn extents(&self) -> impl Iterator<Item = Extent> {
-        self.blocks.range(..).filter(|(first, _)| self.open_at(*first).is_none()).map(|(_, block)| {
+        let later_starts = self.segments().into_iter().flat_map(|it| it.before_local.iter().copied().map(Excluded));
+        let runs = std::iter::once(Unbounded).chain(later_starts).flat_map(|start| {
+            let mut has_ended = false;
+            self.blocks
+                .range((start, Unbounded))
+                .take_while(move |(_, block)| !std::mem::replace(&mut has_ended, block.is_segment))
+        });
+        runs.filter(|(first, _)| self.open_at(*first).is_none()).map(|(_, block)| {
             let BlockMeta { first_live: first, last_live: last, live_bytes, .. } = block.meta;
             let has_record = block.is_segment || self.segments().is_some_and(|it| it.containing(first).is_some());
             let range = BlockRange { first, last, entries: block.meta.live(), version: self.counters.bodies };
-            Extent { range, bytes: live_bytes.into(), has_record }
+            Extent { range, local_bytes: if block.is_segment { 0 } else { live_bytes.into() }, has_record }
         })
     }
 
@@ -136,6 +149,12 @@ impl Entries {
         let segments = self.segments.get_or_insert_default();
         segments.entries += u64::from(entries);
         segments.bytes += u64::from(bytes);
+        if let Some((previous, _)) = self.blocks.range(..first).next_back() {
+            segments.before_local.remove(&previous);
+        }
+        if self.blocks.range((Excluded(first), Unbounded)).next().is_none_or(|(_, next)| !next.is_segment) {
+            segments.before_local.insert(first);
+        }
     }
 
     /// Puts the blocks of an offloaded segment back into the index. Returns `None`, and changes nothing, if they are not those.
@@ -151,6 +170,7 @@ impl Entries {
         let segments = self.segments.as_mut().filter(|_| fits)?;
         segments.forget(first);
         segments.records.set(first, Some(Segment { loaded_ms: Some(now_ms), ..segment }));
+        segments.loaded.insert(first);
         self.counters.bodies += blocks.len() as u64;
         self.dirty_head = true;
         for block in blocks {
@@ -174,7 +194,9 @@ impl Entries {
         let segments =
             segments.ok_or_else(|| DecodeError::malformed(format!("the segment at {first} contradicts the blocks")))?;
         segments.records.restore(first, segment);
-        if !has_blocks {
+        if has_blocks {
+            segments.loaded.insert(first);
+        } else {
             self.insert_segment(first, segment);
         }
         Ok(())

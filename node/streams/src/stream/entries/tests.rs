@@ -3,10 +3,12 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use proptest::prelude::*;
 
+use super::segments::BlockRange;
 use super::*;
 use crate::encoding::codec;
 use crate::encoding::freeze::{Frozen, Piece};
 use crate::encoding::row::{RowKey, RowKind};
+use crate::types::segment::{LocalLimits, SegmentId};
 
 /// The rows in a store. Checks that no row of a body is written twice.
 #[derive(Default)]
@@ -205,6 +207,39 @@ proptest! {
                 let id = EntryId::new(ms, 0);
                 prop_assert_eq!(cursor.contains(id), Ok(model.contains_key(&id)));
             }
+        }
+    }
+}
+
+proptest! {
+    /// Each block of the stream can be a segment. The extents have all local blocks, and at most one segment more than those.
+    #[test]
+    fn extents_skip_the_segments_between_local_blocks(steps in prop::collection::vec((0usize..30, 0..8), 0..80)) {
+        let mut entries = Entries::new(1);
+        entries.set_local_limits(LocalLimits::default());
+        let fields = Fields::from_pairs([("f", "v")]).unwrap();
+        (1..=3_001).for_each(|ms| entries.append(EntryId::new(ms, 0), &fields));
+        let ranges: Vec<_> = entries.extents().map(|extent| BlockRange { version: u64::MAX, ..extent.range }).collect();
+        for (position, kind) in steps {
+            let range = ranges[position];
+            match entries.segments().unwrap().containing(range.first) {
+                None => entries.offload(range, SegmentId { deadline_ms: 0, random: 0 }).unwrap(),
+                Some((first, record)) if record.loaded_ms.is_some() && kind < 4 => entries.evict(first, record),
+                Some((first, record)) if record.loaded_ms.is_some() => entries.forget_segment(first),
+                Some((first, record)) if kind < 3 => {
+                    let mut body = Block::default();
+                    (range.first.ms..=range.last.ms).for_each(|ms| body.push(EntryId::new(ms, 0), &fields));
+                    entries.load(first, record, vec![body], 0).unwrap();
+                }
+                Some(_) => {}
+            }
+            let (local, offloaded): (Vec<_>, Vec<_>) = entries.extents().partition(|extent| 0 < extent.local_bytes);
+            let expected = entries.blocks.range(..).take(30).filter(|(_, block)| !block.is_segment).map(|(first, _)| first);
+            prop_assert!(local.iter().map(|extent| extent.range.first).eq(expected));
+            prop_assert!(offloaded.len() <= local.len() + 1);
+            let segments = entries.segments().unwrap();
+            let loaded = segments.iter().filter(|(_, record)| record.loaded_ms.is_some());
+            prop_assert!(segments.loaded().map(|(first, _)| first).eq(loaded.map(|(first, _)| first)));
         }
     }
 }
