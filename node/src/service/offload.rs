@@ -17,8 +17,8 @@ use crate::replica::{Freshness, SEGMENT_WAIT};
 const SEGMENTS_MAX: usize = 16;
 /// After this many refusals, the client must repeat the command.
 const REFUSALS_MAX: u64 = 64;
-/// While the disk is short of space, each load waits this long, so that evictions keep up with a replay. A refusal could last
-/// forever, because the state store reuses space instead of returning it.
+/// While the disk is short of space, each load waits this long, so that evictions keep up with a replay. A refusal would stop
+/// consumers earlier than producers.
 const SHORT_OF_SPACE_PAUSE: Duration = Duration::from_millis(500);
 
 /// The segments for which one command was refused.
@@ -82,7 +82,7 @@ impl Service {
             if !self.replica.with_state(|state| state.is_offloaded(segment)) {
                 return Ok(());
             }
-            if !self.replica.has_room_for_segment() {
+            if !self.replica.has_room_for_segment().await {
                 tokio::time::sleep(SHORT_OF_SPACE_PAUSE).await;
             }
             let load = Offload::load(segment, &self.replica.segment(segment, None).await?);

@@ -21,7 +21,7 @@ use crate::replica::{Freshness, OnProgress, Replay, Replayer, Replica};
 /// Limits on the entries of one step.
 const PAGE_ENTRIES: u32 = 4_096;
 const PAGE_BYTES: usize = 512 << 10;
-/// The pause after the leader has refused a step because it is busy or absent.
+/// The pause after the leader has refused a step because it is busy or absent, and before each step while uploads must make room.
 const PAUSE: Duration = Duration::from_millis(200);
 /// No further entries are offloaded, and none return.
 const NOTHING_IS_OLD: LocalLimits = LocalLimits { max_age_ms: None, max_bytes: Some(u64::MAX) };
@@ -182,6 +182,9 @@ impl Service {
                 }
                 return Ok(log_index);
             };
+            if is_offloading && !self.replica.has_room_for_segment().await {
+                tokio::time::sleep(PAUSE).await;
+            }
             on_progress(format!("copying the key: {copied} entries so far"));
             let command = Import { key: temporary.clone(), is_first: log_index == 0, step }.into();
             log_index = loop {

@@ -1,11 +1,18 @@
 //! Old entries in segments.
 
+use std::io;
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use millstream_node::archive::Until;
+use millstream_node::config::Engine;
+use millstream_node::world::{File, Fs, OpenMode, RealFs};
 use pb::recover_key_request::Before;
 
 use super::recover::recover;
 use super::restore::restore;
 use super::*;
+use crate::support::fs::delegate_to_real_fs;
 
 const ENTRIES: u64 = 3_001;
 
@@ -142,6 +149,52 @@ fn entries_return_and_segments_without_a_record_leave_the_store_of_an_idle_clust
     });
     assert_same(&cluster, &["XRANGE @ - +"]);
     assert!(!run(async { cluster.client([1]).backup().await }).expect("a backup").needs_segments);
+}
+
+/// A disk that reports this many free bytes, whatever is written or deleted.
+struct FixedFreeSpace(AtomicU64);
+
+impl Fs for FixedFreeSpace {
+    delegate_to_real_fs!(create_dir_all, list, exists, rename, remove_file, remove_dir_all, sync_dir, lock);
+
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        RealFs.open(path, mode)
+    }
+
+    fn free_bytes(&self, _: &Path) -> io::Result<u64> {
+        Ok(self.0.load(Ordering::SeqCst))
+    }
+}
+
+#[test]
+fn appends_and_returning_entries_use_the_space_of_offloaded_ones() {
+    let (store, disk) = (Arc::default(), Arc::new(FixedFreeSpace(AtomicU64::new(1 << 30))));
+    let adjust = |config: &mut Config| {
+        with_segments(&store)(config);
+        config.engine = Engine::Redb;
+        config.log.reserve_bytes = 8 << 20;
+        config.checkpoint.entries = 5;
+    };
+    let cluster = Cluster::start_on(1, adjust, |_| disk.clone() as Arc<dyn Fs>);
+    // `local` is too large for a compaction of the store.
+    for (stream, entries) in [("small", 3), ("large", 130), ("local", 16)] {
+        write(&cluster, &vec![&*format!("XADD {stream} * f {}", "x".repeat(200_000)); entries]);
+    }
+    let index = wait_until_restorable(&cluster);
+    cluster.eventually("a checkpoint", || (index <= cluster.status(1).checkpoint_index + 10).then_some(()));
+    for stream in ["large", "small"] {
+        configure(&cluster, stream, KEEP_NOTHING).expect("configured");
+        wait_for(&cluster, stream, |info| info.local_entries <= 2);
+    }
+    let is_short = || !cluster.status(1).nodes_without_room.is_empty();
+    disk.0.store(1 << 20, Ordering::SeqCst);
+    cluster.eventually("a full disk", || is_short().then_some(()));
+    // Less than the reserve.
+    disk.0.store(7 << 20, Ordering::SeqCst);
+    cluster.eventually("room in the store", || (!is_short()).then_some(()));
+    write(&cluster, &["XADD small * f v"]);
+    configure(&cluster, "small", Some(pb::LocalLimits::default())).expect("switched off");
+    wait_for(&cluster, "small", |info| (info.segments, info.local_entries) == (0, 4));
 }
 
 #[test]

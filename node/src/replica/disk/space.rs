@@ -226,12 +226,18 @@ impl FreeSpace {
         };
     }
 
+    /// Whether this node can store data that no client has added, and still has room for appends. Blocks.
+    pub(crate) fn has_spare(&self, shared: &Shared) -> bool {
+        let missing = self.reserve_bytes.saturating_mul(2).saturating_sub(self.free_bytes());
+        missing == 0 || (!self.is_short() && missing <= returnable_bytes(shared))
+    }
+
     /// Checks the disks. Blocks.
     pub(crate) fn check(&self, shared: &Shared) {
         self.unused_bytes.store(free_bytes(shared), Ordering::Relaxed);
         let deletion_bytes = shared.machine().state.value_deletion_bytes();
         let for_deletion = needed_for(deletion_bytes) + rewritten_bytes(shared);
-        let returnable = || reusable_bytes(shared).saturating_add(purgeable_bytes(shared));
+        let returnable = || returnable_bytes(shared);
         self.judge(self.left_after(0), for_deletion, shared.log.waits_for_disk_space(), returnable);
     }
 
@@ -279,6 +285,11 @@ impl FreeSpace {
     }
 }
 
+/// The bytes that are allocated, but that the node can use for new data.
+fn returnable_bytes(shared: &Shared) -> u64 {
+    reusable_bytes(shared).saturating_add(purgeable_bytes(shared))
+}
+
 /// Bytes of log that are kept only for followers, and are purged when the disk is nearly full.
 fn purgeable_bytes(shared: &Shared) -> u64 {
     let needed = shared.log.bytes_from(shared.checkpoint_index() + 1).saturating_add(shared.config.log.segment_bytes);
@@ -290,7 +301,7 @@ fn purgeable_bytes(shared: &Shared) -> u64 {
 pub(crate) fn live_bytes(shared: &Shared) -> u64 {
     let bytes = {
         let state = &shared.machine().state;
-        state.entry_bytes() + state.value_memory().0
+        state.local_entry_bytes() + state.value_memory().0
     };
     on_disk(shared, bytes)
 }

@@ -203,10 +203,10 @@ impl State {
         self.keyspace.values.flushed_memory_bytes()
     }
 
-    /// Size of all entries of all streams in bytes, as in [`StreamInfo::bytes`](crate::StreamInfo::bytes). Visits each
-    /// stream.
-    pub fn entry_bytes(&self) -> u64 {
-        self.keyspace.streams_from(Bound::Unbounded).map(|(_, stream)| stream.entries.counters().bytes).sum()
+    /// Size of the entries of all streams in bytes, as in [`StreamInfo::bytes`](crate::StreamInfo::bytes), without those that are only in
+    /// the object store. Visits each stream.
+    pub fn local_entry_bytes(&self) -> u64 {
+        self.keyspace.streams_from(Bound::Unbounded).map(|(_, stream)| stream.entries.local_bytes()).sum()
     }
 
     /// Starts to take all changes since the last freeze, as of now; later commands do not affect them. It takes the values

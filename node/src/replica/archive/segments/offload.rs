@@ -89,7 +89,7 @@ async fn plan(replica: &Replica) -> Result<Vec<OffloadTask>, ArchiveError> {
         return Ok(Vec::new());
     }
     let options = OffloadOptions { segment_bytes: replica.config().archive.segment_bytes, loaded_ms: LOADED_MS };
-    // A plan visits every segment, which must not delay the log.
+    // A plan may visit many blocks, which must not delay the log.
     let (copy, now_ms) = (replica.with_state(|state| state.trial(0, 0)), replica.stamp_ms());
     let mut tasks =
         replica.inner.shared.world.blocking(move || Ok(copy.state().plan_offloads(now_ms, options))).await?;
@@ -139,7 +139,7 @@ async fn load(replica: &Replica, segment: SegmentRef) -> Result<bool, ArchiveErr
     if !replica.with_state(|state| state.is_offloaded(segment)) {
         return propose(replica, Offload::load(segment, &[])).await;
     }
-    if !replica.has_room_for_segment() {
+    if !replica.has_room_for_segment().await {
         return Err(ArchiveError::local("the disks have no room for the entries that should return"));
     }
     let blocks = replica.fetch_segment(segment.id).await?;

@@ -94,8 +94,9 @@ impl Replica {
     }
 
     /// Returns true if a segment can return to the disk of this node, and leaves room for appends.
-    pub(crate) fn has_room_for_segment(&self) -> bool {
-        self.config().log.reserve_bytes.saturating_mul(2) <= self.free_bytes()
+    pub(crate) async fn has_room_for_segment(&self) -> bool {
+        let shared = self.inner.shared.clone();
+        self.inner.shared.world.blocking(move || Ok(shared.free_space.has_spare(&shared))).await.unwrap_or(false)
     }
 
     /// Like [`Replica::with_blocks`], but repeats `read` until it has all its segments.
