@@ -18,6 +18,9 @@ use super::{StoreError, guard};
 const CACHE_BYTES: u64 = 32 << 20;
 /// sled is opened again after rows of this many of its segments were written: 256 MiB. Reads of the store wait while it reads those.
 const WRITTEN_SEGMENTS_MAX: u64 = 32;
+/// A larger database waits until 1/N of its size was written. Each snapshot has the whole page table, so at a fixed interval the cost
+/// of a write would grow with the database.
+const WRITTEN_SHARE: u64 = 128;
 /// Time between two attempts to take sled's lock, or to find the tree unused.
 const PAUSE: Duration = Duration::from_millis(5);
 /// Attempts to take sled's lock, for 30 s in all.
@@ -63,9 +66,9 @@ impl Database {
         self.written.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Must be called when all changes are synced. A start never reads more than `file_bytes`, so a small database stays open.
+    /// Must be called when all changes are synced.
     pub(super) fn reopen_if_due(&self, file_bytes: u64) -> Result<(), StoreError> {
-        if self.written.load(Ordering::Relaxed).min(file_bytes) < WRITTEN_SEGMENTS_MAX * self.segment_bytes as u64 {
+        if !is_due(self.written.load(Ordering::Relaxed), file_bytes, self.segment_bytes as u64) {
             return Ok(());
         }
         let mut tree = self.tree.lock();
@@ -80,6 +83,11 @@ impl Database {
         }
         Ok(())
     }
+}
+
+/// A start never reads more than `file_bytes`, so a small database stays open.
+fn is_due(written_bytes: u64, file_bytes: u64, segment_bytes: u64) -> bool {
+    (WRITTEN_SEGMENTS_MAX * segment_bytes).max(file_bytes / WRITTEN_SHARE) <= written_bytes.min(file_bytes)
 }
 
 fn open_tree(directory: &Path, segment_bytes: usize) -> Result<Arc<Tree>, StoreError> {
@@ -132,4 +140,15 @@ pub(super) fn guarded<T>(call: impl FnOnce() -> sled::Result<T>) -> Result<T, St
             error => StoreError::corrupt(error.to_string()),
         })
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_larger_database_is_opened_less_often_and_a_small_one_never() {
+        let written_mib = |file_mib: u64| (0..100_000).find(|mib| is_due(mib << 20, file_mib << 20, 8 << 20));
+        assert_eq!([200, 7_000, 1 << 20].map(written_mib), [None, Some(256), Some(8_192)]);
+    }
 }
