@@ -53,6 +53,11 @@ fn search<K: Ord, T>(entries: &[(K, T)], key: &K) -> Result<usize, usize> {
     entries.binary_search_by(|(other, _)| other.cmp(key))
 }
 
+/// Returns true if `key` is greater than all keys of the entries. Deliveries and a restart insert such keys, which need no search.
+fn follows<K: Ord, T>(entries: &[(K, T)], key: &K) -> bool {
+    entries.last().is_some_and(|(last, _)| last < key)
+}
+
 /// The index of the child to which a key belongs.
 fn child_for<K: Ord, T>(children: &[(K, T)], key: &K) -> usize {
     count_before(children, key, true).saturating_sub(1)
@@ -113,12 +118,19 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
     /// Returns the previous value, and the upper part of the node if it was split.
     fn insert(&mut self, key: K, value: V, is_last: bool) -> (Option<V>, Option<Self>) {
         match self {
+            Node::Leaf(entries) if is_last && follows(entries, &key) => {
+                (None, insert_at(entries, entries.len(), (key, value), is_last).map(Node::Leaf))
+            }
             Node::Leaf(entries) => match search(entries, &key) {
                 Ok(index) => (Some(std::mem::replace(&mut entries.make_mut()[index].1, value)), None),
                 Err(index) => (None, insert_at(entries, index, (key, value), is_last).map(Node::Leaf)),
             },
             Node::Branch(children) => {
-                let before = count_before(children, &key, true);
+                let before = if is_last && follows(children, &key) {
+                    children.len()
+                } else {
+                    count_before(children, &key, true)
+                };
                 let index = before.saturating_sub(1);
                 let is_last_child = is_last && index + 1 == children.len();
                 let (least, child) = &mut children.make_mut()[index];
