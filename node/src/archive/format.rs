@@ -15,6 +15,7 @@ use super::error::ArchiveError;
 use super::names::LogName;
 
 const MAGIC: &[u8; 8] = b"MILARCH\x01";
+const HEADER_BYTES: usize = MAGIC.len() + 4 + 4;
 
 fn checksum(name: &str, compressed: &[u8]) -> [u8; 4] {
     crc32c::crc32c_append(crc32c::crc32c(name.as_bytes()), compressed).to_le_bytes()
@@ -22,8 +23,14 @@ fn checksum(name: &str, compressed: &[u8]) -> [u8; 4] {
 
 /// The bytes of the object with this name and content.
 pub(crate) fn seal(name: &str, content: &[u8]) -> Bytes {
-    let compressed = lz4_flex::block::compress_prepend_size(content);
-    [&MAGIC[..], &checksum(name, &compressed), &compressed].concat().into()
+    // One allocation, because each further one of this size costs page faults and a copy.
+    let mut object = vec![0; HEADER_BYTES + lz4_flex::block::get_maximum_output_size(content.len())];
+    let compressed = lz4_flex::block::compress_into(content, &mut object[HEADER_BYTES..]);
+    object.truncate(HEADER_BYTES + compressed.expect("the buffer has the maximum size"));
+    let (front, checked) = object.split_at_mut(MAGIC.len() + 4);
+    checked[..4].copy_from_slice(&(content.len() as u32).to_le_bytes());
+    front.copy_from_slice(&[&MAGIC[..], &checksum(name, checked)].concat());
+    object.into()
 }
 
 /// An object as the store has returned it.
