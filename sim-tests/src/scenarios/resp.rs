@@ -283,8 +283,9 @@ fn readers_wait(cluster: &mut Cluster, are_late: bool) -> Result<(), Failure> {
     let mut across = 0;
     let has_ruled_out = |cluster: &Cluster| 3 < marks(cluster, "late_delivery_ruled_out");
     for round in 0..24 {
-        // Whether a wait ends empty soon after a failover depends on chance, so there are further rounds if necessary.
-        if 8 <= round && (are_late || has_ruled_out(cluster)) {
+        // While the producer appends, a wait rarely ends empty. So the last rounds have no new calls during the failover.
+        let is_quiet = 8 <= round;
+        if is_quiet && (are_late || has_ruled_out(cluster)) {
             break;
         }
         let leader = a_leader(cluster)?;
@@ -305,9 +306,12 @@ fn readers_wait(cluster: &mut Cluster, are_late: bool) -> Result<(), Failure> {
             cluster.rpc().inject(RpcFault { from: None, to: None, kinds, one_in: 2, effect });
         }
         cluster.phase(&format!("{leader} is killed while {} group reads block", waiting.len()));
+        cluster.suspend_clients(is_quiet);
         set(cluster, &[&leader], Life::Dead)?;
         other_leader(cluster, &leader)?;
-        cluster.run_for(secs(3))?;
+        // The longest wait is 6.3 s.
+        cluster.run_for(secs(if is_quiet { 7 } else { 3 }))?;
+        cluster.suspend_clients(false);
         set(cluster, &[&leader], Life::Runs)?;
         cluster.rpc().clear();
         let calls = cluster.history().calls();
