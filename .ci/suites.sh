@@ -46,7 +46,7 @@ suite checks default --needs=test-build python3 -B -m unittest discover --start-
 suite client-crates rotation .ci/client-crates
 suite redis-clients default --needs=programs client/interop/redis/run.sh --quick
 suite redis-compare default --needs=programs client/interop/redis/differential/run.sh --seconds 20 --seed 1
-suite archive default --needs=programs client/interop/archive/run.sh -k ArchiveTest -k store_is_down
+suite archive default --needs=programs client/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter
 suite redis-secure rotation --needs=programs client/interop/redis/run.sh --quick --secure
 suite frameworks rotation --needs=programs client/interop/frameworks/run.sh --quick
 suite failover rotation --needs=programs client/interop/failover/run.sh --quick

@@ -34,8 +34,8 @@ class OffloadTest(unittest.TestCase):
         self.stack = self.enterContext(ExitStack())
         self.store = Seaweed(self.stack)
 
-    def cluster(self, *flags):
-        return Nodes(self.stack, 3, f"--archive={self.store.url}", *self.store.flags, *flags)
+    def cluster(self, *flags, count=3):
+        return Nodes(self.stack, count, f"--archive={self.store.url}", *self.store.flags, *flags)
 
     def start_on_small_disks(self, nodes):
         """Each node gets a file system of its own, in a mount namespace."""
@@ -66,6 +66,19 @@ class OffloadTest(unittest.TestCase):
                 [[_, entries]] = eventually("room for a segment", lambda: redis.call(*request))
                 self.assertTrue(entries == [[f"{number}-0", ["f", value(number)]]], number)
         self.assertEqual([process.poll() for process in nodes.processes.values()], [None] * 3, nodes.logs()[-5_000:])
+
+    def test_a_blocked_read_waits_while_its_filter_passes_many_segments(self):
+        nodes = self.cluster(count=1).start_all()
+        with nodes.redis() as redis:
+            for number in range(1, 2_501):
+                redis.call("XADD", "events", number, "f", "x" * VALUE_BYTES)
+            redis.call("XADD", "events", 9_999, "wanted", 1)
+            nodes.cli("offload", "events", "--keep-bytes=0")
+            eventually("80 segments", lambda: nodes.metric(1, "offloaded_segments") == 80)
+            redis.call("XGROUP", "CREATE", "events", "g", 0)
+            redis.call("XGROUP", "POLICY", "events", "g", "LEASE", 60_000, "FILTER", "wanted", "EXISTS")
+            reply = redis.call("XREADGROUP", "GROUP", "g", "c", "BLOCK", 0, "STREAMS", "events", ">")
+        self.assertEqual(reply, [["events", [["9999-0", ["wanted", "1"]]]]])
 
     def test_appends_and_current_groups_continue_while_the_store_is_down(self):
         nodes = self.cluster().start_all()

@@ -30,10 +30,11 @@ pub(super) struct Needed {
 }
 
 impl Needed {
-    /// Fails if the command should not be tried again.
-    pub(super) fn add(&mut self, segment: SegmentRef, command: &Command) -> Result<()> {
-        self.segments.insert((segment.stream, segment.first));
-        self.refusals += 1;
+    /// Fails if the command should not be tried again. `waits`: it is a blocking read whose time has not ended.
+    pub(super) fn add(&mut self, segment: SegmentRef, command: &Command, waits: bool) -> Result<()> {
+        let is_new = self.segments.insert((segment.stream, segment.first));
+        // A group with a filter may pass any number of segments until it finds an entry.
+        self.refusals += u64::from(!(is_new && waits));
         // Other consumers move the group on, so its segments are not needed together.
         let reads_group = command.operations().any(|operation| matches!(operation, Command::ReadGroup(_)));
         if SEGMENTS_MAX < self.segments.len() && !reads_group {

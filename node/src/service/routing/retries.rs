@@ -71,7 +71,8 @@ impl Service {
                 Failed::Final(Error::Refused(Refusal::Offloaded(segment)))
                     if routed.outcome_unknown.is_some() || !matches!(routed.execute.command, Command::Pipeline(_)) =>
                 {
-                    needed.add(segment, routed.execute.command).map_err(|error| routed.final_error(error))?;
+                    let waits = Instant::now() < until;
+                    needed.add(segment, routed.execute.command, waits).map_err(|error| routed.final_error(error))?;
                     self.load_segment(segment).await.map_err(|error| routed.final_error(error))?;
                     idle_since = Instant::now();
                     continue;
