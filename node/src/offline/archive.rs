@@ -58,23 +58,33 @@ pub(super) async fn run(
         }
         ArchiveTool::Verify { source, all, scratch, json } => {
             let scratch = scratch.unwrap_or_else(std::env::temp_dir);
-            let verified = match store.archive_at(&source).await? {
-                Some(archive) => Replayer::temporary(world, archive, &scratch, on_progress)?.verify(all, None).await?,
+            let (verified, segments) = match store.archive_at(&source).await? {
+                Some(archive) => {
+                    (Replayer::temporary(world, archive, &scratch, on_progress)?.verify(all, None).await?, 0)
+                }
                 None => verify_file(world, &source, &scratch).await?,
             };
-            let text = match verified.log_entries {
+            let mut text = match verified.log_entries {
                 0 => format!("restored {}; all checksums match", verified.window.last),
                 _ => format!(
                     "restored {}; all checksums and {} digests match",
                     verified.window, verified.digests_compared
                 ),
             };
-            Ok((output(json, json!(verified), text), true))
+            let mut result = json!(verified);
+            if 0 < segments {
+                text += &format!(
+                    "\nnot contained and not checked: the old entries in {segments} segments, for which a restore needs the archive"
+                );
+                result["segments_not_contained"] = json!(segments);
+            }
+            Ok((output(json, result, text), true))
         }
     }
 }
 
-async fn verify_file(world: &World, file: &Path, scratch: &Path) -> Result<Verification, ArchiveError> {
+/// Also returns the number of segments that the backup names, and does not contain.
+async fn verify_file(world: &World, file: &Path, scratch: &Path) -> Result<(Verification, u64), ArchiveError> {
     if !world.fs.exists(file)? {
         return Err(ArchiveError::Invalid(format!("{} does not exist", file.display())));
     }
@@ -94,5 +104,6 @@ async fn verify_file(world: &World, file: &Path, scratch: &Path) -> Result<Verif
         error => ArchiveError::local(error),
     })?;
     let point = Point { log_index: restored.log_index, unix_ms: restored.unix_ms };
-    Ok(Verification { window: Window { first: point, last: point }, log_entries: 0, digests_compared: 0 })
+    let window = Window { first: point, last: point };
+    Ok((Verification { window, log_entries: 0, digests_compared: 0 }, restored.segments))
 }

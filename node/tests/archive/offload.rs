@@ -251,6 +251,25 @@ fn a_deleted_stream_is_recovered_with_its_segments_and_limits() {
 }
 
 #[test]
+fn the_check_of_a_backup_says_that_it_lacks_the_segments() {
+    let (cluster, _) = start_with(1, |_| {});
+    let file = cluster.directory.path().join("backup");
+    run(async {
+        let backup = cluster.server(1).replica().backup().await.expect("made");
+        assert!(backup.needs_segments);
+        std::fs::write(&file, backup.read(0, backup.length() as usize).await.expect("read")).expect("written");
+    });
+    let verify = |flags: &[&str]| {
+        let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_millstream-node"));
+        let output = program.args(["archive", "verify"]).args(flags).arg(&file).output().expect("it runs");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).expect("text")
+    };
+    assert!(verify(&[]).contains("not contained and not checked: the old entries in 29 segments"));
+    assert!(verify(&["--json"]).contains(r#""segments_not_contained":29"#));
+}
+
+#[test]
 fn offloading_needs_an_archive_and_a_stream() {
     let cluster = Cluster::start(1, with_resp);
     write(&cluster, &["XADD s * f v"]);
