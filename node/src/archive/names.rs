@@ -12,6 +12,7 @@ pub(crate) enum Folder {
     Audit,
     Segments,
     Tombstones,
+    Nodes,
 }
 
 impl Folder {
@@ -22,6 +23,7 @@ impl Folder {
             Folder::Audit => "audit",
             Folder::Segments => "segments",
             Folder::Tombstones => "tombstones",
+            Folder::Nodes => "nodes",
         }
     }
 }
@@ -69,6 +71,22 @@ impl Name for LogName {
     fn from_numbers(numbers: &[u64]) -> Option<Self> {
         let &[last, first, unix_ms, checksum] = numbers else { return None };
         (first <= last && last < u64::MAX).then_some(Self { last, first, unix_ms, checksum: checksum.try_into().ok()? })
+    }
+}
+
+/// An object that shows that the node with this id has written to the archive.
+pub(super) struct NodeName(pub(super) u64);
+
+impl fmt::Display for NodeName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:020}", self.0)
+    }
+}
+
+impl Name for NodeName {
+    fn from_numbers(numbers: &[u64]) -> Option<Self> {
+        let &[id] = numbers else { return None };
+        Some(Self(id))
     }
 }
 

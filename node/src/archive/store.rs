@@ -1,5 +1,6 @@
 //! Requests for the objects of one cluster. Each cluster has its own folder, so none can replace or delete those of another.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use millstream_objects::ObjectStore;
 
 use super::error::ArchiveError;
 use super::format::Sealed;
-use super::names::{Folder, Name};
+use super::names::{Folder, Name, NodeName};
 
 /// The folder with an object for each cluster, named by its id.
 const CLUSTERS: &str = "clusters";
@@ -49,6 +50,15 @@ impl Archive {
             self.store.put(&format!("{CLUSTERS}/{}", self.cluster_id), content.into()).await?;
         }
         Ok(())
+    }
+
+    /// The ids of the nodes that have called [`Archive::register_node`].
+    pub(crate) async fn nodes(&self) -> Result<BTreeSet<u64>, ArchiveError> {
+        Ok(self.list(Folder::Nodes, 0, usize::MAX).await?.into_iter().map(|(NodeName(id), _)| id).collect())
+    }
+
+    pub(crate) async fn register_node(&self, id: u64) -> Result<(), ArchiveError> {
+        self.put(Folder::Nodes, NodeName(id), format!("{id}\n").into()).await
     }
 
     pub fn cluster_id(&self) -> &str {

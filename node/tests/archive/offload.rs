@@ -13,6 +13,7 @@ use super::recover::recover;
 use super::restore::restore;
 use super::*;
 use crate::support::fs::delegate_to_real_fs;
+use crate::support::with_stable_leader;
 
 const ENTRIES: u64 = 3_001;
 
@@ -267,6 +268,35 @@ fn the_check_of_a_backup_says_that_it_lacks_the_segments() {
     };
     assert!(verify(&[]).contains("not contained and not checked: the old entries in 29 segments"));
     assert!(verify(&["--json"]).contains(r#""segments_not_contained":29"#));
+}
+
+/// That is the case if `--archive` names a local directory on each machine.
+#[test]
+fn entries_stay_local_while_each_node_has_an_archive_of_its_own() {
+    let stores: [Arc<MemoryStore>; 3] = Default::default();
+    let cluster = Cluster::start(3, |config| {
+        with_segments(&stores[config.node_id as usize - 1])(config);
+        with_stable_leader(config);
+    });
+    let leader = cluster.leader();
+    script(&cluster, "for n = 1, 301 do redis.call('XADD', 'old', n, 'n', n) end");
+    configure(&cluster, "old", KEEP_NOTHING).expect("configured");
+    let problems = |node| cluster.status(node).archive.expect("an archive").problems.concat();
+    for (node, others) in [(1, "node 2 or node 3;"), (2, "node 1 or node 3;"), (3, "node 1 or node 2;")] {
+        cluster.eventually("the problem", || problems(node).contains(others).then_some(()));
+    }
+    cluster.eventually("the refusal", || problems(leader).contains("old entries cannot be moved").then_some(()));
+    assert_eq!(configure(&cluster, "old", None).expect("it exists").segments, 0);
+    assert!(stores.iter().all(|store| paths(store, "segments").is_empty()));
+
+    // One follower now writes to the archive of the leader, and the other is still reported.
+    let (own, follower) = (&stores[leader as usize - 1], &stores[leader as usize % 3]);
+    let path = paths(follower, "nodes").remove(0);
+    let content = follower.objects()[&path].clone();
+    own.objects().insert(path, content);
+    wait_for(&cluster, "old", |info| info.segments == 2);
+    let absent = format!("has no object of node {};", (leader + 1) % 3 + 1);
+    cluster.eventually("the last node", || problems(leader).contains(&absent).then_some(()));
 }
 
 #[test]

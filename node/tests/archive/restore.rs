@@ -141,6 +141,7 @@ fn an_emptied_archive_is_filled_again_and_an_idle_cluster_uploads_nothing() {
     cluster.eventually("the list of clusters", || {
         store.objects().keys().any(|path| path.starts_with("clusters/")).then_some(())
     });
+    cluster.eventually("the list of nodes", || paths(&store, "nodes").pop());
     let objects = store.objects().clone();
     assert_eq!(restore(store.clone(), Until::End, &Cluster::prepare(1, with_resp), false).expect("restored").keys, 1);
     std::thread::sleep(Duration::from_millis(500));

@@ -44,6 +44,7 @@ pub(super) enum Subject {
     Maintenance,
     Base,
     OtherCluster,
+    Sharing,
     Standby,
     Offload,
     Segments,

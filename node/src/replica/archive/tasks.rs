@@ -7,6 +7,7 @@ use futures::FutureExt;
 use super::maintain::maintain;
 use super::replay::{OnProgress, Replayer};
 use super::segments::sweep::sweep_segments;
+use super::sharing::watch_sharing;
 use super::upload::upload_log;
 use crate::archive::{Archive, ArchiveError};
 use crate::replica::handle::Replica;
@@ -44,8 +45,14 @@ pub(crate) fn run_archive(replica: &Replica) {
                     () = upload_log(shared, &archive).boxed() => {}
                     () = maintain(shared, &archive, term).boxed() => {}
                     () = sweep_segments(&replica, &archive).boxed() => {}
+                    () = watch_sharing(&replica, &archive).boxed() => {}
                 },
-                _ => changed.await,
+                (_, Some(archive)) => tokio::select! {
+                    biased;
+                    () = changed => {}
+                    () = watch_sharing(&replica, &archive).boxed() => {}
+                },
+                (_, None) => changed.await,
             }
             shared.archive.forget_problems();
         }

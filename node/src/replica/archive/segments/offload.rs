@@ -9,6 +9,7 @@ use millstream_streams::{
 
 use crate::archive::{ArchiveError, Folder, encode_segment};
 use crate::replica::archive::progress::Subject;
+use crate::replica::archive::sharing::require_majority;
 use crate::replica::checkpoint::blocks::Bypass;
 use crate::replica::handle::Replica;
 use crate::world::spawn;
@@ -58,17 +59,24 @@ fn is_responsible(replica: &Replica) -> bool {
 
 /// Returns whether a task has taken effect, and the first error.
 async fn round(replica: &Replica) -> (bool, Result<(), ArchiveError>) {
-    let tasks = match plan(replica).await {
-        Ok(tasks) => futures::stream::iter(tasks),
+    let mut tasks = match plan(replica).await {
+        Ok(tasks) => tasks,
         Err(error) => return (false, Err(error)),
     };
+    // In each round, because a directory looks the same after its file system was unmounted.
+    let is_upload = |task: &OffloadTask| matches!(task, OffloadTask::Upload(_));
+    let mut first = match replica.archive().filter(|_| tasks.iter().any(is_upload)) {
+        Some(archive) => require_majority(replica, &archive).await,
+        None => Ok(()),
+    };
+    tasks.retain(|task| first.is_ok() || !is_upload(task));
     let run = |task| match task {
         OffloadTask::Upload(plan) => upload(replica, plan).boxed(),
         OffloadTask::Evict(segment) => propose(replica, Offload::Evict(segment)).boxed(),
         OffloadTask::Load(segment) => load(replica, segment).boxed(),
     };
-    let mut results = tasks.map(run).buffered(CONCURRENT_TASKS);
-    let (mut has_progressed, mut first) = (false, Ok(()));
+    let mut results = futures::stream::iter(tasks).map(run).buffered(CONCURRENT_TASKS);
+    let mut has_progressed = false;
     while let Some(result) = results.next().await {
         has_progressed |= result == Ok(true);
         // Other errors may concern only one stream.
