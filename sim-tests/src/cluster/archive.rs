@@ -35,15 +35,31 @@ impl Cluster {
         self.statuses().into_iter().filter_map(|(_, status)| Some(status?.applied_index)).max().unwrap_or(0)
     }
 
-    /// Repairs the object store, and waits until the archive has all that is applied now. Then [checks](Self::check_archive) it.
+    /// The greatest log index in the archive, which may lie after a gap.
+    fn archived_index(&self) -> Option<u64> {
+        let last = |path: &String| path.split_once("/log/")?.1.split('-').next()?.parse().ok();
+        self.objects.content.objects().keys().filter_map(last).max()
+    }
+
+    /// Repairs the object store, and waits until the archive can restore all that is applied now, and its own end: a gap must get a
+    /// new base. Then [checks](Self::check_archive) it.
     pub fn archive_catches_up(&mut self, samples: usize) -> Result<(), Failure> {
         self.objects.set_faults(0);
         self.objects.set_down(false);
         let applied = Some(self.applied_index());
         self.run_until(CHECK, CATCH_UP, |cluster| {
-            applied <= cluster.archive_windows().last().map(|it| it.last.log_index)
+            applied.max(cluster.archived_index()) <= cluster.archive_windows().last().map(|it| it.last.log_index)
         })?;
         self.check_archive(samples)
+    }
+
+    /// Fails if the archive has or has had a gap.
+    pub fn check_archive_has_no_gap(&self) -> Result<(), Failure> {
+        let windows = self.archive_windows();
+        if windows.len() == 1 && !self.witness().marks().contains_key("archive_gap") {
+            return Ok(());
+        }
+        Err(failure(CHECK, format!("it has had a gap although the log was kept; its windows are {windows:?}")))
     }
 
     /// Restores both ends of each window and `samples` random points in it, and passes the states to the witness.

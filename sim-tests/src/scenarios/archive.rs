@@ -60,11 +60,7 @@ fn under_faults(cluster: &mut Cluster) -> Result<(), Failure> {
     interrupt_a_base(cluster)?;
     work_goes_on(cluster)?;
     cluster.archive_catches_up(20)?;
-    require(
-        "the archive has no gap",
-        cluster.archive_windows().len() == 1 && marks(cluster, "archive_gap") == 0,
-        cluster,
-    )?;
+    cluster.check_archive_has_no_gap()?;
     repair_and_verify(cluster)
 }
 
