@@ -54,6 +54,7 @@ import_base() {
   { echo /usr/bin/ldd && ldd "${programs[@]}" && ldd "$base/release/millstream-node"; } |
     grep -o '/[^ :]*' | sort -u | xargs cp -L --parents -t "$base"
   printf '#!/bin/sh\ninstall -D -t target/release /release/*\n' | install /dev/stdin "$base/usr/bin/cargo"
+  install -D /dev/null "$base/etc/ssl/certs/ca-certificates.crt"
   mkdir "$base/tmp"
   ln -s usr/bin "$base/bin"
   tar -c -C "$base" . | docker import - docker.io/library/rust:1.95-bookworm >/dev/null
@@ -126,6 +127,13 @@ run_test() {
   python3 "$here/check_console.py" "$work/ca.pem" 127.0.0.1:74{2,3,4}4 --host streams.example.net
   [[ $(docker ps --format '{{.Ports}}' | grep -o '[^ ]*->7424' | cut -d : -f 1 | sort -u) == 127.0.0.1 ]] ||
     cluster_fail "the console should be published on loopback only"
+
+  compose -f "$here/compose.archive.yaml" up --detach --wait
+  local deadline=$((SECONDS + 30))
+  until millstream archive verify 2>>"$work/client.log"; do
+    ((SECONDS < deadline)) || cluster_fail "the archive cannot be restored"
+    cluster_pause 0.5
+  done
   compose down
 }
 

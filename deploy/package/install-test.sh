@@ -34,6 +34,7 @@ test_deb() {
     millstream certs certs --hosts stream-1.example.net
     echo admin:0123456789abcdef >certs/admin
     echo 0123456789abcdef >certs/secret
+    printf 'aws_access_key_id = id\naws_secret_access_key = key\n' >certs/archive-credentials
     install -o millstream-node -m 400 -t /etc/millstream certs/*
     sed 's/^#\([a-z-]* = \)/\1/' /etc/millstream/node.toml >all.toml
     millstream-node config check all.toml
