@@ -157,7 +157,24 @@ def offload(stack):
     print("downloads for one old entry:", nodes.metric(follower, 'events_total{event="offload_downloaded"}'))
 
 
-MEASUREMENTS = {measurement.__name__: measurement for measurement in (cost, restore, offload)}
+def backlog(stack):
+    """A group reads local entries from the disk, while appends make the nodes open sled again."""
+    nodes = Nodes(stack, 3).start_all()
+    fill(nodes, "large", 2_000_000)
+    nodes.call("XGROUP", "CREATE", "large", "slow", 0)
+    term, latencies = nodes.metric(1, "term"), []
+    with ThreadPoolExecutor() as threads, nodes.redis() as redis:
+        filling = threads.submit(fill, nodes, "large", 8_000_000)
+        while not filling.done():
+            began = time.monotonic()
+            redis.call("XREADGROUP", "GROUP", "slow", "c", "COUNT", 100, "NOACK", "STREAMS", "large", ">")
+            latencies.append(1_000 * (time.monotonic() - began))
+    p99, elections = statistics.quantiles(latencies, n=100)[98], nodes.metric(1, "term") - term
+    print(f"reads of a backlog: p99 {p99:.0f} ms, longest {max(latencies):.0f} ms, {elections:.0f} elections")
+    print(f"appends meanwhile: {filling.result()[0]:,.0f} entries/s")
+
+
+MEASUREMENTS = {measurement.__name__: measurement for measurement in (cost, restore, offload, backlog)}
 
 if __name__ == "__main__":
     for name in sys.argv[1:] or MEASUREMENTS:
