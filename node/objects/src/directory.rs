@@ -117,6 +117,10 @@ impl ObjectStore for Directory {
         blocking(self.root.join(folder), move |folder| list(folder, &after, limit)).await
     }
 
+    fn reads_whole_folder(&self) -> bool {
+        true
+    }
+
     async fn delete(&self, path: &str) -> Result<(), Error> {
         let _permit = self.changes.acquire().await;
         self.files.delete(path).await

@@ -54,6 +54,11 @@ pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
     /// The first `limit` objects in a folder without subfolders whose names are greater than `after`, ordered by name.
     async fn list(&self, folder: &str, after: &str, limit: usize) -> Result<Vec<Listed>, Error>;
 
+    /// Whether a listing costs as much as the folder has objects, however few of them it returns.
+    fn reads_whole_folder(&self) -> bool {
+        false
+    }
+
     /// Deletes an object. It is no error if there is none.
     async fn delete(&self, path: &str) -> Result<(), Error>;
 }
