@@ -25,5 +25,7 @@ pub const WITH_VALUES: u32 = 8;
 pub const WITH_REDIS_ADDRESSES: u32 = 9;
 /// All formats that version 0.4.0 adds.
 pub const VERSION_0_4: u32 = 10;
+/// All formats that version 0.5.0 adds.
+pub const VERSION_0_5: u32 = 11;
 /// The level of this version.
-pub const FEATURE_LEVEL: u32 = VERSION_0_4;
+pub const FEATURE_LEVEL: u32 = VERSION_0_5;
