@@ -3,13 +3,14 @@
 //! [`ObjectStore`] has only the calls that every such store supports. In particular it has no conditional write, because some
 //! servers ignore the condition.
 
-mod adapter;
-mod credentials;
 mod directory;
 mod memory;
+mod progress;
+mod retry;
 mod s3;
 #[cfg(test)]
 mod tests;
+mod threads;
 
 use std::fmt;
 use std::ops::Range;
@@ -18,7 +19,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub use crate::directory::is_directory;
 pub use crate::memory::MemoryStore;
+pub use crate::retry::Retries;
 pub use crate::s3::{Encryption, S3Options};
 
 /// Why a request has failed. No text contains a credential.
@@ -26,9 +29,12 @@ pub use crate::s3::{Encryption, S3Options};
 pub enum Error {
     #[error("the object {0} is missing")]
     NotFound(String),
-    /// A write or a deletion may still take effect.
+    /// Another attempt may succeed. A write or a deletion may still take effect.
     #[error("{0}")]
     Failed(String),
+    /// Like [`Error::Failed`], but the operator must probably correct something: the keys, the bucket, the address or a permission.
+    #[error("{0}")]
+    Refused(String),
 }
 
 /// An object in a listing.
@@ -39,7 +45,8 @@ pub struct Listed {
     pub bytes: u64,
 }
 
-/// Stores objects under paths such as `folder/name`.
+/// Stores objects under paths such as `folder/name`. A call to S3 or a directory fails if it makes no progress for 30 s, or
+/// for up to 150 s in a large upload.
 #[async_trait::async_trait]
 pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
     /// The URL or the directory, for messages.

@@ -45,7 +45,9 @@ impl From<millstream_objects::Error> for ArchiveError {
     fn from(error: millstream_objects::Error) -> Self {
         match error {
             millstream_objects::Error::NotFound(_) => Self::Damaged(error.to_string()),
-            millstream_objects::Error::Failed(problem) => Self::Unavailable(problem),
+            millstream_objects::Error::Failed(problem) | millstream_objects::Error::Refused(problem) => {
+                Self::Unavailable(problem)
+            }
         }
     }
 }

@@ -29,6 +29,11 @@ impl Archive {
         Self { store, cluster_id: cluster_id.into() }
     }
 
+    /// The same archive, whose reads are repeated after temporary failures.
+    pub(crate) fn with_retries(self, retries: millstream_objects::Retries) -> Self {
+        Self { store: retries.around(self.store), ..self }
+    }
+
     /// The archives of all clusters that have written to a store.
     pub async fn all(store: &Arc<dyn ObjectStore>) -> Result<Vec<Self>, ArchiveError> {
         let listed = store.list(CLUSTERS, "", usize::MAX).await?;

@@ -1,12 +1,14 @@
 //! `millstream-node archive`: examines an archive or a backup file without a running cluster.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use millstream_streams::SegmentId;
 use serde_json::{Value, json};
 
 use super::source::StoreArguments;
-use crate::archive::{ArchiveError, Point, Window};
+use crate::archive::{Archive, ArchiveError, Folder, Point, Window, decode_segment};
 use crate::config::Engine;
 use crate::replica::{self, OnProgress, Replayer, Restore, RestoreError, Verification};
 use crate::storage::{Scratch, StoreError};
@@ -29,6 +31,9 @@ pub enum ArchiveTool {
         /// Check all bases, the whole log and all offloaded entries, and not only the newest base and the log after it
         #[arg(long)]
         all: bool,
+        /// For a backup file: check that this archive has its offloaded entries; may be repeated [default: they are not checked]
+        #[arg(long, env = "MILLSTREAM_ARCHIVE", value_name = "LOCATION")]
+        archive: Vec<String>,
         /// Directory for the temporary state [default: the system's temporary directory]
         #[arg(long)]
         scratch: Option<PathBuf>,
@@ -49,18 +54,19 @@ pub(super) async fn run(
     match tool {
         ArchiveTool::Status { source, json } => {
             let absent = || ArchiveError::Invalid(format!("{} is no directory and no URL", source.display()));
-            let content = store.archive_at(&source).await?.ok_or_else(absent)?.content().await?;
+            let content = store.archive_at(&source, &on_progress).await?.ok_or_else(absent)?.content().await?;
             let size = millstream_units::size::format(content.bytes);
             let mut text = format!("cluster {}: {size}, bases: {}", content.cluster_id, content.bases);
             text.extend(content.windows.iter().map(|window| format!("\ncan be restored {window}")));
             text.extend(content.problems.iter().map(|problem| format!("\nproblem: {problem}")));
             Ok((output(json, json!(content), text), content.problems.is_empty()))
         }
-        ArchiveTool::Verify { source, all, scratch, json } => {
+        ArchiveTool::Verify { source, all, archive: locations, scratch, json } => {
             let scratch = scratch.unwrap_or_else(std::env::temp_dir);
-            let (verified, segments) = match store.archive_at(&source).await? {
+            let (verified, segments) = match store.archive_at(&source, &on_progress).await? {
                 Some(archive) => {
-                    (Replayer::temporary(world, archive, &scratch, on_progress)?.verify(all, None).await?, 0)
+                    let replayer = Replayer::temporary(world, archive, &scratch, on_progress.clone())?;
+                    (replayer.verify(all, None).await?, BTreeSet::new())
                 }
                 None => verify_file(world, &source, &scratch).await?,
             };
@@ -72,19 +78,71 @@ pub(super) async fn run(
                 ),
             };
             let mut result = json!(verified);
-            if 0 < segments {
-                text += &format!(
-                    "\nnot contained and not checked: the old entries in {segments} segments, for which a restore needs the archive"
-                );
-                result["segments_not_contained"] = json!(segments);
+            if let count @ 1.. = segments.len() {
+                result["segments_not_contained"] = json!(count);
+                text += &if locations.is_empty() {
+                    format!(
+                        "\nnot contained and not checked: the old entries in {count} segments, for which a restore needs the \
+                         archive; `millstream-node archive verify FILE --archive LOCATION` checks them"
+                    )
+                } else {
+                    check_segments(segments, &archives_at(&locations, store, &on_progress).await?, all, &on_progress)
+                        .await?;
+                    result["segments_in_archive"] = json!(count);
+                    format!("\nnot contained, but found in the archive: the old entries in {count} segments")
+                };
             }
             Ok((output(json, result, text), true))
         }
     }
 }
 
-/// Also returns the number of segments that the backup names, and does not contain.
-async fn verify_file(world: &World, file: &Path, scratch: &Path) -> Result<(Verification, u64), ArchiveError> {
+/// The archives of all clusters at these locations, because a restored node reads segments from any of them.
+async fn archives_at(
+    locations: &[String],
+    store: &StoreArguments,
+    on_progress: &OnProgress,
+) -> Result<Vec<Archive>, ArchiveError> {
+    let mut archives = Vec::new();
+    for location in locations {
+        let found = Archive::all(&store.open_with_retries(location, on_progress)?).await?;
+        if found.is_empty() {
+            return Err(ArchiveError::Invalid(format!("there is no archive at {location}")));
+        }
+        archives.extend(found);
+    }
+    Ok(archives)
+}
+
+/// Checks that the segments of a backup exist, and with `reads` that they are intact.
+async fn check_segments(
+    mut wanted: BTreeSet<SegmentId>,
+    archives: &[Archive],
+    reads: bool,
+    on_progress: &OnProgress,
+) -> Result<(), ArchiveError> {
+    let count = wanted.len();
+    for archive in archives {
+        for id in archive.segments().await? {
+            if wanted.remove(&id) && reads {
+                on_progress(format!("reading segment {} of {count}", count - wanted.len()));
+                decode_segment(&archive.get(Folder::Segments, id).await?)?;
+            }
+        }
+    }
+    let Some(first) = wanted.first() else { return Ok(()) };
+    Err(ArchiveError::Damaged(format!(
+        "the archive lacks {} of the {count} segments with the old entries of this backup; the first is {first}",
+        wanted.len()
+    )))
+}
+
+/// Also returns the segments that the backup names, and does not contain.
+async fn verify_file(
+    world: &World,
+    file: &Path,
+    scratch: &Path,
+) -> Result<(Verification, BTreeSet<SegmentId>), ArchiveError> {
     if !world.fs.exists(file)? {
         return Err(ArchiveError::Invalid(format!("{} does not exist", file.display())));
     }
@@ -105,5 +163,5 @@ async fn verify_file(world: &World, file: &Path, scratch: &Path) -> Result<(Veri
     })?;
     let point = Point { log_index: restored.log_index, unix_ms: restored.unix_ms };
     let window = Window { first: point, last: point };
-    Ok((Verification { window, log_entries: 0, digests_compared: 0 }, restored.segments))
+    Ok((Verification { window, log_entries: 0, digests_compared: 0 }, restored.segment_ids.into_iter().collect()))
 }

@@ -57,10 +57,10 @@ pub async fn restore(
     let before = before.map(|text| time::parse_past(&text, Zone::Local, world.clock.wall_ms())).transpose();
     let before = before.map_err(|error| ArchiveError::Invalid(format!("--before: {error}")))?;
     let until = before.map(Until::BeforeTime).or(index.map(Until::Index));
-    let archive = store.archive_at(&file).await?;
+    let archive = store.archive_at(&file, &on_progress).await?;
     let engine = match (engine, &archive) {
         (Some(engine), _) => engine,
-        (None, Some(archive)) => Restore::engine_in(archive).await.unwrap_or_default(),
+        (None, Some(archive)) => Restore::engine_in(archive).await?.unwrap_or_default(),
         (None, None) => Restore::engine_of(world, &file)?.unwrap_or_default(),
     };
     let asked = Restore {
@@ -96,6 +96,7 @@ fn describe(asked: &Restore, restored: &Restored) -> String {
         restored_at,
         keys,
         segments,
+        segment_ids: _,
         overdue,
         digests_compared,
         damaged_bases,

@@ -4,18 +4,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use millstream_objects::{Encryption, ObjectStore, S3Options};
+use millstream_objects::{Encryption, ObjectStore, Retries, S3Options};
 
 use crate::archive::{Archive, ArchiveError};
+use crate::replica::OnProgress;
 
 /// The heading of these flags in the help text.
 pub const ARCHIVE_HEADING: &str = "Archive";
 
 #[derive(Debug, Args)]
 pub struct StoreArguments {
-    /// URL of the S3 server [default: AWS_ENDPOINT_URL, or that of Amazon]
+    /// URL of the S3 server [default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or that of Amazon]
     #[arg(long, global = true, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE_ENDPOINT", value_name = "URL")]
     archive_endpoint: Option<String>,
+    /// Address the bucket as BUCKET.HOST instead of HOST/BUCKET, which some S3 servers require
+    #[arg(long, global = true, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE_VIRTUAL_HOSTED")]
+    archive_virtual_hosted: bool,
     /// Region of the bucket [default: AWS_REGION, or us-east-1]
     #[arg(long, global = true, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE_REGION", value_name = "NAME")]
     archive_region: Option<String>,
@@ -36,6 +40,7 @@ impl StoreArguments {
     pub fn open(&self, location: &str, encryption: Option<Encryption>) -> Result<Arc<dyn ObjectStore>, String> {
         let options = S3Options {
             endpoint: self.archive_endpoint.clone(),
+            is_virtual_hosted: self.archive_virtual_hosted,
             region: self.archive_region.clone(),
             credentials_file: self.archive_credentials_file.clone(),
             uses_cloud_role: self.archive_cloud_role,
@@ -44,13 +49,26 @@ impl StoreArguments {
         millstream_objects::open(location, &options)
     }
 
+    /// Opens a store for a tool, which repeats its reads after temporary failures.
+    pub(super) fn open_with_retries(
+        &self,
+        location: &str,
+        on_progress: &OnProgress,
+    ) -> Result<Arc<dyn ObjectStore>, ArchiveError> {
+        Ok(Retries::reporting_to(on_progress).around(self.open(location, None).map_err(ArchiveError::Invalid)?))
+    }
+
     /// The archive at a URL or in a directory. `None` for other paths, which are those of backup files.
-    pub(super) async fn archive_at(&self, source: &Path) -> Result<Option<Archive>, ArchiveError> {
+    pub(super) async fn archive_at(
+        &self,
+        source: &Path,
+        on_progress: &OnProgress,
+    ) -> Result<Option<Archive>, ArchiveError> {
         let location = source.to_string_lossy();
-        if !location.contains("://") && !source.is_dir() {
+        if !location.contains("://") && !millstream_objects::is_directory(source).await? {
             return Ok(None);
         }
-        let store = self.open(&location, None).map_err(ArchiveError::Invalid)?;
+        let store = self.open_with_retries(&location, on_progress)?;
         Archive::select(&store, self.source_cluster.as_deref()).await.map(Some)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use millstream_objects::Retries;
 use millstream_streams::Key;
 use millstream_streams::redis::table;
 use tokio::sync::MutexGuard;
@@ -44,7 +45,7 @@ impl Service {
     }
 
     pub(super) async fn begin_replay(&self, on_progress: OnProgress) -> Result<Replaying<'_>> {
-        let archive = self.archive()?;
+        let archive = self.archive()?.with_retries(Retries::reporting_to(&on_progress));
         let alone = self.replaying.try_lock().map_err(|_| Unavailable::Overloaded { limit: 1 })?;
         // The archive can also be read without a leader.
         self.catch_up(FLUSH_TIME).await;
@@ -77,13 +78,13 @@ impl Service {
         on_progress: OnProgress,
     ) -> Result<(History, Vec<Option<Record>>)> {
         check_readable(caller, key)?;
-        let replaying = self.begin_replay(on_progress).await?;
+        let replaying = self.begin_replay(on_progress.clone()).await?;
         // Each node uploads its audit records within this time.
         let uploaded = tokio::time::sleep(self.replica.config().archive.interval);
         let mut history = replaying.replayer.history(key, since_ms).await?;
         history.problems.extend(replaying.end.is_none().then(|| BEHIND.to_owned()));
         uploaded.await;
-        let archive = self.archive()?;
+        let archive = self.archive()?.with_retries(Retries::reporting_to(&on_progress));
         let mut records = Vec::new();
         for event in &history.events {
             records.push(find_record(&archive, key, event).await?);

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_objects::Retries;
 use millstream_streams::redis::table;
 use millstream_streams::{
     DeleteStream, Entry, EntryId, Import, ImportStep, Key, KeySummary, LocalLimits, Offload, Query, RangeQuery,
@@ -44,6 +45,8 @@ struct Source {
     trial: Trial,
     replay: Replay,
     replayer: Replayer,
+    /// For segments, which are read through the cache of the node and not by `replayer`.
+    retries: Retries,
 }
 
 fn range(stream: &Key, start: EntryId, count: u32) -> RangeQuery {
@@ -54,16 +57,26 @@ fn refused(field: &str, problem: String) -> Error {
     Refusal::InvalidArgument { field: field.to_owned(), problem }.into()
 }
 
+fn store_outage(error: &Error) -> Option<String> {
+    match error {
+        Error::Archive(ArchiveError::Unavailable(problem)) => Some(problem.clone()),
+        _ => None,
+    }
+}
+
 impl Source {
     /// The next entries from the id `next` on, which is then advanced. `None` after the last.
     async fn page(self: &Arc<Self>, replica: &Replica, next: &mut Option<EntryId>) -> Result<Option<Vec<Entry>>> {
         let Some(start) = *next else { return Ok(None) };
-        let source = self.clone();
-        let page = replica.with_segments(move |_, _, segments| {
-            let plan = source.trial.state().range(&range(&source.key, start, PAGE_ENTRIES));
-            plan.run(&segments.with(source.replay.blocks()), PAGE_BYTES).map_err(ArchiveError::local)
-        });
-        let entries = page.await??.entries;
+        let read = || async {
+            let source = self.clone();
+            let page = replica.with_segments(move |_, _, segments| {
+                let plan = source.trial.state().range(&range(&source.key, start, PAGE_ENTRIES));
+                plan.run(&segments.with(source.replay.blocks()), PAGE_BYTES).map_err(ArchiveError::local)
+            });
+            Ok(page.await??.entries)
+        };
+        let entries = self.retries.run(store_outage, read).await?;
         *next = entries.last().and_then(|last| last.id.next());
         Ok(Some(entries).filter(|entries| !entries.is_empty()))
     }
@@ -92,12 +105,13 @@ impl Service {
         {
             return Err(ArchiveError::Damaged(BEHIND.to_owned()).after(replay.point()).into());
         }
+        let retries = Retries::reporting_to(&on_progress);
         let open = move |replayer: &Replayer| {
             let trial = match until {
                 Until::BeforeIndex(_) => replay.before_removal(&key).map_err(ArchiveError::local)?,
                 _ => replay.state.trial(0, 0),
             };
-            Ok(Arc::new(Source { key, trial, replay, replayer: replayer.clone() }))
+            Ok(Arc::new(Source { key, trial, replay, replayer: replayer.clone(), retries }))
         };
         let source = replaying.replayer.blocking(open).await?;
         let recovery = self.recover_from(caller, &source, target, &on_progress).await;
@@ -211,7 +225,7 @@ impl Service {
             && let Some(entries) = source.page(&self.replica, &mut next).await?
         {
             let query = Query::Range(range(target, start, entries.len() as u32));
-            let found = self.look_up(&query, PAGE_BYTES).await?.entries;
+            let found = source.retries.run(store_outage, || self.look_up(&query, PAGE_BYTES)).await?.entries;
             let Some(last) = found.last().filter(|_| entries.starts_with(&found)) else { return Ok(false) };
             next = last.id.next();
         }

@@ -2,5 +2,6 @@
 
 mod help_and_log;
 mod http;
+mod object_stores;
 mod offline;
 mod start_errors;

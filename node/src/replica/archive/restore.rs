@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::replay::{OnProgress, Replayer};
-use crate::archive::{Archive, Folder, Until, decode_rows};
+use crate::archive::{Archive, ArchiveError, Folder, Until, decode_rows};
 use crate::config::Engine;
 use crate::replica::checkpoint::rows;
 use crate::replica::snapshot::backup::{Restore, RestoreError, Restored, begin_cluster};
@@ -48,11 +48,19 @@ pub async fn restore_archive(
 }
 
 impl Restore {
-    /// The storage engine of the node that made the newest base; `None` if that cannot be read.
-    pub async fn engine_in(archive: &Archive) -> Option<Engine> {
-        let part = *archive.bases().await.ok()?.complete.last()?.parts.first()?;
-        let rows = decode_rows(&archive.get(Folder::Base, part).await.ok()?).ok()?;
+    /// The storage engine of the node that made the newest base; `None` if that base is missing or damaged.
+    ///
+    /// # Errors
+    ///
+    /// [`ArchiveError::Unavailable`], so that an outage does not select another engine.
+    pub async fn engine_in(archive: &Archive) -> Result<Option<Engine>, ArchiveError> {
+        let bases = archive.bases().await?;
+        let Some(&part) = bases.complete.last().and_then(|base| base.parts.first()) else { return Ok(None) };
+        let rows = match archive.get(Folder::Base, part).await.and_then(|object| decode_rows(&object)) {
+            Err(error @ ArchiveError::Unavailable(_)) => return Err(error),
+            rows => rows.unwrap_or_default(),
+        };
         // The coverage row has the smallest key.
-        rows::engine_in_coverage(&rows.first()?.1).ok()?
+        Ok(rows.first().and_then(|(_, row)| rows::engine_in_coverage(row).ok()?))
     }
 }

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millstream_streams::Overdue;
 use millstream_streams::limits::DATABASES;
 use millstream_streams::rows::NewCluster;
+use millstream_streams::{Overdue, SegmentId};
 use openraft::storage::RaftLogStorage;
 use tokio::sync::OwnedMutexGuard;
 
@@ -145,6 +145,8 @@ pub struct Restored {
     pub keys: u64,
     /// The segments with old entries, which are still in the archive of the old cluster.
     pub segments: u64,
+    /// Their ids.
+    pub segment_ids: Vec<SegmentId>,
     /// What the node deletes or appends as soon as its clock runs.
     pub overdue: Overdue,
     /// For an archive: how often the digest was found equal to that of the old cluster.
@@ -249,6 +251,7 @@ pub(in crate::replica) async fn begin_cluster(
         restored_at,
         keys: (0..DATABASES).map(|db| state.key_count(db) as u64).sum(),
         segments: state.segments().count() as u64,
+        segment_ids: state.segments().map(|segment| segment.id).collect(),
         overdue: state.overdue(world.clock.wall_ms()),
         digests_compared: 0,
         damaged_bases: Vec::new(),

@@ -1,19 +1,20 @@
-//! Implements [`ObjectStore`] with a store of the crate `object_store`.
+//! Implements [`ObjectStore`] with the S3 client of the crate `object_store`.
 
-use std::error::Error as _;
 use std::fmt;
 use std::ops::Range;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
+use object_store::aws::AmazonS3;
 use object_store::path::Path;
-use object_store::{GetOptions, ObjectStoreExt};
+use object_store::{GetOptions, ObjectStore as _, ObjectStoreExt};
 
+use super::failure::{Failure, Kind};
 use crate::{Error, Listed, ObjectStore};
 
 pub(crate) struct Adapter {
     pub(crate) location: String,
-    pub(crate) store: Box<dyn object_store::ObjectStore>,
+    pub(crate) store: AmazonS3,
     pub(crate) prefix: Path,
 }
 
@@ -31,20 +32,7 @@ impl Adapter {
 }
 
 fn failed(error: object_store::Error) -> Error {
-    let mut text = error.to_string();
-    // Only the innermost error says that a connection was refused.
-    let cause = std::iter::successors(error.source(), |&cause| cause.source()).last().map(ToString::to_string);
-    if let Some(cause) = cause.filter(|cause| !text.contains(cause)) {
-        text = format!("{text}: {cause}");
-    }
-    Error::Failed(without_response_body(&text))
-}
-
-/// Replaces the XML of an error by its code. S3 repeats the key id and the session token in some of its errors.
-fn without_response_body(text: &str) -> String {
-    let Some((before, body)) = text.split_once('<') else { return text.to_owned() };
-    let code = body.split_once("<Code>").and_then(|(_, rest)| rest.split_once('<'));
-    format!("{before}{}", code.map_or("", |(code, _)| code))
+    Failure::from(error).into()
 }
 
 #[async_trait::async_trait]
@@ -59,10 +47,10 @@ impl ObjectStore for Adapter {
 
     async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes, Error> {
         let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
-        match self.store.get_opts(&self.path(path), options).await {
+        match self.store.get_opts(&self.path(path), options).await.map_err(Failure::from) {
             Ok(response) => response.bytes().await.map_err(failed),
-            Err(object_store::Error::NotFound { .. }) => Err(Error::NotFound(path.to_owned())),
-            Err(error) => Err(failed(error)),
+            Err(Failure { kind: Kind::Missing, .. }) => Err(Error::NotFound(path.to_owned())),
+            Err(failure) => Err(failure.into()),
         }
     }
 
@@ -81,9 +69,9 @@ impl ObjectStore for Adapter {
     }
 
     async fn delete(&self, path: &str) -> Result<(), Error> {
-        match self.store.delete(&self.path(path)).await {
-            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
-            Err(error) => Err(failed(error)),
+        match self.store.delete(&self.path(path)).await.map_err(Failure::from) {
+            Ok(()) | Err(Failure { kind: Kind::Missing, .. }) => Ok(()),
+            Err(failure) => Err(failure.into()),
         }
     }
 }

@@ -1,11 +1,29 @@
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 
+mod bucket;
+mod files;
+mod server;
+
 use std::os::unix::fs::PermissionsExt;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
 use super::*;
-use crate::credentials::CredentialsFile;
+use crate::s3::credentials::CredentialsFile;
+
+/// Stops the clock of tokio, which then moves only in [`pass_seconds`]. It would otherwise jump while a socket or a thread is busy,
+/// but it does not while a blocking task runs.
+fn stop_clock() -> impl Drop {
+    tokio::time::pause();
+    let (sender, receiver) = tokio::sync::oneshot::channel::<()>();
+    tokio::task::spawn_blocking(move || receiver.blocking_recv());
+    sender
+}
+
+async fn pass_seconds(seconds: u64) {
+    for _ in 0..seconds {
+        // Timers are rounded up to milliseconds.
+        tokio::time::advance(std::time::Duration::from_millis(1_001)).await;
+    }
+}
 
 #[tokio::test]
 async fn a_directory_and_the_memory_store_behave_alike() {
@@ -31,7 +49,8 @@ async fn a_directory_and_the_memory_store_behave_alike() {
 
 #[test]
 fn credentials_are_read_as_people_save_them() {
-    let parse = |text: &str| CredentialsFile("keys".into()).parse(Ok(text.into())).map(|it| (it.key_id, it.secret_key));
+    let parse =
+        |text: &str| CredentialsFile::new("keys".into()).parse(Ok(text.into())).map(|it| (it.key_id, it.secret_key));
     for text in [
         "[default]\naws_access_key_id = id\naws_secret_access_key = se=cret\n",
         "\u{feff}AWS_ACCESS_KEY_ID=id \r\n# a comment\r\nexport AWS_SECRET_ACCESS_KEY=\"se=cret\"",
@@ -54,29 +73,4 @@ fn invalid_settings_are_refused_without_repeating_them() {
         assert!(!problem.contains("secret") && !problem.contains("no credentials"), "{problem}");
     }
     assert!(open("gs://bucket", &S3Options::default()).is_err());
-}
-
-#[tokio::test]
-async fn a_request_asks_for_encryption_and_its_error_has_no_credential() {
-    let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let endpoint = Some(format!("http://{}", server.local_addr().unwrap()));
-    let options = S3Options { endpoint, encryption: "kms:my-key".parse().ok(), ..S3Options::default() };
-    let store =
-        s3::open("bucket/a", &options, &|name| name.contains("ACCESS_KEY").then(|| "hidden".to_owned())).unwrap();
-    let serve = async {
-        let (mut connection, _) = server.accept().await.unwrap();
-        let mut request = Vec::new();
-        while !request.ends_with(b"\r\n\r\n") {
-            request.push(connection.read_u8().await.unwrap());
-        }
-        let body = "<Error><Code>InvalidAccessKeyId</Code><AWSAccessKeyId>hidden</AWSAccessKeyId></Error>";
-        let response = format!("HTTP/1.1 403 Forbidden\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-        connection.write_all(response.as_bytes()).await.unwrap();
-        String::from_utf8(request).unwrap()
-    };
-    let (request, result) = tokio::join!(serve, store.put("log/1", Bytes::new()));
-    assert!(request.starts_with("PUT /bucket/a/log/1 "), "{request}");
-    assert!(request.contains("x-amz-server-side-encryption-aws-kms-key-id: my-key"), "{request}");
-    let shown = format!("{result:?} {store:?}");
-    assert!(shown.contains("InvalidAccessKeyId") && !shown.contains("hidden"), "{shown}");
 }

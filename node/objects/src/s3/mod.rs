@@ -1,19 +1,24 @@
 //! Configures the client for S3.
 
+mod adapter;
+pub(crate) mod credentials;
+mod failure;
+pub(crate) mod signature;
+mod transport;
+
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::AmazonS3Builder;
+use object_store::RetryConfig;
+use object_store::aws::{AmazonS3Builder, AwsCredentialProvider};
 use object_store::path::Path;
-use object_store::{ClientOptions, RetryConfig};
+use reqwest::Url;
 
-use crate::adapter::Adapter;
-use crate::credentials::{CredentialsFile, checked};
-
-/// The time limit of a request. Most objects have at most 8 MiB.
-const TIMEOUT: Duration = Duration::from_secs(30);
+use self::adapter::Adapter;
+use self::credentials::{CredentialsFile, checked};
+use self::transport::Transport;
 
 /// The variables with which a cloud tells a process where it gets the credentials of its role.
 const ROLE_VARIABLES: [&str; 6] = [
@@ -28,8 +33,10 @@ const ROLE_VARIABLES: [&str; 6] = [
 /// How to reach a bucket.
 #[derive(Debug, Clone, Default)]
 pub struct S3Options {
-    /// The URL of the server. `None`: that in `AWS_ENDPOINT_URL`, or Amazon's.
+    /// The URL of the server. `None`: that in `AWS_ENDPOINT_URL_S3` or `AWS_ENDPOINT_URL`, or Amazon's.
     pub endpoint: Option<String>,
+    /// Address the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`.
+    pub is_virtual_hosted: bool,
     /// `None`: that in `AWS_REGION` or `AWS_DEFAULT_REGION`, or `us-east-1`.
     pub region: Option<String>,
     /// `None`: the keys are in `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`.
@@ -76,20 +83,22 @@ pub(crate) fn open(place: &str, options: &S3Options, environment: Environment<'_
         return Err("the name of a bucket consists of letters, digits, dots and hyphens".to_owned());
     }
     let prefix = Path::parse(prefix).map_err(|error| error.to_string())?;
-    // The callers repeat what has failed, and must learn of an outage soon.
+    let region = options.region.clone().or_else(|| environment("AWS_REGION"));
+    let region = region.or_else(|| environment("AWS_DEFAULT_REGION")).unwrap_or_else(|| "us-east-1".to_owned());
+    if !is_name(&region) {
+        return Err("the name of a region consists of letters, digits and hyphens".to_owned());
+    }
+    let endpoint = endpoint(bucket, &region, options, environment)?;
+    // A running node repeats what has failed, and must learn of an outage soon. Other callers add `Retries`.
     let retry = RetryConfig { max_retries: 2, retry_timeout: Duration::from_secs(5), ..RetryConfig::default() };
-    let client = ClientOptions::new().with_timeout(TIMEOUT);
-    let mut builder = AmazonS3Builder::new().with_bucket_name(bucket).with_retry(retry).with_client_options(client);
-    if let Some(endpoint) = options.endpoint.clone().or_else(|| environment("AWS_ENDPOINT_URL")) {
-        let url =
-            endpoint_url(&endpoint).ok_or("the endpoint must be a URL such as https://HOST:PORT, without a user")?;
-        builder = builder.with_allow_http(url.scheme() == "http").with_endpoint(url.as_str().trim_end_matches('/'));
-    }
-    match options.region.clone().or_else(|| environment("AWS_REGION")).or_else(|| environment("AWS_DEFAULT_REGION")) {
-        Some(region) if is_name(&region) => builder = builder.with_region(region),
-        Some(_) => return Err("the name of a region consists of letters, digits and hyphens".to_owned()),
-        None => {}
-    }
+    let mut builder = AmazonS3Builder::new()
+        .with_bucket_name(bucket)
+        .with_region(&region)
+        .with_endpoint(endpoint.as_str().trim_end_matches('/'))
+        .with_virtual_hosted_style_request(options.is_virtual_hosted)
+        // Some stores lack that call.
+        .with_disable_bulk_delete(true)
+        .with_retry(retry);
     builder = match &options.encryption {
         None => builder,
         Some(Encryption::S3) => with(builder, "aws_server_side_encryption", "AES256")?,
@@ -99,13 +108,36 @@ pub(crate) fn open(place: &str, options: &S3Options, environment: Environment<'_
     // reqwest uses the provider of the process. An error means that there is one already.
     #[allow(deprecated, reason = "the alternative, aws-lc-rs, takes minutes to compile")]
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let store = with_credentials(builder, options, environment)?.build().map_err(|error| error.to_string())?;
-    Ok(Adapter { location: format!("s3://{place}"), store: Box::new(store), prefix })
+    let credentials = credentials(builder.clone(), options, environment)?;
+    let transport = Transport::new(credentials.clone(), region, endpoint.scheme() == "http")?;
+    // The transport signs the requests.
+    let builder = builder.with_credentials(credentials).with_skip_signature(true).with_http_connector(transport);
+    let store = builder.build().map_err(|error| error.to_string())?;
+    Ok(Adapter { location: format!("s3://{place}"), store, prefix })
 }
 
-fn endpoint_url(text: &str) -> Option<reqwest::Url> {
+/// The URL of the server. For a virtual-hosted address, its host begins with the bucket.
+pub(crate) fn endpoint(
+    bucket: &str,
+    region: &str,
+    options: &S3Options,
+    environment: Environment<'_>,
+) -> Result<Url, String> {
+    let text = options.endpoint.clone().or_else(|| environment("AWS_ENDPOINT_URL_S3"));
+    let text = text.or_else(|| environment("AWS_ENDPOINT_URL"));
+    let text = text.unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
     let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_:/[]".contains(&byte));
-    reqwest::Url::parse(text).ok().filter(|url| is_plain && matches!(url.scheme(), "http" | "https"))
+    let url = Url::parse(&text).ok().filter(|url| is_plain && matches!(url.scheme(), "http" | "https"));
+    let mut url = url.ok_or("the endpoint must be a URL such as https://HOST:PORT, without a user")?;
+    if options.is_virtual_hosted {
+        let domain = url.domain().ok_or("--archive-virtual-hosted needs an endpoint with a name, not an IP address")?;
+        let host = format!("{bucket}.{domain}");
+        // A host in lower case would name another bucket.
+        if url.set_host(Some(&host)).is_err() || url.domain() != Some(&host) {
+            return Err("--archive-virtual-hosted needs a bucket whose name is a host name in lower case".to_owned());
+        }
+    }
+    Ok(url)
 }
 
 fn with(builder: AmazonS3Builder, name: &str, value: &str) -> Result<AmazonS3Builder, String> {
@@ -114,15 +146,15 @@ fn with(builder: AmazonS3Builder, name: &str, value: &str) -> Result<AmazonS3Bui
 }
 
 /// A builder without credentials would ask the metadata service, so that needs the consent of the operator.
-fn with_credentials(
+fn credentials(
     builder: AmazonS3Builder,
     options: &S3Options,
     environment: Environment<'_>,
-) -> Result<AmazonS3Builder, String> {
+) -> Result<AwsCredentialProvider, String> {
     if let Some(path) = &options.credentials_file {
-        let file = CredentialsFile(path.clone());
-        file.parse(std::fs::read(path))?;
-        return Ok(builder.with_credentials(Arc::new(file)));
+        let file = CredentialsFile::new(path.clone());
+        file.check()?;
+        return Ok(Arc::new(file));
     }
     let variables: &[&str] = if environment("AWS_ACCESS_KEY_ID").is_some() {
         &["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"]
@@ -134,5 +166,7 @@ fn with_credentials(
             .to_owned());
     };
     let mut values = variables.iter().filter_map(|name| Some((name, environment(name)?)));
-    values.try_fold(builder, |builder, (name, value)| with(builder, name, &value))
+    let builder = values.try_fold(builder, |builder, (name, value)| with(builder, name, &value))?;
+    // `object_store` offers its providers only as a part of a store.
+    Ok(builder.build().map_err(|error| error.to_string())?.credentials().clone())
 }
