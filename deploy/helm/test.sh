@@ -120,7 +120,8 @@ networkPolicy:
   clients: [{ podSelector: { matchLabels: { team: shop } } }]
   monitoring: [{ namespaceSelector: { matchLabels: { team: monitoring } } }]
   console: [{ namespaceSelector: { matchLabels: { team: ingress } } }]
-archive: { url: s3://bucket/streams, existingSecret: keys }
+archive: { url: s3://bucket/streams, existingSecret: keys, virtualHosted: true }
+serviceAccount: { create: true, annotations: { eks.amazonaws.com/role-arn: archive } }
 backup: { existingClaim: backups }
 podSecurityContext: { runAsUser: 1000, runAsGroup: null, fsGroup: null }
 securityContext: { runAsGroup: 2000 }
@@ -135,6 +136,12 @@ helm template "$(printf 'a%.0s' {1..53})" "$here/millstream" --values "$work/val
 # Without TLS, the command line sends a password only to these addresses: in the pods and in the job.
 (($(helm template streams "$here/millstream" | grep -c 'value: http://') == 2)) ||
   cluster_fail "without TLS, the command line would refuse to log in"
+
+objects=$(helm template streams "$here/millstream")
+[[ $objects != *serviceAccountName* && $objects != *'kind: ServiceAccount'* ]] || cluster_fail "pods should keep the default account"
+objects=$(helm template streams "$here/millstream" --set serviceAccount.name=own,restore.file=s3://bucket/streams)
+[[ $objects == *'serviceAccountName: "own"'* && $objects != *'kind: ServiceAccount'* ]] ||
+  cluster_fail "a restore should use the existing account"
 
 # The console is off by default, and a rule for it opens nothing then.
 objects=$(helm template streams "$here/millstream" --set networkPolicy.enabled=true --set-json 'networkPolicy.console=[{"podSelector":{}}]')

@@ -3,7 +3,7 @@
 import json
 import sys
 
-objects = {(item["kind"], item["metadata"]["name"]): item["spec"] for item in json.load(sys.stdin)["items"]}
+objects = {(item["kind"], item["metadata"]["name"]): item.get("spec", item) for item in json.load(sys.stdin)["items"]}
 node = objects["StatefulSet", "streams-millstream"]["template"]
 scale_down = objects["Job", "streams-millstream-scale-down"]["template"]
 backup = objects["CronJob", "streams-millstream-backup-weekly"]["jobTemplate"]["spec"]["template"]
@@ -70,3 +70,8 @@ assert [(port["port"], container_ports[port["targetPort"]]) for port in console[
 
 archive_flags = {"--archive=s3://bucket/streams", "--archive-credentials-file=/etc/millstream/archive-credentials"}
 assert archive_flags <= set(node["spec"]["containers"][0]["args"])
+assert "--archive-virtual-hosted" in node["spec"]["containers"][0]["args"]
+
+# Only the pods that use the archive get its role.
+assert objects["ServiceAccount", "streams-millstream"]["metadata"]["annotations"]["eks.amazonaws.com/role-arn"] == "archive"
+assert [pod["spec"].get("serviceAccountName") for pod in (node, scale_down, backup)] == ["streams-millstream", None, None]

@@ -97,12 +97,22 @@ archive:
   # Empty: Amazon's, in this region.
   endpoint: ""
   region: ""
+  # Addresses the bucket as BUCKET.HOST instead of HOST/BUCKET.
+  virtualHosted: false
   # s3, kms or kms:KEY. Empty: the default of the bucket.
   encryption: ""
   # A Secret whose key `credentials` has the lines `aws_access_key_id = ...` and `aws_secret_access_key = ...`.
   existingSecret: ""
   # Gets credentials from the cloud's metadata service or token service instead.
   cloudRole: false
+
+# The account of the nodes and of the job of a restore. A cloud binds the role for archive.cloudRole to it.
+serviceAccount:
+  create: false
+  # Empty: with `create` the name of the StatefulSet, and otherwise the default account of the namespace.
+  name: ""
+  # For an account that the chart creates, such as eks.amazonaws.com/role-arn.
+  annotations: {}
 
 backup:
   # An existing PersistentVolumeClaim for the backups. Empty: no backups are made.

@@ -24,6 +24,15 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ include "millstream.fullname" . }}-nodes.{{ .Release.Namespace }}.svc
 {{- end }}
 
+{{- /* Empty for the default account of the namespace. */}}
+{{- define "millstream.serviceAccountName" -}}
+{{- if (.Values.serviceAccount).name }}
+{{- .Values.serviceAccount.name }}
+{{- else if (.Values.serviceAccount).create }}
+{{- include "millstream.fullname" . }}
+{{- end }}
+{{- end }}
+
 {{- define "millstream.secretName" -}}
 {{ .Values.auth.existingSecret | default (include "millstream.fullname" .) }}
 {{- end }}
@@ -177,6 +186,9 @@ resources:
 {{- define "millstream.archiveArgs" -}}
 {{- with (.Values.archive).endpoint }}
 - {{ printf "--archive-endpoint=%s" . | quote }}
+{{- end }}
+{{- if (.Values.archive).virtualHosted }}
+- --archive-virtual-hosted
 {{- end }}
 {{- with (.Values.archive).region }}
 - {{ printf "--archive-region=%s" . | quote }}

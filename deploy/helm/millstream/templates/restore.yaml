@@ -35,6 +35,9 @@ spec:
   backoffLimit: 0
   template:
     spec:
+      {{- with include "millstream.serviceAccountName" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       {{- include "millstream.podSpec" . | nindent 6 }}
         - name: data
           persistentVolumeClaim:

@@ -43,6 +43,9 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
+      {{- with include "millstream.serviceAccountName" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       {{- include "millstream.podSpec" . | nindent 6 }}
       # A leader transfers its leadership first.
       terminationGracePeriodSeconds: 60
