@@ -79,10 +79,11 @@ fn a_deleted_stream_returns_with_its_groups_policies_and_schedule() {
 #[test]
 fn values_of_all_types_return_after_a_flush_without_their_expiry() {
     let (cluster, _) = start(1);
-    script(
-        &cluster,
-        "for n = 1, 5000 do redis.call('HSET', 'hash', n, n) redis.call('RPUSH', 'list', n) redis.call('ZADD', 'zset', n / 3, n) end",
-    );
+    // On a busy machine, a single script would exceed its time limit.
+    let calls = "redis.call('HSET', 'hash', n, n) redis.call('RPUSH', 'list', n) redis.call('ZADD', 'zset', n / 3, n)";
+    for first in (1..5_000).step_by(500) {
+        script(&cluster, &format!("for n = {first}, {first} + 499 do {calls} end"));
+    }
     write(&cluster, &["SADD set a b", "SETRANGE string 600000 end", "EXPIRE set 1000"]);
     let reads = [
         "HLEN hash",
