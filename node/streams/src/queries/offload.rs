@@ -45,7 +45,7 @@ pub enum OffloadTask {
     Load(SegmentRef),
 }
 
-/// The blocks for a new segment. It needs no lock.
+/// The blocks for a segment. It needs no lock.
 #[derive(Debug)]
 pub struct SegmentPlan {
     /// The incarnation of the stream.
@@ -55,6 +55,13 @@ pub struct SegmentPlan {
 }
 
 impl SegmentPlan {
+    fn new(incarnation: u64, stream: &Stream, range: BlockRange) -> Self {
+        let (start, end) = (range.first, range.last);
+        let plan =
+            |part| EntryPlan { parts: vec![part], start, end, reverse: false, count: u32::MAX, truncated: false };
+        Self { stream: incarnation, range, blocks: stream.entries.plan(start, end, false).map(plan).collect() }
+    }
+
     /// The blocks without their deleted entries. [`BlockError::Missing`]: the plan is stale.
     pub fn read(&self, blocks: &dyn Blocks) -> Result<Vec<Block>, BlockError> {
         let read = |plan: &EntryPlan| {
@@ -116,6 +123,15 @@ impl State {
     pub fn is_offloaded(&self, segment: SegmentRef) -> bool {
         let record = self.keyspace.object(segment.stream).and_then(|object| object.stream.entries.record_of(segment));
         record.is_some_and(|record| record.loaded_ms.is_none())
+    }
+
+    /// The local blocks of a segment, if it is loaded. They are unchanged, because a change removes the record.
+    pub fn loaded_segment(&self, segment: SegmentRef) -> Option<SegmentPlan> {
+        let stream = &self.keyspace.object(segment.stream)?.stream;
+        let record = stream.entries.record_of(segment).filter(|record| record.loaded_ms.is_some())?;
+        let version = stream.entries.counters().bodies;
+        let range = BlockRange { first: segment.first, last: record.last, entries: record.entries.into(), version };
+        Some(SegmentPlan::new(segment.stream, stream, range))
     }
 
     /// The id of the last entry in a segment that has a record.
@@ -208,7 +224,7 @@ impl Planner<'_> {
             if let Some((range, _)) = collected.take_if(is_complete)
                 && !self.is_needed(range.first, range.last)
             {
-                tasks.push(self.upload(range));
+                tasks.push(OffloadTask::Upload(SegmentPlan::new(self.incarnation, self.stream, range)));
             }
             newer_bytes -= extent.local_bytes;
             let is_old = max_bytes.is_some_and(|max| max <= newer_bytes)
@@ -224,13 +240,5 @@ impl Planner<'_> {
             }
         }
         tasks
-    }
-
-    fn upload(&self, range: BlockRange) -> OffloadTask {
-        let (start, end) = (range.first, range.last);
-        let plan =
-            |part| EntryPlan { parts: vec![part], start, end, reverse: false, count: u32::MAX, truncated: false };
-        let blocks = self.stream.entries.plan(start, end, false).map(plan).collect();
-        OffloadTask::Upload(SegmentPlan { stream: self.incarnation, range, blocks })
     }
 }

@@ -167,6 +167,11 @@ impl State {
         self.origin.map_or(0, |origin| origin.restored_at)
     }
 
+    /// Returns true if the cluster began with the state of another one, by a restore or as a standby.
+    pub fn is_restored(&self) -> bool {
+        self.origin.is_some()
+    }
+
     /// The registered nodes, by id.
     pub fn nodes(&self) -> impl Iterator<Item = &NodeRecord> {
         self.nodes.all()

@@ -24,7 +24,7 @@ pub(crate) struct Segment {
     #[n(1)]
     pub(crate) last: EntryId,
     #[n(2)]
-    pub(super) entries: u32,
+    pub(crate) entries: u32,
     #[n(3)]
     pub(super) bytes: u32,
     /// When its blocks were loaded, by the state's clock. `None`: they are only in the object store.
