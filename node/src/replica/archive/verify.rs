@@ -4,7 +4,7 @@ use millstream_streams::State;
 use serde::Serialize;
 
 use super::replay::{Replayer, no_base};
-use crate::archive::{ArchiveError, Until, Window, decode_segment, find_segment};
+use crate::archive::{ArchiveError, Base, Until, Window, decode_segment, find_segment};
 
 /// The result of a successful check.
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -36,9 +36,29 @@ impl Replayer {
     ///
     /// [`ArchiveError::Damaged`] for the first damage.
     pub async fn verify(&self, all: bool, end: Option<u64>) -> Result<Verification, ArchiveError> {
+        let mut bases = self.finished_bases().await?;
+        loop {
+            let result = self.verify_bases(&bases, all, end).await;
+            let Err(ArchiveError::Damaged(_)) = result else { return result };
+            // What has left the window during the check is not missing. The list only shrinks, so this loop ends.
+            let oldest = self.finished_bases().await?.first().map_or(0, |base| base.id.point.log_index);
+            let expired = bases.partition_point(|base| base.id.point.log_index < oldest);
+            if expired == 0 || expired == bases.len() {
+                return result;
+            }
+            bases.drain(..expired);
+        }
+    }
+
+    /// The bases whose upload has ended, the oldest first.
+    async fn finished_bases(&self) -> Result<Vec<Base>, ArchiveError> {
         let listed = self.archive.bases().await?;
         let mut bases = [listed.complete, listed.damaged].concat();
         bases.sort_by_key(|base| base.id.point.log_index);
+        Ok(bases)
+    }
+
+    async fn verify_bases(&self, bases: &[Base], all: bool, end: Option<u64>) -> Result<Verification, ArchiveError> {
         let bases = &bases[if all { 0 } else { bases.len().saturating_sub(1) }..];
         let first = bases.first().ok_or_else(no_base)?.id.point;
         let mut window = Window { first, last: first };
