@@ -5,9 +5,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
+use bytes::Bytes;
 use millstream_streams::rows::META_PREFIX;
 use millstream_streams::{BlockKey, RowKey, State};
+use tokio::time::Instant;
 
 use crate::archive::{Archive, ArchiveError, BaseId, Folder, PartName, Point, push_item, seal};
 use crate::replica::checkpoint::pins::HeldBodies;
@@ -18,6 +21,8 @@ use crate::storage::{SnapshotFile, StateStore, StoreError};
 
 /// Attempts for each part, so that one failed request does not repeat a large upload.
 const ATTEMPTS: u32 = 5;
+/// No attempt begins after this time, so that a store that hangs does not keep deleted entries on the disk.
+const RETRY_TIME: Duration = Duration::from_secs(15);
 /// The index takes about this fraction of the size of the entries.
 const INDEX_SHARE: u64 = 64;
 
@@ -51,17 +56,11 @@ pub(super) async fn upload_base(shared: &Subsystems, archive: &Archive, term: u6
         let part;
         (source, part) = shared.world.blocking(read).await?;
         let (name, bytes) = part.map_err(|error| send::not_copied(shared, error))?;
-        for attempt in 1.. {
-            send::check_sound(shared)?;
-            // Deletions free no space while the bodies are held.
-            if shared.free_space.is_short() {
-                return Err(ArchiveError::local("the disk is nearly full"));
-            }
-            match archive.put(Folder::Base, name, bytes.clone()).await {
-                Ok(()) => break,
-                Err(error) if attempt == ATTEMPTS => return Err(error),
-                Err(_) => tokio::time::sleep(shared.config.archive.interval).await,
-            }
+        send::check_sound(shared)?;
+        tokio::select! {
+            biased;
+            () = disk_is_short(shared) => return Err(ArchiveError::local("the disk is nearly full")),
+            uploaded = upload_part(shared, archive, name, bytes) => uploaded?,
         }
         if name.is_last {
             break;
@@ -70,6 +69,25 @@ pub(super) async fn upload_base(shared: &Subsystems, archive: &Archive, term: u6
     shared.world.probe.mark("archive_base_uploaded");
     tracing::info!(index = point.log_index, "uploaded a base to the archive");
     Ok(())
+}
+
+/// Deletions free no space while the bodies are held, so the upload must then end, also in the middle of a request.
+async fn disk_is_short(shared: &Subsystems) {
+    while !shared.free_space.is_short() {
+        tokio::time::sleep(shared.config.archive.interval).await;
+    }
+}
+
+async fn upload_part(shared: &Subsystems, archive: &Archive, name: PartName, bytes: Bytes) -> Result<(), ArchiveError> {
+    let began = Instant::now();
+    let mut attempts = 1;
+    loop {
+        match archive.put(Folder::Base, name, bytes.clone()).await {
+            Err(_) if attempts < ATTEMPTS && began.elapsed() < RETRY_TIME => attempts += 1,
+            result => return result,
+        }
+        tokio::time::sleep(shared.config.archive.interval).await;
+    }
 }
 
 impl Source {
