@@ -19,6 +19,7 @@ use super::integrity::recover::{self, Recovered};
 use super::integrity::{compare, scrub};
 use super::leader::leadership::watch_leadership;
 use super::leader::{loss, transfer};
+use super::locations::Locations;
 use super::membership::bootstrap;
 use super::membership::identity::Identity;
 use super::membership::join;
@@ -68,6 +69,9 @@ impl Replica {
         let is_empty = checkpoint.is_none() && log.vote().is_none();
         let hold =
             hold_at_start(&world, &config, &data_dir, is_empty).map_err(|error| StartError::Store(error.into()))?;
+        if hold != Some(HoldKind::Standby) {
+            check_standby_flag(&world, &config, &data_dir, machine.state.is_restored())?;
+        }
         let options = NetworkOptions::default();
         let raft_config = Arc::new(raft_config(&config)?);
 
@@ -206,15 +210,28 @@ fn hold_at_start(world: &World, config: &Config, data_dir: &DataDir, is_empty: b
         hold::store(world, data_dir, Some(HoldKind::Standby))?;
     }
     let kind = hold::load(world, data_dir)?;
-    if config.archive.source.is_some() && kind != Some(HoldKind::Standby) {
-        tracing::warn!(
-            "this node does not follow the archive of --standby-of, because it has the data of its own cluster"
-        );
-    }
     if let Some(kind) = kind {
         tracing::warn!(hold = kind.name(), "this node accepts no writes until `millstream cluster release`");
     }
     Ok(kind)
+}
+
+/// Refuses `--standby-of` for a node with its own data, unless the node was that standby. Otherwise a site that should follow its
+/// successor would accept writes on outdated data.
+fn check_standby_flag(world: &World, config: &Config, data_dir: &DataDir, is_restored: bool) -> Result<(), StartError> {
+    let Some(source) = &config.archive.source else { return Ok(()) };
+    let locations = Locations::load(world, data_dir).map_err(|error| StartError::Store(error.into()))?;
+    // A standby that version 0.4.0 has released looks like any restored node.
+    if locations.map_or(is_restored, |it| it.standby_of.as_deref() == Some(source.location())) {
+        tracing::warn!("this node does not follow the archive of --standby-of, because it was released");
+        return Ok(());
+    }
+    Err(StartError::Config(format!(
+        "{} has the data of a cluster, and never was a standby of {}: give the standby an empty --data-dir, or remove --standby-of \
+         to run that cluster",
+        config.data_dir.display(),
+        source.location()
+    )))
 }
 
 /// Whether openraft accepts the times of the configuration.

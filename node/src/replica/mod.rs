@@ -22,6 +22,7 @@ mod hold;
 mod integrity;
 mod leader;
 mod lifecycle;
+mod locations;
 mod membership;
 mod outcome;
 mod prepare;

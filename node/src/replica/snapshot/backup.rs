@@ -24,6 +24,7 @@ use crate::network::SnapshotBytes;
 use crate::replica::checkpoint::rows;
 use crate::replica::handle::Replica;
 use crate::replica::hold::{self, HoldKind};
+use crate::replica::locations::Locations;
 use crate::replica::outcome::{Freshness, Unavailable};
 use crate::storage::{
     Batch, DataDir, DataDirError, Restoring, SnapshotFile, StateDir, StateStore, StoreError, Wal, WalError, WalOptions,
@@ -243,6 +244,10 @@ pub(in crate::replica) async fn begin_cluster(
     let coverage = rows::encode_coverage(Some(&last_log_id), &StoredMembership::new(Some(last_log_id), membership));
     convert_rows(store, NewCluster::new(&cluster_id, restored_at, restore.with_users), coverage)?;
     let state = restore_state(store).map_err(|error| corrupt(why_not_restored(error)))?;
+    // A released standby has written its own.
+    if Locations::load(world, data_dir).map_err(StoreError::Io)?.is_none() {
+        Locations::default().store(world, data_dir).map_err(StoreError::Io)?;
+    }
     hold::store(world, data_dir, restore.is_held.then_some(HoldKind::Held)).map_err(StoreError::Io)?;
     Ok(Restored {
         cluster_id,
