@@ -100,10 +100,18 @@ impl Archive {
         if let [only] = selected[..] {
             return Ok(only.clone());
         }
-        let mut choices = Vec::new();
+        let (mut choices, mut present) = (Vec::new(), Vec::new());
         for archive in &all {
-            let end = archive.end().await?.map_or_else(|| "without a base".to_owned(), |end| format!("up to {end}"));
+            let end = archive.end().await?;
+            // The folder of an old cluster may have been deleted. That of a new one has a heartbeat before its first base.
+            if end.is_some() || archive.heartbeat().await?.is_some() {
+                present.push(archive);
+            }
+            let end = end.map_or_else(|| "without a base".to_owned(), |end| format!("up to {end}"));
             choices.push(format!("{} {end}", archive.cluster_id()));
+        }
+        if let ([only], None) = (&present[..], cluster_id) {
+            return Ok((*only).clone());
         }
         let location = store.location();
         Err(ArchiveError::Invalid(match choices.is_empty() {
@@ -131,11 +139,6 @@ impl Archive {
     /// The objects with log entries after `index`.
     pub(crate) async fn log_after(&self, index: u64) -> Result<Vec<(LogName, u64)>, ArchiveError> {
         self.list(Folder::Log, index + 1, usize::MAX).await
-    }
-
-    /// Returns true if an object has the log entry `index`, or a later one.
-    pub(crate) async fn has_log_from(&self, index: u64) -> Result<bool, ArchiveError> {
-        Ok(!self.list::<LogName>(Folder::Log, index, 1).await?.is_empty())
     }
 
     /// The latest point that can be restored; `None` without a base.

@@ -40,8 +40,8 @@ pub(crate) struct Sealed {
 }
 
 impl Sealed {
-    /// Verifies and decompresses the content, and returns its items.
-    pub(crate) fn items(&self) -> Result<Vec<Bytes>, ArchiveError> {
+    /// Verifies the checksum, and returns the compressed content.
+    pub(super) fn verified(&self) -> Result<&[u8], ArchiveError> {
         let damaged = |problem| ArchiveError::damaged(&self.path, problem);
         let name = self.path.rsplit('/').next().unwrap_or_default();
         let parts = self.bytes.strip_prefix(MAGIC).and_then(|rest| rest.split_first_chunk());
@@ -49,7 +49,13 @@ impl Sealed {
         if *stored != checksum(name, compressed) {
             return Err(damaged("it does not match its checksum, so it was changed or truncated"));
         }
-        let content = lz4_flex::block::decompress_size_prepended(compressed);
+        Ok(compressed)
+    }
+
+    /// Verifies and decompresses the content, and returns its items.
+    pub(crate) fn items(&self) -> Result<Vec<Bytes>, ArchiveError> {
+        let damaged = |problem| ArchiveError::damaged(&self.path, problem);
+        let content = lz4_flex::block::decompress_size_prepended(self.verified()?);
         let mut content = Bytes::from(content.map_err(|_| damaged("it cannot be decompressed"))?);
         let mut items = Vec::new();
         while !content.is_empty() {

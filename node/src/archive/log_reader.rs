@@ -28,12 +28,19 @@ pub(crate) struct LogReader {
     next: u64,
     listed: VecDeque<(LogName, u64)>,
     requested: VecDeque<Requested>,
+    /// The log is listed again when all known objects were read.
+    lists_again: bool,
 }
 
 impl LogReader {
     /// Reads the entries after `index`.
     pub(crate) fn after(archive: Archive, index: u64) -> Self {
-        Self { archive, next: index + 1, listed: VecDeque::new(), requested: VecDeque::new() }
+        Self { archive, next: index + 1, listed: VecDeque::new(), requested: VecDeque::new(), lists_again: true }
+    }
+
+    /// Reads the entries after `index` from these objects, which are ordered by name. It lists the log only if they have a gap.
+    pub(crate) fn of(archive: Archive, index: u64, objects: Vec<(LogName, u64)>) -> Self {
+        Self { listed: objects.into(), lists_again: false, ..Self::after(archive, index) }
     }
 
     /// The object with the next entry, which may also have earlier ones. `None`: the log ends for now. A gap is
@@ -47,7 +54,7 @@ impl LogReader {
                 return Ok(Some((name, response.await.map_err(ArchiveError::local)??)));
             }
             match self.listed.iter().map(|(name, _)| name.first).min() {
-                None if 0 < listings => return Ok(None),
+                None if 0 < listings || !self.lists_again => return Ok(None),
                 Some(first) if listings == 2 => return Err(self.gap_before(first)),
                 _ => self.listed = self.archive.list(Folder::Log, self.next, LISTED_MAX).await?.into(),
             }

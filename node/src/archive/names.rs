@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
 use super::point::Point;
 
 /// The kinds of objects of a cluster.
@@ -13,6 +15,7 @@ pub(crate) enum Folder {
     Segments,
     Tombstones,
     Nodes,
+    Status,
 }
 
 impl Folder {
@@ -24,6 +27,7 @@ impl Folder {
             Folder::Segments => "segments",
             Folder::Tombstones => "tombstones",
             Folder::Nodes => "nodes",
+            Folder::Status => "status",
         }
     }
 }
@@ -41,7 +45,7 @@ pub(crate) trait Name: fmt::Display + Sized {
 }
 
 /// An object with the log entries from `first` to `last`, or with audit records about them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct LogName {
     pub(crate) last: u64,
     pub(crate) first: u64,
@@ -71,22 +75,6 @@ impl Name for LogName {
     fn from_numbers(numbers: &[u64]) -> Option<Self> {
         let &[last, first, unix_ms, checksum] = numbers else { return None };
         (first <= last && last < u64::MAX).then_some(Self { last, first, unix_ms, checksum: checksum.try_into().ok()? })
-    }
-}
-
-/// An object that shows that the node with this id has written to the archive.
-pub(super) struct NodeName(pub(super) u64);
-
-impl fmt::Display for NodeName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:020}", self.0)
-    }
-}
-
-impl Name for NodeName {
-    fn from_numbers(numbers: &[u64]) -> Option<Self> {
-        let &[id] = numbers else { return None };
-        Some(Self(id))
     }
 }
 

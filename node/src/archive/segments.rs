@@ -63,19 +63,24 @@ pub(crate) async fn find_segment(
 ) -> Result<Sealed, ArchiveError> {
     let mut others = Vec::new();
     if let Some(own) = own {
-        if let Some(found) = own.segment(id).await? {
+        if let Some(found) = own.find(Folder::Segments, id).await? {
             return Ok(found);
         }
         others = own.others().await?;
     }
-    for store in sources {
-        others.extend(Archive::all(store).await?);
-    }
-    for archive in &others {
-        if let Some(found) = archive.segment(id).await? {
-            return Ok(found);
+    // A location that was lost with its site must not hide the replica of its bucket.
+    let mut listed = Ok(());
+    let mut sources = sources.iter();
+    loop {
+        for archive in std::mem::take(&mut others) {
+            if let Some(found) = archive.find(Folder::Segments, id).await? {
+                return Ok(found);
+            }
         }
+        let Some(store) = sources.next() else { break };
+        listed = listed.and(Archive::all(store).await.map(|all| others = all));
     }
+    listed?;
     let name = own.map_or_else(|| id.to_string(), |own| own.path(Folder::Segments, id));
     Err(ArchiveError::Damaged(format!(
         "the segment {name} is missing; if another archive has it, name that with --segments-from"
@@ -83,11 +88,9 @@ pub(crate) async fn find_segment(
 }
 
 impl Archive {
-    async fn segment(&self, id: SegmentId) -> Result<Option<Sealed>, ArchiveError> {
-        match self.get(Folder::Segments, id).await {
-            Err(ArchiveError::Damaged(_)) => Ok(None),
-            found => found.map(Some),
-        }
+    /// Downloads a segment, and returns true if it exists and matches its checksum.
+    pub(crate) async fn has_intact_segment(&self, id: SegmentId) -> Result<bool, ArchiveError> {
+        Ok(self.find(Folder::Segments, id).await?.is_some_and(|object| object.verified().is_ok()))
     }
 
     /// Uploads a segment, and reads it back.

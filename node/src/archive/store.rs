@@ -1,6 +1,5 @@
 //! Requests for the objects of one cluster. Each cluster has its own folder, so none can replace or delete those of another.
 
-use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -10,7 +9,7 @@ use millstream_objects::ObjectStore;
 
 use super::error::ArchiveError;
 use super::format::Sealed;
-use super::names::{Folder, Name, NodeName};
+use super::names::{Folder, Name};
 
 /// The folder with an object for each cluster, named by its id.
 const CLUSTERS: &str = "clusters";
@@ -57,13 +56,9 @@ impl Archive {
         Ok(())
     }
 
-    /// The ids of the nodes that have called [`Archive::register_node`].
-    pub(crate) async fn nodes(&self) -> Result<BTreeSet<u64>, ArchiveError> {
-        Ok(self.list(Folder::Nodes, 0, usize::MAX).await?.into_iter().map(|(NodeName(id), _)| id).collect())
-    }
-
-    pub(crate) async fn register_node(&self, id: u64) -> Result<(), ArchiveError> {
-        self.put(Folder::Nodes, NodeName(id), format!("{id}\n").into()).await
+    /// Returns true if a listing costs as much as its folder has objects.
+    pub(crate) fn reads_whole_folder(&self) -> bool {
+        self.store.reads_whole_folder()
     }
 
     pub fn cluster_id(&self) -> &str {
@@ -86,6 +81,14 @@ impl Archive {
     pub(crate) async fn get(&self, folder: Folder, name: impl Display) -> Result<Sealed, ArchiveError> {
         let path = self.path(folder, name);
         Ok(Sealed { bytes: self.store.get(&path, None).await?, path })
+    }
+
+    /// Like [`Archive::get`], but a missing object is no error.
+    pub(crate) async fn find(&self, folder: Folder, name: impl Display) -> Result<Option<Sealed>, ArchiveError> {
+        match self.get(folder, name).await {
+            Err(ArchiveError::Damaged(_)) => Ok(None),
+            found => found.map(Some),
+        }
     }
 
     /// The names and sizes of the objects whose first number is at least `from`, in order. There are no further ones if these are

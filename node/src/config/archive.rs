@@ -13,7 +13,7 @@ pub struct ArchiveOptions {
     pub source: Option<Arc<dyn ObjectStore>>,
     /// The cluster in that archive. `None`: the only one.
     pub source_cluster: Option<String>,
-    /// Every point of this much of the past can be restored: 7 days.
+    /// Every point of this much of the past can be restored: 7 days. The longest window of the members applies.
     pub window: Duration,
     /// Time between two uploads of the log: 1 s. A shorter one loses less with a site, and costs more requests.
     pub interval: Duration,
@@ -41,6 +41,16 @@ impl ArchiveOptions {
     /// Time between two checks of the archive.
     pub(crate) fn maintenance_interval(&self) -> Duration {
         self.check_interval.min(self.base_interval())
+    }
+
+    /// The longest time between two heartbeats of the leader in the archive: a minute.
+    pub(crate) fn heartbeat_interval(&self) -> Duration {
+        (60 * self.interval).min(self.base_interval())
+    }
+
+    /// A cluster that has written no heartbeat for this time counts as stopped: 150 s.
+    pub(crate) fn silence_max(&self) -> Duration {
+        150 * self.interval
     }
 
     /// A base is also due after this time, if anything has changed. Deleted data stays at most this long beyond the window.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use openraft::SnapshotPolicy;
 use tokio::sync::{Semaphore, watch};
 
-use super::archive::segments::offload;
+use super::archive::segments::{offload, repair};
 use super::archive::{standby, tasks};
 use super::calls::Calls;
 use super::checkpoint::blocks::Uncached;
@@ -42,8 +42,8 @@ use crate::world::{StateAccess, World};
 /// How long an orderly stop may take: 60 s.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(60);
 
-/// How long a stopping leader waits for the archive.
-const FLUSH_MAX: Duration = Duration::from_secs(2);
+/// How long a stopping leader waits for the archive. After a start, its first upload takes 4 s.
+const FLUSH_MAX: Duration = Duration::from_secs(5);
 /// Queries that may read from the store at once. Each takes a thread, and memory for its answer.
 const DISK_READS_MAX: usize = 8;
 
@@ -167,6 +167,7 @@ impl Replica {
         pressure::watch_space(shared, raft, ready.subscribe());
         compact::compact_when_short(shared, ready.subscribe());
         bootstrap::stop_serving_on_failure(self);
+        repair::watch_unreadable(self);
         scrub::start_scrub(&shared.data, &shared.scrub, ready.subscribe());
         gc::collect_garbage(&shared.checkpoints, ready.subscribe());
     }

@@ -207,9 +207,7 @@ impl Replica {
             engine: shared.config.engine,
             clock_offset_ms: self.clock_offset_ms(),
             cluster_time_offset_ms: self.cluster_time_offset_ms(),
-            archive: (shared.hold.is_standby() || shared.config.archive.store.is_some())
-                .then(|| shared.archive.status(shared.hold.is_standby()))
-                .or_else(|| has_segments.then(ArchiveStatus::missing)),
+            archive: self.archive_status(has_segments),
             hold: shared.hold.kind(),
         }
     }

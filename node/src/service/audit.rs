@@ -49,7 +49,7 @@ impl Service {
         let options = &self.replica.config().archive;
         while options.store.is_some() {
             tokio::time::sleep(options.interval / 2).await;
-            let Some(archive) = self.replica.archive().filter(|_| self.replica.hold().is_none()) else { continue };
+            let Some(archive) = self.replica.own_archive() else { continue };
             let records = self.audit_log.take();
             let applied = self.replica.position().applied_index;
             let indexes = || records.iter().map(|record| record.log_index.unwrap_or(applied));

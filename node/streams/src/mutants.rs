@@ -306,6 +306,18 @@ table! {
     SegmentNotReadBack: "the archive restores the states", ["segments_under_faults"];
     /// A segment is deleted as soon as the newest state has no record of it.
     SegmentDeletedWithinWindow: "the archive restores the states", ["segments_under_faults"];
+    /// The blocks of a loaded segment are dropped without a look at its object.
+    MissingSegmentEvicted: "no mistake destroys data", ["segments_lost_while_loaded"];
+
+    // Mistakes of operators.
+    /// A leader takes the archive for its own although a copy of the cluster writes to it.
+    CopyNotNoticed: "health reports each danger", ["cloned_cluster"];
+    /// The leader deletes by its own window.
+    OwnWindowUsed: "no mistake destroys data", ["differing_windows"];
+    /// Entries are offloaded to a location that has lost its objects.
+    EmptiedArchiveTrusted: "no mistake destroys data", ["empty_and_hanging_store"];
+    /// A standby takes an abandoned archive for that of an idle cluster.
+    SilentSourceIgnored: "health reports each danger", ["restored_source"];
 
     // Members and damage.
     /// A node whose disk was wiped is accepted under its old id.

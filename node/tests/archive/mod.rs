@@ -47,6 +47,19 @@ fn wait_until_restorable(cluster: &Cluster) -> u64 {
     })
 }
 
+/// The problems of the archive on node 1.
+fn problems(cluster: &Cluster) -> Vec<String> {
+    cluster.status(1).archive.unwrap_or_default().problems
+}
+
+fn wait_for_problem(cluster: &Cluster, part: &str) {
+    cluster.eventually(part, || problems(cluster).into_iter().find(|problem| problem.contains(part)));
+}
+
+fn wait_for_no_problem(cluster: &Cluster) {
+    cluster.eventually("the end of all problems", || problems(cluster).is_empty().then_some(()));
+}
+
 fn call<R: ArchiveRequest>(cluster: &Cluster, request: R) -> Result<R::Output, String> {
     run(async { cluster.client(cluster.running()).archive(request, |_| {}).await }).map_err(|error| error.to_string())
 }

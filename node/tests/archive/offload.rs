@@ -18,7 +18,7 @@ use crate::support::with_stable_leader;
 const ENTRIES: u64 = 3_001;
 
 /// Each block of 100 entries becomes a segment, and the cache has room for few of them.
-fn with_segments(store: &Arc<MemoryStore>) -> impl Fn(&mut Config) {
+pub(super) fn with_segments(store: &Arc<MemoryStore>) -> impl Fn(&mut Config) {
     |config| {
         with_archive(store)(config);
         config.archive.segment_bytes = 1;
@@ -26,7 +26,7 @@ fn with_segments(store: &Arc<MemoryStore>) -> impl Fn(&mut Config) {
     }
 }
 
-fn configure(
+pub(super) fn configure(
     cluster: &Cluster,
     stream: &'static str,
     limits: Option<pb::LocalLimits>,
@@ -36,12 +36,12 @@ fn configure(
 
 const KEEP_NOTHING: Option<pb::LocalLimits> = Some(pb::LocalLimits { max_bytes: Some(0), max_age_ms: None });
 
-fn wait_for(cluster: &Cluster, stream: &'static str, holds: impl Fn(&pb::OffloadInfo) -> bool) {
+pub(super) fn wait_for(cluster: &Cluster, stream: &'static str, holds: impl Fn(&pb::OffloadInfo) -> bool) {
     cluster.eventually("the entries have moved", || configure(cluster, stream, None).ok().filter(&holds));
 }
 
 /// The streams `old` and `local` have the same entries, and `old` has 29 segments.
-fn start_with(nodes: u64, change: impl Fn(&mut Config)) -> (Cluster, Arc<MemoryStore>) {
+pub(super) fn start_with(nodes: u64, change: impl Fn(&mut Config)) -> (Cluster, Arc<MemoryStore>) {
     let store = Arc::default();
     let cluster = Cluster::start(nodes, |config| {
         with_segments(&store)(config);
@@ -59,7 +59,7 @@ fn start_with(nodes: u64, change: impl Fn(&mut Config)) -> (Cluster, Arc<MemoryS
     (cluster, store)
 }
 
-fn assert_same(cluster: &Cluster, requests: &[&str]) {
+pub(super) fn assert_same(cluster: &Cluster, requests: &[&str]) {
     for request in requests {
         let [old, local] =
             ["old", "local"].map(|name| ask(cluster, &request.replace('@', name)).replace(&format!("\"{name}\""), "@"));

@@ -35,8 +35,9 @@ pub(super) fn restore(
     .map_err(|error| error.to_string())
 }
 
-fn wait_for_problem(cluster: &Cluster, part: &str) {
-    cluster.eventually(part, || cluster.status(1).archive?.problems.into_iter().find(|problem| problem.contains(part)));
+/// All objects except the heartbeat and the report of a conflict.
+fn without_status(store: &MemoryStore) -> Vec<(String, bytes::Bytes)> {
+    store.objects().clone().into_iter().filter(|(path, _)| !path.contains("/status/")).collect()
 }
 
 #[test]
@@ -132,7 +133,7 @@ fn damage_names_the_latest_point_that_can_be_restored() {
 }
 
 #[test]
-fn an_emptied_archive_is_filled_again_and_an_idle_cluster_uploads_nothing() {
+fn an_emptied_archive_is_filled_again_and_an_idle_cluster_uploads_only_heartbeats() {
     let (cluster, store) = start(1);
     write(&cluster, &["XADD s 1 f v"]);
     wait_until_restorable(&cluster);
@@ -141,24 +142,32 @@ fn an_emptied_archive_is_filled_again_and_an_idle_cluster_uploads_nothing() {
     cluster.eventually("the list of clusters", || {
         store.objects().keys().any(|path| path.starts_with("clusters/")).then_some(())
     });
-    cluster.eventually("the list of nodes", || paths(&store, "nodes").pop());
-    let objects = store.objects().clone();
+    let mark = format!("{}/nodes/emptied", cluster.status(1).cluster_id);
+    wait_for_problem(&cluster, &format!("accept the loss by deleting memory/{mark}"));
+    store.objects().remove(&mark);
+    wait_for_no_problem(&cluster);
+    let objects = without_status(&store);
     assert_eq!(restore(store.clone(), Until::End, &Cluster::prepare(1, with_resp), false).expect("restored").keys, 1);
     std::thread::sleep(Duration::from_millis(500));
-    assert_eq!(*store.objects(), objects);
+    assert_eq!(without_status(&store), objects);
 }
 
 #[test]
 fn two_clusters_at_one_location_notice_each_other() {
-    let (first, store) = start(1);
+    let (mut first, store) = start(1);
     let second = Cluster::start(1, with_archive(&store));
     wait_until_restorable(&second);
     for (writer, other) in [(&second, &first), (&first, &second)] {
         write(writer, &["XADD s * f v"]);
         wait_for_problem(other, &format!("{} also writes", writer.status(1).cluster_id));
     }
-    let error = restore(store, Until::End, &Cluster::prepare(1, with_resp), false).expect_err("ambiguous");
+    let error = restore(store.clone(), Until::End, &Cluster::prepare(1, with_resp), false).expect_err("ambiguous");
     assert!(error.contains("--source-cluster") && error.contains(&*first.status(1).cluster_id), "{error}");
+
+    let folder = first.status(1).cluster_id;
+    first.stop(1);
+    store.objects().retain(|path, _| !path.starts_with(&*folder));
+    restore(store, Until::End, &Cluster::prepare(1, with_resp), false).expect("only one folder is left");
 }
 
 #[test]
@@ -171,14 +180,14 @@ fn an_old_copy_of_the_data_directory_does_not_continue_the_archive() {
     write(&cluster, &["XADD s * f v"; 5]);
     wait_until_restorable(&cluster);
     cluster.stop(1);
-    let objects = store.objects().clone();
+    let objects = without_status(&store);
     wipe(&cluster.data_dir(1));
     write_image(&cluster.data_dir(1), &copy);
     cluster.boot(1).expect("it starts");
     cluster.leader();
     write(&cluster, &["XADD other * f v"; 10]);
     wait_for_problem(&cluster, "is not of this cluster's log");
-    assert_eq!(*store.objects(), objects);
+    assert_eq!(without_status(&store), objects);
 }
 
 /// Version 0.4.0 wrote this archive: a stream with a group in the base, and an entry and a hash in the log.

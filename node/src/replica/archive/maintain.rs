@@ -2,11 +2,13 @@
 //!
 //! Each round begins with a listing and remembers nothing, so it also repairs an archive that has lost objects.
 
+use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 
 use millstream_streams::mutant;
 
 use super::base::upload_base;
+use super::ownership::Ownership;
 use super::progress::Subject;
 use crate::archive::{Archive, ArchiveError, Base, Bases, Coverage, Folder, LogName};
 use crate::replica::subsystems::Subsystems;
@@ -16,13 +18,14 @@ const DELETED_MAX: usize = 10_000;
 /// Another cluster counts as running if it has archived a command within this many milliseconds: an hour.
 const RUNNING_MS: u64 = 3_600_000;
 
-/// Maintains the archive as the leader of `term`, until the future is dropped.
-pub(super) async fn maintain(shared: &Subsystems, archive: &Archive, term: u64) {
+/// Maintains the archive until the future is dropped.
+pub(super) async fn maintain(ownership: &Ownership<'_>) -> Infallible {
+    let shared = &ownership.replica.inner.shared;
     let options = &shared.config.archive;
     let interval = options.maintenance_interval();
     let mut backoff = options.interval;
     loop {
-        let result = round(shared, archive, term).await;
+        let result = round(ownership).await;
         shared.archive.report_result(Subject::Maintenance, "the bases of the archive cannot be maintained", &result);
         let pause = match result {
             Ok(Round::Idle) => interval,
@@ -39,8 +42,9 @@ enum Round {
     Uploaded,
 }
 
-async fn round(shared: &Subsystems, archive: &Archive, term: u64) -> Result<Round, ArchiveError> {
-    // The log must begin before the first base. And its uploader finds out whether the archive is that of this cluster.
+async fn round(ownership: &Ownership<'_>) -> Result<Round, ArchiveError> {
+    let (shared, archive) = (&ownership.replica.inner.shared, ownership.archive);
+    // The log must begin before the first base.
     while shared.archive.index() == 0 {
         tokio::time::sleep(shared.config.archive.interval / 10).await;
     }
@@ -53,9 +57,10 @@ async fn round(shared: &Subsystems, archive: &Archive, term: u64) -> Result<Roun
         (now_ms, state.time_offset().to_unix(now_ms))
     };
     // Deletions come first, because they may make room. If they are not permitted, bases are still needed.
-    let deleted = delete_expired(shared, archive, &bases, term, now_ms).await;
+    let deleted = delete_expired(ownership, &bases).await;
     if is_base_due(shared, archive, bases.complete.last(), now_ms).await? {
-        upload_base(shared, archive, term).await?;
+        upload_base(shared, archive, ownership.term).await?;
+        shared.archive.needs_base.store(false, Ordering::Relaxed);
         shared.archive.report(Subject::Base, None);
         return deleted.map(|()| Round::Uploaded);
     }
@@ -91,41 +96,39 @@ async fn is_base_due(
     shared.archive.report(Subject::Base, has_gap.then(|| format!("the archive has a gap after {reach}")));
     let bytes_left = base.bytes.max(options.base_log_bytes).saturating_sub(coverage.bytes);
     shared.archive.bytes_until_base.store(bytes_left, Ordering::Relaxed);
-    let is_old = options.base_interval().as_millis() <= now_ms.saturating_sub(base.id.clock_ms).into();
-    Ok(has_gap || bytes_left == 0 || is_old && start.log_index < archived)
+    // A base from a start with a wrong clock can lie in the future.
+    let is_old = options.base_interval().as_millis() <= now_ms.abs_diff(base.id.clock_ms).into();
+    Ok(has_gap
+        || bytes_left == 0
+        || shared.archive.needs_base.load(Ordering::Relaxed)
+        || is_old && start.log_index < archived)
 }
 
 /// Keeps the newest base from before the window, and everything after it.
-async fn delete_expired(
-    shared: &Subsystems,
-    archive: &Archive,
-    bases: &Bases,
-    term: u64,
-    now_ms: u64,
-) -> Result<(), ArchiveError> {
+async fn delete_expired(ownership: &Ownership<'_>, bases: &Bases) -> Result<(), ArchiveError> {
+    let archive = ownership.archive;
     // A later term means that this node has been replaced, and that the upload may be in progress.
-    for base in bases.unfinished.iter().filter(|base| base.id.term <= term) {
-        archive.delete(Folder::Base, &base.parts).await?;
+    for base in bases.unfinished.iter().filter(|base| base.id.term <= ownership.term) {
+        ownership.delete(Folder::Base, &base.parts).await?;
     }
-    let is_before_window = |base: &&Base| {
-        shared.config.archive.window.as_millis() <= now_ms.saturating_sub(base.id.clock_ms).into()
-            || mutant!(WindowIgnored)
-    };
-    let Some(kept) = bases.complete.iter().take_while(is_before_window).last() else { return Ok(()) };
+    let Some(start_ms) = ownership.window_start_ms().await? else { return Ok(()) };
+    let is_before_window = |base: &&Base| base.id.clock_ms <= start_ms || mutant!(WindowIgnored);
+    let Some(kept) = bases.complete.iter().rfind(is_before_window) else { return Ok(()) };
     let kept = kept.id.point.log_index;
     for base in bases.complete.iter().chain(&bases.damaged).filter(|base| base.id.point.log_index < kept) {
         // Without its last part, the rest does not look like damage.
-        archive.delete(Folder::Base, base.parts.last().as_slice()).await?;
-        archive.delete(Folder::Base, &base.parts).await?;
-        shared.world.probe.mark("archive_base_deleted");
+        if !ownership.delete(Folder::Base, base.parts.last().as_slice()).await? {
+            return Ok(());
+        }
+        ownership.delete(Folder::Base, &base.parts).await?;
+        ownership.replica.mark("archive_base_deleted");
     }
     for folder in [Folder::Log, Folder::Audit] {
         loop {
             let listed = archive.list::<LogName>(folder, 0, DELETED_MAX).await?.into_iter().map(|(name, _)| name);
             let is_expired = |name: &LogName| name.last < kept || name.first <= kept + 1 && mutant!(NeededLogDeleted);
             let expired: Vec<_> = listed.filter(is_expired).collect();
-            archive.delete(folder, &expired).await?;
-            if expired.len() < DELETED_MAX {
+            if !ownership.delete(folder, &expired).await? || expired.len() < DELETED_MAX {
                 break;
             }
         }

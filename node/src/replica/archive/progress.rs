@@ -2,9 +2,10 @@
 //! it also notices a leader that has no archive.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use millstream_streams::SegmentRef;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -15,6 +16,8 @@ use crate::archive::ArchiveError;
 const LAG_MAX: Duration = Duration::from_secs(30);
 /// With this many samples, every second one is dropped.
 const SAMPLES_MAX: usize = 1_024;
+/// The unreadable segments that a node remembers.
+const UNREADABLE_MAX: usize = 100;
 
 /// The archive of the cluster, or the one that a standby follows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,27 +28,24 @@ pub struct ArchiveStatus {
     pub lag: Duration,
     /// What needs attention, as sentences for the operator.
     pub problems: Vec<String>,
-}
-
-impl ArchiveStatus {
-    /// The status of a node that has records of segments, and no archive for them.
-    pub(crate) fn missing() -> Self {
-        Self {
-            problems: vec!["streams have offloaded entries, but --archive is not set".to_owned()],
-            ..Self::default()
-        }
-    }
+    /// On a standby: the cluster that it follows gives no sign of life, cannot upload, or has a successor. `problems` says which.
+    pub is_source_stale: Option<bool>,
 }
 
 /// What a problem is about. Each subject has at most one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
+    Copy,
+    Emptied,
+    Heartbeat,
     Log,
     Maintenance,
     Base,
     OtherCluster,
     Sharing,
     Standby,
+    Source,
+    Successor,
     Offload,
     Segments,
 }
@@ -61,6 +61,15 @@ pub(crate) struct Progress {
     /// Start the next upload of the log and the next check before their time.
     pub(super) upload_now: Notify,
     pub(super) check_now: Notify,
+    /// The same for the checks of the segments and of the nodes.
+    other_checks: Notify,
+    /// A standby lists the log at once.
+    pub(super) list_now: Notify,
+    /// A base is due, whatever the archive has.
+    pub(super) needs_base: AtomicBool,
+    writer: Mutex<Option<u64>>,
+    /// The segments that this node has found missing or damaged when it read them, with the error.
+    pub(super) unreadable: Mutex<Vec<(SegmentRef, String)>>,
 }
 
 impl Progress {
@@ -71,6 +80,39 @@ impl Progress {
 
     pub(crate) fn advance(&self, index: u64) {
         self.index.fetch_max(index, Ordering::Relaxed);
+    }
+
+    /// The id in the heartbeats of this node, while it leads and the archive belongs to it.
+    pub(super) fn writer(&self) -> Option<u64> {
+        *self.writer.lock()
+    }
+
+    pub(super) fn set_writer(&self, id: Option<u64>) {
+        *self.writer.lock() = id;
+    }
+
+    /// Starts all checks of the archive before their time.
+    pub(super) fn check_all(&self) {
+        self.check_now.notify_one();
+        self.other_checks.notify_waiters();
+    }
+
+    /// Resolves at the first [`Self::check_all`] after this call.
+    pub(super) fn checks_asked(&self) -> impl Future<Output = ()> {
+        self.other_checks.notified()
+    }
+
+    pub(super) fn request_base(&self) {
+        self.needs_base.store(true, Ordering::Relaxed);
+        self.check_now.notify_one();
+    }
+
+    /// Reports a segment until it can be read again, or its record is gone.
+    pub(super) fn note_unreadable(&self, segment: SegmentRef, problem: &str) {
+        let mut unreadable = self.unreadable.lock();
+        if unreadable.len() < UNREADABLE_MAX && unreadable.iter().all(|(known, _)| *known != segment) {
+            unreadable.push((segment, problem.to_owned()));
+        }
     }
 
     /// Notes that the lag counts from now, at the latest, until the archive has this index.
@@ -87,9 +129,9 @@ impl Progress {
         }
     }
 
-    /// Lets the lag of a standby count from now.
-    pub(super) fn restart_lag(&self) {
-        *self.samples.lock() = [(u64::MAX, Instant::now())].into();
+    /// Lets the lag of a standby count from `since`, because it has all that the archive had then.
+    pub(super) fn restart_lag(&self, since: Instant) {
+        *self.samples.lock() = [(u64::MAX, since)].into();
     }
 
     /// Sets or removes a problem, and logs its beginning and its end.
@@ -108,21 +150,33 @@ impl Progress {
         self.report(subject, result.as_ref().err().map(|error| format!("{failure}: {error}")));
     }
 
-    /// The next leader reports the problems that remain.
+    /// Forgets the problems that a leader finds. The next leader reports those that remain.
     pub(super) fn forget_problems(&self) {
-        self.problems.lock().clear();
+        self.problems.lock().retain(|subject, _| matches!(subject, Subject::Emptied | Subject::Sharing));
     }
 
-    pub(crate) fn status(&self, is_standby: bool) -> ArchiveStatus {
-        let log_index = self.index();
-        let since = self.samples.lock().iter().find(|(expected, _)| log_index < *expected).map(|(_, since)| *since);
-        let lag = since.map_or(Duration::ZERO, |since| since.elapsed());
-        let mut problems: Vec<_> = self.problems.lock().values().cloned().collect();
+    fn lag(&self) -> Duration {
+        let index = self.index();
+        let since = self.samples.lock().iter().find(|(expected, _)| index < *expected).map(|(_, since)| *since);
+        since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    pub(super) fn is_behind(&self) -> bool {
+        LAG_MAX < self.lag()
+    }
+
+    pub(super) fn status(&self, is_standby: bool) -> ArchiveStatus {
+        let (log_index, lag) = (self.index(), self.lag());
+        let reported = self.problems.lock().clone();
+        let is_source_stale =
+            is_standby.then(|| reported.keys().any(|it| matches!(it, Subject::Source | Subject::Successor)));
+        let mut problems: Vec<_> = reported.into_values().collect();
+        problems.extend(self.unreadable.lock().first().map(|(_, problem)| problem.clone()));
         if LAG_MAX < lag {
             let who = if is_standby { "standby" } else { "archive" };
             problems.push(format!("the {who} is {} s behind", lag.as_secs()));
         }
-        ArchiveStatus { log_index, lag, problems }
+        ArchiveStatus { log_index, lag, problems, is_source_stale }
     }
 }
 

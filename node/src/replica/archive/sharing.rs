@@ -1,12 +1,19 @@
-//! Checks that the nodes have the same archive.
+//! Checks that the nodes have the same archive and the same window, and that the archive is the one that they had before.
 //!
-//! The same `--archive` can be a different directory on each machine. Every upload then succeeds, but the archive is lost with the
-//! disk of the leader, and so is the only copy of the offloaded entries. So each node writes an object with its id, and looks for
-//! those of the voters.
+//! The same `--archive` can be a different directory on each machine, or an empty mount point. Every upload then succeeds, but the only
+//! copy of offloaded entries would be on one disk, or hidden by the next mount. So each node writes an object with its id and its window,
+//! remembers that it has done so, and reads the objects of the other members.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millstream_streams::mutant;
+use millstream_units::duration;
+use openraft::async_runtime::WatchReceiver;
 
 use super::progress::Subject;
-use crate::archive::{Archive, ArchiveError};
+use crate::archive::{Archive, ArchiveError, Folder, NodeName, NodeObject};
 use crate::replica::handle::Replica;
+use crate::replica::locations::Locations;
 use crate::types::NodeId;
 
 /// The longest pause after failures, in intervals of the archive. Earlier failures are not reported, because nodes start in turn.
@@ -14,34 +21,116 @@ const BACKOFF_MAX: u32 = 16;
 
 /// Runs on every node until the future is dropped.
 pub(super) async fn watch_sharing(replica: &Replica, archive: &Archive) {
-    let options = &replica.config().archive;
+    let (options, progress) = (&replica.config().archive, &replica.inner.shared.archive);
     let mut intervals = 1;
     loop {
+        let asked = progress.checks_asked();
         let result = round(replica, archive).await;
         if result.is_ok() || intervals == BACKOFF_MAX {
-            let failure = "the archive may not be the same on all nodes";
-            replica.inner.shared.archive.report_result(Subject::Sharing, failure, &result);
+            progress.report_result(Subject::Sharing, "the archive may not be the same on all nodes", &result);
         }
-        let pause = if result.is_ok() { options.maintenance_interval() } else { intervals * options.interval };
-        intervals = if result.is_ok() { 1 } else { BACKOFF_MAX.min(2 * intervals) };
-        tokio::time::sleep(pause).await;
+        let is_well = result == Ok(true);
+        let pause = if is_well { options.maintenance_interval() } else { intervals * options.interval };
+        intervals = if is_well { 1 } else { BACKOFF_MAX.min(2 * intervals) };
+        let _ = tokio::time::timeout(pause, asked).await;
     }
 }
 
-async fn round(replica: &Replica, archive: &Archive) -> Result<(), ArchiveError> {
+/// Returns false if the archive was emptied.
+async fn round(replica: &Replica, archive: &Archive) -> Result<bool, ArchiveError> {
+    let nodes = register(replica, archive).await?;
+    let is_emptied = nodes.contains(&NodeName::Emptied);
+    replica.inner.shared.archive.report(Subject::Emptied, is_emptied.then(|| emptied(archive)));
+    let absent = absent(members(replica), &nodes);
+    if !absent.is_empty() {
+        return Err(not_shared(archive, &absent));
+    }
+    let windows = windows_ms(replica, archive).await?;
+    if windows.values().flatten().all(|ms| *ms == own_object(replica).window_ms) {
+        return Ok(!is_emptied);
+    }
+    let texts = windows.iter().filter_map(|(id, ms)| Some(format!("{} on node {id}", duration::exact((*ms)?))));
+    Err(ArchiveError::Invalid(format!(
+        "--archive-window is {}; the longest applies",
+        texts.collect::<Vec<_>>().join(", ")
+    )))
+}
+
+/// Writes the object of this node unless it is current, and returns the names of all objects.
+async fn register(replica: &Replica, archive: &Archive) -> Result<BTreeSet<NodeName>, ArchiveError> {
+    let (shared, id, object) = (&replica.inner.shared, replica.config().node_id, own_object(replica));
+    let data = shared.data.clone();
+    let locations = shared.world.blocking(move || Locations::load(&data.world, &data.data_dir)).await?;
+    let mut locations = locations.unwrap_or_else(|| Locations::new(&shared.config));
+    let was_here = locations.archive.as_deref() == Some(archive.location());
     let mut nodes = archive.nodes().await?;
-    if nodes.insert(replica.config().node_id) {
-        archive.register_node(replica.config().node_id).await?;
+    // A listing of a directory can miss a file that is being replaced, so this needs a second look.
+    let is_absent = nodes.insert(NodeName::Node(id));
+    let stored = archive.node(id).await?;
+    if is_absent && stored.is_none() && was_here && !mutant!(EmptiedArchiveTrusted) {
+        // Before the object of the node, with which the leader could offload again.
+        archive.put_node(NodeName::Emptied, object).await?;
+        nodes.insert(NodeName::Emptied);
     }
-    let absent: Vec<_> = replica.voters().difference(&nodes).copied().collect();
-    if absent.is_empty() { Ok(()) } else { Err(not_shared(archive, &absent)) }
+    if stored != Some(object) {
+        archive.put_node(NodeName::Node(id), object).await?;
+    }
+    if !was_here {
+        locations.archive = Some(archive.location().to_owned());
+        let data = shared.data.clone();
+        shared.world.blocking(move || locations.store(&data.world, &data.data_dir)).await?;
+    }
+    Ok(nodes)
 }
 
-/// Fails unless a majority of the voters has written to the archive. A node that is down must not stop the uploads of segments.
-pub(super) async fn require_majority(replica: &Replica, archive: &Archive) -> Result<(), ArchiveError> {
+fn own_object(replica: &Replica) -> NodeObject {
+    NodeObject { window_ms: replica.config().archive.window.as_millis().try_into().unwrap_or(u64::MAX) }
+}
+
+fn members(replica: &Replica) -> BTreeSet<NodeId> {
+    replica.inner.raft.metrics().borrow_watched().membership_config.nodes().map(|(id, _)| *id).collect()
+}
+
+/// The window of each member, also of one that is down; `None` if the archive does not have it.
+async fn windows_ms(replica: &Replica, archive: &Archive) -> Result<BTreeMap<NodeId, Option<u64>>, ArchiveError> {
+    let own_id = replica.config().node_id;
+    let mut windows = BTreeMap::from([(own_id, Some(own_object(replica).window_ms))]);
+    for id in members(replica).into_iter().filter(|id| *id != own_id) {
+        windows.insert(id, archive.node(id).await?.map(|node| node.window_ms));
+    }
+    Ok(windows)
+}
+
+/// The longest window of the members, in milliseconds; `None` if that of one member is unknown.
+pub(super) async fn longest_window_ms(replica: &Replica, archive: &Archive) -> Result<Option<u64>, ArchiveError> {
+    if mutant!(OwnWindowUsed) {
+        return Ok(Some(own_object(replica).window_ms));
+    }
+    Ok(windows_ms(replica, archive).await?.into_values().try_fold(0, |longest, ms| Some(ms?.max(longest))))
+}
+
+/// Fails unless the archive may get the only copy of entries: a majority of the voters has written to it, and it has kept that. A node
+/// that is down must not stop the uploads of segments.
+pub(super) async fn require_shared(replica: &Replica, archive: &Archive) -> Result<(), ArchiveError> {
     let (nodes, voters) = (archive.nodes().await?, replica.voters());
-    let absent: Vec<_> = voters.difference(&nodes).copied().collect();
-    if 2 * absent.len() < voters.len() { Ok(()) } else { Err(not_shared(archive, &absent)) }
+    if nodes.contains(&NodeName::Emptied) {
+        return Err(ArchiveError::Invalid("the archive has lost its objects".to_owned()));
+    }
+    let count = voters.len();
+    let absent = absent(voters, &nodes);
+    if 2 * absent.len() < count { Ok(()) } else { Err(not_shared(archive, &absent)) }
+}
+
+fn absent(ids: BTreeSet<NodeId>, nodes: &BTreeSet<NodeName>) -> Vec<NodeId> {
+    ids.into_iter().filter(|id| !nodes.contains(&NodeName::Node(*id))).collect()
+}
+
+fn emptied(archive: &Archive) -> String {
+    let (location, path) = (archive.location(), archive.path(Folder::Nodes, NodeName::Emptied));
+    format!(
+        "the archive at {location} has lost its objects, so no entries are offloaded; mount its file system, or accept the loss by \
+         deleting {location}/{path}"
+    )
 }
 
 fn not_shared(archive: &Archive, absent: &[NodeId]) -> ArchiveError {

@@ -10,14 +10,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::raft::AppendEntriesRequest;
+use tokio::time::Instant;
 
 use super::progress::Subject;
 use super::replay::{Replayer, no_base};
-use crate::archive::{Archive, ArchiveError, Base, LogObject, LogReader, Point};
+use super::source::{Next, Source};
+use crate::archive::{Archive, ArchiveError, Base, Folder, LogName, LogObject, LogReader, Point};
 use crate::config::Config;
 use crate::replica::checkpoint::rows;
 use crate::replica::handle::Replica;
 use crate::replica::hold::{self, HoldKind};
+use crate::replica::locations::Locations;
 use crate::replica::snapshot::backup::{Restore, RestoreError, begin_cluster};
 use crate::replica::snapshot::incoming;
 use crate::storage::{DataDir, StateDir, StoreError};
@@ -26,6 +29,8 @@ use crate::world::{World, spawn};
 
 /// A release waits this long for the next part of the archive, which may have been lost with the cluster.
 const CATCH_UP_TIME: Duration = Duration::from_secs(10);
+/// Names in one listing.
+const LISTED_MAX: usize = 10_000;
 
 /// The result of [`Replica::release`].
 #[derive(Debug)]
@@ -50,16 +55,24 @@ pub(crate) fn follow_archive(replica: &Replica) {
     let replica = replica.clone();
     spawn(async move {
         let shared = &replica.inner.shared;
-        shared.archive.restart_lag();
+        shared.archive.restart_lag(Instant::now());
         let mut ready = replica.inner.ready.subscribe();
         let follow = async {
+            let mut source = Source::new(shared);
             loop {
-                let result = catch_up(&replica).await;
+                let began = Instant::now();
+                let result = catch_up(&replica, &mut source).await;
                 shared.archive.report_result(Subject::Standby, "the standby cannot follow the archive", &result);
                 if result.is_ok() {
-                    shared.archive.restart_lag();
+                    shared.archive.restart_lag(began);
                 }
-                tokio::time::sleep(shared.config.archive.interval / 2).await;
+                if let Some(archive) = replica.archive() {
+                    source.report(&archive).await;
+                }
+                let is_asked = tokio::time::timeout(source.pause(), shared.archive.list_now.notified()).await.is_ok();
+                if is_asked || result.is_err() {
+                    source.require_listing();
+                }
             }
         };
         tokio::select! {
@@ -71,17 +84,17 @@ pub(crate) fn follow_archive(replica: &Replica) {
 }
 
 /// Applies all that the archive has.
-async fn catch_up(replica: &Replica) -> Result<(), ArchiveError> {
+async fn catch_up(replica: &Replica, source: &mut Source<'_>) -> Result<(), ArchiveError> {
     let shared = &replica.inner.shared;
     let options = &shared.config.archive;
-    let source = options.source.as_ref().ok_or_else(|| ArchiveError::Invalid("--standby-of is not set".to_owned()))?;
+    let store = options.source.as_ref().ok_or_else(|| ArchiveError::Invalid("--standby-of is not set".to_owned()))?;
     let archive = match replica.archive() {
         Some(archive) => archive,
-        None => Archive::select(source, options.source_cluster.as_deref()).await?,
+        None => Archive::select(store, options.source_cluster.as_deref()).await?,
     };
     loop {
         let has_state = shared.checkpoint().is_some();
-        let problem = match if has_state { apply_log(replica, &archive).await } else { Err(no_base()) } {
+        let problem = match if has_state { apply_new(replica, &archive, source).await } else { Err(no_base()) } {
             Err(problem) if !has_state || matches!(problem, ArchiveError::Damaged(_)) => problem,
             result => return result,
         };
@@ -132,14 +145,33 @@ async fn turn(replica: &Replica) -> tokio::sync::MutexGuard<'_, ()> {
     turn
 }
 
-async fn apply_log(replica: &Replica, archive: &Archive) -> Result<(), ArchiveError> {
+/// Applies the log objects that the heartbeat or a listing names.
+async fn apply_new(replica: &Replica, archive: &Archive, source: &mut Source<'_>) -> Result<(), ArchiveError> {
+    let shared = &replica.inner.shared;
+    loop {
+        let applied = *shared.applied.borrow();
+        shared.archive.advance(applied);
+        if let Next::Read(objects) = source.look(archive, applied).await? {
+            return apply_log(replica, LogReader::of(archive.clone(), applied, objects), source).await;
+        }
+        let mut objects = archive.list::<LogName>(Folder::Log, applied, LISTED_MAX).await?;
+        // An archive that was emptied, or a directory that is not mounted, must not look like that of an idle cluster.
+        if objects.is_empty() && archive.end().await?.is_none_or(|end| end.log_index != applied) {
+            return Err(ArchiveError::Damaged(format!("{} has no log at index {applied}", archive.location())));
+        }
+        let is_all = objects.len() < LISTED_MAX;
+        objects.retain(|(name, _)| applied < name.last);
+        apply_log(replica, LogReader::of(archive.clone(), applied, objects), source).await?;
+        if is_all {
+            return source.note_listed(archive, *shared.applied.borrow());
+        }
+    }
+}
+
+async fn apply_log(replica: &Replica, mut log: LogReader, source: &mut Source<'_>) -> Result<(), ArchiveError> {
     let shared = &replica.inner.shared;
     let mut applied = *shared.applied.borrow();
-    shared.archive.advance(applied);
-    let mut log = LogReader::after(archive.clone(), applied);
-    let mut is_idle = true;
     while let Some((name, object)) = log.next().await? {
-        is_idle = false;
         let object = shared.world.blocking(move || Ok(LogObject::decode(name, &object))).await??;
         let entries = object.entries_from(applied + 1).map(|(index, bytes)| {
             let payload =
@@ -166,13 +198,7 @@ async fn apply_log(replica: &Replica, archive: &Archive) -> Result<(), ArchiveEr
             return Err(ArchiveError::Local(problem));
         }
         shared.archive.advance(applied);
-    }
-    // An archive that was emptied, or a directory that is not mounted, must not look like that of an idle cluster.
-    if is_idle
-        && !archive.has_log_from(applied).await?
-        && archive.end().await?.is_none_or(|end| end.log_index != applied)
-    {
-        return Err(ArchiveError::Damaged(format!("{} has no log at index {applied}", archive.location())));
+        source.note_entries();
     }
     Ok(())
 }
@@ -222,6 +248,7 @@ impl Replica {
             Ok(Err(error)) => return Some(error.to_string()),
             Err(_) => return Some("the object store does not answer".to_owned()),
         };
+        self.inner.shared.archive.list_now.notify_one();
         while *applied.borrow_and_update() < end {
             if tokio::time::timeout(CATCH_UP_TIME, applied.changed()).await.is_err() {
                 return Some(format!("the archive has entries up to log index {end}"));
@@ -252,6 +279,7 @@ pub(crate) async fn promote(world: &World, config: &Config, data_dir: &DataDir) 
         is_held: false,
     };
     let (_directory, store) = StateDir::open(world, &data_dir.state_path(), config.engine)?;
+    Locations::new(config).store(world, data_dir).map_err(StoreError::Io)?;
     let restored = begin_cluster(world, data_dir, &*store, &restore, 0).await?;
     tracing::info!(cluster_id = restored.cluster_id, "the standby has become the first node of a new cluster");
     Ok(())

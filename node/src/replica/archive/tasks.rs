@@ -5,10 +5,12 @@ use std::time::Duration;
 use futures::FutureExt;
 
 use super::maintain::maintain;
+use super::ownership::Ownership;
+use super::progress::ArchiveStatus;
 use super::replay::{OnProgress, Replayer};
 use super::segments::sweep::sweep_segments;
 use super::sharing::watch_sharing;
-use super::upload::upload_log;
+use super::upload::Uploader;
 use crate::archive::{Archive, ArchiveError};
 use crate::replica::handle::Replica;
 use crate::replica::outcome::Leadership;
@@ -42,9 +44,7 @@ pub(crate) fn run_archive(replica: &Replica) {
                 (&Leadership::Leader { term }, Some(archive)) => tokio::select! {
                     biased;
                     () = changed => {}
-                    () = upload_log(shared, &archive).boxed() => {}
-                    () = maintain(shared, &archive, term).boxed() => {}
-                    () = sweep_segments(&replica, &archive).boxed() => {}
+                    () = lead(&replica, &archive, term).boxed() => {}
                     () = watch_sharing(&replica, &archive).boxed() => {}
                 },
                 (_, Some(archive)) => tokio::select! {
@@ -59,7 +59,52 @@ pub(crate) fn run_archive(replica: &Replica) {
     });
 }
 
+/// Does the work of the leader of `term`, until the future is dropped.
+async fn lead(replica: &Replica, archive: &Archive, term: u64) {
+    let ownership = Ownership::new(replica, archive, term);
+    let evidence = match Uploader::start(&ownership).await {
+        Ok(uploader) => tokio::select! {
+            biased;
+            evidence = ownership.keep().boxed() => evidence,
+            evidence = uploader.run().boxed() => evidence,
+            never = maintain(&ownership).boxed() => match never {},
+            never = sweep_segments(&ownership).boxed() => match never {},
+        },
+        Err(evidence) => evidence,
+    };
+    match ownership.stay_out(&evidence).await {}
+}
+
 impl Replica {
+    /// `None` if this node does not have, follow or need an archive. `has_segments`: its state has records of segments.
+    pub(in crate::replica) fn archive_status(&self, has_segments: bool) -> Option<ArchiveStatus> {
+        let shared = &self.inner.shared;
+        let (options, is_standby) = (&shared.config.archive, shared.hold.is_standby());
+        if is_standby || options.store.is_some() {
+            let mut status = shared.archive.status(is_standby);
+            status.problems.extend(options.source.as_ref().filter(|_| is_standby && has_segments).map(|source| {
+                format!(
+                    "this standby has no copy of the offloaded entries, so they are lost if {} is lost",
+                    source.location()
+                )
+            }));
+            return Some(status);
+        }
+        let problem = match (has_segments, &options.source) {
+            (true, _) => "streams have offloaded entries, but --archive is not set",
+            (false, Some(_)) => {
+                "this released standby has no archive, so no mistake can be undone; restart it with --archive"
+            }
+            (false, None) => return None,
+        };
+        Some(ArchiveStatus { problems: vec![problem.to_owned()], ..ArchiveStatus::default() })
+    }
+
+    /// The archive, if a leader of this cluster has found that it belongs to the cluster.
+    pub(crate) fn own_archive(&self) -> Option<Archive> {
+        self.archive().filter(|_| self.hold().is_none() && self.inner.shared.archive.index() != 0)
+    }
+
     /// The archive of this cluster, or the one that a standby follows. `None` if there is none, or the cluster has no id yet.
     pub fn archive(&self) -> Option<Archive> {
         let shared = &self.inner.shared;

@@ -9,23 +9,17 @@ use millstream_streams::{Proposal, mutant};
 use openraft::RaftLogReader;
 use tokio::time::Instant;
 
+use super::ownership::{Interruption, Ownership};
 use super::progress::Subject;
 use crate::archive::{Archive, ArchiveError, Folder, LogName, LogObject};
 use crate::replica::subsystems::Subsystems;
 use crate::types::LogPayload;
 
-/// Uploads the log until the future is dropped.
-pub(super) async fn upload_log(shared: &Subsystems, archive: &Archive) {
-    let mut uploader = Uploader { shared, archive, next: None, last: None, checked: Instant::now() };
-    loop {
-        let due = Instant::now() + shared.config.archive.interval;
-        let result = uploader.upload_applied().await;
-        shared.archive.report_result(Subject::Log, "the log cannot be archived", &result);
-        let _ = tokio::time::timeout_at(due, shared.archive.upload_now.notified()).await;
-    }
-}
+/// The objects at the end of the archive that are compared with the log, unless one of them has a command.
+const COMPARED_MAX: usize = 8;
 
-struct Uploader<'a> {
+pub(super) struct Uploader<'a> {
+    ownership: &'a Ownership<'a>,
     shared: &'a Subsystems,
     archive: &'a Archive,
     /// The first index that the archive lacks. `None` until the archive was listed.
@@ -36,8 +30,44 @@ struct Uploader<'a> {
     checked: Instant,
 }
 
-impl Uploader<'_> {
-    async fn upload_applied(&mut self) -> Result<(), ArchiveError> {
+impl<'a> Uploader<'a> {
+    /// Waits until the archive belongs to this leader. Fails with the evidence if it belongs to a copy of the cluster.
+    pub(super) async fn start(ownership: &'a Ownership<'a>) -> Result<Self, String> {
+        let (shared, archive) = (&*ownership.replica.inner.shared, ownership.archive);
+        let mut uploader = Self { ownership, shared, archive, next: None, last: None, checked: Instant::now() };
+        loop {
+            let result = uploader.next_index().await;
+            if uploader.report(result.map(drop))? {
+                return Ok(uploader);
+            }
+            tokio::time::sleep(shared.config.archive.interval).await;
+        }
+    }
+
+    /// Uploads the log. Returns the evidence when the archive belongs to a copy of the cluster.
+    pub(super) async fn run(mut self) -> String {
+        loop {
+            let due = Instant::now() + self.shared.config.archive.interval;
+            let result = self.upload_applied().await;
+            if let Err(evidence) = self.report(result) {
+                return evidence;
+            }
+            let _ = tokio::time::timeout_at(due, self.shared.archive.upload_now.notified()).await;
+        }
+    }
+
+    /// Returns whether an attempt has succeeded. Fails with the evidence of a conflict.
+    fn report(&self, result: Result<(), Interruption>) -> Result<bool, String> {
+        let result = match result {
+            Ok(()) => Ok(()),
+            Err(Interruption::Failed(error)) => Err(error),
+            Err(Interruption::Conflict(evidence)) => return Err(evidence),
+        };
+        self.shared.archive.report_result(Subject::Log, "the log cannot be archived", &result);
+        Ok(result.is_ok())
+    }
+
+    async fn upload_applied(&mut self) -> Result<(), Interruption> {
         let shared = self.shared;
         let mut next = self.next_index().await?;
         let (applied, digest, clock_ms, offset) = {
@@ -59,12 +89,13 @@ impl Uploader<'_> {
                 let last = object.proposals.iter().rev().find_map(|bytes| Proposal::decode(bytes).ok());
                 Ok(object.encode(offset.to_unix(last.map_or(clock_ms, |proposal| proposal.at_ms))))
             };
-            let (name, bytes) = shared.world.blocking(encode).await?;
+            let (name, bytes) = shared.world.blocking(encode).await.map_err(ArchiveError::local)?;
             let length = bytes.len() as u64;
             if mutant!(FailedUploadCounted) {
                 self.next = Some(name.last + 1);
             }
             self.archive.put(Folder::Log, name, bytes).await?;
+            self.ownership.announce(name, length).await;
             self.skip_to(next, first);
             next = name.last + 1;
             (self.next, self.last) = (Some(next), Some(name));
@@ -112,7 +143,7 @@ impl Uploader<'_> {
     }
 
     /// Where the upload continues. At the start of a term and from time to time, this lists the end of the archive.
-    async fn next_index(&mut self) -> Result<u64, ArchiveError> {
+    async fn next_index(&mut self) -> Result<u64, Interruption> {
         let shared = self.shared;
         if let Some(next) = self.next.filter(|_| self.checked.elapsed() < shared.config.archive.check_interval) {
             return Ok(next);
@@ -123,32 +154,36 @@ impl Uploader<'_> {
             0 => self.archive.bases().await?.complete.iter().rev().take(2).next_back().map(|it| it.id.point.log_index),
             index => Some(index),
         };
-        let newest = self.archive.list::<LogName>(Folder::Log, known.unwrap_or(0), usize::MAX).await?.pop();
-        let newest = newest.map(|(name, _)| name);
-        if let Some(name) = newest.filter(|name| Some(*name) != self.last) {
-            self.compare(name).await?;
+        let listed = self.archive.list::<LogName>(Folder::Log, known.unwrap_or(0), usize::MAX).await?;
+        let newest_first = || listed.iter().rev().map(|(name, _)| *name);
+        for name in newest_first().take(COMPARED_MAX) {
+            // Two copies can have the entry of a new leader at the same index, and that entry is empty.
+            if Some(name) == self.last || self.compare(name).await? {
+                break;
+            }
         }
-        let archived = newest.map(|name| name.last).max(known).filter(|_| !mutant!(NewLeaderSkipsLog));
+        if self.next.is_none() {
+            self.ownership.acquire().await?;
+        }
+        let archived = newest_first().next().map(|name| name.last).max(known).filter(|_| !mutant!(NewLeaderSkipsLog));
         let next = *self.next.get_or_insert(archived.map_or(applied, |index| index + 1));
         shared.archive.advance(archived.unwrap_or(0));
         self.checked = Instant::now();
         Ok(next)
     }
 
-    /// Fails if an object has other entries than the log of this leader, which has all committed ones.
-    async fn compare(&self, name: LogName) -> Result<(), ArchiveError> {
+    /// Fails if an object has other entries than the log of this leader, which has all committed ones. Returns whether it has a command.
+    async fn compare(&self, name: LogName) -> Result<bool, Interruption> {
         // Damage is no sign of another cluster, and must not stop the uploads.
-        let Ok(object) = LogObject::decode(name, &self.archive.get(Folder::Log, name).await?) else { return Ok(()) };
+        let Ok(object) = LogObject::decode(name, &self.archive.get(Folder::Log, name).await?) else { return Ok(false) };
         let first = name.first.max(self.shared.log.first_index());
         let own = self.read(first, name.last).await?;
         let is_equal = object.entries_from(first).zip(&own).all(|((_, archived), own)| archived == own);
-        if is_equal && name.last <= self.shared.log.last_index() {
-            return Ok(());
+        if is_equal && name.last <= self.shared.log.last_index() || mutant!(CopyNotNoticed) {
+            return Ok(object.proposals.iter().any(|proposal| !proposal.is_empty()));
         }
-        Err(ArchiveError::Invalid(format!(
-            "{} is not of this cluster's log, so a copy of its data directories has written to the same archive; give this \
-             cluster another --archive",
-            self.archive.path(Folder::Log, name)
-        )))
+        // The object may also be that of the next leader of this cluster.
+        self.ownership.confirm().await?;
+        Err(Interruption::Conflict(format!("{} is not of this cluster's log", self.archive.path(Folder::Log, name))))
     }
 }

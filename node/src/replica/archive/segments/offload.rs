@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use futures::{FutureExt, StreamExt};
-use millstream_streams::{
-    BlockError, Offload, OffloadOptions, OffloadTask, Refusal, SegmentId, SegmentPlan, SegmentRef,
-};
+use futures::{FutureExt, StreamExt, TryFutureExt};
+use millstream_streams::{Offload, OffloadOptions, OffloadTask, Refusal, SegmentId, SegmentPlan, SegmentRef, mutant};
 
-use crate::archive::{ArchiveError, Folder, encode_segment};
+use super::repair::{encode_local, verify_or_upload};
+use crate::archive::{Archive, ArchiveError, Folder};
 use crate::replica::archive::progress::Subject;
-use crate::replica::archive::sharing::require_majority;
-use crate::replica::checkpoint::blocks::Bypass;
+use crate::replica::archive::sharing::require_shared;
 use crate::replica::handle::Replica;
 use crate::world::spawn;
 
@@ -19,7 +17,9 @@ const CONCURRENT_TASKS: usize = 4;
 /// A loaded segment stays local for this long.
 const LOADED_MS: u64 = 5_000;
 /// The time for an upload and the commit of its record.
-const UPLOAD_TIME: Duration = Duration::from_secs(600);
+pub(super) const UPLOAD_TIME: Duration = Duration::from_secs(600);
+/// The bits of the random number in the name of a segment that are those of the id of its writer.
+pub(super) const WRITER_BITS: u64 = u64::MAX << 48;
 /// The longest pause after failures, in intervals of the archive.
 const BACKOFF_MAX: u32 = 16;
 
@@ -41,9 +41,10 @@ pub(crate) fn offload_segments(replica: &Replica) {
 
 async fn run(replica: &Replica) {
     let mut intervals = 1;
+    let mut has_found_segments = false;
     loop {
         tokio::time::sleep(intervals * replica.config().archive.interval).await;
-        let (has_progressed, result) = round(replica).await;
+        let (has_progressed, result) = round(replica, &mut has_found_segments).await;
         replica.inner.shared.archive.report_result(Subject::Offload, "old entries cannot be moved", &result);
         intervals = match result {
             _ if has_progressed => 0,
@@ -58,21 +59,17 @@ fn is_responsible(replica: &Replica) -> bool {
 }
 
 /// Returns whether a task has taken effect, and the first error.
-async fn round(replica: &Replica) -> (bool, Result<(), ArchiveError>) {
+async fn round(replica: &Replica, has_found_segments: &mut bool) -> (bool, Result<(), ArchiveError>) {
     let mut tasks = match plan(replica).await {
         Ok(tasks) => tasks,
         Err(error) => return (false, Err(error)),
     };
-    // In each round, because a directory looks the same after its file system was unmounted.
-    let is_upload = |task: &OffloadTask| matches!(task, OffloadTask::Upload(_));
-    let mut first = match replica.archive().filter(|_| tasks.iter().any(is_upload)) {
-        Some(archive) => require_majority(replica, &archive).await,
-        None => Ok(()),
-    };
-    tasks.retain(|task| first.is_ok() || !is_upload(task));
+    let is_load = |task: &OffloadTask| matches!(task, OffloadTask::Load(_));
+    let mut first = if tasks.iter().all(is_load) { Ok(()) } else { check_archive(replica, has_found_segments).await };
+    tasks.retain(|task| first.is_ok() || is_load(task));
     let run = |task| match task {
         OffloadTask::Upload(plan) => upload(replica, plan).boxed(),
-        OffloadTask::Evict(segment) => propose(replica, Offload::Evict(segment)).boxed(),
+        OffloadTask::Evict(segment) => evict(replica, segment).boxed(),
         OffloadTask::Load(segment) => load(replica, segment).boxed(),
     };
     let mut results = futures::stream::iter(tasks).map(run).buffered(CONCURRENT_TASKS);
@@ -92,6 +89,25 @@ async fn round(replica: &Replica) -> (bool, Result<(), ArchiveError>) {
     (has_progressed, first)
 }
 
+fn archive(replica: &Replica) -> Result<Archive, ArchiveError> {
+    replica.archive().ok_or_else(|| ArchiveError::Invalid("--archive is not set".to_owned()))
+}
+
+/// Fails if no entries may leave the nodes.
+async fn check_archive(replica: &Replica, has_found_segments: &mut bool) -> Result<(), ArchiveError> {
+    let archive = archive(replica)?;
+    require_shared(replica, &archive).await?;
+    // Only after a start, because this reads a whole directory. It is for a node that does not remember the location.
+    if !*has_found_segments
+        && replica.with_state(|state| state.segments().next().is_some())
+        && archive.list::<SegmentId>(Folder::Segments, 0, 1).await?.is_empty()
+    {
+        return Err(ArchiveError::Invalid(format!("{} has none of the segments of this cluster", archive.location())));
+    }
+    *has_found_segments = true;
+    Ok(())
+}
+
 async fn plan(replica: &Replica) -> Result<Vec<OffloadTask>, ArchiveError> {
     if !is_responsible(replica) || replica.with_state(|state| state.offload_infos().next().is_none()) {
         return Ok(Vec::new());
@@ -101,7 +117,7 @@ async fn plan(replica: &Replica) -> Result<Vec<OffloadTask>, ArchiveError> {
     let (copy, now_ms) = (replica.with_state(|state| state.trial(0, 0)), replica.stamp_ms());
     let mut tasks =
         replica.inner.shared.world.blocking(move || Ok(copy.state().plan_offloads(now_ms, options))).await?;
-    // Evictions also work while the store is down.
+    // Evictions free space, and usually need no upload.
     tasks.sort_by_key(|task| !matches!(task, OffloadTask::Evict(_)));
     Ok(tasks)
 }
@@ -118,22 +134,15 @@ async fn propose(replica: &Replica, command: Offload) -> Result<bool, ArchiveErr
 
 async fn upload(replica: &Replica, plan: SegmentPlan) -> Result<bool, ArchiveError> {
     let shared = &replica.inner.shared;
-    let archive = replica.archive().ok_or_else(|| ArchiveError::Invalid("--archive is not set".to_owned()))?;
-    // The uploader of the log finds out whether the archive is that of this cluster.
-    if shared.archive.index() == 0 {
-        return Ok(false);
-    }
+    let archive = archive(replica)?;
+    let Some(writer) = shared.archive.writer() else { return Ok(false) };
     let time = UPLOAD_TIME.min(shared.config.archive.window);
-    let id =
-        SegmentId { deadline_ms: replica.stamp_ms().saturating_add(time.as_millis() as u64), random: replica.random() };
+    let random = writer & WRITER_BITS | replica.random() & !WRITER_BITS;
+    let id = SegmentId { deadline_ms: replica.stamp_ms().saturating_add(time.as_millis() as u64), random };
     let record = Offload::Record(plan.stream, plan.range, id);
-    let stored = shared.blocks.clone();
-    let encode = move || Ok(plan.read(&Bypass(&stored)).map(|blocks| encode_segment(id, &blocks)));
-    let bytes = match shared.world.blocking(encode).await? {
-        Err(BlockError::Missing { .. }) => return Ok(false),
-        bytes => bytes.map_err(ArchiveError::local)?,
-    };
-    let uploaded = archive.put_segment(id, bytes).await;
+    let Some(bytes) = encode_local(replica, plan, id).await? else { return Ok(false) };
+    // Again after the upload, because a directory also accepts it after its file system was unmounted.
+    let uploaded = archive.put_segment(id, bytes).and_then(|()| require_shared(replica, &archive)).await;
     if uploaded.is_ok() && propose(replica, record).await? {
         replica.mark("offload_uploaded");
         return Ok(true);
@@ -141,6 +150,19 @@ async fn upload(replica: &Replica, plan: SegmentPlan) -> Result<bool, ArchiveErr
     // It can never get a record. If this request fails, the sweep deletes it.
     let _ = archive.delete(Folder::Segments, &[id]).await;
     uploaded.map(|()| false)
+}
+
+/// The local blocks may have become the only copy since the segment was loaded.
+async fn evict(replica: &Replica, segment: SegmentRef) -> Result<bool, ArchiveError> {
+    let archive = archive(replica)?;
+    if replica.inner.shared.archive.writer().is_none() {
+        return Ok(false);
+    }
+    if !mutant!(MissingSegmentEvicted) {
+        verify_or_upload(replica, &archive, segment).await?;
+    }
+    require_shared(replica, &archive).await?;
+    propose(replica, Offload::Evict(segment)).await
 }
 
 async fn load(replica: &Replica, segment: SegmentRef) -> Result<bool, ArchiveError> {

@@ -87,7 +87,9 @@ impl Replica {
         let fetched = tokio::time::timeout(SEGMENT_WAIT, fetching).await.map_err(late)?;
         fetched.map_err(|error| match (error, self.with_state(|state| state.last_in_segment(segment))) {
             (ArchiveError::Damaged(problem), Some(last)) => {
-                ArchiveError::Damaged(format!("the entries from {first} to {last} cannot be read: {problem}"))
+                let problem = format!("the entries from {first} to {last} cannot be read: {problem}");
+                self.inner.shared.archive.note_unreadable(segment, &problem);
+                ArchiveError::Damaged(problem)
             }
             (error, _) => error,
         })

@@ -2,15 +2,20 @@
 //!
 //! A segment without a record gets a tombstone once its deadline has passed, because no later state can have one. It is deleted when
 //! the tombstone is older than the window and than every base. Both facts stay true, so a replaced leader deletes nothing wrong.
+//! That holds only for the states of one cluster, so both steps need the proof that no copy of the cluster uses the archive.
 //!
-//! A record without a segment is reported, unless the segment can be copied from the cluster that this one was restored from.
+//! A record without a segment is reported, unless this node or the archive of an earlier cluster has a copy.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 
 use futures::{StreamExt, TryStreamExt};
-use millstream_streams::{FireTimers, SegmentId, Timer, mutant};
+use millstream_streams::{FireTimers, SegmentId, SegmentRef, Timer, mutant};
 
-use crate::archive::{Archive, ArchiveError, Folder, Tombstone, decode_segment, find_segment, seal};
+use super::offload::{UPLOAD_TIME, WRITER_BITS};
+use super::repair::find_copy;
+use crate::archive::{Archive, ArchiveError, Folder, Tombstone, seal};
+use crate::replica::archive::ownership::Ownership;
 use crate::replica::archive::progress::Subject;
 use crate::replica::handle::Replica;
 
@@ -21,7 +26,7 @@ const LOST_MAX: usize = 100;
 
 /// The records of an applied state.
 struct Records {
-    ids: BTreeSet<SegmentId>,
+    segments: BTreeMap<SegmentId, SegmentRef>,
     log_index: u64,
     clock_ms: u64,
 }
@@ -30,48 +35,81 @@ impl Records {
     async fn read(replica: &Replica) -> Result<Self, ArchiveError> {
         let (copy, log_index, clock_ms) =
             replica.with_state(|state| (state.trial(0, 0), state.applied_index(), state.clock_ms()));
-        let collect = move || Ok(copy.state().segments().map(|segment| segment.id).collect());
-        Ok(Self { ids: replica.inner.shared.world.blocking(collect).await?, log_index, clock_ms })
+        let collect = move || Ok(copy.state().segments().map(|segment| (segment.id, segment)).collect());
+        Ok(Self { segments: replica.inner.shared.world.blocking(collect).await?, log_index, clock_ms })
     }
 }
 
 /// Runs on the leader until the future is dropped.
-pub(crate) async fn sweep_segments(replica: &Replica, archive: &Archive) {
-    let shared = &replica.inner.shared;
+pub(in crate::replica::archive) async fn sweep_segments(ownership: &Ownership<'_>) -> Infallible {
+    let shared = &ownership.replica.inner.shared;
     let options = &shared.config.archive;
-    // The uploader of the log finds out whether the archive is that of this cluster.
-    while shared.archive.index() == 0 {
-        tokio::time::sleep(options.interval).await;
-    }
+    let began_ms = ownership.replica.stamp_ms();
     let mut backoff = options.interval;
     loop {
-        let result = round(replica, archive).await;
+        let asked = shared.archive.checks_asked();
+        let result = round(ownership, began_ms).await;
         shared.archive.report_result(Subject::Segments, "the check of the segments has failed", &result);
-        let is_unavailable = matches!(result, Err(ArchiveError::Unavailable(_)));
-        backoff = if is_unavailable { options.maintenance_interval().min(2 * backoff) } else { options.interval };
-        tokio::time::sleep(if is_unavailable { backoff } else { options.maintenance_interval() }).await;
+        backoff = if result.is_err() { options.maintenance_interval().min(2 * backoff) } else { options.interval };
+        let _ =
+            tokio::time::timeout(if result.is_err() { backoff } else { options.maintenance_interval() }, asked).await;
     }
 }
 
-async fn round(replica: &Replica, archive: &Archive) -> Result<(), ArchiveError> {
-    // In this order, so that the segment of each record was uploaded before the listing.
+/// `began_ms` is the state's clock at the start of the term.
+async fn round(ownership: &Ownership<'_>, began_ms: u64) -> Result<(), ArchiveError> {
+    let Ownership { replica, archive, .. } = *ownership;
+    // In this order, so that each tombstone is older than the records, and the segment of each record is older than the listing.
+    let listed = archive.list::<Tombstone>(Folder::Tombstones, 0, usize::MAX).await?;
+    ownership.confirm().await?;
     let records = Records::read(replica).await?;
     let stored = archive.segments().await?;
-    let collected = collect_garbage(replica, archive, &records, &stored).await;
-    copy_missing(replica, archive, records.ids.difference(&stored).copied().collect()).await.and(collected)
+    let (foreign, tombstones): (Vec<_>, _) =
+        listed.into_iter().map(|(tombstone, _)| tombstone).partition(|it| records.segments.contains_key(&it.segment));
+    let collect = async {
+        notice_copy(ownership, began_ms, &foreign, &stored).await?;
+        collect_garbage(ownership, &records, &stored, tombstones).await
+    };
+    let collected = collect.await;
+    let missing = records.segments.into_values().filter(|segment| !stored.contains(&segment.id));
+    copy_missing(replica, archive, missing.collect()).await.and(collected)
+}
+
+/// Looks for the objects of a copy that runs version 0.4.0, which writes no heartbeat. `foreign` are tombstones of recorded segments.
+async fn notice_copy(
+    ownership: &Ownership<'_>,
+    began_ms: u64,
+    foreign: &[Tombstone],
+    stored: &BTreeSet<SegmentId>,
+) -> Result<(), ArchiveError> {
+    let Ownership { replica, archive, .. } = *ownership;
+    let writer = replica.inner.shared.archive.writer().unwrap_or(0);
+    // The uploads of earlier leaders have earlier deadlines.
+    let first = SegmentId { deadline_ms: began_ms.saturating_add(2 * UPLOAD_TIME.as_millis() as u64), random: 0 };
+    if let Some(id) = stored.range(first..).find(|id| (id.random ^ writer) & WRITER_BITS != 0) {
+        ownership.note_copy(format!("it has uploaded {}", archive.path(Folder::Segments, id))).await;
+    }
+    if let Some(Tombstone { segment, .. }) = foreign.first() {
+        ownership.note_copy(format!("it intends to delete {}", archive.path(Folder::Segments, segment))).await;
+    }
+    // The copy then writes new tombstones, and waits for another window.
+    archive.delete(Folder::Tombstones, foreign).await
 }
 
 async fn collect_garbage(
-    replica: &Replica,
-    archive: &Archive,
+    ownership: &Ownership<'_>,
     records: &Records,
     stored: &BTreeSet<SegmentId>,
+    mut tombstones: Vec<Tombstone>,
 ) -> Result<(), ArchiveError> {
+    let Ownership { replica, archive, .. } = *ownership;
+    if !ownership.is_alone().await? {
+        return Ok(());
+    }
     let now_ms = replica.stamp_ms();
-    let listed = archive.list::<Tombstone>(Folder::Tombstones, 0, usize::MAX).await?;
-    let mut tombstones: Vec<_> = listed.into_iter().map(|(tombstone, _)| tombstone).collect();
-    let known: BTreeSet<_> = tombstones.iter().map(|tombstone| tombstone.segment).collect();
-    let unrecorded = stored.difference(&records.ids).filter(|id| !known.contains(id));
+    // A tombstone from a start with a wrong clock can lie in the future.
+    let known: BTreeSet<_> = tombstones.iter().filter(|it| it.clock_ms <= now_ms).map(|it| it.segment).collect();
+    let unrecorded = stored.iter().filter(|id| !records.segments.contains_key(id) && !known.contains(id));
     let (garbage, undecided): (Vec<SegmentId>, Vec<_>) = unrecorded.partition(|id| id.deadline_ms < records.clock_ms);
     if undecided.iter().any(|id| id.deadline_ms < now_ms) {
         // The clock of an idle state only advances with a command. The next round repeats this if it fails.
@@ -87,27 +125,28 @@ async fn collect_garbage(
     }
 
     let oldest_base = archive.bases().await?.complete.first().map(|base| base.id.point.log_index);
-    let window_ms = replica.config().archive.window.as_millis();
+    let start_ms = ownership.window_start_ms().await?;
     tombstones.retain(|it| {
-        let has_expired = Some(it.log_index) <= oldest_base && window_ms <= now_ms.saturating_sub(it.clock_ms).into();
-        (has_expired || mutant!(SegmentDeletedWithinWindow)) && !records.ids.contains(&it.segment)
+        Some(it.log_index) <= oldest_base && Some(it.clock_ms) <= start_ms || mutant!(SegmentDeletedWithinWindow)
     });
-    archive.delete(Folder::Segments, &tombstones.iter().map(|it| it.segment).collect::<Vec<_>>()).await?;
-    tombstones.iter().for_each(|_| replica.mark("offload_deleted"));
-    archive.delete(Folder::Tombstones, &tombstones).await
+    if ownership.delete(Folder::Segments, &tombstones.iter().map(|it| it.segment).collect::<Vec<_>>()).await? {
+        tombstones.iter().for_each(|_| replica.mark("offload_deleted"));
+        archive.delete(Folder::Tombstones, &tombstones).await?;
+    }
+    Ok(())
 }
 
-async fn copy_missing(replica: &Replica, archive: &Archive, missing: Vec<SegmentId>) -> Result<(), ArchiveError> {
+async fn copy_missing(replica: &Replica, archive: &Archive, missing: Vec<SegmentRef>) -> Result<(), ArchiveError> {
     let mut left = missing.len();
     let mut lost = Vec::new();
-    let mut copies = futures::stream::iter(missing).map(|id| copy(replica, archive, id)).buffered(CONCURRENT_WRITES);
+    let mut copies = futures::stream::iter(missing).map(|it| copy(replica, archive, it)).buffered(CONCURRENT_WRITES);
     while lost.len() < LOST_MAX
         && let Some(copied) = copies.next().await
     {
         match copied {
             Ok(()) => {
                 left -= 1;
-                let problem = format!("{left} segments are still to be copied from the archive of the old cluster");
+                let problem = format!("{left} segments are still to be copied into the archive");
                 replica.inner.shared.archive.report(Subject::Segments, Some(problem));
             }
             Err(ArchiveError::Damaged(problem)) => lost.push(problem),
@@ -119,10 +158,8 @@ async fn copy_missing(replica: &Replica, archive: &Archive, missing: Vec<Segment
     Err(ArchiveError::Damaged(format!("the archive lacks {left} of them; {first}")))
 }
 
-async fn copy(replica: &Replica, archive: &Archive, id: SegmentId) -> Result<(), ArchiveError> {
-    let object = find_segment(Some(archive), &replica.config().archive.segment_sources(), id).await?;
-    let verify = move || Ok(decode_segment(&object).map(|_| object.bytes));
-    let bytes = replica.inner.shared.world.blocking(verify).await??;
+async fn copy(replica: &Replica, archive: &Archive, segment: SegmentRef) -> Result<(), ArchiveError> {
+    let (id, bytes) = (segment.id, find_copy(replica, archive, segment).await?);
     // The next round would take any object of this name for a good copy. A deletion could arrive after a later copy.
     while let Err(error) = archive.put_segment(id, bytes.clone()).await {
         let problem = format!("the segment {id} cannot be copied: {error}");

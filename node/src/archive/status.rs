@@ -1,0 +1,150 @@
+//! The small objects that say who uses the archive. Unlike all others, they are replaced. They are JSON, and fields may be added.
+
+use std::collections::BTreeSet;
+use std::fmt::{self, Display};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::error::ArchiveError;
+use super::names::{Folder, LogName, Name};
+use super::store::Archive;
+use super::uptime::Uptime;
+
+const HEARTBEAT: &str = "heartbeat";
+const CONFLICT: &str = "conflict";
+const EMPTIED: &str = "emptied";
+
+/// A leader in one term, at the time of one write.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Writer {
+    /// A random number, because a copy of the cluster has the same node ids and terms.
+    pub(crate) id: u64,
+    /// Its address for clients, for messages.
+    pub(crate) address: String,
+    /// The cluster's time, in milliseconds since the Unix epoch.
+    pub(crate) unix_ms: u64,
+}
+
+/// The sign of life of the leader that writes to the archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Heartbeat {
+    pub(crate) writer: Writer,
+    /// The id of the last other writer whose heartbeat this one has replaced.
+    pub(crate) replaces: Option<u64>,
+    /// The writer uploads nothing yet, because the one before it may still be running.
+    pub(crate) is_waiting: bool,
+    /// The writer has nothing to upload. Otherwise a log object or a heartbeat follows within seconds.
+    pub(crate) is_idle: bool,
+    /// The archive has lacked applied entries for too long.
+    pub(crate) is_behind: bool,
+    /// The last index in the archive.
+    pub(crate) log_index: u64,
+    /// If this is set, a heartbeat follows the next log object, so a reader needs no listing. It has the names and sizes of the writer's
+    /// last log objects, in order.
+    pub(crate) newest: Option<Vec<(LogName, u64)>>,
+    pub(crate) uptime: Uptime,
+}
+
+/// What a node says about itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NodeObject {
+    /// Its `--archive-window`, in milliseconds.
+    pub(crate) window_ms: u64,
+}
+
+/// An object in the folder of the nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum NodeName {
+    /// The node with this id has written to the archive.
+    Node(u64),
+    /// A node has not found what it had written to this location. Only an operator deletes this object.
+    Emptied,
+}
+
+impl Display for NodeName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Node(id) => write!(f, "{id:020}"),
+            Self::Emptied => f.write_str(EMPTIED),
+        }
+    }
+}
+
+impl Name for NodeName {
+    fn from_numbers(numbers: &[u64]) -> Option<Self> {
+        let &[id] = numbers else { return None };
+        Some(Self::Node(id))
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        Some(text.parse().map_or(Self::Emptied, Self::Node)).filter(|name| name.to_string() == text)
+    }
+}
+
+impl Archive {
+    /// `None` if there is no readable one. Version 0.4.0 writes none.
+    pub(crate) async fn heartbeat(&self) -> Result<Option<Heartbeat>, ArchiveError> {
+        self.get_json(Folder::Status, HEARTBEAT).await
+    }
+
+    pub(crate) async fn put_heartbeat(&self, heartbeat: &Heartbeat) -> Result<(), ArchiveError> {
+        self.put_json(Folder::Status, HEARTBEAT, heartbeat).await
+    }
+
+    /// The leader of a second cluster with this id. It does not upload, but may need the objects.
+    pub(crate) async fn conflict(&self) -> Result<Option<Writer>, ArchiveError> {
+        self.get_json(Folder::Status, CONFLICT).await
+    }
+
+    pub(crate) async fn put_conflict(&self, writer: &Writer) -> Result<(), ArchiveError> {
+        self.put_json(Folder::Status, CONFLICT, writer).await
+    }
+
+    /// This is a write, because the store may not permit deletions.
+    pub(crate) async fn end_conflict(&self) -> Result<(), ArchiveError> {
+        self.put_json(Folder::Status, CONFLICT, &()).await
+    }
+
+    pub(crate) async fn nodes(&self) -> Result<BTreeSet<NodeName>, ArchiveError> {
+        Ok(self.list(Folder::Nodes, 0, usize::MAX).await?.into_iter().map(|(name, _)| name).collect())
+    }
+
+    /// `None` also for a node of version 0.4.0, whose object has only its id.
+    pub(crate) async fn node(&self, id: u64) -> Result<Option<NodeObject>, ArchiveError> {
+        self.get_json(Folder::Nodes, NodeName::Node(id)).await
+    }
+
+    pub(crate) async fn put_node(&self, name: NodeName, node: NodeObject) -> Result<(), ArchiveError> {
+        self.put_json(Folder::Nodes, name, &node).await
+    }
+
+    async fn get_json<T: DeserializeOwned>(
+        &self,
+        folder: Folder,
+        name: impl Display,
+    ) -> Result<Option<T>, ArchiveError> {
+        Ok(self.find(folder, name).await?.and_then(|object| serde_json::from_slice(&object.bytes).ok()))
+    }
+
+    async fn put_json(&self, folder: Folder, name: impl Display, value: &impl Serialize) -> Result<(), ArchiveError> {
+        let text = serde_json::to_string(value).map_err(ArchiveError::local)? + "\n";
+        self.put(folder, name, text.into()).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_objects_of_version_0_5_stay_readable() {
+        let text = r#"{"writer":{"id":1,"address":"a:1","unix_ms":2},"replaces":3,"is_waiting":false,"is_idle":true,
+            "is_behind":false,"log_index":5,"newest":[[{"last":5,"first":4,"unix_ms":6,"checksum":7},8]],
+            "uptime":{"clock_ms":90,"pauses":[[20,80]]}}"#;
+        let heartbeat: Heartbeat = serde_json::from_str(text).expect("a heartbeat");
+        assert_eq!(heartbeat.uptime.window_start_ms(15), 15);
+        assert_eq!(serde_json::to_string(&heartbeat).expect("text"), text.replace([' ', '\n'], ""));
+        assert_eq!(serde_json::from_str(r#"{"window_ms":9}"#).ok(), Some(NodeObject { window_ms: 9 }));
+    }
+}
