@@ -1,6 +1,25 @@
 //! A standby follows the archive, and becomes a cluster.
 
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use millstream_node::archive::Until;
+use millstream_objects::{Error, Listed, ObjectStore};
+
+use super::offload::start_with;
+use super::restore::restore;
 use super::*;
+
+fn start_standby(source: Arc<dyn ObjectStore>) -> Cluster {
+    let mut standby = Cluster::prepare(1, |config| {
+        with_short_intervals(config);
+        config.archive.check_interval = Duration::from_secs(300);
+        config.archive.source = Some(source.clone());
+    });
+    standby.boot(1).expect("it starts");
+    standby
+}
 
 fn wait_for_length(standby: &Cluster, length: u64) {
     standby.eventually("the entries", || (ask(standby, "XLEN s") == format!(":{length}")).then_some(()));
@@ -43,4 +62,136 @@ fn a_standby_follows_across_a_restart_and_a_gap_and_becomes_a_cluster() {
     assert_ne!(standby.status(1).cluster_id, old_id);
     assert_eq!(["XADD s 5 f v", "XLEN s", "XACK s g 1"].map(|it| ask(&standby, it)), [r#""5-0""#, ":5", ":1"]);
     wait_until_restorable(&standby);
+}
+
+#[test]
+fn a_standby_reports_a_source_that_is_silent_or_has_a_successor() {
+    let (mut source, store) = start(1);
+    write(&source, &["XADD s 1 f v"]);
+    let mut standby = start_standby(store.clone());
+    wait_for_length(&standby, 1);
+    let is_stale = |standby: &Cluster| standby.status(1).archive.expect("a status").is_source_stale;
+    source.stop(1);
+    wait_for_problem(&standby, "no sign of life");
+    assert_eq!(is_stale(&standby), Some(true));
+    source.boot(1).expect("it starts");
+    standby.eventually("a sign of life", || (is_stale(&standby) == Some(false)).then_some(()));
+
+    // A restart does not begin the wait again, which would now take longer than this test may.
+    source.stop(1);
+    standby.stop(1);
+    standby.configs.get_mut(&1).expect("a node").archive.interval = Duration::from_millis(500);
+    standby.set_wall_clock(1, 3_600_000);
+    let mut successor = Cluster::prepare(1, with_archive(&store));
+    let id = restore(store, Until::End, &successor, false).expect("restored").cluster_id;
+    successor.boot(1).expect("it starts");
+    wait_until_restorable(&successor);
+    standby.boot(1).expect("it starts");
+    wait_for_problem(&standby, "no sign of life");
+    wait_for_problem(&standby, &format!("--source-cluster {id}"));
+}
+
+#[test]
+fn a_standby_reports_that_it_lacks_the_offloaded_entries() {
+    let (_source, store) = start_with(1, |_| {});
+    wait_for_problem(&start_standby(store), "has no copy of the offloaded entries");
+}
+
+#[test]
+fn only_a_released_standby_starts_with_its_own_data_and_it_asks_for_an_archive() {
+    let (mut source, store) = start(1);
+    write(&source, &["XADD s 1 f v"]);
+    let mut standby = start_standby(store.clone());
+    wait_for_length(&standby, 1);
+    source.stop(1);
+    call(&standby, pb::ReleaseRequest {}).expect("released");
+    for is_of_version_0_4 in [false, false, true] {
+        standby.kill(1);
+        if is_of_version_0_4 {
+            std::fs::remove_file(standby.data_dir(1).join("state/ARCHIVE")).expect("removed");
+        }
+        standby.boot(1).expect("it starts");
+        wait_for_problem(&standby, "restart it with --archive");
+    }
+
+    let restored = Cluster::prepare(1, with_resp);
+    restore(store.clone(), Until::End, &restored, false).expect("restored");
+    let mut without_archive = Cluster::start(1, with_resp);
+    without_archive.stop(1);
+    for mut cluster in [source, restored, without_archive] {
+        cluster.configs.get_mut(&1).expect("a node").archive.source = Some(store.clone());
+        let error = cluster.boot(1).expect_err("refused").to_string();
+        assert!(error.contains("never was a standby of memory"), "{error}");
+        cluster.configs.get_mut(&1).expect("a node").archive.source = None;
+        cluster.boot(1).expect("nothing was changed");
+        cluster.leader();
+        write(&cluster, &["XADD s * f v"]);
+    }
+}
+
+/// Counts the reads of the heartbeat, and the listings of the log.
+#[derive(Debug, Default)]
+struct Counting {
+    store: Arc<MemoryStore>,
+    is_directory: bool,
+    looks: AtomicU64,
+    listings: AtomicU64,
+}
+
+#[async_trait::async_trait]
+impl ObjectStore for Counting {
+    fn location(&self) -> &str {
+        self.store.location()
+    }
+
+    fn reads_whole_folder(&self) -> bool {
+        self.is_directory
+    }
+
+    async fn put(&self, path: &str, content: Bytes) -> Result<(), Error> {
+        self.store.put(path, content).await
+    }
+
+    async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes, Error> {
+        self.looks.fetch_add(path.ends_with("/heartbeat").into(), Ordering::Relaxed);
+        self.store.get(path, range).await
+    }
+
+    async fn list(&self, folder: &str, after: &str, limit: usize) -> Result<Vec<Listed>, Error> {
+        self.listings.fetch_add(folder.ends_with("/log").into(), Ordering::Relaxed);
+        self.store.list(folder, after, limit).await
+    }
+
+    async fn delete(&self, path: &str) -> Result<(), Error> {
+        self.store.delete(path).await
+    }
+}
+
+#[test]
+fn a_standby_lists_neither_the_log_of_an_idle_cluster_nor_a_directory() {
+    for is_directory in [false, true] {
+        let store = Arc::<MemoryStore>::default();
+        let counting = || Arc::new(Counting { store: store.clone(), is_directory, ..Counting::default() });
+        let source = Cluster::start(1, |config| {
+            with_short_intervals(config);
+            config.archive.store = Some(counting());
+        });
+        let counts = counting();
+        let standby = start_standby(counts.clone());
+        let mut length = 0;
+        let mut append = || {
+            write(&source, &["XADD s * f v"]);
+            length += 1;
+            wait_for_length(&standby, length);
+        };
+        append();
+        standby.eventually("20 looks without a listing", || {
+            let (looks, listings) = (counts.looks.load(Ordering::Relaxed), counts.listings.load(Ordering::Relaxed));
+            while counts.looks.load(Ordering::Relaxed) < looks + 20 {
+                if is_directory { append() } else { std::thread::sleep(Duration::from_millis(20)) }
+            }
+            (listings == counts.listings.load(Ordering::Relaxed)).then_some(())
+        });
+        append();
+    }
 }

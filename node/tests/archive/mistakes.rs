@@ -1,0 +1,180 @@
+//! Mistakes of operators must delete nothing, and must be reported.
+
+use pb::recover_key_request::Before;
+
+use super::offload::{assert_same, configure, start_with, wait_for, with_segments};
+use super::recover::recover;
+use super::*;
+use crate::support::{image, with_stable_leader, write_image};
+
+const WINDOW: Duration = Duration::from_secs(1);
+
+/// Writes until the leader has uploaded six more bases, which takes three windows.
+fn let_windows_pass(cluster: &Cluster, store: &MemoryStore) {
+    for _ in 0..6 {
+        let newest = || paths(store, "base").into_iter().rfind(|path| path.ends_with("-1"));
+        let before = newest();
+        cluster.eventually("a base", || {
+            write(cluster, &["INCR time"]);
+            (before < newest()).then_some(())
+        });
+    }
+}
+
+fn append_300(cluster: &Cluster) {
+    script(
+        cluster,
+        "for n = 4001, 4300 do for _, s in ipairs{'old', 'local'} do redis.call('XADD', s, n, 'n', n) end end",
+    );
+}
+
+#[test]
+fn a_cluster_and_its_copy_report_each_other_and_keep_what_the_other_needs() {
+    let (mut live, store) = start_with(1, |config| config.archive.window = WINDOW);
+    live.stop(1);
+    let mut copy = Cluster::prepare(1, |config| {
+        with_segments(&store)(config);
+        config.archive.window = WINDOW;
+        // It waits longer for the answer of the live cluster, which may be slow on a busy machine.
+        config.archive.interval *= 20;
+    });
+    write_image(&copy.data_dir(1), &image(&live.data_dir(1)));
+    live.boot(1).expect("it starts");
+    wait_until_restorable(&live);
+    copy.boot(1).expect("it starts");
+    wait_for_problem(&copy, "so this cluster archives nothing");
+    wait_for_problem(&live, "so nothing is deleted there");
+
+    append_300(&live);
+    wait_for(&live, "old", |info| info.segments == 32);
+    write(&live, &["XTRIM old MINID 2001", "XTRIM local MINID 2001"]);
+    write(&copy, &["XADD staging * f v"]);
+    let_windows_pass(&live, &store);
+    assert_eq!(paths(&store, "segments").len(), 32);
+    assert_same(&copy, &["XRANGE @ - +"]);
+    call(&live, pb::VerifyArchiveRequest { all: true }).expect("the copy has added nothing to the log");
+
+    copy.kill(1);
+    live.eventually("the deletions", || {
+        write(&live, &["INCR time"]);
+        (paths(&store, "segments").len() == 12).then_some(())
+    });
+    wait_for_no_problem(&live);
+    assert_same(&live, &["XRANGE @ - +"]);
+}
+
+/// Such a copy writes no heartbeat.
+#[test]
+fn the_objects_of_a_copy_with_version_0_4_are_noticed() {
+    let (cluster, store) = start_with(1, |_| {});
+    let segment = paths(&store, "segments").remove(0);
+    store.objects().insert(segment.replace("/segments/", "/tombstones/") + "-5-5", "".into());
+    wait_for_problem(&cluster, &format!("it intends to delete {segment}"));
+    cluster.eventually("the end of the tombstone", || paths(&store, "tombstones").is_empty().then_some(()));
+
+    let (folder, name) = segment.rsplit_once('/').expect("a path");
+    let numbers: Vec<u64> = name.split('-').map(|number| number.parse().expect("a number")).collect();
+    let foreign = format!("{folder}/{:020}-{}", numbers[0] + 3_600_000, !numbers[1]);
+    store.objects().insert(foreign.clone(), "".into());
+    wait_for_problem(&cluster, &format!("it has uploaded {foreign}"));
+}
+
+#[test]
+fn the_longest_window_applies_also_while_its_node_is_down() {
+    let store = Arc::default();
+    let mut cluster = Cluster::start(3, |config| {
+        with_archive(&store)(config);
+        with_stable_leader(config);
+        config.archive.window = if config.node_id == 3 { Duration::from_secs(30 * 86_400) } else { WINDOW };
+    });
+    write(&cluster, &["XADD s 1 f v"]);
+    let index = wait_until_restorable(&cluster);
+    write(&cluster, &["DEL s"]);
+    wait_for_problem(&cluster, "--archive-window is 1s on node 1, 1s on node 2, 30d on node 3");
+    let oldest = paths(&store, "base").remove(0);
+    cluster.stop(3);
+    let_windows_pass(&cluster, &store);
+    // Version 0.4.0 does not write its window.
+    let object = paths(&store, "nodes").pop().expect("node 3");
+    store.objects().insert(object, "3\n".into());
+    let_windows_pass(&cluster, &store);
+    recover(&cluster, "s", "s", Before::BeforeLogIndex(index + 1)).expect("recovered");
+
+    cluster.configs.get_mut(&3).expect("a node").archive.window = WINDOW;
+    cluster.boot(3).expect("it starts");
+    cluster.eventually("the deletion", || (!store.objects().contains_key(&oldest)).then_some(()));
+    wait_for_no_problem(&cluster);
+}
+
+#[test]
+fn a_start_with_a_wrong_clock_keeps_the_window() {
+    let (mut cluster, store) = start(1);
+    write(&cluster, &["XADD s 1 f v"]);
+    let index = wait_until_restorable(&cluster);
+    write(&cluster, &["DEL s"]);
+    // Each leap makes a base due, and the leader deletes before it uploads one.
+    for years in 1..=3 {
+        cluster.stop(1);
+        cluster.set_wall_clock(1, years * 365 * 86_400_000);
+        let before = paths(&store, "base").pop();
+        cluster.boot(1).expect("it starts");
+        cluster.leader();
+        write(&cluster, &["INCR time"]);
+        cluster.eventually("a base", || (before < paths(&store, "base").pop()).then_some(()));
+    }
+    cluster.set_wall_clock(1, 0);
+    recover(&cluster, "s", "s", Before::BeforeLogIndex(index + 1)).expect("recovered");
+}
+
+#[test]
+fn a_local_segment_is_uploaded_again_if_its_object_is_missing_or_damaged() {
+    let (mut cluster, store) = start_with(1, |_| {});
+    assert_same(&cluster, &["XTRIM @ MINID 2801", "XGROUP CREATE @ g 0", "XREADGROUP GROUP g c COUNT 1 STREAMS @ >"]);
+    // The restart empties the cache.
+    cluster.stop(1);
+    store.objects().retain(|path, _| !path.contains("/segments/"));
+    cluster.boot(1).expect("it starts");
+    let path = cluster.eventually("the upload", || paths(&store, "segments").pop());
+    wait_for_no_problem(&cluster);
+
+    store.objects().insert(path, "damaged".into());
+    assert_same(&cluster, &["XGROUP DESTROY @ g"]);
+    wait_for(&cluster, "old", |info| info.offloaded_entries == 100);
+    assert_same(&cluster, &["XRANGE @ - +"]);
+}
+
+#[test]
+fn nothing_is_offloaded_to_an_empty_mount_point() {
+    // Version 0.4.0 does not remember its location.
+    for (remembers, problem) in [(true, "the archive has lost its objects"), (false, "memory has none of the segments")]
+    {
+        let (mut cluster, store) = start_with(1, |_| {});
+        cluster.stop(1);
+        if !remembers {
+            std::fs::remove_file(cluster.data_dir(1).join("state/ARCHIVE")).expect("removed");
+        }
+        let mounted = std::mem::take(&mut *store.objects());
+        cluster.boot(1).expect("it starts");
+        cluster.leader();
+        append_300(&cluster);
+        wait_until_restorable(&cluster);
+        wait_for_problem(&cluster, &format!("old entries cannot be moved: {problem}"));
+        assert_eq!(configure(&cluster, "old", None).expect("it exists").segments, 29);
+
+        *store.objects() = mounted;
+        wait_for(&cluster, "old", |info| info.segments == 32);
+        assert_same(&cluster, &["XRANGE @ - +"]);
+        wait_for_no_problem(&cluster);
+    }
+}
+
+#[test]
+fn a_damaged_segment_is_a_problem_from_the_first_read_until_it_is_back() {
+    let (cluster, store) = start_with(1, |_| {});
+    let path = paths(&store, "segments").remove(3);
+    let intact = store.objects().insert(path.clone(), "damaged".into()).expect("a segment");
+    assert!(ask(&cluster, "XRANGE old - +").starts_with("-ERR"));
+    wait_for_problem(&cluster, &format!("{path} is damaged"));
+    store.objects().insert(path, intact);
+    wait_for_no_problem(&cluster);
+}
