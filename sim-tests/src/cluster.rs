@@ -7,6 +7,7 @@ mod faults;
 mod host;
 mod panics;
 mod service;
+mod sites;
 mod steps;
 mod views;
 
@@ -22,6 +23,7 @@ use parking_lot::Mutex;
 use turmoil::Sim;
 
 use self::host::{Host, Stops, Timers};
+pub use self::sites::{ArchiveView, VIEW_INTERVAL};
 use crate::clock::NodeClock;
 use crate::disk::Disk;
 use crate::entropy::{EPOCH, Rng, SimRandom, Time};
@@ -134,6 +136,8 @@ struct Node {
     disk: Disk,
     clock: NodeClock,
     timers: Timers,
+    net: SimNet,
+    view: Arc<Mutex<ArchiveView>>,
     /// Takes effect at the next start.
     config: Arc<Mutex<Config>>,
     /// Whether the node is a member or about to join.
@@ -192,6 +196,7 @@ impl Cluster {
                 witness: witness.clone(),
                 events: events.clone(),
                 rpc: rpc.clone(),
+                view: Arc::default(),
             };
             let is_spare = !first.contains(name);
             nodes.push(Node {
@@ -201,6 +206,8 @@ impl Cluster {
                 disk,
                 clock: host.clock.clone(),
                 timers: host.timers.clone(),
+                net: host.net.clone(),
+                view: host.view.clone(),
                 config: host.config.clone(),
                 is_member: !is_spare,
                 life: if is_spare { Life::Dead } else { Life::Runs },

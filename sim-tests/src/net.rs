@@ -6,6 +6,7 @@
 
 mod faults;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use millstream_node::world::{BoxedIo, Connect, Incoming, Net};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::{TcpListener, TcpStream};
 
@@ -32,22 +34,31 @@ pub struct SimNet {
     trace: Trace,
     /// Number of connections so far, for the trace.
     connections: Arc<AtomicU64>,
+    /// The names that mean another machine on this host.
+    aliases: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 impl SimNet {
     /// Not bound to a host yet; see [`SimNet::at`].
     pub fn new(faults: Faults, trace: Trace) -> Self {
-        Self { host: "".into(), faults, trace, connections: Arc::default() }
+        Self { host: "".into(), faults, trace, connections: Arc::default(), aliases: Arc::default() }
     }
 
     /// Returns this network as seen by `host`.
     pub fn at(&self, host: &str) -> Self {
-        Self { host: host.into(), ..self.clone() }
+        Self { host: host.into(), aliases: Arc::default(), ..self.clone() }
+    }
+
+    /// Lets this host reach other machines under these names, as a separate network would.
+    pub fn resolve(&self, aliases: BTreeMap<String, String>) {
+        *self.aliases.lock() = aliases;
     }
 
     /// Connects to `address` (`host:port`).
     pub async fn open(&self, address: &str) -> io::Result<TracedStream> {
         let (peer, port) = split(address)?;
+        let alias = self.aliases.lock().get(peer).cloned();
+        let peer = alias.as_deref().unwrap_or(peer);
         match self.faults.reach(&self.host, peer) {
             Reach::Silent => {
                 tokio::time::sleep(CONNECT_TIMEOUT).await;

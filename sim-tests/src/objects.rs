@@ -28,6 +28,7 @@ struct State {
     rng: Rng,
     fault_one_in: u64,
     is_down: bool,
+    is_hanging: bool,
     /// Writes and deletions with the time at which they arrive.
     late: Vec<(Duration, String, Option<Bytes>)>,
 }
@@ -48,7 +49,7 @@ enum Fault {
 
 impl SimObjects {
     pub fn new(rng: Rng, trace: Trace) -> Self {
-        let state = Mutex::new(State { rng, fault_one_in: 0, is_down: false, late: Vec::new() });
+        let state = Mutex::new(State { rng, fault_one_in: 0, is_down: false, is_hanging: false, late: Vec::new() });
         Self { content: Arc::default(), trace, state }
     }
 
@@ -62,11 +63,19 @@ impl SimObjects {
         self.state.lock().is_down = is_down;
     }
 
+    /// While the store hangs, requests wait without a limit.
+    pub fn set_hanging(&self, is_hanging: bool) {
+        self.state.lock().is_hanging = is_hanging;
+    }
+
     /// Waits for the latency of a request, and chooses its fault.
     async fn arrive(&self, verb: &str, path: &str) -> Option<Fault> {
         let latency = self.state.lock().rng.duration(Duration::from_millis(1), LATENCY_MAX);
         tokio::time::sleep(latency).await;
-        let State { rng, fault_one_in, is_down, late } = &mut *self.state.lock();
+        while self.state.lock().is_hanging {
+            tokio::time::sleep(LATENCY_MAX).await;
+        }
+        let State { rng, fault_one_in, is_down, late, .. } = &mut *self.state.lock();
         for (_, path, content) in late.extract_if(.., |(at, ..)| *at <= self.trace.elapsed()) {
             self.apply(&path, content);
         }

@@ -23,6 +23,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::{RngSeed, Runtime};
 use tokio::sync::Notify;
 
+use super::sites::{ArchiveView, publish_view};
 use crate::clock::NodeClock;
 use crate::disk::Disk;
 use crate::entropy::{Rng, SimRandom, Time};
@@ -56,6 +57,7 @@ pub(super) struct Host {
     pub(super) witness: Witness,
     pub(super) events: Events,
     pub(super) rpc: RpcFaults,
+    pub(super) view: Arc<Mutex<ArchiveView>>,
 }
 
 /// Client address of a node.
@@ -172,9 +174,9 @@ pub(super) fn restore(backup: &[u8], time: Time) -> Result<(u64, Vec<(RowKey, By
 impl Host {
     /// Runs the node's process. Never returns.
     pub(super) async fn live(self) -> Result<(), Box<dyn std::error::Error>> {
-        let Self { name, disk, clock, timers, net, random, config, stops, witness, events, rpc } = self;
+        let Self { name, disk, clock, timers, net, random, config, stops, witness, events, rpc, view } = self;
         let config = config.lock().clone();
-        let has_archive = config.archive.store.is_some();
+        let has_archive = config.archive.store.is_some() || config.archive.source.is_some();
         let leaps = timers.new_life();
         let probe: Arc<dyn Probe> = match config.data_dir == data_dir() {
             true => Arc::new(Probes { witness: witness.probe(&name), events: events.listener(config.node_id) }),
@@ -197,6 +199,7 @@ impl Host {
                     biased;
                     problem = server.failed() => problem,
                     never = configure_offloading(server.replica()), if has_archive => match never {},
+                    never = publish_view(server.replica(), &view), if has_archive => match never {},
                 },
                 Err(error) => error.to_string(),
             }

@@ -13,7 +13,7 @@ pub(super) const LONG_OUTAGE: Scenario =
     Scenario { name: "archive_down_beyond_the_log", setup: little_log, run: long_outage };
 pub(super) const SEGMENTS: Scenario = Scenario { name: "segments_under_faults", setup: old_entries, run: segments };
 
-const SHORT_WINDOW_MS: u64 = 8_000;
+pub(super) const SHORT_WINDOW_MS: u64 = 8_000;
 
 fn little_log(setup: &mut Setup) {
     values::values(setup);
@@ -31,7 +31,7 @@ fn short_window(setup: &mut Setup) {
     setup.nodes.archive_window_ms = SHORT_WINDOW_MS;
 }
 
-fn boot_with_base(cluster: &mut Cluster) -> Result<(), Failure> {
+pub(super) fn boot_with_base(cluster: &mut Cluster) -> Result<(), Failure> {
     boot(cluster)?;
     cluster.archive_catches_up(0)
 }
@@ -147,7 +147,7 @@ fn long_outage(cluster: &mut Cluster) -> Result<(), Failure> {
     repair_and_verify(cluster)
 }
 
-fn old_entries(setup: &mut Setup) {
+pub(super) fn old_entries(setup: &mut Setup) {
     short_log(setup);
     setup.nodes.archive_window_ms = SHORT_WINDOW_MS;
     setup.load =

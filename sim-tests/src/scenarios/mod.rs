@@ -14,6 +14,7 @@ mod first;
 mod formation;
 mod links;
 mod membership;
+mod mistakes;
 mod pacing;
 mod planted;
 mod policies;
@@ -71,6 +72,11 @@ pub const SCENARIOS: &[Scenario] = &[
     archive::WINDOW_MOVES,
     archive::LONG_OUTAGE,
     archive::SEGMENTS,
+    mistakes::CLONED_CLUSTER,
+    mistakes::DIFFERING_WINDOWS,
+    mistakes::EMPTY_STORE,
+    mistakes::LOST_WHILE_LOADED,
+    mistakes::RESTORED_SOURCE,
     membership::LEARNER_AWAY_WHILE_PURGED,
     membership::REMOVE_THE_LEADER,
     membership::WIPED_AND_REJOINED,

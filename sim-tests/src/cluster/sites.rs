@@ -1,0 +1,121 @@
+//! Nodes on spare machines that are no members of the simulated cluster: copies of its nodes, a standby, or a restored cluster.
+//!
+//! Clients do not reach them, and the witness does not see them. The driver sees the [`ArchiveView`] of each node.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_node::archive::{Archive, Until};
+use millstream_node::config::{ArchiveOptions, Config};
+use millstream_node::replica::{Replica, Restore, restore_archive};
+use millstream_node::world::{Fs, World};
+use parking_lot::Mutex;
+
+use super::{Cluster, Failure, Life, failure, host};
+
+/// The time between two views.
+pub const VIEW_INTERVAL: Duration = Duration::from_millis(250);
+const PREPARED: &str = "another site can be prepared";
+
+/// What a node has, and what it reports.
+#[derive(Debug, Clone, Default)]
+pub struct ArchiveView {
+    pub cluster_id: String,
+    pub applied_index: u64,
+    /// The paths of the segments whose entries are only in the store, and of those that are also local.
+    pub offloaded: Vec<String>,
+    pub loaded: Vec<String>,
+    pub problems: Vec<String>,
+}
+
+/// Runs beside a node, and keeps its view current.
+pub(super) async fn publish_view(replica: &Replica, view: &Mutex<ArchiveView>) -> Infallible {
+    loop {
+        let status = replica.status();
+        let cluster_id = status.cluster_id.to_string();
+        let [offloaded, loaded] = [true, false].map(|is_offloaded| {
+            replica.with_state(|state| {
+                let segments = state.segments().filter(|it| state.is_offloaded(*it) == is_offloaded);
+                segments.map(|segment| format!("{cluster_id}/segments/{}", segment.id)).collect()
+            })
+        });
+        let problems = status.archive.unwrap_or_default().problems;
+        *view.lock() = ArchiveView { cluster_id, applied_index: status.applied_index, offloaded, loaded, problems };
+        tokio::time::sleep(VIEW_INTERVAL).await;
+    }
+}
+
+impl Cluster {
+    /// The last view of a node that has an archive.
+    pub fn archive_view(&self, node: &str) -> ArchiveView {
+        self.node(node).view.lock().clone()
+    }
+
+    /// Changes the flags for the next start of a node.
+    pub fn configure_archive(&self, node: &str, change: impl FnOnce(&mut ArchiveOptions)) {
+        change(&mut self.node(node).config.lock().archive);
+    }
+
+    /// Starts copies of the members on these machines, from snapshots of their disks and with the same flags.
+    pub fn start_copies(&mut self, machines: &[&str]) -> Result<(), Failure> {
+        let names: BTreeMap<_, _> = self.nodes().into_iter().zip(machines.iter().map(|it| it.to_string())).collect();
+        for (original, machine) in &names {
+            let config = self.node(original).config.lock().clone();
+            let directory = self.prepare_outsider(machine, config);
+            self.node(machine).net.resolve(names.clone());
+            let fs = self.disk(machine).mount();
+            let copy = |(path, content): (PathBuf, Vec<u8>)| {
+                let path = directory.join(path.strip_prefix(host::data_dir()).map_err(io::Error::other)?);
+                fs.create_dir_all(path.parent().unwrap_or(&directory))?;
+                fs.write_atomically(&path, &content)
+            };
+            self.disk(original).durable_files().into_iter().try_for_each(copy).map_err(|it| failure(PREPARED, it))?;
+        }
+        self.set_lives(&names.into_values().map(|machine| (machine, Life::Runs)).collect())
+    }
+
+    pub fn start_standby(&mut self, machine: &str) -> Result<(), Failure> {
+        let mut config = self.single_node(machine);
+        config.archive.source = config.archive.store.take();
+        self.prepare_outsider(machine, config);
+        self.set_lives(&[(machine.to_owned(), Life::Runs)].into())
+    }
+
+    /// Restores the end of the cluster's archive on this machine, and starts the new cluster.
+    pub fn start_restored(&mut self, machine: &str) -> Result<(), Failure> {
+        let config = self.single_node(machine);
+        let restore = Restore {
+            data_dir: self.prepare_outsider(machine, config.clone()),
+            node_id: config.node_id,
+            peer_advertise: config.peer_advertise,
+            engine: config.engine,
+            segment_bytes: config.log.segment_bytes,
+            with_users: true,
+            is_held: false,
+        };
+        let archive = Archive::new(self.objects.content.clone(), &self.archive_view(&self.nodes()[0]).cluster_id);
+        let (world, runtime) = host::separate_machine(self.time.clone()).map_err(|error| failure(PREPARED, error))?;
+        let world = World { fs: Arc::new(self.disk(machine).mount()), ..world };
+        let restored = runtime.block_on(restore_archive(&world, archive, Until::End, &restore, Arc::new(drop)));
+        restored.map_err(|error| failure(PREPARED, error))?;
+        self.set_lives(&[(machine.to_owned(), Life::Runs)].into())
+    }
+
+    fn single_node(&self, machine: &str) -> Config {
+        let config = self.node(machine).config.lock().clone();
+        Config { initial_members: [(config.node_id, config.peer_advertise.clone())].into(), ..config }
+    }
+
+    /// Gives a machine this configuration, but a new data directory, which it returns, and a port that clients do not know.
+    fn prepare_outsider(&self, machine: &str, mut config: Config) -> PathBuf {
+        let directory = host::data_dir().with_file_name(format!("site-{}", self.elapsed().as_millis()));
+        (config.data_dir, config.listen, config.resp.listen) = (directory.clone(), "0.0.0.0:7520".to_owned(), None);
+        let node = self.node(machine);
+        (*node.config.lock(), *node.view.lock()) = (config, ArchiveView::default());
+        directory
+    }
+}
