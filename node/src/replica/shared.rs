@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use millstream_streams::{Blocks, ClusterLimits, NodeRecord, State};
+use millstream_streams::{Blocks, ClusterLimits, NodeRecord, Rules, State};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::watch;
 
@@ -51,6 +51,7 @@ pub(crate) struct Shared {
     users_changed_at: AtomicU64,
     /// Copied from the state. `None` before its upgrade.
     limits: RwLock<Option<ClusterLimits>>,
+    rules: RwLock<Rules>,
     has_policies: AtomicBool,
     pub(crate) failure: Arc<NodeFailure>,
 }
@@ -117,6 +118,7 @@ impl Shared {
         let applied = watch::Sender::new(machine.applied_index());
         let users = Users::of(&machine.state);
         let limits = RwLock::new(limits_of(&machine.state));
+        let rules = RwLock::new(machine.state.rules());
         let has_policies = AtomicBool::new(machine.state.has_policies());
         let state_dir = Arc::new(state_dir);
         let failure = Arc::new(NodeFailure::new(world.clone(), state_dir.clone()));
@@ -141,6 +143,7 @@ impl Shared {
             users_changed_at: AtomicU64::new(users.changed_at),
             users: watch::Sender::new(Arc::new(users)),
             limits,
+            rules,
             has_policies,
             failure,
         });
@@ -221,9 +224,14 @@ impl Shared {
         self.users_changed_at.load(Ordering::Acquire)
     }
 
-    /// The limits of the cluster as of the last applied command; `None` before the [upgrade](State::is_upgraded).
+    /// The limits of the cluster as of the last applied command; `None` before [`Rules::V0_4`].
     pub(crate) fn limits(&self) -> Option<ClusterLimits> {
         *self.limits.read()
+    }
+
+    /// The rules as of the last applied command.
+    pub(crate) fn rules(&self) -> Rules {
+        *self.rules.read()
     }
 
     /// See [`State::has_policies`].
@@ -231,10 +239,11 @@ impl Shared {
         self.has_policies.load(Ordering::Acquire)
     }
 
-    /// Copies the users and the limits from the state. The caller holds its lock, so that no query sees a state
+    /// Copies the users, limits and rules from the state. The caller holds its lock, so that no query sees a state
     /// that is newer than the permissions.
     pub(crate) fn refresh_settings(&self, state: &State) {
         *self.limits.write() = limits_of(state);
+        *self.rules.write() = state.rules();
         self.has_policies.store(state.has_policies(), Ordering::Release);
         if state.users_changed_at() != self.users_changed_at() {
             self.users.send_replace(Arc::new(Users::of(state)));
@@ -286,5 +295,5 @@ impl Shared {
 }
 
 fn limits_of(state: &State) -> Option<ClusterLimits> {
-    state.is_upgraded().then(|| *state.limits())
+    (Rules::V0_4 <= state.rules()).then(|| *state.limits())
 }

@@ -71,6 +71,7 @@ pub use types::key_info::KeyInfo;
 pub use types::names::{ConsumerName, DEFAULT_DB, GroupName, Key, NameError, SCRIPTS_DB, SUBSCRIBERS_DB, StreamName};
 pub use types::number::{Score, format_float, parse_float, parse_integer};
 pub use types::refusal::{LastIdBound, Refusal, ValueError};
+pub use types::rules::Rules;
 pub use types::segment::{LocalLimits, SegmentId, SegmentRef};
 pub use types::time_offset::TimeOffset;
 pub use types::value_type::ValueType;

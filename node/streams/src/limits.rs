@@ -59,7 +59,7 @@ pub const WORK_MAX: u64 = 100_000;
 pub const PIPELINE_LARGE_WORK: u64 = 1_000;
 /// A pipeline ends when it has flushed this many bytes of values or copied as many of streams: 16 MiB. A checkpoint can then free them.
 pub const PIPELINE_UNCOUNTED_BYTES_MAX: u64 = 16 << 20;
-/// After the upgrade, a pipeline ends when its commands have examined this many elements of values. That takes some milliseconds.
+/// From the rules of 0.4.0 on, a pipeline ends when its commands have examined this many elements of values. That takes some milliseconds.
 pub const PIPELINE_ELEMENTS_MAX: u64 = 20_000;
 /// Streams in one enforcement of retention.
 pub const RETENTION_STREAMS_MAX: usize = 1_000;
@@ -160,7 +160,7 @@ pub const USER_COMMANDS_BYTES_MAX: usize = 16 * 1024;
 /// Patterns of the streams that a user may access, and patterns of its channels. Each access may compare all of them.
 pub const USER_PATTERNS_MAX: usize = 1_000;
 
-/// Bytes of a published message before the upgrade: 8 MiB.
+/// Bytes of a published message under the rules of 0.3.0: 8 MiB.
 pub const MESSAGE_BYTES_MAX: usize = 8 << 20;
 /// Channels and patterns in one report of the subscribers of a node.
 pub const SUBSCRIBER_COUNTS_MAX: usize = 1_000;
@@ -184,15 +184,15 @@ const _: () = assert!(SESSION_WINDOW.is_multiple_of(SESSION_PAGE_REPLIES), "a wi
 
 /// Databases that clients can select.
 pub const DATABASES: u8 = 16;
-/// Bytes of a string before the [upgrade](crate::State::is_upgraded): 8 MiB.
+/// Bytes of a string under the rules of 0.3.0: 8 MiB.
 pub const STRING_BYTES_MAX: usize = 8 << 20;
 /// The memory of all values other than streams, until an operator sets another limit: 1 GiB.
 pub const VALUE_MEMORY_BYTES_DEFAULT: u64 = 1 << 30;
-/// A transaction or a script that has begun below that limit may add this many bytes in spite of it, before the upgrade: 256 MiB.
+/// A transaction or a script that has begun below that limit may add this many bytes in spite of it, under the rules of 0.3.0: 256 MiB.
 pub const VALUE_GROWTH_BYTES_MAX: u64 = 256 << 20;
-/// Bytes of the result of one command on values before the upgrade: 16 MiB.
+/// Bytes of the result of one command on values under the rules of 0.3.0: 16 MiB.
 pub const REPLY_BYTES_MAX: u64 = 16 << 20;
-/// Bytes of an encoded outcome that a session records after the upgrade: more than any outcome had before it.
+/// Bytes of an encoded outcome that a session records from the rules of 0.4.0 on: more than any outcome had before.
 pub const RECORDED_BYTES_MAX: usize = 24 << 20;
 /// The same for a request with scripts, whose outcome is also written to the log.
 pub const SCRIPT_RECORDED_BYTES_MAX: usize = 10 << 20;

@@ -385,6 +385,29 @@ fn story_of_large_values() -> Vec<Proposal> {
         .collect()
 }
 
+/// A reply of 20,000 short elements fits into 1 MiB only under the rules of 0.4.0.
+#[test]
+fn rules_of_version_11_stay_readable() {
+    let limits = WriteValues::internal(Vec::new(), values::KeyWrite::SetLimits(vec![(ClusterLimit::Reply, 1 << 20)]));
+    let story = [
+        limits.into(),
+        redis_command(0, "SADD s a"),
+        WriteValues::switch_to(Rules::V0_5).into(),
+        WriteValues::internal(Vec::new(), values::KeyWrite::SetRules(Rules::V0_4)).into(),
+        redis_command(0, "SRANDMEMBER s -20000"),
+    ];
+    let story = story.map(|command| Proposal { at_ms: 1_000, request: None, command, bytes_max: 0, users_at: 0 });
+    let fixture = fixture("version-11-rules", || Fixture::of(&story));
+    check(&fixture, &story);
+    let state = fixture.store().restore();
+    assert_eq!((state.rules(), state.feature_level()), (Rules::V0_5, levels::VERSION_0_5));
+    assert_eq!(state.limits().get(ClusterLimit::Reply), 1 << 20);
+    assert_eq!([9, 10, 11].map(Rules::supported_at), Rules::ALL);
+    for rules in [Rules::V0_4, Rules::V0_5] {
+        assert_eq!(Command::from(WriteValues::switch_to(rules)).feature_level(), rules.feature_level());
+    }
+}
+
 #[test]
 fn imports_of_version_10_stay_readable() {
     let now = || Fixture::of(&story_of_imports());

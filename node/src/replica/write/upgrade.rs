@@ -1,11 +1,9 @@
-//! Switches the state to the rules and limits of 0.4.0 for values, scripts and policies, once all members support them.
+//! Switches the state to the newest [`Rules`] that all members support.
 //!
-//! The leader does that before the first command that depends on it. So a cluster without such commands writes nothing that 0.3.0
-//! could not read.
+//! The leader does that before the first command that may depend on them. So a cluster that has only streams without policies keeps the
+//! rules of 0.3.0.
 
-use millstream_streams::commands::values::KeyWrite;
-use millstream_streams::levels::VERSION_0_4;
-use millstream_streams::{ClusterLimits, Command, WriteValues};
+use millstream_streams::{ClusterLimits, Command, Rules, WriteValues};
 
 use crate::replica::handle::Replica;
 use crate::replica::outcome::{Leadership, Unavailable};
@@ -18,19 +16,26 @@ impl Replica {
 
     /// Returns true if this node must call [`upgrade`](Self::upgrade) before it executes a command.
     pub(crate) fn needs_upgrade(&self, command: &Command) -> bool {
-        self.inner.shared.limits().is_none()
-            && (command.depends_on_upgrade() || self.inner.shared.has_policies() && command.needs_permission())
+        let shared = &self.inner.shared;
+        let rules = shared.rules();
+        let may_depend = match rules {
+            Rules::NEWEST => false,
+            Rules::V0_3 => command.depends_on_rules_of_0_4() || shared.has_policies() && command.needs_permission(),
+            _ => command.needs_permission() && !matches!(command, Command::Query(_)),
+        };
+        may_depend
             && matches!(self.leadership(), Leadership::Leader { .. })
-            && VERSION_0_4 <= self.feature_level()
+            && rules < Rules::supported_at(self.feature_level())
     }
 
     /// After an error, the command that needs the upgrade must not be proposed.
     pub(crate) async fn upgrade(&self) -> Result<(), Unavailable> {
         let _turn = self.stop_proposals(async {}).await;
-        if self.inner.shared.limits().is_some() {
+        let supported = Rules::supported_at(self.feature_level());
+        if supported <= self.inner.shared.rules() {
             return Ok(());
         }
-        let upgrade = WriteValues::internal(Vec::new(), KeyWrite::SetLimits(Vec::new())).into();
+        let upgrade = WriteValues::switch_to(supported).into();
         match self.propose_now(None, &upgrade, self.users_changed_at(), None, || {}).await {
             // After a refusal, the command follows the earlier rules, and the next one tries again.
             Ok(_) | Err(Unavailable::DiskFull { .. }) => Ok(()),

@@ -8,7 +8,7 @@ use millstream_streams::redis::arguments::{ErrorReply, Parsed};
 use millstream_streams::redis::call::{Call, Executed, Operation};
 use millstream_streams::redis::local::{self, Local};
 use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, encode};
-use millstream_streams::{BlockError, Calls, ClusterLimit, Command, Refusal, SCRIPTS_DB};
+use millstream_streams::{BlockError, Calls, ClusterLimit, Command, Refusal, Rules, SCRIPTS_DB};
 
 use super::stopwatch::Stopwatch;
 use crate::access::{Access, Account, Denied, RefusedIn};
@@ -17,7 +17,7 @@ use crate::replica::Sandbox;
 use crate::service::audit_log::Action;
 use crate::service::script_queue::Info;
 
-/// The bytes of a reply before the upgrade, when it must fit into one log entry beside the effects.
+/// The bytes of a reply under the rules of 0.3.0, when it must fit into one log entry beside the effects.
 const LOGGED_REPLY_BYTES_MAX: u64 = 8 << 20;
 
 /// What scripts need of the node that runs them.
@@ -214,7 +214,8 @@ impl Host for ScriptHost<'_, '_, '_, '_> {
 
     fn check_reply(&self, bytes: usize) -> Result<(), Abort> {
         let state = self.calls.state();
-        let value = if state.is_upgraded() { state.limits().get(ClusterLimit::Reply) } else { LOGGED_REPLY_BYTES_MAX };
+        let value =
+            if Rules::V0_4 <= state.rules() { state.limits().get(ClusterLimit::Reply) } else { LOGGED_REPLY_BYTES_MAX };
         if bytes as u64 <= value.min(self.calls.reply_bytes_max()) {
             return Ok(());
         }

@@ -215,7 +215,7 @@ impl Group {
 
     /// Defers the entry after the position if its partition is full or has deferred entries, and returns true then.
     pub(crate) fn defer(&mut self, entry: &Pending) -> bool {
-        let Some(partition) = entry.partition().filter(|_| self.is_upgraded) else { return false };
+        let Some(partition) = entry.partition().filter(|_| Rules::V0_4 <= self.rules) else { return false };
         if let Some(deferred) = self.flow.deferred.iter_mut().find(|it| it.partition == partition) {
             deferred.entries += 1;
             return true;

@@ -54,7 +54,7 @@ impl Group {
     /// The consumer of an entry's last failure, if that did not report it.
     fn silent_consumer(&self, id: EntryId) -> Option<&str> {
         let [consumer, _, reason] = self.find(id)?.failure.as_ref()?;
-        (self.is_upgraded && (reason == "lease expired" || reason == "consumer deleted")).then_some(consumer)
+        (Rules::V0_4 <= self.rules && (reason == "lease expired" || reason == "consumer deleted")).then_some(consumer)
     }
 
     /// Returns true if an entry may have crashed its last consumer.
@@ -64,7 +64,8 @@ impl Group {
 
     /// Returns true if an XNACK has no effect on an entry, because it may be meant for an earlier delivery.
     pub(crate) fn ignores(&self, nack: &Nack, id: EntryId) -> bool {
-        let Some(pending) = self.find(id).filter(|_| self.is_upgraded && self.policy.is_some() && !nack.force) else {
+        let Some(pending) = self.find(id).filter(|_| Rules::V0_4 <= self.rules && self.policy.is_some() && !nack.force)
+        else {
             return false;
         };
         match &pending.consumer {
@@ -83,7 +84,7 @@ impl Group {
 
     /// Returns true if it is a delivery when a consumer reads its own pending entry again.
     pub(crate) fn counts_repetition(&self, pending: &Pending) -> bool {
-        let Some(policy) = self.policy.as_ref().filter(|_| self.is_upgraded) else { return true };
+        let Some(policy) = self.policy.as_ref().filter(|_| Rules::V0_4 <= self.rules) else { return true };
         let has_waited = pending.delivered_ms + self.backoff_ms(pending.delivery_count).unwrap_or(0) <= self.now_ms;
         policy.lease_ms.is_none() && !self.is_circuit_open() && has_waited
     }

@@ -124,7 +124,7 @@ impl Reader<'_, '_> {
         }
         let Some(fields) = self.group.fields(self.stream, id) else {
             self.group.discard(id, self.corners);
-            if let Some(previous) = self.group.find(id).cloned().filter(|_| self.group.is_upgraded) {
+            if let Some(previous) = self.group.find(id).cloned().filter(|_| Rules::V0_4 <= self.group.rules) {
                 self.group.find_mut(id).unwrap().key = None;
                 self.group.pass_on_key(&previous);
             }

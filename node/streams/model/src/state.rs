@@ -16,8 +16,8 @@ pub struct Model {
     pub streams: BTreeMap<StreamName, Stream>,
     /// Commands on keys outside database 0 are not modelled: each observed outcome is accepted.
     pub ignores_other_databases: bool,
-    /// The log has switched to the rules of 0.4.0.
-    pub is_upgraded: bool,
+    /// The rules to which the log has switched.
+    pub rules: Rules,
     pub corners: Corners,
     /// The expected events for waiting readers after the last command, added up. Without [`Change::Available`], which
     /// is an estimate.
@@ -124,8 +124,8 @@ pub struct Group {
     /// The number of deliveries and releases so far.
     pub next_token: u64,
     pub flow: Flow,
-    /// A copy of [`Model::is_upgraded`], made before each command.
-    pub is_upgraded: bool,
+    /// A copy of [`Model::rules`], made before each command.
+    pub rules: Rules,
     /// The same of [`Model::clock_ms`].
     pub now_ms: u64,
 }
@@ -222,7 +222,7 @@ impl Stream {
     /// Deletes the entry at a position, as a trim does. Groups with a policy keep its fields if it is pending.
     pub(crate) fn trim_at(&mut self, at: usize, corners: &mut Corners) {
         let Entry { id, fields } = self.entries.remove(at);
-        let keeping = self.groups.values_mut().filter(|group| group.policy.is_some() && group.is_upgraded);
+        let keeping = self.groups.values_mut().filter(|group| group.policy.is_some() && Rules::V0_4 <= group.rules);
         for pending in keeping.filter_map(|group| group.find_mut(id)) {
             corners.reach("policy: the fields of a trimmed entry were kept");
             pending.copy.get_or_insert(fields.clone());

@@ -7,6 +7,15 @@ use crate::budget::ByteLimit;
 use crate::outcome::{Step, Stop, is_same_refusal};
 use crate::state::Model;
 
+/// The rules to which a command switches, if it does.
+fn rules_set_by(write: &WriteValues) -> Option<Rules> {
+    match write.operation {
+        values::ValueWrite::Key(values::KeyWrite::SetLimits(_)) => Some(Rules::V0_4),
+        values::ValueWrite::Key(values::KeyWrite::SetRules(rules)) => Some(rules),
+        _ => None,
+    }
+}
+
 impl Model {
     /// Applies a command. The error describes how `observed`, the outcome of the state machine, is wrong.
     pub fn step(&mut self, index: u64, proposal: &Proposal, observed: &Outcome) -> Result<(), String> {
@@ -41,13 +50,13 @@ impl Model {
     /// `observed` is `None` if the outcome is unknown: for an operation of a refused batch.
     pub(crate) fn run(&mut self, index: u64, command: &Command, observed: Option<&Outcome>) -> Step<Reply> {
         if let (Command::WriteValues(write), Some(Ok(reply))) = (command, observed)
-            && matches!(write.operation, values::ValueWrite::Key(values::KeyWrite::SetLimits(_)))
+            && let Some(rules) = rules_set_by(write)
         {
-            self.is_upgraded = true;
+            self.rules = self.rules.max(rules);
             return Ok(reply.clone());
         }
         for group in self.streams.values_mut().flat_map(|stream| stream.groups.values_mut()) {
-            group.is_upgraded = self.is_upgraded;
+            group.rules = self.rules;
             group.now_ms = self.clock_ms;
         }
         if self.ignores(command) {

@@ -93,7 +93,7 @@ impl Apply for Append {
     fn apply(&self, context: &mut Context<'_>) -> Result<Appended, Stop> {
         let Context { index, blocks, .. } = *context;
         let now_ms = context.unix_ms();
-        let is_upgraded = context.state.is_upgraded();
+        let rules = context.state.rules();
         let keyspace = &mut context.state.keyspace;
         let key = self.idempotency.as_ref().map(|given| (&given.producer, given.key_for(&self.fields)));
         let (id, mut stream) = match keyspace.stream_mut(&self.stream) {
@@ -125,7 +125,7 @@ impl Apply for Append {
         let mut passes = given;
         let trimmed = self.trim.map_or(Ok(0), |policy| {
             stream.trim_locally(policy.threshold.into(), policy.references, |stream| {
-                stream.trim(&policy, &mut passes, is_upgraded, blocks)
+                stream.trim(&policy, &mut passes, rules, blocks)
             })
         })?;
         context.budget.spend_work(given - passes);

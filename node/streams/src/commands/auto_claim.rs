@@ -7,6 +7,7 @@ use crate::stream::group::pending::Pending;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// Transfers pending entries that have been idle for a minimum time to a consumer (XAUTOCLAIM).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -71,7 +72,7 @@ impl Apply for AutoClaim {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<AutoClaimed, Stop> {
         let now_ms = context.now_ms;
-        let is_upgraded = context.state.is_upgraded();
+        let rules = context.state.rules();
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         // Even if nothing is claimed.
         let consumer = group.seen(&self.consumer, now_ms);
@@ -110,7 +111,7 @@ impl Apply for AutoClaim {
         }
         let mut has_suspect = false;
         claimed.retain(|&Pending { id, delivery_count, .. }| {
-            let is_suspect = is_upgraded && !self.ids_only && group.is_suspect(id);
+            let is_suspect = Rules::V0_4 <= rules && !self.ids_only && group.is_suspect(id);
             if is_suspect && has_suspect || !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
                 return false;
             }

@@ -6,6 +6,7 @@ use crate::limits::DELIVERY_COUNT_MAX;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 use crate::types::time_offset::TimeOffset;
 
 /// Transfers pending entries to a consumer (XCLAIM).
@@ -94,7 +95,7 @@ impl Apply for Claim {
     fn apply(&self, context: &mut Context<'_>) -> Result<Claimed, Stop> {
         let now_ms = context.now_ms;
         let offset = context.state.time_offset();
-        let is_upgraded = context.state.is_upgraded();
+        let rules = context.state.rules();
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         if let Some(last_id) = self.last_id
             && group.last_id() < last_id
@@ -122,7 +123,7 @@ impl Apply for Claim {
                 None if self.force => 1,
                 None => continue,
             };
-            let is_suspect = is_upgraded && !self.ids_only && group.is_suspect(id);
+            let is_suspect = Rules::V0_4 <= rules && !self.ids_only && group.is_suspect(id);
             if is_suspect && has_suspect || !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
                 continue;
             }

@@ -71,7 +71,7 @@ pub(super) fn enforce(
     let Context { index, now_ms, blocks, .. } = *context;
     let offset = context.state.time_offset();
     let unix_ms = offset.to_unix(now_ms);
-    let is_upgraded = context.state.is_upgraded();
+    let rules = context.state.rules();
     let State { keyspace, timers, .. } = &mut *context.state;
     let limit = RETENTION_ENTRIES_MAX.saturating_sub(total.trimmed + total.expired);
     let mut removed = 0;
@@ -81,7 +81,7 @@ pub(super) fn enforce(
     {
         let given = context.budget.available_work(TRIM_SCAN_MAX);
         let mut passes = given;
-        let (trimmed, expired) = stream.enforce_retention(unix_ms, limit, &mut passes, is_upgraded, blocks)?;
+        let (trimmed, expired) = stream.enforce_retention(unix_ms, limit, &mut passes, rules, blocks)?;
         context.budget.spend_work(given - passes);
         total.trimmed += trimmed;
         total.expired += expired;

@@ -8,6 +8,7 @@ use crate::types::change::Change;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// Releases pending entries (XNACK): they have no consumer until a group read with CLAIM, a claim or an auto-claim
 /// takes them, whatever their idle time. A group with a [policy](crate::Policy) retries them itself.
@@ -93,7 +94,7 @@ impl Apply for Nack {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Nacked, Stop> {
-        let ignores_late = context.state.is_upgraded() && !self.force && !crate::mutant!(LateReleaseAccepted);
+        let ignores_late = Rules::V0_4 <= context.state.rules() && !self.force && !crate::mutant!(LateReleaseAccepted);
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         let mut cursor = entries.cursor(context.blocks);
         let is_unordered = group.policy().is_none_or(|policy| policy.ordering_key.is_none());

@@ -12,6 +12,7 @@ use crate::limits::{
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// Applies independent requests as one log entry. Each has the limits and the outcome that it would have in an entry of
 /// its own.
@@ -100,7 +101,7 @@ impl Apply for Pipeline {
                 break;
             }
             elements += used.elements;
-            if PIPELINE_ELEMENTS_MAX <= elements && context.state.is_upgraded() {
+            if PIPELINE_ELEMENTS_MAX <= elements && Rules::V0_4 <= context.state.rules() {
                 break;
             }
             if let (Some(scripts), Some(effects)) = (&mut context.scripts, &context.effects)

@@ -13,6 +13,7 @@ use crate::types::channel::{Message, SubscriptionKind};
 use crate::types::cluster_limits::ClusterLimit;
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// Publishes a message (PUBLISH, SPUBLISH). The state does not keep it: each node passes the [`Change::Published`] to its own
 /// subscribers.
@@ -55,7 +56,7 @@ impl Apply for Publish {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Published, Stop> {
-        match context.state.is_upgraded() {
+        match Rules::V0_4 <= context.state.rules() {
             true => context.state.limits().check(ClusterLimit::String, self.payload.len() as u64)?,
             false => Refusal::check_limit("message", self.payload.len() as u64, MESSAGE_BYTES_MAX as u64)?,
         }

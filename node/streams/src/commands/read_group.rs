@@ -15,6 +15,7 @@ use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// Delivers new entries to a consumer, or returns its own pending entries again (XREADGROUP).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -149,15 +150,14 @@ impl Apply for ReadGroup {
         }
         let mut budget = context.budget.narrowed(self.bytes_max, self.total_max);
         let mut streams: Vec<Delivery> = Vec::with_capacity(self.streams.len());
-        let is_upgraded = context.state.is_upgraded();
+        let rules = context.state.rules();
         let mut has_suspect = false;
         let mut is_unfinished = false;
         for GroupRead { stream, from } in &self.streams {
             let (entries, group) = context.state.keyspace.find_group_mut(stream, &self.group)?;
             // Even if nothing is delivered.
             let consumer = group.seen(&self.consumer, context.now_ms);
-            let reader =
-                Reader { entries, group, consumer, now_ms: context.now_ms, blocks: context.blocks, is_upgraded };
+            let reader = Reader { entries, group, consumer, now_ms: context.now_ms, blocks: context.blocks, rules };
             streams.push(match from {
                 _ if reader.group.is_paused() && !crate::mutant!(PauseIgnored) => Delivery::default(),
                 GroupReadFrom::New if reader.group.policy().is_some() && has_suspect => Delivery::default(),
@@ -201,8 +201,7 @@ struct Reader<'a> {
     consumer: u64,
     now_ms: u64,
     blocks: &'a dyn Blocks,
-    /// Before the [upgrade](crate::State::is_upgraded), a policy follows the rules of 0.3.0.
-    is_upgraded: bool,
+    rules: Rules,
 }
 
 impl Reader<'_> {
@@ -285,7 +284,7 @@ impl Reader<'_> {
     /// Returns the consumer's own pending entries again. Deleted entries are included, but their deliveries are not
     /// counted.
     fn repeat_pending(self, after: EntryId, count: usize, budget: &mut Budget) -> Result<Vec<EntryId>, BlockError> {
-        let Reader { entries, group, consumer, now_ms, blocks, is_upgraded } = self;
+        let Reader { entries, group, consumer, now_ms, blocks, rules } = self;
         let Some(owner) = group.consumer(consumer) else { return Ok(Vec::new()) };
         let mut cursor = entries.cursor(blocks);
         let mut ids = Vec::new();
@@ -296,7 +295,7 @@ impl Reader<'_> {
                 break;
             }
             let counted = group.pending().get(id).copied().filter(|pending| {
-                !is_upgraded || group.counts_repetition(pending, now_ms) || crate::mutant!(RepetitionCounts)
+                rules < Rules::V0_4 || group.counts_repetition(pending, now_ms) || crate::mutant!(RepetitionCounts)
             });
             if group.policy().zip(counted).is_some_and(|(policy, it)| policy.is_exhausted(it.delivery_count)) {
                 if !budget.examine() {

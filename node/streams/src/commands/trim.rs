@@ -43,13 +43,13 @@ impl Apply for Trim {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Trimmed, Stop> {
-        let is_upgraded = context.state.is_upgraded();
+        let rules = context.state.rules();
         let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {
             return Ok(Trimmed { trimmed: 0 });
         };
         let given = context.budget.available_work(TRIM_SCAN_MAX);
         let mut passes = given;
-        let trimmed = stream.trim(&self.policy, &mut passes, is_upgraded, context.blocks)?;
+        let trimmed = stream.trim(&self.policy, &mut passes, rules, context.blocks)?;
         context.budget.spend_work(given - passes);
         if trimmed > 0 {
             stream.touch(context.index);

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::State;
 use super::garbage::ObsoleteBlocksKey;
-use super::meta::MetaKey;
+use super::meta::{MetaKey, RulesKey};
 use crate::cluster::nodes::NodeKey;
 use crate::cluster::origin::OriginKey;
 use crate::cluster::sessions::{RepliesKey, SessionKey};
@@ -99,6 +99,10 @@ kinds! {
     PartKey => |builder, key, row| Ok(builder.keyspace.values.add_part(key, &row)?);
     BucketKey => |builder, key, row| builder.keyspace.add_bucket(key, &row);
     SegmentKey => |builder, key, row| builder.keyspace.add_segment(key, &row);
+    RulesKey => |builder, _, row| {
+        builder.state.stored_rules = Some(RulesKey::decode_value(&row)?.rules);
+        Ok(())
+    };
     BodyKey => |_, _, _| Ok(());
 }
 

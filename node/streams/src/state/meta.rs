@@ -4,10 +4,22 @@ use minicbor::{Decode, Encode};
 
 use crate::encoding::codec;
 use crate::encoding::row::row_kind;
+use crate::types::rules::Rules;
 
 row_kind! {
     1 "Meta" MetaKey {} => Meta, ["clock_ms", "digest", "applied", "cluster_id", "incarnations", "users_changed_at", "feature_level", "value_memory_bytes_max",
         "time_offset_ms", "set_back_ms"]
+}
+
+row_kind! {
+    /// The rules from 0.5.0 on. An earlier version would ignore a new field of the meta row, but it refuses an unknown row.
+    26 "Rules" RulesKey {} => RulesRow, ["rules"]
+}
+
+#[derive(Debug, Clone, Copy, Encode, Decode)]
+pub(crate) struct RulesRow {
+    #[n(0)]
+    pub(crate) rules: Rules,
 }
 
 #[derive(Debug, Clone, Default, Encode, Decode)]

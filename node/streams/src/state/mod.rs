@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use self::meta::{Meta, MetaKey};
+use self::meta::{Meta, MetaKey, RulesKey, RulesRow};
 use crate::cluster::nodes::{NodeRecord, Nodes};
 use crate::cluster::origin::{Origin, OriginKey};
 use crate::cluster::sessions::{RequestId, Sessions};
@@ -26,6 +26,7 @@ use crate::levels;
 use crate::timers::{Timer, Timers};
 use crate::types::cluster_limits::ClusterLimits;
 use crate::types::events::KeyspaceEvents;
+use crate::types::rules::Rules;
 use crate::types::time_offset::TimeOffset;
 
 /// The key space, the sessions, and the records of the cluster, its nodes and its users.
@@ -41,6 +42,8 @@ pub struct State {
     pub(crate) users: Users,
     /// `None` unless the cluster was restored from a backup.
     pub(crate) origin: Option<Origin>,
+    /// `None` before [`Rules::V0_5`]. Version 0.4.0 has marked its rules only by storing the limits.
+    pub(crate) stored_rules: Option<Rules>,
     /// What the commands since the last freeze add to [`State::dirty_bytes`]. It is 0 only if there were none.
     pub(crate) command_bytes: u64,
     /// The sum of the memory of all flushed values and copied streams, which the limit on values does not count. It is not stored,
@@ -102,14 +105,21 @@ impl State {
         self.meta.feature_level = self.meta.feature_level.max(Some(level));
     }
 
-    /// Returns true once the log has set the [`ClusterLimits`]. Until then, commands on values and policies follow the rules
-    /// of 0.3.0.
+    /// The rules by which the next command is applied.
     #[inline]
-    pub fn is_upgraded(&self) -> bool {
-        self.keyspace.values.limits().is_some()
+    pub fn rules(&self) -> Rules {
+        self.stored_rules.unwrap_or(if self.keyspace.values.limits().is_some() { Rules::V0_4 } else { Rules::V0_3 })
     }
 
-    /// Returns true if a group may have a policy. Commands on streams then depend on the [upgrade](State::is_upgraded), too.
+    /// Switches to these rules, unless the state follows them or later ones already.
+    pub(crate) fn raise_rules(&mut self, rules: Rules) {
+        if self.rules() < rules {
+            self.keyspace.values.set_limits(&[]);
+            self.stored_rules = (Rules::V0_4 < rules).then_some(rules);
+        }
+    }
+
+    /// Returns true if a group may have a policy. Commands on streams then depend on the [rules](State::rules), too.
     pub fn has_policies(&self) -> bool {
         self.has_policies
     }
@@ -123,7 +133,7 @@ impl State {
     /// The limits for commands in the log.
     #[inline]
     pub fn limits_in_log(&self) -> &ClusterLimits {
-        self.keyspace.values.limits().unwrap_or(&ClusterLimits::BEFORE_UPGRADE)
+        self.keyspace.values.limits().unwrap_or(&ClusterLimits::OF_0_3)
     }
 
     /// The keyspace notifications that commands publish.
@@ -270,6 +280,9 @@ impl State {
     }
 
     fn put_meta(&self, frozen: &mut Piece) {
+        if let Some(rules) = self.stored_rules {
+            frozen.put(RulesKey {}, RulesRow { rules });
+        }
         let users_changed_at = Some(self.users.changed_at()).filter(|index| *index != 0);
         frozen.put(
             MetaKey {},

@@ -8,6 +8,7 @@ use super::trim::Bound;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::types::entry_id::EntryId;
 use crate::types::names::GroupName;
+use crate::types::rules::Rules;
 
 impl Stream {
     /// The groups with a policy that have a pending entry of the stream up to the id `last`.
@@ -19,17 +20,17 @@ impl Stream {
         self.groups.iter().filter(move |(_, group)| keeps(group)).map(|(name, _)| name)
     }
 
-    /// Calls `trim`, which deletes at most `limit` of the oldest entries until `bound` holds. Before the upgrade, the groups
+    /// Calls `trim`, which deletes at most `limit` of the oldest entries until `bound` holds. Under the rules of 0.3.0, the groups
     /// keep nothing.
     pub(super) fn trim_and_keep(
         &mut self,
         (bound, limit): (Bound, Option<u64>),
-        is_upgraded: bool,
+        rules: Rules,
         blocks: &dyn Blocks,
         trim: impl FnOnce(&mut Entries) -> Result<u64, BlockError>,
     ) -> Result<u64, BlockError> {
         let mut names: Vec<GroupName> = Vec::new();
-        if is_upgraded
+        if Rules::V0_4 <= rules
             && self.has_timers()
             && let Some(last) = self.entries.last_trimmable(bound, limit)
         {

@@ -7,6 +7,7 @@ use super::trim::{Bound, TrimPolicy, TrimThreshold, Verdict};
 use crate::encoding::block::{BlockError, BlockKey, Blocks};
 use crate::types::entry_id::EntryId;
 use crate::types::names::GroupName;
+use crate::types::rules::Rules;
 use crate::types::segment::SegmentRef;
 
 impl Stream {
@@ -40,23 +41,21 @@ impl Stream {
         &mut self,
         policy: &TrimPolicy,
         passes: &mut u64,
-        is_upgraded: bool,
+        rules: Rules,
         blocks: &dyn Blocks,
     ) -> Result<u64, BlockError> {
         let bound = policy.threshold.into();
         let limit = policy.limit();
         if let Some(size) = policy.node_size.filter(|_| policy.approximate) {
             let limit = self.limit_in_nodes(policy, size, blocks)?;
-            return self.trim_to(bound, Some(limit), policy.references, passes, is_upgraded, blocks);
+            return self.trim_to(bound, Some(limit), policy.references, passes, rules, blocks);
         }
         match policy.references {
-            References::Keep if policy.approximate => {
-                self.trim_and_keep((bound, limit), is_upgraded, blocks, |entries| {
-                    let trimmed = entries.trim_blocks(bound, limit);
-                    entries.check_trimmed(bound).map(|()| trimmed)
-                })
-            }
-            references => self.trim_to(bound, limit, references, passes, is_upgraded, blocks),
+            References::Keep if policy.approximate => self.trim_and_keep((bound, limit), rules, blocks, |entries| {
+                let trimmed = entries.trim_blocks(bound, limit);
+                entries.check_trimmed(bound).map(|()| trimmed)
+            }),
+            references => self.trim_to(bound, limit, references, passes, rules, blocks),
         }
     }
 
@@ -106,7 +105,7 @@ impl Stream {
         limit: Option<u64>,
         references: References,
         passes: &mut u64,
-        is_upgraded: bool,
+        rules: Rules,
         blocks: &dyn Blocks,
     ) -> Result<u64, BlockError> {
         let length = self.entries.counters().length;
@@ -115,8 +114,9 @@ impl Stream {
         loop {
             let limit = left(self);
             let trimmed = match references {
-                References::Keep => self
-                    .trim_and_keep((bound, limit), is_upgraded, blocks, |entries| entries.trim(bound, limit, blocks)),
+                References::Keep => {
+                    self.trim_and_keep((bound, limit), rules, blocks, |entries| entries.trim(bound, limit, blocks))
+                }
                 References::Delete => self.trim_and_forget(bound, limit, blocks),
                 References::Acked => self.trim_acked(bound, limit, passes, blocks),
             };

@@ -9,6 +9,7 @@ use super::trim::Bound;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::stream::Stream;
 use crate::types::entry_id::EntryId;
+use crate::types::rules::Rules;
 
 impl StreamConfig {
     /// Idempotency keys of entries up to this millisecond have expired at `now_ms`; `None`: none has.
@@ -73,15 +74,14 @@ impl Stream {
         now_ms: u64,
         limit: u64,
         passes: &mut u64,
-        is_upgraded: bool,
+        rules: Rules,
         blocks: &dyn Blocks,
     ) -> Result<(u64, u64), BlockError> {
         let retention = self.config().retention;
         let mut trimmed = 0;
         for bound in retention.bounds(now_ms) {
             let left = Some(limit.saturating_sub(trimmed));
-            let trim =
-                |stream: &mut Stream| stream.trim_to(bound, left, retention.references, passes, is_upgraded, blocks);
+            let trim = |stream: &mut Stream| stream.trim_to(bound, left, retention.references, passes, rules, blocks);
             trimmed += self.trim_locally(bound, retention.references, trim)?;
         }
         Ok((trimmed, self.expire_keys(now_ms, limit.saturating_sub(trimmed))))

@@ -99,7 +99,7 @@ impl ClusterLimits {
     pub const DEFAULT: ClusterLimits = ClusterLimits([64 * MIB, 384 * MIB, 384 * MIB, GIB, 0, GIB]);
 
     /// The limits of 0.3.0, with which the effects and the reply of a script fit into one log entry.
-    pub const BEFORE_UPGRADE: ClusterLimits =
+    pub const OF_0_3: ClusterLimits =
         ClusterLimits([STRING_BYTES_MAX as u64, REPLY_BYTES_MAX, 12 * MIB, GIB, 0, u64::MAX]);
 
     #[inline]

@@ -15,6 +15,7 @@ pub(crate) mod key_info;
 pub(crate) mod names;
 pub(crate) mod number;
 pub(crate) mod refusal;
+pub(crate) mod rules;
 pub(crate) mod segment;
 pub(crate) mod time_offset;
 pub(crate) mod value_type;

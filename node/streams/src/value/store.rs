@@ -46,9 +46,9 @@ pub(crate) struct Values {
     databases: EcoVec<Database>,
     /// See [`Values::memory_bytes_max`]. `None`: the default.
     pub(crate) configured_bytes_max: Option<u64>,
-    /// `None` before the upgrade.
+    /// `None` under the rules of 0.3.0.
     limits: Option<ClusterLimits>,
-    /// It is stored with the limits, so it is the default before the upgrade.
+    /// It is stored with the limits, so it is the default under the rules of 0.3.0.
     events: KeyspaceEvents,
     /// How many incarnations were given.
     incarnations: u64,
@@ -122,13 +122,13 @@ impl Values {
         self.configured_bytes_max.unwrap_or(VALUE_MEMORY_BYTES_DEFAULT)
     }
 
-    /// `None` before the upgrade.
+    /// `None` under the rules of 0.3.0.
     #[inline]
     pub(crate) fn limits(&self) -> Option<&ClusterLimits> {
         self.limits.as_ref()
     }
 
-    /// Changes limits. The first call is the upgrade, and gives the other limits their defaults.
+    /// Changes limits. The first call switches to the rules of 0.4.0, and gives the other limits their defaults.
     pub(crate) fn set_limits(&mut self, changes: &[(ClusterLimit, u64)]) {
         self.limits = Some(self.limits.unwrap_or(ClusterLimits::DEFAULT).with(changes));
         self.is_row_dirty = true;
@@ -140,7 +140,7 @@ impl Values {
         self.events
     }
 
-    /// Selects the keyspace notifications. Before the upgrade, this is the upgrade.
+    /// Selects the keyspace notifications. It also switches to the rules of 0.4.0.
     pub(crate) fn set_events(&mut self, events: KeyspaceEvents) {
         self.events = events;
         self.set_limits(&[]);
@@ -157,7 +157,7 @@ impl Values {
         FIRST_INCARNATION + u64::from(u8::MAX) + self.incarnations
     }
 
-    /// Gives a large collection an incarnation if it has none, unless that is before the upgrade.
+    /// Gives a large collection an incarnation if it has none, unless that is under the rules of 0.3.0.
     fn convert(&mut self, value: &mut Value) {
         if let Value::Large(collection) = value
             && collection.incarnation.is_none()

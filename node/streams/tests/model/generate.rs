@@ -175,8 +175,14 @@ impl Generator {
             // No wall clock shows a time before 1970.
             let offset_ms = self.random.pick(&[-1500, -20, 0, 0, 7, 1500]).max(-model.clock_ms.cast_signed());
             SetTimeOffset { offset_ms }.into()
-        } else if self.profile.policies && self.profile.upgrades && !model.is_upgraded && self.random.once_in(10) {
+        } else if self.profile.policies
+            && self.profile.upgrades
+            && model.rules == Rules::V0_3
+            && self.random.once_in(10)
+        {
             crate::support::upgrade()
+        } else if model.rules == Rules::V0_4 && self.random.once_in(100) {
+            WriteValues::switch_to(Rules::V0_5).into()
         } else {
             self.command(model)
         };

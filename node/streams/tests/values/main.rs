@@ -10,7 +10,7 @@ use millstream_streams::redis::arguments::ErrorReply;
 use millstream_streams::redis::call::{self, Call, Executed, Operation};
 use millstream_streams::redis::{Execution, Resp, Version, dispatch, table};
 use millstream_streams::{
-    Command, FireTimers, Key, NoBlocks, Outcome, Pipeline, Proposal, Refusal, Reply, State, WriteValues,
+    Command, FireTimers, Key, NoBlocks, Outcome, Pipeline, Proposal, Refusal, Reply, Rules, State, WriteValues,
 };
 
 const FILES: [&str; 6] = [
@@ -76,6 +76,13 @@ impl Machine {
         }
     }
 
+    fn following(rules: Rules) -> Self {
+        let mut machine = Machine::new();
+        assert!(machine.apply(WriteValues::switch_to(rules).into()).0.is_ok());
+        assert_eq!(machine.state.rules(), rules);
+        machine
+    }
+
     fn upgrade(&mut self) {
         assert!(self.apply(WriteValues::internal(Vec::new(), KeyWrite::SetLimits(Vec::new())).into()).0.is_ok());
     }
@@ -93,12 +100,10 @@ fn cases(file: &str) -> impl Iterator<Item = (&str, &str)> {
 #[test]
 fn commands_reply_as_in_redis() {
     let mut differences = String::new();
-    let runs = FILES.into_iter().flat_map(|file| [(file, false), (file, true)]);
-    for (file, is_upgraded) in runs.chain(NEWER_FILES.map(|file| (file, true))) {
-        let mut machine = Machine::new();
-        if is_upgraded {
-            machine.upgrade();
-        }
+    let runs = FILES.into_iter().flat_map(|file| Rules::ALL.map(|rules| (file, rules)));
+    let newer_runs = NEWER_FILES.into_iter().flat_map(|file| [(file, Rules::V0_4), (file, Rules::V0_5)]);
+    for (file, rules) in runs.chain(newer_runs) {
+        let mut machine = Machine::following(rules);
         for (request, expected) in cases(file) {
             let reply = machine.ask(request);
             if reply != expected {

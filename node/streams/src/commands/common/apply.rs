@@ -6,7 +6,6 @@ use crate::commands::{Command, Outcome, RunScript};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
 use crate::keyspace::Keyspace;
-use crate::levels;
 use crate::limits::IDS_MAX;
 use crate::state::State;
 use crate::types::blob::Blob;
@@ -17,6 +16,7 @@ use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// The implementation of a command.
 pub(crate) trait Apply {
@@ -265,11 +265,12 @@ impl Calls<'_, '_> {
             ignores_memory_limit: true,
             ..Context::new(state, *index, *now_ms, *blocks, changes, self.start.bytes_max)
         };
+        let rules = context.state.rules();
         let outcome = if !operation.is_operation() {
             Err(Refusal::invalid("command", format!("{} cannot run in a script", operation.name())))
-        } else if !context.state.is_upgraded() && levels::VERSION_0_4 <= operation.feature_level() {
-            // Before the upgrade, a member may be unable to decode the effect.
-            Err(Refusal::unsupported(levels::VERSION_0_4))
+        } else if rules < Rules::NEWEST && rules < Rules::supported_at(operation.feature_level()) {
+            // A member may be unable to decode the effect.
+            Err(Refusal::unsupported(operation.feature_level()))
         } else {
             operation.run(&mut context)?
         };

@@ -365,8 +365,8 @@ impl Command {
         if self.has_extended_names() { level.max(levels::WITH_VALUES) } else { level }
     }
 
-    /// Returns true if the [upgrade](State::is_upgraded) changes what the command does, or how large it may be.
-    pub fn depends_on_upgrade(&self) -> bool {
+    /// Returns true if the switch to the rules of 0.4.0 changes what the command does, or how large it may be.
+    pub fn depends_on_rules_of_0_4(&self) -> bool {
         let is_transaction = self.has_transaction_mode();
         let is_large = |bytes| !ClusterLimit::String.always_allows(bytes);
         let depends = |operation: &Command| match operation {
@@ -379,9 +379,9 @@ impl Command {
         self.operations().any(depends) || is_transaction && is_large(self.byte_len())
     }
 
-    /// Returns true if a large proposal with the command may be written in [parts](crate::Part), after the upgrade.
+    /// Returns true if a large proposal with the command may be written in [parts](crate::Part), from the rules of 0.4.0 on.
     pub fn may_have_parts(&self) -> bool {
-        matches!(self, Command::CommitScripts(_)) || self.depends_on_upgrade()
+        matches!(self, Command::CommitScripts(_)) || self.depends_on_rules_of_0_4()
     }
 
     /// Returns true if a user needs a permission for the command.

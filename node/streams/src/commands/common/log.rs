@@ -14,6 +14,7 @@ use crate::state::State;
 use crate::types::change::Change;
 use crate::types::entry::Entry;
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// Bytes of rows that a checkpoint writes per command, besides those of the command and its outcome: heads, keys and
 /// others.
@@ -91,10 +92,10 @@ impl State {
         self.apply_decoded(index, Decoded::new(proposal)?, blocks, serve)
     }
 
-    /// An outcome as a session records it. After the upgrade, one of more than `bytes_max` bytes is replaced by a refusal.
+    /// An outcome as a session records it. From the rules of 0.4.0 on, one of more than `bytes_max` bytes is replaced by a refusal.
     #[inline]
     pub(crate) fn recorded(&self, outcome: &Outcome, bytes_max: usize) -> Bytes {
-        let is_too_large = |bytes: usize| bytes_max < bytes && self.is_upgraded();
+        let is_too_large = |bytes: usize| bytes_max < bytes && Rules::V0_4 <= self.rules();
         let encoded = match outcome {
             // Encoding would copy it twice.
             Ok(Reply::ScriptRun(run)) if is_too_large(run.reply.len()) => None,

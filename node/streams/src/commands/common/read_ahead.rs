@@ -14,6 +14,7 @@ use crate::stream::trim::TrimPolicy;
 use crate::timers::Timer;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
+use crate::types::rules::Rules;
 
 /// The entries that are loaded for a read that may skip many.
 const SKIPPED_ENTRIES: u32 = 10_000;
@@ -43,7 +44,8 @@ impl ReadAhead {
         let mut left = RETENTION_ENTRIES_MAX;
         let mut passes = TRIM_SCAN_MAX;
         for (stream, unix_ms) in &self.retained {
-            let (trimmed, expired) = stream.clone().enforce_retention(*unix_ms, left, &mut passes, true, blocks)?;
+            let (trimmed, expired) =
+                stream.clone().enforce_retention(*unix_ms, left, &mut passes, Rules::NEWEST, blocks)?;
             left = left.saturating_sub(trimmed + expired);
         }
         Ok(())

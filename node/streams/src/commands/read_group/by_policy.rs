@@ -12,6 +12,7 @@ use crate::stream::group::pending::Pending;
 use crate::stream::group::policy::{Class, Policy};
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
+use crate::types::rules::Rules;
 
 impl Reader<'_> {
     /// Delivers the entries that wait for a reader, then claims idle ones if requested, then delivers new ones. Also returns
@@ -21,7 +22,7 @@ impl Reader<'_> {
         read: &ReadGroup,
         budget: &mut Budget,
     ) -> Result<(Delivery, bool), BlockError> {
-        let Reader { entries, group, consumer, now_ms, blocks, is_upgraded } = self;
+        let Reader { entries, group, consumer, now_ms, blocks, rules } = self;
         let capacity = group.capacity_for(consumer);
         if capacity == 0 {
             return Ok((Delivery::default(), false));
@@ -29,7 +30,7 @@ impl Reader<'_> {
         let count = capacity.min(group.rate_allowance(now_ms)).min(read.count() as u64) as usize;
         let looks_ahead = group.policy().is_some_and(Policy::looks_ahead);
         let is_probe = group.is_circuit_open();
-        let mut scan = Scan::new(entries, blocks, is_upgraded, budget);
+        let mut scan = Scan::new(entries, blocks, rules, budget);
         let mut new = Vec::new();
         if 0 < count {
             scan.read_deferred(group)?;
@@ -45,7 +46,7 @@ impl Reader<'_> {
             count: count - new.len(),
             taken: Vec::new(),
             now_ms,
-            is_upgraded,
+            rules,
             has_suspect: false,
         };
         if is_probe
@@ -96,7 +97,7 @@ struct Selection<'a> {
     count: usize,
     taken: Vec<Pending>,
     now_ms: u64,
-    is_upgraded: bool,
+    rules: Rules,
     has_suspect: bool,
 }
 
@@ -164,11 +165,12 @@ impl Selection<'_> {
         if !budget.examine() {
             return Ok(false);
         }
-        let is_suspect = self.is_upgraded && group.is_suspect(id) && !crate::mutant!(SuspectsDeliveredTogether);
+        let is_suspect =
+            Rules::V0_4 <= self.rules && group.is_suspect(id) && !crate::mutant!(SuspectsDeliveredTogether);
         match group.packed_len(id, &mut self.cursor)? {
             None => {
                 group.discard_deleted(id, self.now_ms);
-                if self.is_upgraded {
+                if Rules::V0_4 <= self.rules {
                     group.free_key(id);
                 }
             }

@@ -9,11 +9,12 @@ use crate::stream::group::Group;
 use crate::stream::group::policy::Class;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
+use crate::types::rules::Rules;
 
 pub(super) struct Scan<'a> {
     entries: &'a Entries,
     blocks: &'a dyn Blocks,
-    is_upgraded: bool,
+    rules: Rules,
     /// The work for entries that are not delivered. It is half of the budget, so that the deliveries and the later commands of a
     /// transaction have the rest.
     work_max: u64,
@@ -30,8 +31,8 @@ enum Verdict {
 }
 
 impl<'a> Scan<'a> {
-    pub(super) fn new(entries: &'a Entries, blocks: &'a dyn Blocks, is_upgraded: bool, budget: &Budget) -> Self {
-        Self { entries, blocks, is_upgraded, work_max: budget.available_work(u64::MAX) / 2, work: 0 }
+    pub(super) fn new(entries: &'a Entries, blocks: &'a dyn Blocks, rules: Rules, budget: &Budget) -> Self {
+        Self { entries, blocks, rules, work_max: budget.available_work(u64::MAX) / 2, work: 0 }
     }
 
     /// Counts the work in the budget. Returns true if it has reached its limit.
@@ -62,7 +63,7 @@ impl<'a> Scan<'a> {
             return Verdict::Filtered;
         };
         match class.partition() {
-            Some(partition) if self.is_upgraded && group.must_defer(partition) => Verdict::Deferred(partition),
+            Some(partition) if Rules::V0_4 <= self.rules && group.must_defer(partition) => Verdict::Deferred(partition),
             _ => Verdict::New(class),
         }
     }

@@ -19,13 +19,14 @@ use crate::types::events::EventFlag;
 use crate::types::glob;
 use crate::types::names::Key;
 use crate::types::refusal::{Refusal, ValueError};
+use crate::types::rules::Rules;
 use crate::types::value_type::ValueType;
 use crate::value::collection::Collection;
 use crate::value::pages::Item;
 use crate::value::record::{Record, Value};
 use crate::value::string::Text;
 
-/// Before the upgrade, more distinct random items than this are chosen in one pass over the collection.
+/// Under the rules of 0.3.0, more distinct random items than this are chosen in one pass over the collection.
 const SINGLE_CHOICES_MAX: usize = 256;
 
 /// Redis scans a collection in one step while none of its few items is longer than this.
@@ -85,7 +86,7 @@ impl Scan {
         reader: &mut Reader<'_>,
         show: fn(&[u8]) -> Option<Blob>,
     ) -> Checked<Datum> {
-        let short_bytes_max = if reader.random.is_upgraded { SHORT_ITEM_BYTES_MAX } else { usize::MAX };
+        let short_bytes_max = if Rules::V0_4 <= reader.random.rules { SHORT_ITEM_BYTES_MAX } else { usize::MAX };
         let (items, next) = collection.scan(self.cursor, self.count as usize, short_bytes_max);
         reader.elements += items.len() as u64;
         let limit = &mut reader.limit;
@@ -173,8 +174,8 @@ impl Limit {
 /// Pseudo-random numbers from a seed.
 pub(super) struct Random {
     seed: u64,
-    /// See [`State::is_upgraded`].
-    is_upgraded: bool,
+    /// See [`State::rules`].
+    rules: Rules,
 }
 
 impl Random {
@@ -202,7 +203,7 @@ impl Random {
         if count < 0 {
             return Box::new((0..wanted).map_while(move |_| from.items.get(self.below(len))));
         }
-        if SINGLE_CHOICES_MAX < wanted && !self.is_upgraded || len < wanted.saturating_mul(64) {
+        if SINGLE_CHOICES_MAX < wanted && self.rules < Rules::V0_4 || len < wanted.saturating_mul(64) {
             // Selection sampling: one pass, in which each item has the same chance.
             let mut missing = wanted.min(len);
             let is_chosen = move |(left, _): &(usize, Item<'_>)| {
@@ -245,8 +246,8 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(found: &'a [Found], seed: u64, is_upgraded: bool, budget: &Budget) -> Self {
-        Reader { found, limit: Limit(budget.value_bytes_left()), random: Random { seed, is_upgraded }, elements: 0 }
+    pub(super) fn new(found: &'a [Found], seed: u64, rules: Rules, budget: &Budget) -> Self {
+        Reader { found, limit: Limit(budget.value_bytes_left()), random: Random { seed, rules }, elements: 0 }
     }
 
     /// Charges the budget for a result, and for the elements that were examined.
@@ -315,7 +316,7 @@ impl<'a, 'c> Writer<'a, 'c> {
     /// Random numbers that are equal on all replicas, and in a script's run on the leader.
     pub(super) fn random(&self, key: &Key, len: usize) -> Random {
         let seed = self.context.state.digest() as u64 ^ self.context.now_ms.rotate_left(32) ^ len as u64;
-        Random { seed: xxh3_64_with_seed(key.as_bytes(), seed), is_upgraded: self.context.state.is_upgraded() }
+        Random { seed: xxh3_64_with_seed(key.as_bytes(), seed), rules: self.context.state.rules() }
     }
 
     /// Changes a collection, and publishes `event` if that has an effect. A missing one starts empty, and an empty one is deleted.

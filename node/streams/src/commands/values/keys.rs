@@ -15,6 +15,7 @@ use crate::types::events::{EventFlag, KeyspaceEvents};
 use crate::types::names::Key;
 use crate::types::number::parse_integer;
 use crate::types::refusal::{Refusal, ValueError};
+use crate::types::rules::Rules;
 use crate::types::value_type::ValueType;
 use crate::value::record::{Record, Value};
 
@@ -45,12 +46,15 @@ pub enum KeyWrite {
     /// Sets the limit on the memory of values, in bytes. 0: no limit.
     #[n(5)]
     SetMemoryLimit(#[n(0)] u64),
-    /// Changes limits of the cluster. The first such command is the [upgrade](State::is_upgraded), even if it changes none.
+    /// Changes limits of the cluster. The first such command switches to [`Rules::V0_4`], even if it changes none.
     #[n(6)]
     SetLimits(#[n(0)] Vec<(ClusterLimit, u64)>),
     /// Selects the keyspace notifications of the cluster.
     #[n(7)]
     SetEvents(#[n(0)] KeyspaceEvents),
+    /// Switches to later rules. A refused batch would not undo it, so it must be a log entry of its own.
+    #[n(8)]
+    SetRules(#[n(0)] Rules),
 }
 
 /// The options NX, XX, GT and LT of EXPIRE. All that are set must hold.
@@ -134,6 +138,10 @@ impl KeyWrite {
                     return Err(Refusal::invalid(limit.name(), "the value is out of range").into());
                 }
                 writer.context.state.keyspace.values.set_limits(changes);
+                return Ok(Datum::Ok);
+            }
+            KeyWrite::SetRules(rules) => {
+                writer.context.state.raise_rules(rules);
                 return Ok(Datum::Ok);
             }
             KeyWrite::SetEvents(events) => {

@@ -42,6 +42,7 @@ use crate::types::budget::Budget;
 use crate::types::datum::Datum;
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 use crate::types::value_type::ValueType;
 
 /// Changes values or keys.
@@ -117,6 +118,7 @@ impl ValueWrite {
     /// The feature level that a node needs to decode the operation.
     pub(super) fn feature_level(&self) -> u32 {
         match self {
+            ValueWrite::Key(KeyWrite::SetRules(rules)) => rules.feature_level().max(levels::VERSION_0_5),
             ValueWrite::Key(KeyWrite::SetLimits(_) | KeyWrite::SetEvents(_))
             | ValueWrite::String(
                 StringWrite::CompareAndSet { .. } | StringWrite::DeleteIf(_) | StringWrite::SetManyAndExpire { .. },
@@ -144,6 +146,16 @@ impl WriteValues {
     /// A command that needs no permission and is never refused for a lack of memory, for a node's own use.
     pub fn internal(keys: Vec<Key>, operation: impl Into<ValueWrite>) -> WriteValues {
         WriteValues { name: "".into(), keys, operation: operation.into(), may_grow: false, waits: false }
+    }
+
+    /// The command that switches to these rules, in the form that their release can decode.
+    pub fn switch_to(rules: Rules) -> WriteValues {
+        let operation = match rules {
+            Rules::V0_3 => KeyWrite::Nothing,
+            Rules::V0_4 => KeyWrite::SetLimits(Vec::new()),
+            later => KeyWrite::SetRules(later),
+        };
+        WriteValues::internal(Vec::new(), operation)
     }
 
     /// For a command that [waits](Self::waits): the type that it takes elements from, and the keys that may have them.
@@ -221,7 +233,7 @@ pub(super) struct ValuePlan {
     /// Only for a read of channels.
     subscribers: Counts,
     seed: u64,
-    is_upgraded: bool,
+    rules: Rules,
 }
 
 impl ReadValues {
@@ -234,7 +246,7 @@ impl ReadValues {
     ) -> Result<(Datum, Option<ValuePlan>), Refusal> {
         let seed = self.seed.unwrap_or_default();
         if let ValueRead::Key(operation) = &self.operation {
-            let reader = &mut Reader::new(&[], seed, state.is_upgraded(), budget);
+            let reader = &mut Reader::new(&[], seed, state.rules(), budget);
             let result = operation.answer(state, self.keys.first(), now_ms, reader)?;
             reader.settle(&result, budget);
             return Ok((result, None));
@@ -246,20 +258,14 @@ impl ReadValues {
         };
         Ok((
             Datum::Null,
-            Some(ValuePlan {
-                operation: self.operation.clone(),
-                found,
-                subscribers,
-                seed,
-                is_upgraded: state.is_upgraded(),
-            }),
+            Some(ValuePlan { operation: self.operation.clone(), found, subscribers, seed, rules: state.rules() }),
         ))
     }
 }
 
 impl ValuePlan {
     pub(super) fn run(&self, budget: &mut Budget) -> Result<Datum, Refusal> {
-        let reader = &mut Reader::new(&self.found, self.seed, self.is_upgraded, budget);
+        let reader = &mut Reader::new(&self.found, self.seed, self.rules, budget);
         let result = match &self.operation {
             ValueRead::Key(_) => Datum::Null,
             ValueRead::String(operation) => operation.answer(reader)?,

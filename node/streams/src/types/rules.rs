@@ -1,0 +1,46 @@
+//! The rules by which the state machine applies commands.
+
+use minicbor::{Decode, Encode};
+
+use crate::levels;
+
+/// The release whose behavior the state follows. Later rules compare as greater.
+///
+/// A log must replay as it was applied, so a release that changes the outcome of an existing command adds a variant here. The leader
+/// switches to it with a command in the log, once all members support it. A state never returns to earlier rules.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Rules {
+    /// The rules of 0.3.0 and earlier releases, with which every log begins.
+    #[default]
+    #[n(0)]
+    V0_3,
+    /// Limits are replicated settings, large values are stored under incarnations, and policies protect healthy entries.
+    #[n(1)]
+    V0_4,
+    /// Limits count the memory of each element of a reply, and that of notifications for single fields. A
+    /// [`Nack`](crate::Nack) without a consumer is not treated as late.
+    #[n(2)]
+    V0_5,
+}
+
+impl Rules {
+    /// In ascending order.
+    pub const ALL: [Rules; 3] = [Rules::V0_3, Rules::V0_4, Rules::V0_5];
+    /// The rules of this version.
+    pub const NEWEST: Rules = Rules::V0_5;
+
+    /// The feature level that all members need for these rules.
+    pub fn feature_level(self) -> u32 {
+        match self {
+            Rules::V0_3 => levels::FIRST_RELEASE,
+            Rules::V0_4 => levels::VERSION_0_4,
+            Rules::V0_5 => levels::VERSION_0_5,
+        }
+    }
+
+    /// The newest rules that members of this feature level can follow.
+    pub fn supported_at(level: u32) -> Rules {
+        Rules::ALL.into_iter().rfind(|rules| rules.feature_level() <= level).unwrap_or_default()
+    }
+}
