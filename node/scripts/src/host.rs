@@ -36,8 +36,13 @@ pub trait Host {
     /// The bytes that a script may allocate, including garbage that is not yet collected.
     fn memory_bytes_max(&self) -> usize;
 
-    /// Aborts the script if its reply may not have this size. Each value counts as 16 bytes plus the length of its text.
+    /// Aborts the script if its reply may not have this size. Each value counts as 64 bytes plus the length of its text.
     fn check_reply(&self, bytes: usize) -> Result<(), Abort>;
+
+    /// Aborts the script if the arguments of a call may not have so many bytes. It is asked before they are copied.
+    fn check_request(&self, _bytes: usize) -> Result<(), Abort> {
+        Ok(())
+    }
 
     /// Reports that the script has got this error for a limit that Redis does not have, whether it has caught the error or not.
     /// The host decides if the script ends without effect.

@@ -223,3 +223,28 @@ fn other_requests_of_a_round_do_not_count_for_a_limit_and_are_not_undone() {
         assert_eq!(client.ask("STRLEN n").await, ":2000000");
     });
 }
+
+#[test]
+fn limits_count_the_memory_of_short_elements_arguments_and_entries() {
+    let cluster = patient_node();
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        let entry = format!("XADD x * f {}", "v".repeat(500_000));
+        client.ask_all(&["SADD s a", &entry, "CONFIG SET reply-max-bytes 4mb transaction-max-bytes 1mb"]).await;
+        let arguments = "local t = {} for n = 1, 5000 do t[n] = 'a' end redis.call('RPUSH', 'l', unpack(t))";
+        for (requests, limit) in [
+            (vec![line("SRANDMEMBER s -1000000000")], "reply-max-bytes"),
+            (vec![line("SRANDMEMBER s -40000"); 2], "reply-max-bytes"),
+            (vec![eval("return #redis.call('SRANDMEMBER', 's', -70000)")], "reply-max-bytes"),
+            (vec![eval("local t = {} for n = 1, 70000 do t[n] = 1 end return t")], "reply-max-bytes"),
+            (vec![line("XRANGE x - +"); 10], "reply-max-bytes"),
+            (vec![eval(arguments); 10], "transaction-max-bytes"),
+            (vec![eval("local s = string.rep('x', 6e5) redis.call('SREM', 's', s, s)")], "transaction-max-bytes"),
+        ] {
+            client.send(&transaction(&requests)).await;
+            let reply = reply_to_exec(&mut client, &requests).await;
+            assert!(reply.starts_with("-EXECABORT") && reply.ends_with(limit), "{requests:?}: {reply:.200}");
+            assert_eq!(client.ask("EXISTS before after l").await, ":0");
+        }
+    });
+}

@@ -69,19 +69,22 @@ impl Bridge<'_> {
         if values.is_empty() {
             return Ok(Err("ERR Please specify at least one argument for this redis lib call".into()));
         }
-        let mut request = Vec::with_capacity(values.len());
         let mut size = 0;
+        let mut request = Vec::with_capacity(values.len());
         for value in values {
             let argument = match (bytes(value), number(value)) {
-                (Some(bytes), _) => Bytes::copy_from_slice(&bytes),
+                (Some(bytes), _) => {
+                    // Lua holds a repeated string only once, so its own limit does not bound the request.
+                    size += bytes.len();
+                    self.control.check_size(size)?;
+                    self.host.check_request(size).map_err(|abort| self.control.abort(abort))?;
+                    Bytes::copy_from_slice(&bytes)
+                }
                 (_, Some(number)) if number.is_nan() => format_number(number, 17).into(),
                 // The addition turns -0 into 0.
                 (_, Some(number)) => format_float(number + 0.0).into(),
                 _ => return Ok(Err("ERR Lua redis lib command arguments must be strings or integers".into())),
             };
-            // Lua holds a repeated string only once, so its own limit does not bound the request.
-            size += argument.len();
-            self.control.check_size(size)?;
             if request.len() % 256 == 255 || argument.len() > 1 << 16 {
                 self.poll()?;
             }

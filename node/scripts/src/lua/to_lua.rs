@@ -60,6 +60,10 @@ impl<'a> ToLua<'a> {
             Resp::Map(pairs) | Resp::Pairs(pairs) | Resp::Tuples(pairs) => {
                 self.array(pairs.len(), pairs, |this, (name, value)| this.array(2, [name, value], Self::convert))
             }
+            Resp::Fields(fields) => {
+                let strings = fields.iter_bytes().flat_map(|(name, value)| [name, value]);
+                self.array(2 * fields.len(), strings, |this, string| this.convert(&Resp::Bulk(string)))
+            }
             Resp::Written(_) | Resp::Encoded(_) => Err(Error::runtime("the reply is not available to scripts")),
         }
     }

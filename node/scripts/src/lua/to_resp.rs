@@ -1,6 +1,7 @@
 //! Converts the result of a script to its reply. No metamethod is called.
 
 use bytes::Bytes;
+use millstream_streams::limits::REPLY_ELEMENT_BYTES;
 use millstream_streams::redis::{Resp, Version};
 use mlua::{Table, Value};
 
@@ -11,9 +12,9 @@ use crate::host::{Abort, Host};
 use crate::limits::DEPTH_MAX;
 
 /// The size of a value without its text.
-const VALUE_BYTES: usize = 16;
+const VALUE_BYTES: usize = REPLY_ELEMENT_BYTES as usize;
 /// The bytes of the reply between polls.
-const POLL_BYTES: usize = 2048;
+const POLL_BYTES: usize = 128 * VALUE_BYTES;
 
 /// `version` is the one that the script has chosen with `redis.setresp`.
 pub(super) fn convert(value: &Value, version: Version, control: &Control, host: &mut dyn Host) -> Outcome<Resp> {

@@ -26,7 +26,7 @@ pub(super) fn is_large_read(command: &Command, committed: &Committed) -> bool {
 fn value_bytes(outcome: &Outcome) -> usize {
     match outcome {
         Ok(Reply::ScriptRun(run)) => run.reply.len(),
-        Ok(Reply::Answer(Answer::Values(result))) => result.size().1 as usize,
+        Ok(Reply::Answer(Answer::Values(result))) => result.memory_bytes() as usize,
         Ok(Reply::Batched(Batched { results })) => results.iter().map(value_bytes).sum(),
         _ => 0,
     }

@@ -15,8 +15,8 @@ use millstream_streams::redis::encode;
 use millstream_streams::redis::streams::reads;
 use millstream_streams::redis::{Resp, Written};
 use millstream_streams::{
-    Answer, Command, Delivered, Delivery, Entry, EntryId, Found, GroupRead, GroupReadFrom, RangeQuery, ReadGroup,
-    ReadStreams, Refusal, Reply, State, StreamRead,
+    Answer, ClusterLimit, Command, Delivered, Delivery, Entry, EntryId, Found, GroupRead, GroupReadFrom, RangeQuery,
+    ReadGroup, ReadStreams, Refusal, Reply, State, StreamRead,
 };
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -58,7 +58,10 @@ pub(crate) struct Gathered {
     streams: Vec<(Delivery, Vec<Option<Entry>>)>,
     /// A command reached its limit of bytes, and left entries out.
     more: bool,
+    /// Packed bytes of the entries.
     bytes: usize,
+    /// What they count in the limit of a reply. For short entries that is many times more.
+    memory_bytes: u64,
 }
 
 impl Gathered {
@@ -72,6 +75,7 @@ impl Gathered {
             return Err(Error::Internal("the reply does not fit the command"));
         };
         self.more |= delivered.more;
+        self.memory_bytes += encode::entry_bytes(&entries);
         let mut entries = entries.into_iter();
         for delivery in delivered.streams {
             let own: Vec<_> = entries.by_ref().take(delivery.ids.len()).collect();
@@ -79,6 +83,12 @@ impl Gathered {
             self.streams.push((delivery, own));
         }
         Ok(())
+    }
+
+    /// Returns true if further entries are left for the next call of the client.
+    fn is_full(&self, server: &Server) -> bool {
+        server.options.reply_bytes_max <= self.bytes
+            || server.service.replica.cluster_limits().get(ClusterLimit::Reply) <= self.memory_bytes
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -166,7 +176,7 @@ impl Connection {
                 let left = count.saturating_sub(delivery.ids.len() as u64);
                 // No entries are added after one that may crash the client.
                 let has_suspect = gathered.streams.iter().any(|(delivery, _)| delivery.is_suspect.is_some());
-                if left == 0 || has_suspect || server.options.reply_bytes_max <= gathered.bytes {
+                if left == 0 || has_suspect || gathered.is_full(&server) {
                     break;
                 }
                 let from = match (from, delivery.ids.last()) {
@@ -189,6 +199,7 @@ impl Connection {
                 }
                 more = found.more;
                 gathered.bytes += found.bytes;
+                gathered.memory_bytes += found.memory_bytes;
                 let (Some((new, entries)), Some((old, all))) = (found.streams.pop(), gathered.streams.get_mut(n))
                 else {
                     return;
@@ -276,6 +287,10 @@ pub(crate) async fn read_group(
     let part = |streams: &[GroupRead]| ReadGroup { streams: streams.to_vec(), ..read.clone() };
     let parts: Vec<ReadGroup> = read.streams.chunks(GROUP_READ_STREAMS_MAX).map(part).collect();
     for part in &parts {
+        if gathered.is_full(server) {
+            add(&mut gathered, part.streams.len(), None)?;
+            continue;
+        }
         let done = service.read_group(None, caller, part.clone(), Instant::now(), std::future::pending(), &|| {}).await;
         match done {
             Ok(done) => add(&mut gathered, part.streams.len(), done)?,

@@ -259,7 +259,7 @@ impl Connection {
 }
 
 fn is_large(answered: &Answered) -> bool {
-    matches!(&answered.answer, Answer::Values(result) if LARGE_REPLY_BYTES as u64 <= result.size().1)
+    matches!(&answered.answer, Answer::Values(result) if LARGE_REPLY_BYTES as u64 <= result.memory_bytes())
 }
 
 /// The result of a query in the form that a command has.

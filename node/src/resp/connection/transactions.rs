@@ -24,13 +24,16 @@ use millstream_streams::redis::local::Local;
 use millstream_streams::redis::{Flag, dispatch, scripts};
 use millstream_streams::{ClusterLimit, Command, Guard, Key, Refusal, Reply, State, SubscriptionKind, WriteValues};
 
-use super::{ARGUMENT_BYTES, Connection, Multi};
+use super::{Connection, Multi};
 use crate::access::RefusedIn;
 use crate::resp::errors;
 use crate::service::{self, SCRIPTS_DISABLED};
 
-/// Memory of a queued command beside its arguments, in bytes.
-const QUEUED_BYTES: usize = 128;
+/// What a queued command counts beside its arguments, in bytes. It covers the parsed command and its outcome, so that a transaction of
+/// short commands needs no more memory than one of long values.
+const QUEUED_BYTES: usize = 384;
+/// The same for an argument.
+const ARGUMENT_BYTES: usize = 64;
 /// Smaller arguments are copied: otherwise each would keep the whole buffer of its request in memory.
 const SHARED_BYTES_MIN: usize = 64 << 10;
 

@@ -7,8 +7,8 @@ use millstream_scripts::{Abort, CallFlags, Host};
 use millstream_streams::redis::arguments::{ErrorReply, Parsed};
 use millstream_streams::redis::call::{Call, Executed, Operation};
 use millstream_streams::redis::local::{self, Local};
-use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, encode};
-use millstream_streams::{BlockError, Calls, ClusterLimit, Command, Refusal, Rules, SCRIPTS_DB};
+use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, encode, pages};
+use millstream_streams::{Blob, BlockError, Calls, ClusterLimit, Command, Refusal, Reply, Rules, SCRIPTS_DB};
 
 use super::stopwatch::Stopwatch;
 use crate::access::{Access, Account, Denied, RefusedIn};
@@ -19,6 +19,8 @@ use crate::service::script_queue::Info;
 
 /// The bytes of a reply under the rules of 0.3.0, when it must fit into one log entry beside the effects.
 const LOGGED_REPLY_BYTES_MAX: u64 = 8 << 20;
+/// The memory of a write besides its arguments, in bytes.
+const WRITE_BYTES: usize = 192;
 
 /// What scripts need of the node that runs them.
 #[derive(Clone, Copy)]
@@ -45,6 +47,8 @@ pub(super) struct ScriptHost<'h, 'r, 'a, 'c> {
     /// The reply to TIME, once the script has called it.
     time_us: Option<u64>,
     failure: Option<BlockError>,
+    /// See [`Self::count_write`]. The scripts of a transaction share it.
+    pub(super) write_overhead_bytes: usize,
 }
 
 fn aborted(refusal: &Refusal) -> Abort {
@@ -72,7 +76,19 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
         db: u8,
     ) -> Self {
         let seed = stopwatch.next_check.as_nanos() as u64;
-        Self { calls, sandbox, stopwatch, account, node, db, has_written: false, seed, time_us: None, failure: None }
+        Self {
+            calls,
+            sandbox,
+            stopwatch,
+            account,
+            node,
+            db,
+            has_written: false,
+            seed,
+            time_us: None,
+            failure: None,
+            write_overhead_bytes: 0,
+        }
     }
 
     /// Fails if the store could not be read.
@@ -135,7 +151,15 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
         operation.execute_completely(&mut |command| self.execute_command(command, &mut entry_bytes))
     }
 
-    /// Adds the size of the returned entries to `entry_bytes`, and stops a script that has reached a limit.
+    /// Limits the memory that writes take beyond their bytes in the log. Every replica decodes all writes of a script at once, and a
+    /// short argument then takes ten times its size.
+    fn count_write(&mut self, request: &[Bytes], logged_bytes: usize) -> Result<(), Abort> {
+        let memory_bytes = WRITE_BYTES + request.iter().map(|word| size_of::<Blob>() + word.len()).sum::<usize>();
+        self.write_overhead_bytes += memory_bytes.saturating_sub(logged_bytes);
+        self.check_request(self.write_overhead_bytes)
+    }
+
+    /// Adds the size of the returned entries and rows to `entry_bytes`, and stops a script that has reached a limit.
     fn execute_command(&mut self, command: &Command, entry_bytes: &mut u64) -> Result<Executed, Abort> {
         let action = Action::of(command, &|key| self.calls.state().key_summary(key));
         let (outcome, entries) = self.calls.execute(command).map_err(|error| {
@@ -150,7 +174,10 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             Some(limit) => self.limit_reached(&limit.to_string())?,
             None => {}
         }
-        *entry_bytes += entries.iter().flatten().map(|entry| entry.fields.packed_len() as u64).sum::<u64>();
+        *entry_bytes += encode::entry_bytes(&entries);
+        if let Ok(Reply::Answer(page)) = &outcome {
+            *entry_bytes += pages::row_bytes(page) as u64;
+        }
         let limits = self.calls.state().limits();
         if limits.get(ClusterLimit::Reply) < *entry_bytes {
             return Err(aborted(&limits.refusal(ClusterLimit::Reply)));
@@ -184,7 +211,12 @@ impl Host for ScriptHost<'_, '_, '_, '_> {
         }
         let publishes = matches!(operation.commands.first(), Some(Command::Publish(_)));
         self.has_written |= !operation.is_read_only() && !publishes;
-        self.execute(operation)
+        let effect_bytes = self.calls.effect_bytes();
+        let reply = self.execute(operation)?;
+        match self.calls.effect_bytes().saturating_sub(effect_bytes) {
+            0 => Ok(reply),
+            logged_bytes => self.count_write(request, logged_bytes).map(|()| reply),
+        }
     }
 
     fn call_internal(&mut self, request: &[Bytes]) -> Result<Resp, Abort> {
@@ -220,6 +252,14 @@ impl Host for ScriptHost<'_, '_, '_, '_> {
             return Ok(());
         }
         Err(aborted(&Refusal::LimitReached { limit: ClusterLimit::Reply, value }))
+    }
+
+    fn check_request(&self, bytes: usize) -> Result<(), Abort> {
+        let limits = self.calls.state().limits();
+        if bytes as u64 <= limits.get(ClusterLimit::Transaction) {
+            return Ok(());
+        }
+        Err(aborted(&limits.refusal(ClusterLimit::Transaction)))
     }
 
     fn limit_reached(&mut self, error: &str) -> Result<(), Abort> {

@@ -31,6 +31,8 @@ pub(super) struct Round<'a> {
     began: Duration,
     /// Measures the current script, or all scripts of the current transaction.
     stopwatch: Stopwatch<'a>,
+    /// See [`ScriptHost::write_overhead_bytes`].
+    write_overhead_bytes: usize,
     /// The bytes of the results so far.
     result_bytes: usize,
     /// The number of changes that are known to concern no waiting client.
@@ -41,7 +43,16 @@ impl<'a> Round<'a> {
     pub(super) fn new(sandbox: &'a Sandbox<'a>, interpreter: &'a mut Interpreter, node: Node<'a>) -> Self {
         let began = sandbox.clock().monotonic();
         let stopwatch = Stopwatch::start(sandbox.clock(), node.limits.script_time_max);
-        Round { sandbox, interpreter, node, began, stopwatch, result_bytes: 0, changes_checked: 0 }
+        Round {
+            sandbox,
+            interpreter,
+            node,
+            began,
+            stopwatch,
+            write_overhead_bytes: 0,
+            result_bytes: 0,
+            changes_checked: 0,
+        }
     }
 
     /// Returns the results of the first requests, at least one.
@@ -107,14 +118,19 @@ impl Scripts for Round<'_> {
                 ms => Duration::from_millis(ms),
             };
             self.stopwatch = Stopwatch::start(self.sandbox.clock(), time_max);
+            self.write_overhead_bytes = 0;
         }
         let request: Vec<_> = script.request.iter().map(Bytes::from).collect();
         let actions = self.node.actions.borrow().len();
         let mut host = ScriptHost::new(calls, self.sandbox, &mut self.stopwatch, account, self.node, script.db);
+        host.write_overhead_bytes = self.write_overhead_bytes;
         let executed = match script.is_call() {
-            true => host.call(&request, CallFlags::default()),
+            true => host
+                .call(&request, CallFlags::default())
+                .and_then(|reply| host.check_reply(reply.bytes()).map(|()| reply)),
             false => self.interpreter.execute(&request, &mut host),
         };
+        self.write_overhead_bytes = host.write_overhead_bytes;
         host.finish().map_err(Stopped::Failed)?;
         if executed.is_err() {
             self.node.actions.borrow_mut().truncate(actions);

@@ -23,6 +23,7 @@ use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::{Refusal, ValueError};
+use crate::types::rules::Rules;
 
 macro_rules! queries {
     (
@@ -290,7 +291,8 @@ impl QueryPlan {
     /// Computes the answer to a query on values. Call it before [`QueryPlan::run`].
     pub fn read_values(&mut self) -> Result<(), Refusal> {
         let Some(&(_, limits)) = self.values.as_ref() else { return Ok(()) };
-        self.read_values_within(&mut Budget::for_command(0, &limits)).map_err(|refusal| with_limit(refusal, &limits))
+        self.read_values_within(&mut Budget::for_command(0, &limits, Rules::NEWEST))
+            .map_err(|refusal| with_limit(refusal, &limits))
     }
 
     fn read_values_within(&mut self, budget: &mut Budget) -> Result<(), Refusal> {
@@ -390,7 +392,9 @@ impl State {
     /// [`WORK_MAX`](crate::limits::WORK_MAX) of them are examined. Refuses with `StreamNotFound` and `GroupNotFound`.
     /// Does not check the arguments: see [`Command::check`](crate::Command::check).
     pub fn plan_query(&self, query: &Query, now_ms: u64, bytes_max: u64) -> Result<QueryPlan, Refusal> {
-        let planned = self.plan_query_within(query, now_ms, &mut Budget::for_command(bytes_max, self.limits()));
+        // No replica repeats this query, so it need not count as earlier versions did.
+        let budget = &mut Budget::for_command(bytes_max, self.limits(), Rules::NEWEST);
+        let planned = self.plan_query_within(query, now_ms, budget);
         planned.map_err(|refusal| with_limit(refusal, self.limits()))
     }
 

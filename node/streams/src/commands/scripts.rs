@@ -159,6 +159,7 @@ impl Apply for CommitScripts {
         for effect in &self.effects {
             let context = Context::new(state, *index, self.now_ms, *blocks, changes, self.bytes_max);
             let context = &mut Context { ignores_memory_limit: true, ..context };
+            context.budget.omit_large_results();
             effect.summarize_outcome(&effect.run(context)?, &mut summary);
         }
         for ScriptOutcome { request, fingerprint, outcome } in &self.outcomes {

@@ -4,8 +4,9 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use super::resp::{Resp, Written};
+use super::resp::{BULK_BYTES, Resp, Written};
 use crate::commands::{Command, Outcome, Reply};
+use crate::limits::REPLY_ENTRY_BYTES;
 use crate::stream::references::Removal;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
@@ -76,7 +77,13 @@ pub fn push_entry(written: &mut Written, found: &Entry) {
 }
 
 pub fn fields(found: &Entry) -> Resp {
-    Resp::Array(found.fields.iter_bytes().flat_map(|(name, value)| [Resp::Bulk(name), Resp::Bulk(value)]).collect())
+    Resp::Fields(found.fields.clone())
+}
+
+/// What entries count in the limit of a reply, in bytes.
+pub fn entry_bytes(entries: &[Option<Entry>]) -> u64 {
+    let fields = entries.iter().flatten().map(|it| it.fields.packed_len() + 2 * it.fields.len() * BULK_BYTES);
+    entries.len() as u64 * REPLY_ENTRY_BYTES + fields.sum::<usize>() as u64
 }
 
 pub fn map(fields: Vec<(&'static str, Resp)>) -> Resp {

@@ -5,12 +5,12 @@
 //! is an error.
 
 use crate::commands::{Answer, Query};
-use crate::limits::COUNT_MAX;
+use crate::limits::{COUNT_MAX, REPLY_ELEMENT_BYTES, REPLY_ENTRY_BYTES};
 use crate::queries::PendingQuery;
 use crate::types::names::ConsumerName;
 
-/// The bytes of a row in a reply, beside its names.
-const ROW_BYTES: usize = 64;
+/// What a group or a consumer counts in the limit of a reply besides its name: up to six numbers with their labels.
+const ROW_BYTES: usize = 12 * REPLY_ELEMENT_BYTES as usize;
 
 /// The query for the first page.
 pub fn first(mut query: Query) -> Query {
@@ -49,27 +49,37 @@ pub fn rest(query: &Query, answer: &Answer) -> Option<Query> {
     })
 }
 
-/// Adds the rows of the next page; returns their approximate size in bytes.
+/// Adds the rows of the next page; returns their [`row_bytes`].
 pub fn extend(answer: &mut Answer, next: Answer) -> usize {
+    let bytes = row_bytes(&next);
     match (answer, next) {
         (Answer::Pending(all), Answer::Pending(page)) => {
-            let owner_bytes = |owner: &Option<ConsumerName>| owner.as_ref().map_or(0, |name| name.as_str().len());
-            let bytes = page.entries.iter().map(|row| ROW_BYTES + owner_bytes(&row.consumer)).sum();
             all.entries.extend(page.entries);
             all.next = page.next;
-            bytes
         }
         (Answer::Groups { groups: all, more: is_more }, Answer::Groups { groups, more }) => {
-            let bytes = groups.iter().map(|row| ROW_BYTES + row.group.as_str().len()).sum();
             all.extend(groups);
             *is_more = more;
-            bytes
         }
         (Answer::Consumers { consumers: all, more: is_more }, Answer::Consumers { consumers, more }) => {
-            let bytes = consumers.iter().map(|row| ROW_BYTES + row.consumer.as_str().len()).sum();
             all.extend(consumers);
             *is_more = more;
-            bytes
+        }
+        _ => {}
+    }
+    bytes
+}
+
+/// What the rows of a page count in the limit of a reply, in bytes.
+pub fn row_bytes(page: &Answer) -> usize {
+    let owner_bytes = |owner: &Option<ConsumerName>| owner.as_ref().map_or(0, |name| name.as_str().len());
+    match page {
+        Answer::Pending(page) => {
+            page.entries.iter().map(|row| REPLY_ENTRY_BYTES as usize + owner_bytes(&row.consumer)).sum()
+        }
+        Answer::Groups { groups, .. } => groups.iter().map(|row| ROW_BYTES + row.group.as_str().len()).sum(),
+        Answer::Consumers { consumers, .. } => {
+            consumers.iter().map(|row| ROW_BYTES + row.consumer.as_str().len()).sum()
         }
         _ => 0,
     }

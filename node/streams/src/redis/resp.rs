@@ -7,7 +7,11 @@
 
 use bytes::{Bytes, BytesMut};
 
+use crate::types::entry::Fields;
 use crate::types::number::format_float;
+
+/// The encoded bytes of a short string without its content.
+pub(super) const BULK_BYTES: usize = 6;
 
 /// The protocol version of a connection: 2 until `HELLO 3`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -49,6 +53,8 @@ pub enum Resp {
     Tuples(Vec<(Resp, Resp)>),
     /// A message that no request has asked for; in RESP2 an array.
     Push(Vec<Resp>),
+    /// An array of the names and values of an entry. As separate values, short ones would take up to 50 times their size.
+    Fields(Fields),
     /// An array that is encoded already.
     Written(Written),
     /// A reply that is encoded already, in the version of its connection.
@@ -75,11 +81,7 @@ impl Written {
         put_number(out, b'$', (ms.len() + 1 + seq.len()) as i64);
         out.extend_from_slice(ms);
         put_line(out, b'-', seq);
-        put_number(out, b'*', 2 * count as i64);
-        for (name, value) in fields {
-            put_bulk(out, b'$', name);
-            put_bulk(out, b'$', value);
-        }
+        put_fields(out, count, fields);
         self.items += 1;
     }
 
@@ -124,6 +126,7 @@ impl Resp {
                 Self::Bulk(bytes) | Self::Encoded(bytes) => bytes.len(),
                 Self::Array(items) | Self::Set(items) | Self::Push(items) => items.iter().map(Self::bytes).sum(),
                 Self::Map(pairs) | Self::Pairs(pairs) | Self::Tuples(pairs) => pairs.iter().map(pair).sum(),
+                Self::Fields(fields) => fields.packed_len() + 2 * fields.len() * BULK_BYTES,
                 Self::Written(written) => written.len(),
                 Self::Simple(_)
                 | Self::Integer(_)
@@ -159,6 +162,7 @@ impl Resp {
             Self::Null => out.extend_from_slice(b"$-1\r\n"),
             Self::NullArray => out.extend_from_slice(b"*-1\r\n"),
             Self::Array(items) => put_all(out, b'*', items, version),
+            Self::Fields(fields) => put_fields(out, fields.len(), fields.iter()),
             Self::Written(Written { items, bytes }) => {
                 put_number(out, b'*', *items as i64);
                 out.extend_from_slice(bytes);
@@ -210,6 +214,14 @@ fn put_bulk(out: &mut BytesMut, kind: u8, bytes: &[u8]) {
     out.reserve(bytes.len() + 2);
     out.extend_from_slice(bytes);
     out.extend_from_slice(b"\r\n");
+}
+
+fn put_fields<'a>(out: &mut BytesMut, count: usize, fields: impl Iterator<Item = (&'a [u8], &'a [u8])>) {
+    put_number(out, b'*', 2 * count as i64);
+    for (name, value) in fields {
+        put_bulk(out, b'$', name);
+        put_bulk(out, b'$', value);
+    }
 }
 
 fn put_all(out: &mut BytesMut, kind: u8, items: &[Resp], version: Version) {

@@ -46,8 +46,8 @@ pub struct State {
     pub(crate) stored_rules: Option<Rules>,
     /// What the commands since the last freeze add to [`State::dirty_bytes`]. It is 0 only if there were none.
     pub(crate) command_bytes: u64,
-    /// The sum of the memory of all flushed values and copied streams, which the limit on values does not count. It is not stored,
-    /// so only its growth within one log entry is equal on all replicas.
+    /// The sum of the memory of all flushed values, copied streams and notifications for single fields, which the limit on values does
+    /// not count. It is not stored, so only its growth within one log entry is equal on all replicas.
     pub(crate) uncounted_bytes: u64,
     /// See [`State::peak_value_memory`]. It is not stored.
     pub(crate) peak_value_bytes: u64,

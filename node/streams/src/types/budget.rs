@@ -4,9 +4,11 @@
 //! The arguments of a command do not determine its cost: with a count of one, it may have to skip 100,000 entries. So
 //! the actual work is counted, in the same way on every replica.
 
-use crate::limits::WORK_MAX;
+use crate::limits::{RECORDED_BYTES_MAX, REPLY_ELEMENT_BYTES, REPLY_ITEM_BYTES, WORK_MAX};
 use crate::types::cluster_limits::{ClusterLimit, ClusterLimits};
+use crate::types::datum::Size;
 use crate::types::refusal::{Refusal, ValueError};
+use crate::types::rules::Rules;
 
 /// Bytes of a row in an answer besides its name: approximately its size in a response.
 const ROW_BYTES: u64 = 64;
@@ -26,6 +28,10 @@ pub(crate) struct Budget {
     work_left: u64,
     /// The bytes that commands on values can still return. Such a command is refused instead of being cut.
     value_bytes_left: u64,
+    /// What each element counts in those bytes.
+    element_bytes: u64,
+    /// Results of more encoded bytes are only measured. It differs between replicas, so no outcome may depend on it.
+    kept_bytes_left: u64,
     /// The elements of values that were examined. They only end a pipeline: a command on values is never cut.
     elements: u64,
     /// The limit in bytes or work was reached.
@@ -77,6 +83,8 @@ impl Budget {
             entries_left: None,
             work_left: WORK_MAX,
             value_bytes_left: u64::MAX,
+            element_bytes: REPLY_ELEMENT_BYTES,
+            kept_bytes_left: u64::MAX,
             elements: 0,
             is_cut: false,
         }
@@ -84,8 +92,14 @@ impl Budget {
 
     /// For a command that may return values: [`Budget::shared`] with the limit of a reply.
     #[inline]
-    pub(crate) fn for_command(bytes_max: u64, limits: &ClusterLimits) -> Budget {
-        Budget { value_bytes_left: limits.get(ClusterLimit::Reply), ..Budget::shared(bytes_max) }
+    pub(crate) fn for_command(bytes_max: u64, limits: &ClusterLimits, rules: Rules) -> Budget {
+        let element_bytes = if rules < Rules::V0_5 { REPLY_ITEM_BYTES } else { REPLY_ELEMENT_BYTES };
+        Budget { value_bytes_left: limits.get(ClusterLimit::Reply), element_bytes, ..Budget::shared(bytes_max) }
+    }
+
+    /// For a command whose reply no client of this node gets: results are built only as long as a session could record them.
+    pub(crate) fn omit_large_results(&mut self) {
+        self.kept_bytes_left = RECORDED_BYTES_MAX as u64;
     }
 
     /// For entries that are read outside the log: at most `bytes_max` bytes (0: no limit), and unlimited work.
@@ -105,6 +119,7 @@ impl Budget {
         self.shared = spent.shared;
         self.work_left = spent.work_left;
         self.value_bytes_left = spent.value_bytes_left;
+        self.kept_bytes_left = spent.kept_bytes_left;
         self.elements = spent.elements;
     }
 
@@ -129,6 +144,20 @@ impl Budget {
         self.value_bytes_left
     }
 
+    pub(crate) fn element_bytes(&self) -> u64 {
+        self.element_bytes
+    }
+
+    pub(crate) fn kept_bytes_left(&self) -> u64 {
+        self.kept_bytes_left
+    }
+
+    pub(crate) fn spend_on_result(&mut self, size: Size) {
+        self.spend_on_values(size.counted(self.element_bytes));
+        self.count_elements(size.items);
+        self.kept_bytes_left = self.kept_bytes_left.saturating_sub(size.encoded_bytes_min);
+    }
+
     pub(crate) fn spend_on_values(&mut self, bytes: u64) {
         self.value_bytes_left = self.value_bytes_left.saturating_sub(bytes);
     }
@@ -137,7 +166,7 @@ impl Budget {
         self.elements = self.elements.saturating_add(elements);
     }
 
-    /// Halves the bytes for values if a command was refused for the size of its reply. That reply was built up to the limit, and
+    /// Halves the bytes for values if a command was refused for the size of its reply. That reply may have been built up to the limit, and
     /// a transaction must not repeat this work for each of its commands.
     pub(crate) fn note_refusal(&mut self, refusal: &Refusal) {
         if *refusal == ValueError::ReplyTooLarge.into() {

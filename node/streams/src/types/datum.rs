@@ -4,10 +4,12 @@ use minicbor::{Decode, Decoder, Encode, decode};
 
 use super::blob::Blob;
 use super::number::Score;
-use crate::limits::REPLY_ITEM_BYTES;
+use crate::limits::{REPLY_ELEMENT_BYTES, REPLY_ITEM_BYTES};
 
 /// No command nests arrays more deeply.
 const DEPTH_MAX: u8 = 4;
+/// The encoded bytes of a [`Datum`] without its content.
+const VARIANT_BYTES: usize = 3;
 
 /// A result in the shape of Redis's reply.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -42,6 +44,10 @@ pub enum Datum {
     /// Members with their scores.
     #[n(10)]
     Scored(#[n(0)] Vec<(Blob, Score)>),
+    /// A result that was only measured, because no client of this node waits for it, and no session can record it. It is never
+    /// stored or sent.
+    #[n(11)]
+    Omitted(#[n(0)] Box<Size>),
 }
 
 /// The number of [`Datum::Array`].
@@ -86,19 +92,95 @@ impl Datum {
         matches!(self, Datum::Null | Datum::NullArray)
     }
 
-    /// The number of its items, and its size as [`REPLY_BYTES_MAX`](crate::limits::REPLY_BYTES_MAX) counts it.
-    pub fn size(&self) -> (u64, u64) {
-        let total = |sizes: &mut dyn Iterator<Item = usize>| {
-            sizes.fold((0, 0), |(items, bytes), size| (items + 1, bytes + REPLY_ITEM_BYTES + size as u64))
-        };
-        match self {
-            Datum::Ok | Datum::Null | Datum::NullArray | Datum::Integer(_) | Datum::Score(_) => (1, REPLY_ITEM_BYTES),
-            Datum::Bytes(bytes) => (1, REPLY_ITEM_BYTES + bytes.len() as u64),
-            Datum::Array(items) => items.iter().map(Datum::size).fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1)),
-            Datum::Set(members) => total(&mut members.iter().map(|member| member.len())),
-            Datum::Map(pairs) | Datum::Fields(pairs) => total(&mut pairs.iter().map(|(a, b)| a.len() + b.len())),
-            Datum::Scored(pairs) => total(&mut pairs.iter().map(|(member, _)| member.len() + 8)),
+    /// Its size as the limit of a reply counts it, in bytes.
+    pub fn memory_bytes(&self) -> u64 {
+        self.size().counted(REPLY_ELEMENT_BYTES)
+    }
+}
+
+/// The size of a result.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Size {
+    /// A pair is one item.
+    #[n(0)]
+    pub(crate) items: u64,
+    /// The strings and numbers. A pair has two.
+    #[n(1)]
+    elements: u64,
+    /// With [`REPLY_ITEM_BYTES`] for each item. The digest depends on this number.
+    #[n(2)]
+    pub(crate) bytes: u64,
+    /// The encoded result has at least so many bytes.
+    #[n(3)]
+    pub(crate) encoded_bytes_min: u64,
+}
+
+impl Size {
+    fn item(elements: u64, bytes: usize, encoded_bytes_min: usize) -> Size {
+        Size { items: 1, elements, bytes: REPLY_ITEM_BYTES + bytes as u64, encoded_bytes_min: encoded_bytes_min as u64 }
+    }
+
+    /// The size of a [`Datum::Bytes`] of this length.
+    pub(crate) fn of_string(len: usize) -> Size {
+        Size::item(1, len, VARIANT_BYTES + 1 + len)
+    }
+
+    fn of_all(items: &[impl Measured]) -> Size {
+        items.iter().map(Measured::size).fold(Size::default(), Size::plus)
+    }
+
+    pub(crate) fn plus(self, other: Size) -> Size {
+        Size {
+            items: self.items.saturating_add(other.items),
+            elements: self.elements.saturating_add(other.elements),
+            bytes: self.bytes.saturating_add(other.bytes),
+            encoded_bytes_min: self.encoded_bytes_min.saturating_add(other.encoded_bytes_min),
         }
+    }
+
+    /// The bytes that it uses of a limit in which an element counts `element_bytes`, which is at least [`REPLY_ITEM_BYTES`].
+    pub(crate) fn counted(self, element_bytes: u64) -> u64 {
+        self.bytes.saturating_add(self.elements.saturating_mul(element_bytes - REPLY_ITEM_BYTES))
+    }
+}
+
+/// A result, or an item of one.
+pub(crate) trait Measured {
+    fn size(&self) -> Size;
+}
+
+impl Measured for Datum {
+    fn size(&self) -> Size {
+        match self {
+            Datum::Ok | Datum::Null | Datum::NullArray | Datum::Integer(_) | Datum::Score(_) => {
+                Size::item(1, 0, VARIANT_BYTES)
+            }
+            Datum::Bytes(bytes) => Size::of_string(bytes.len()),
+            Datum::Array(items) => Size::of_all(items),
+            Datum::Set(members) => Size::of_all(members),
+            Datum::Map(pairs) | Datum::Fields(pairs) => Size::of_all(pairs),
+            Datum::Scored(pairs) => Size::of_all(pairs),
+            Datum::Omitted(size) => **size,
+        }
+    }
+}
+
+impl Measured for Blob {
+    fn size(&self) -> Size {
+        Size::item(1, self.len(), 1 + self.len())
+    }
+}
+
+impl Measured for (Blob, Blob) {
+    fn size(&self) -> Size {
+        let len = self.0.len() + self.1.len();
+        Size::item(2, len, 3 + len)
+    }
+}
+
+impl Measured for (Blob, Score) {
+    fn size(&self) -> Size {
+        Size::item(2, self.0.len() + 8, 3 + self.0.len())
     }
 }
 

@@ -3,6 +3,8 @@
 //! Each line of the text files has a request, `=>`, and the reply of Redis 8.8.0 in RESP3, with spaces for line ends. `''` is the
 //! empty string.
 
+mod large_replies;
+
 use bytes::{Bytes, BytesMut};
 use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::limits::{STRING_BYTES_MAX, VALUE_GROWTH_BYTES_MAX};

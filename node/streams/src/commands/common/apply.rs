@@ -89,7 +89,7 @@ impl<'a> Context<'a> {
         changes: &'a mut Vec<Change>,
         bytes_max: u64,
     ) -> Self {
-        let budget = Budget::for_command(bytes_max, state.limits_in_log());
+        let budget = Budget::for_command(bytes_max, state.limits_in_log(), state.rules());
         Context {
             state,
             index,
@@ -244,6 +244,11 @@ impl Calls<'_, '_> {
     /// The bytes that the reply of the script may have.
     pub fn reply_bytes_max(&self) -> u64 {
         self.context.budget.value_bytes_left()
+    }
+
+    /// The approximate bytes that the writes of the trial so far take in the log.
+    pub fn effect_bytes(&self) -> usize {
+        self.context.effects.as_ref().map_or(0, |effects| effects.bytes())
     }
 
     /// Refuses a script that has written too much. A short command such as SETRANGE can add megabytes.

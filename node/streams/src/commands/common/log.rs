@@ -5,13 +5,14 @@ use bytes::Bytes;
 use super::apply::Context;
 use super::proposal::{Proposal, decode_outcome, decode_proposal, encode_outcome};
 use crate::cluster::sessions::Admission;
-use crate::commands::{Command, Outcome, Reply};
+use crate::commands::{Answer, Batched, Command, Outcome, Pipelined, Reply, ValuesWritten};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::digest::{self, Summary};
 use crate::limits::RECORDED_BYTES_MAX;
 use crate::state::State;
 use crate::types::change::Change;
+use crate::types::datum::Measured;
 use crate::types::entry::Entry;
 use crate::types::refusal::Refusal;
 use crate::types::rules::Rules;
@@ -46,7 +47,7 @@ impl Decoded {
 pub struct Applied {
     /// The log index of the proposal.
     pub index: u64,
-    /// Equal on every replica.
+    /// Equal on every replica, except that very large results are [omitted](crate::Datum::Omitted) where no client waits.
     pub outcome: Outcome,
     /// The outcome is the recorded one of an earlier attempt; nothing was applied now.
     pub repeated: bool,
@@ -77,6 +78,20 @@ fn is_recorded_later(command: &Command, outcome: &Outcome) -> bool {
         || matches!(outcome, Ok(Reply::Delivered(_))) && crate::mutant!(DeliveriesNotRecorded)
 }
 
+/// The values and the replies of scripts in an outcome have at least so many bytes when they are encoded.
+fn encoded_bytes_min(outcome: &Outcome) -> usize {
+    match outcome {
+        Ok(Reply::ScriptRun(run)) => run.reply.len(),
+        Ok(Reply::ValuesWritten(ValuesWritten(result)) | Reply::Answer(Answer::Values(result))) => {
+            result.size().encoded_bytes_min as usize
+        }
+        Ok(Reply::Batched(Batched { results }) | Reply::Pipelined(Pipelined { results })) => {
+            results.iter().map(encoded_bytes_min).sum()
+        }
+        _ => 0,
+    }
+}
+
 impl State {
     /// Applies the proposal at log index `index`, which must be greater than the previous one. If `serve` is set, also
     /// returns the payloads of the reply ([`Applied::entries`]), which only a node with a waiting client needs.
@@ -96,11 +111,9 @@ impl State {
     #[inline]
     pub(crate) fn recorded(&self, outcome: &Outcome, bytes_max: usize) -> Bytes {
         let is_too_large = |bytes: usize| bytes_max < bytes && Rules::V0_4 <= self.rules();
-        let encoded = match outcome {
-            // Encoding would copy it twice.
-            Ok(Reply::ScriptRun(run)) if is_too_large(run.reply.len()) => None,
-            _ => Some(encode_outcome(outcome)).filter(|encoded| !is_too_large(encoded.len())),
-        };
+        // An outcome with an omitted result never passes the first check.
+        let encoded = (!is_too_large(encoded_bytes_min(outcome))).then(|| encode_outcome(outcome));
+        let encoded = encoded.filter(|encoded| !is_too_large(encoded.len()));
         encoded.unwrap_or_else(|| encode_outcome(&Err(Refusal::ReplyNotKept)))
     }
 
@@ -141,6 +154,10 @@ impl State {
                 let changes = &mut changes;
                 let mut context = Context::new(self, index, now_ms, blocks, changes, bytes_max);
                 context.payloads = collects.then_some(&mut entries);
+                // Under earlier rules, sessions record every outcome.
+                if !serve && Rules::V0_4 <= context.state.rules() {
+                    context.budget.omit_large_results();
+                }
                 let outcome = command.run_request(&mut context)?;
                 let offset = self.time_offset();
                 self.keyspace.update_timers(&mut self.timers, now_ms, offset, changes);

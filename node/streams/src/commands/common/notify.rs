@@ -13,6 +13,10 @@ use crate::types::change::Change;
 use crate::types::channel::Message;
 use crate::types::events::EventFlag;
 use crate::types::names::Key;
+use crate::types::rules::Rules;
+
+/// The memory of a message besides its channel, in bytes.
+const MESSAGE_BYTES: u64 = 160;
 
 /// The bytes after their number and a colon.
 fn with_length(bytes: &[u8]) -> Vec<u8> {
@@ -62,6 +66,11 @@ impl Context<'_> {
         let mut publish = |flag: EventFlag, prefix: &str, channel: &[&[u8]], payload: &[&[u8]]| {
             if events.has(flag) {
                 let channel = [format!("__{prefix}@{}__:", key.db()).into_bytes(), channel.concat()].concat();
+                // Each field repeats the name of the key, so these messages can be much larger than their command.
+                if matches!(flag, EventFlag::SubkeyspaceItem) && Rules::V0_5 <= self.state.rules() {
+                    let bytes = MESSAGE_BYTES + channel.len() as u64;
+                    self.state.uncounted_bytes = self.state.uncounted_bytes.wrapping_add(bytes);
+                }
                 let message = Message {
                     index: self.index,
                     channel: channel[..].into(),

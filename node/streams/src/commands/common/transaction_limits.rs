@@ -14,6 +14,8 @@ use crate::types::rules::Rules;
 
 /// The longest string that Redis accepts by default: 512 MiB.
 const REDIS_STRING_BYTES_MAX: u64 = 512 << 20;
+/// With more fields in each command, the notifications for single fields can reach the default limit of a transaction.
+const BOUNDED_FIELDS_MAX: usize = 30;
 
 impl Refusal {
     /// The refusal of a whole batch because of the operation with this index.
@@ -77,9 +79,11 @@ impl Command {
                 ValueWrite::String(StringWrite::Set { value, get: false, .. }) => {
                     ClusterLimit::String.always_allows(value.len())
                 }
+                ValueWrite::Hash(HashWrite::Set(pairs)) => pairs.len() <= BOUNDED_FIELDS_MAX,
+                ValueWrite::Hash(HashWrite::Delete(fields)) => fields.len() <= BOUNDED_FIELDS_MAX,
                 ValueWrite::String(StringWrite::Increment(_))
                 | ValueWrite::Key(KeyWrite::Expire(..) | KeyWrite::Persist)
-                | ValueWrite::Hash(HashWrite::Set(_) | HashWrite::Delete(_) | HashWrite::Increment(..))
+                | ValueWrite::Hash(HashWrite::Increment(..))
                 | ValueWrite::List(ListWrite::Push { .. } | ListWrite::Remove(..) | ListWrite::Trim(..))
                 | ValueWrite::Set(SetWrite::Add(_) | SetWrite::Remove(_))
                 | ValueWrite::SortedSet(

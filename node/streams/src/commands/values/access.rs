@@ -8,8 +8,8 @@ use std::ops::Range;
 use minicbor::{Decode, Encode};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::limit::{Limit, spend_on};
 use crate::commands::common::apply::Context;
-use crate::limits::REPLY_ITEM_BYTES;
 use crate::state::State;
 use crate::types::blob::Blob;
 use crate::types::budget::Budget;
@@ -144,33 +144,6 @@ impl Found {
     }
 }
 
-/// The bytes that a result may still have. An operation must count its result before it changes anything.
-pub(super) struct Limit(u64);
-
-impl Limit {
-    pub(super) fn count(&mut self, bytes: usize) -> Checked<()> {
-        self.0 = self.0.checked_sub(REPLY_ITEM_BYTES + bytes as u64).ok_or(ValueError::ReplyTooLarge)?;
-        Ok(())
-    }
-
-    pub(super) fn take(&mut self, bytes: &[u8]) -> Checked<Blob> {
-        self.count(bytes.len()).map(|()| bytes.into())
-    }
-
-    pub(super) fn optional(&mut self, bytes: Option<&[u8]>) -> Checked<Datum> {
-        bytes.map_or(Ok(Datum::Null), |bytes| self.take(bytes).map(Datum::Bytes))
-    }
-
-    /// Counts a string before it is copied.
-    pub(super) fn string(&mut self, string: Option<Text<'_>>) -> Checked<Datum> {
-        string.map_or(Ok(Datum::Null), |it| self.count(it.len()).map(|()| Datum::Bytes(it.range(0..it.len()))))
-    }
-
-    pub(super) fn array<'a>(&mut self, items: impl Iterator<Item = &'a [u8]>) -> Checked<Datum> {
-        items.map(|item| self.take(item).map(Datum::Bytes)).collect::<Checked<_>>().map(Datum::Array)
-    }
-}
-
 /// Pseudo-random numbers from a seed.
 pub(super) struct Random {
     seed: u64,
@@ -188,20 +161,21 @@ impl Random {
         self.next().checked_rem(end as u64).unwrap_or_default() as usize
     }
 
-    /// Chooses `count` distinct items, or `-count` items that may repeat.
+    /// Chooses `count` distinct items, or `-count` items that may repeat. The size hint of the latter is exact, so that a
+    /// [`Limit`] can refuse them at once.
     pub(super) fn choose<'a>(
         &'a mut self,
         from: &'a Collection,
         count: i64,
     ) -> Box<dyn Iterator<Item = Item<'a>> + 'a> {
         let len = from.len();
-        let wanted = count.unsigned_abs() as usize;
+        let wanted = if len == 0 { 0 } else { count.unsigned_abs() as usize };
         if count < 0 && len < wanted {
             let items: Vec<_> = from.items.iter().collect();
-            return Box::new((0..wanted).map_while(move |_| items.get(self.below(len)).copied()));
+            return Box::new((0..wanted).map(move |_| items.get(self.below(len)).copied().unwrap_or_default()));
         }
         if count < 0 {
-            return Box::new((0..wanted).map_while(move |_| from.items.get(self.below(len))));
+            return Box::new((0..wanted).map(move |_| from.items.get(self.below(len)).unwrap_or_default()));
         }
         if SINGLE_CHOICES_MAX < wanted && self.rules < Rules::V0_4 || len < wanted.saturating_mul(64) {
             // Selection sampling: one pass, in which each item has the same chance.
@@ -228,13 +202,6 @@ pub(super) fn ranks(start: i64, stop: i64, len: usize) -> Range<usize> {
     absolute(start).clamp(0, end) as usize..end as usize
 }
 
-/// Charges a budget for a result.
-pub(super) fn spend_on(result: &Datum, budget: &mut Budget) {
-    let (items, bytes) = result.size();
-    budget.spend_on_values(bytes);
-    budget.count_elements(items);
-}
-
 /// The environment of a read.
 pub(super) struct Reader<'a> {
     /// What each key of the command holds.
@@ -247,13 +214,13 @@ pub(super) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     pub(super) fn new(found: &'a [Found], seed: u64, rules: Rules, budget: &Budget) -> Self {
-        Reader { found, limit: Limit(budget.value_bytes_left()), random: Random { seed, rules }, elements: 0 }
+        Reader { found, limit: Limit::of(budget), random: Random { seed, rules }, elements: 0 }
     }
 
     /// Charges the budget for a result, and for the elements that were examined.
-    pub(super) fn settle(&self, result: &Datum, budget: &mut Budget) {
+    pub(super) fn settle(&self, result: Datum, budget: &mut Budget) -> Datum {
         budget.count_elements(self.elements);
-        spend_on(result, budget);
+        spend_on(result, budget)
     }
 
     /// Counts the work of examining bytes.
@@ -275,7 +242,7 @@ pub(super) struct Writer<'a, 'c> {
 
 impl<'a, 'c> Writer<'a, 'c> {
     pub(super) fn new(context: &'a mut Context<'c>, keys: &'a [Key]) -> Self {
-        Writer { limit: Limit(context.budget.value_bytes_left()), context, keys }
+        Writer { limit: Limit::of(&context.budget), context, keys }
     }
 
     pub(super) fn key(&self, position: usize) -> Checked<&'a Key> {

@@ -2,7 +2,8 @@
 
 use minicbor::{Decode, Encode};
 
-use super::access::{Checked, Limit};
+use super::access::Checked;
+use super::limit::Limit;
 use crate::commands::subscribers::Counts;
 use crate::types::blob::Blob;
 use crate::types::channel::SubscriptionKind;

@@ -6,6 +6,7 @@ use minicbor::{Decode, Encode};
 
 use super::access::{Checked, Expiry, Writer};
 use super::keys::{ExpireIf, MISSING, NO_EXPIRY};
+use super::limit::Limit;
 use super::strings::{NewExpiry, SetIf};
 use crate::limits::FIELD_EXPIRY_MS_MAX;
 use crate::types::blob::Blob;
@@ -124,8 +125,8 @@ struct Field<'a> {
 
 /// Calls `select` for each field, with `None` if it is missing. That returns the result for the field, and whether `action` applies
 /// to it. Nothing changes before all results are known and counted.
-fn for_each(
-    fields: &[Blob],
+fn for_each<'f>(
+    fields: &'f [Blob],
     action: Action,
     writer: &mut Writer<'_, '_>,
     select: impl Fn(Option<Field<'_>>) -> (Datum, bool),
@@ -133,10 +134,9 @@ fn for_each(
     let key = writer.key(0)?;
     let found = writer.find(key);
     let hash = found.collection(&[Hash])?;
-    let mut results = Vec::with_capacity(fields.len());
     let mut selected = Vec::new();
     let mut seen = BTreeSet::new();
-    for name in fields {
+    let result_of = |limit: &mut Limit, name: &'f Blob| {
         let is_repeated = seen.contains(name);
         let expires_at_ms = match action {
             Action::Expire(at_ms) if is_repeated => Some(at_ms),
@@ -145,17 +145,18 @@ fn for_each(
         };
         let value = hash.get(name).filter(|_| !(is_repeated && action == Action::Delete));
         let (result, is_selected) = select(value.map(|value| Field { value, expires_at_ms }));
-        writer.limit.count(if let Datum::Bytes(bytes) = &result { bytes.len() } else { 0 })?;
-        results.push(result);
+        limit.count(if let Datum::Bytes(bytes) = &result { bytes.len() } else { 0 })?;
         if is_selected {
             seen.insert(name);
             selected.push(name);
         }
-    }
+        Ok(result)
+    };
+    let results = writer.limit.collect(fields.iter(), result_of, Datum::Array)?;
     drop(hash);
     drop(found);
     action.apply(key, &selected, writer)?;
-    Ok(Datum::Array(results))
+    Ok(results)
 }
 
 /// HGETEX and HGETDEL.

@@ -2,8 +2,9 @@
 
 use minicbor::{Decode, Encode};
 
-use super::access::{Checked, Limit, Reader, Scan, Writer};
+use super::access::{Checked, Reader, Scan, Writer};
 use super::fields::{delete_fields, set_fields};
+use super::limit::Limit;
 use crate::types::blob::Blob;
 use crate::types::datum::Datum;
 use crate::types::events::EventFlag;
@@ -110,20 +111,28 @@ fn edit_field(
     Ok(result)
 }
 
-fn pairs<'a>(items: impl Iterator<Item = Item<'a>>, limit: &mut Limit) -> Checked<Vec<(Blob, Blob)>> {
-    items.map(|(field, value)| Ok((limit.take(field)?, limit.take(value)?))).collect()
+fn pairs<'a>(
+    items: impl Iterator<Item = Item<'a>>,
+    limit: &mut Limit,
+    finish: fn(Vec<(Blob, Blob)>) -> Datum,
+) -> Checked<Datum> {
+    limit.check(items.size_hint().0.saturating_mul(2), 0)?;
+    limit.collect(items, |limit, (field, value)| Ok((limit.take(field)?, limit.take(value)?)), finish)
 }
 
 impl HashRead {
     pub(super) fn answer(&self, reader: &mut Reader<'_>) -> Checked<Datum> {
         let hash = reader.first().collection(&[ValueType::Hash])?;
         let Reader { limit, random, .. } = reader;
+        if matches!(self, HashRead::GetAll | HashRead::Fields | HashRead::Values) {
+            limit.check(hash.len(), 0)?;
+        }
         match self {
             HashRead::Get(field) => limit.optional(hash.get(field)),
             HashRead::GetMany(fields) => {
-                fields.iter().map(|field| limit.optional(hash.get(field))).collect::<Checked<_>>().map(Datum::Array)
+                limit.collect(fields.iter().map(|field| hash.get(field)), Limit::optional, Datum::Array)
             }
-            HashRead::GetAll => pairs(hash.items.iter(), limit).map(Datum::Map),
+            HashRead::GetAll => pairs(hash.items.iter(), limit, Datum::Map),
             HashRead::Fields => limit.array(hash.items.iter().map(|(field, _)| field)),
             HashRead::Values => limit.array(hash.items.iter().map(|(_, value)| value)),
             HashRead::Length => Ok(Datum::count(hash.len())),
@@ -131,7 +140,7 @@ impl HashRead {
             HashRead::ValueLength(field) => Ok(Datum::count(hash.get(field).map_or(0, <[u8]>::len))),
             HashRead::Random { count: None, .. } => limit.optional(random.choose(&hash, -1).next().map(|it| it.0)),
             HashRead::Random { count: Some(count), with_values: true } => {
-                pairs(random.choose(&hash, *count), limit).map(Datum::Fields)
+                pairs(random.choose(&hash, *count), limit, Datum::Fields)
             }
             HashRead::Random { count: Some(count), .. } => limit.array(random.choose(&hash, *count).map(|it| it.0)),
             HashRead::Scan { scan, with_values: true } => scan.of(&hash, reader, |value| Some(value.into())),

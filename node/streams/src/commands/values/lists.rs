@@ -2,7 +2,8 @@
 
 use minicbor::{Decode, Encode};
 
-use super::access::{Checked, Limit, Reader, Writer, ranks};
+use super::access::{Checked, Reader, Writer, ranks};
+use super::limit::Limit;
 use crate::types::blob::Blob;
 use crate::types::datum::Datum;
 use crate::types::events::EventFlag;
@@ -113,6 +114,7 @@ fn push(list: &mut Pages, end: End, element: &[u8]) {
 
 fn pop(list: &mut Pages, end: End, count: Option<u64>, limit: &mut Limit) -> Checked<Datum> {
     let ranks = end.ranks(count.unwrap_or(1), list.len());
+    limit.check(ranks.len(), 0)?;
     let mut elements = list.range(ranks.clone(), end == End::Back).map(|(element, _)| element);
     let popped = match count {
         None => limit.optional(elements.next())?,
@@ -264,17 +266,17 @@ impl ListRead {
         let limit = &mut reader.limit;
         match self {
             ListRead::Length => Ok(Datum::count(len)),
-            ListRead::Range(start, stop) => limit.array(list.range(ranks(*start, *stop, len), false).map(|it| it.0)),
+            ListRead::Range(start, stop) => {
+                let ranks = ranks(*start, *stop, len);
+                limit.check(ranks.len(), 0)?;
+                limit.array(list.range(ranks, false).map(|it| it.0))
+            }
             ListRead::Index(index) => limit.optional(rank_of(*index, len).and_then(|rank| Some(list.get(rank)?.0))),
             ListRead::Positions { element, rank, count, max_len } => {
                 let skipped = rank.unsigned_abs().saturating_sub(1) as usize;
                 let mut found = matches(list, element, *rank < 0, or_all(*max_len)).skip(skipped).map(Datum::count);
                 let Some(count) = count else { return Ok(found.next().unwrap_or(Datum::Null)) };
-                found
-                    .take(or_all(*count))
-                    .map(|it| limit.count(0).map(|()| it))
-                    .collect::<Checked<_>>()
-                    .map(Datum::Array)
+                limit.collect(found.take(or_all(*count)), |limit, it| limit.count(0).map(|()| it), Datum::Array)
             }
         }
     }

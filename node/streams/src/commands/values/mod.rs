@@ -11,6 +11,7 @@ mod disk_space;
 mod fields;
 mod hashes;
 mod keys;
+mod limit;
 mod lists;
 mod sets;
 mod sorted_sets;
@@ -20,12 +21,13 @@ mod weight;
 use minicbor::{Decode, Encode};
 
 pub use self::access::{Expiry, Scan};
-use self::access::{Found, Reader, Writer, spend_on};
+use self::access::{Found, Reader, Writer};
 pub use self::bits::{BitField, BitRange, BitRead, BitStep, BitWrite, Overflow};
 pub use self::channels::ChannelRead;
 pub use self::fields::FieldWrite;
 pub use self::hashes::{HashRead, HashWrite};
 pub use self::keys::{ExpireIf, KeyRead, KeyWrite};
+use self::limit::spend_on;
 pub use self::lists::{End, ListRead, ListWrite};
 pub use self::sets::{SetOperation, SetRead, SetWrite};
 pub use self::sorted_sets::{
@@ -39,7 +41,7 @@ use crate::levels;
 use crate::state::State;
 use crate::types::blob::Blob;
 use crate::types::budget::Budget;
-use crate::types::datum::Datum;
+use crate::types::datum::{Datum, Measured};
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
 use crate::types::rules::Rules;
@@ -201,7 +203,7 @@ impl Apply for WriteValues {
     }
 
     fn summarize(&self, ValuesWritten(result): &ValuesWritten, summary: &mut Summary) {
-        summary.number(if let Datum::Integer(number) = result { number.cast_unsigned() } else { result.size().1 });
+        summary.number(if let Datum::Integer(number) = result { number.cast_unsigned() } else { result.size().bytes });
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<ValuesWritten, Stop> {
@@ -219,7 +221,7 @@ impl Apply for WriteValues {
             ValueWrite::Bit(operation) => operation.apply(writer)?,
             ValueWrite::Field(operation) => operation.apply(writer)?,
         };
-        spend_on(&result, &mut context.budget);
+        let result = spend_on(result, &mut context.budget);
         context.state.require_level(self.operation.feature_level());
         Ok(ValuesWritten(result))
     }
@@ -248,8 +250,7 @@ impl ReadValues {
         if let ValueRead::Key(operation) = &self.operation {
             let reader = &mut Reader::new(&[], seed, state.rules(), budget);
             let result = operation.answer(state, self.keys.first(), now_ms, reader)?;
-            reader.settle(&result, budget);
-            return Ok((result, None));
+            return Ok((reader.settle(result, budget), None));
         }
         let found = self.keys.iter().map(|key| Found::of(state, key)).collect();
         let subscribers = match &self.operation {
@@ -276,7 +277,6 @@ impl ValuePlan {
             ValueRead::Bit(operation) => operation.answer(reader)?,
             ValueRead::Channel(operation) => operation.answer(&self.subscribers, &mut reader.limit)?,
         };
-        reader.settle(&result, budget);
-        Ok(result)
+        Ok(reader.settle(result, budget))
     }
 }

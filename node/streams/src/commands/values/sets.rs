@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 
-use super::access::{Checked, Found, Limit, Reader, Scan, Writer};
+use super::access::{Checked, Found, Reader, Scan, Writer};
+use super::limit::Limit;
 use crate::limits::INTEGER_SET_MEMBERS_MAX;
 use crate::types::blob::Blob;
 use crate::types::datum::Datum;
@@ -98,12 +99,11 @@ impl SetOperation {
 }
 
 /// As in Redis, a small set of integers is sorted.
-fn set_of<'a>(members: impl Iterator<Item = &'a [u8]>, limit: &mut Limit) -> Checked<Vec<Blob>> {
-    let mut members: Vec<_> = members.map(|member| limit.take(member)).collect::<Checked<_>>()?;
+fn sorted(mut members: Vec<Blob>) -> Vec<Blob> {
     if members.len() <= INTEGER_SET_MEMBERS_MAX && members.iter().all(|member| parse_integer(member).is_some()) {
         members.sort_by_cached_key(|member| parse_integer(member));
     }
-    Ok(members)
+    members
 }
 
 impl SetWrite {
@@ -119,7 +119,9 @@ impl SetWrite {
                 let mut random = writer.random(key, writer.len(key, Set)?);
                 let mut members = writer.edit(key, Set, "spop", |set, limit| {
                     let count = count.unwrap_or(1).min(set.len() as u64) as i64;
-                    let members = set_of(random.choose(set, count).map(|(member, _)| member), limit)?;
+                    limit.check(count as usize, 0)?;
+                    let chosen = random.choose(set, count).map(|(member, _)| limit.take(member));
+                    let members = sorted(chosen.collect::<Checked<_>>()?);
                     Ok(members.into_iter().filter(|member| set.remove(member)).collect::<Vec<_>>())
                 })?;
                 Ok(if count.is_some() { Datum::Set(members) } else { members.pop().map_or(Datum::Null, Datum::Bytes) })
@@ -163,7 +165,9 @@ impl SetRead {
             SetRead::Length => Ok(Datum::count(set.len())),
             SetRead::Contains(member) => Ok(contains(member)),
             SetRead::ContainsEach(members) => Ok(Datum::Array(members.iter().map(contains).collect())),
-            SetRead::Combine(operation) => set_of(operation.members(&sets), limit).map(Datum::Set),
+            SetRead::Combine(operation) => {
+                limit.collect(operation.members(&sets), Limit::take, |members| Datum::Set(sorted(members)))
+            }
             SetRead::IntersectionLength(at_most) => Ok(SetOperation::Intersection.count(&sets, *at_most)),
             SetRead::Random(None) => limit.optional(random.choose(set, -1).next().map(|(member, _)| member)),
             SetRead::Random(Some(count)) => limit.array(random.choose(set, *count).map(|(member, _)| member)),

@@ -6,7 +6,8 @@ use std::ops::{Bound, Range};
 
 use minicbor::{Decode, Encode};
 
-use super::access::{Checked, Found, Limit, Reader, Scan, Writer, ranks};
+use super::access::{Checked, Found, Reader, Scan, Writer, ranks};
+use super::limit::Limit;
 use super::lists::End;
 use super::sets::{SetOperation, collections};
 use super::strings::SetIf;
@@ -263,8 +264,9 @@ fn stored(score: Score) -> Score {
     Score(score.0 + 0.0)
 }
 
-fn scored<'a>(members: impl Iterator<Item = (Score, &'a [u8])>, limit: &mut Limit) -> Checked<Vec<(Blob, Score)>> {
-    members.map(|(score, member)| limit.count(0).and(limit.take(member)).map(|member| (member, score))).collect()
+fn scored(limit: &mut Limit, (score, member): (Score, &[u8])) -> Checked<(Blob, Score)> {
+    limit.count(0)?;
+    Ok((limit.take(member)?, score))
 }
 
 fn with_score((member, value): Item<'_>) -> (Score, &[u8]) {
@@ -276,12 +278,18 @@ fn listed<'a>(
     with_scores: bool,
     limit: &mut Limit,
 ) -> Checked<Datum> {
-    if with_scores { scored(members, limit).map(Datum::Scored) } else { limit.array(members.map(|(_, member)| member)) }
+    if !with_scores {
+        return limit.array(members.map(|(_, member)| member));
+    }
+    limit.check(members.size_hint().0.saturating_mul(2), 0)?;
+    limit.collect(members, scored, Datum::Scored)
 }
 
 fn pop(set: &mut Collection, end: End, count: Option<u64>, limit: &mut Limit) -> Checked<Vec<(Blob, Score)>> {
     let ranks = end.ranks(count.unwrap_or(1), set.len());
-    let popped = scored(set.items.range(ranks.clone(), end == End::Back).map(with_score), limit)?;
+    limit.check(2 * ranks.len(), 0)?;
+    let members = set.items.range(ranks.clone(), end == End::Back).map(with_score);
+    let popped = members.map(|member| scored(limit, member)).collect::<Checked<_>>()?;
     set.remove_ranks(ranks);
     Ok(popped)
 }
@@ -384,7 +392,9 @@ impl SortedSetRead {
                 Ok(if *with_score { Datum::Array(vec![rank, Datum::Score(score)]) } else { rank })
             }
             SortedSetRead::Select(selection, with_scores) => {
-                listed(set.items.range(selection.ranks(set), selection.reverse).map(with_score), *with_scores, limit)
+                let ranks = selection.ranks(set);
+                limit.check(ranks.len(), 0)?;
+                listed(set.items.range(ranks, selection.reverse).map(with_score), *with_scores, limit)
             }
             SortedSetRead::Combine(combination, with_scores) => {
                 listed(combination.members(&sets).into_iter(), *with_scores, limit)

@@ -4,6 +4,7 @@ use minicbor::{Decode, Encode};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::access::{Checked, Expiry, Reader, Writer};
+use super::limit::Limit;
 use crate::types::blob::Blob;
 use crate::types::cluster_limits::ClusterLimit;
 use crate::types::datum::Datum;
@@ -346,8 +347,9 @@ impl StringRead {
         match *self {
             StringRead::Get => reader.limit.string(first.string()?),
             StringRead::GetMany => {
-                let strings = reader.found.iter().map(|found| reader.limit.string(found.string().unwrap_or_default()));
-                strings.collect::<Checked<_>>().map(Datum::Array)
+                let strings = reader.found.iter().map(|found| found.string().unwrap_or_default());
+                reader.limit.check(0, strings.clone().flatten().map(Text::len).sum())?;
+                reader.limit.collect(strings, Limit::string, Datum::Array)
             }
             StringRead::Length => Ok(Datum::count(first.string()?.map_or(0, Text::len))),
             StringRead::Digest => Ok(first.string()?.map_or(Datum::Null, |string| {

@@ -6,7 +6,7 @@ use super::{
     BitRead, Comparison, HashRead, ListRead, ListWrite, SetRead, SetWrite, SortedSetRead, SortedSetWrite, StringRead,
     StringWrite, ValuePlan, ValueRead, ValueWrite, WriteValues,
 };
-use crate::commands::Command;
+use crate::commands::{Command, Query};
 use crate::limits::PIPELINE_ELEMENTS_MAX;
 use crate::state::State;
 use crate::types::value_type::ValueType;
@@ -26,7 +26,12 @@ impl State {
         let visits = |operation: &Command| {
             let keys = if values.may_have_expired(now_ms) { operation.keys() } else { Vec::new() };
             let expired: usize = keys.into_iter().map(|key| values.count_expired_fields(key, now_ms)).sum();
-            expired as u64 + if let Command::WriteValues(write) = operation { self.visits(write) } else { 0 }
+            expired as u64
+                + match operation {
+                    Command::WriteValues(write) => self.visits(write),
+                    Command::Query(Query::Values(read)) => read.operation.repetitions(),
+                    _ => 0,
+                }
         };
         // A pipeline ends after the request that exceeds this.
         PIPELINE_ELEMENTS_MAX < command.operations_and_effects().map(visits).sum()
@@ -68,6 +73,20 @@ fn string_elements(value: &Value) -> u64 {
     value.text().map_or(0, |string| string.len() as u64 / ELEMENT_BYTES)
 }
 
+impl ValueRead {
+    /// The number of random elements that may repeat, which the size of the collection does not limit. Sums of it cannot overflow.
+    fn repetitions(&self) -> u64 {
+        match self {
+            ValueRead::Hash(HashRead::Random { count: Some(count @ ..0), .. })
+            | ValueRead::Set(SetRead::Random(Some(count @ ..0)))
+            | ValueRead::SortedSet(SortedSetRead::Random(Some(count @ ..0), _)) => {
+                count.unsigned_abs().min(u32::MAX.into())
+            }
+            _ => 0,
+        }
+    }
+}
+
 impl ValuePlan {
     /// Returns true if the read examines more than `PIPELINE_ELEMENTS_MAX` elements.
     pub(in crate::commands) fn is_heavy(&self) -> bool {
@@ -80,7 +99,7 @@ impl ValuePlan {
         }
         let elements: u64 = values.clone().map(|value| value.len() as u64).sum();
         if elements <= PIPELINE_ELEMENTS_MAX {
-            return false;
+            return PIPELINE_ELEMENTS_MAX < self.operation.repetitions();
         }
         let visits = match &self.operation {
             ValueRead::Hash(HashRead::GetAll | HashRead::Fields | HashRead::Values)

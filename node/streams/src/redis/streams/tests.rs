@@ -82,6 +82,9 @@ fn show(reply: &Resp) -> String {
         Resp::Null => "nil".to_owned(),
         Resp::NullArray => "nil[]".to_owned(),
         Resp::Array(items) | Resp::Set(items) | Resp::Push(items) => format!("[{}]", all(items)),
+        Resp::Fields(fields) => {
+            show(&Resp::Array(fields.iter_bytes().flat_map(|(name, value)| [name, value]).map(Resp::Bulk).collect()))
+        }
         Resp::Written(_) | Resp::Encoded(_) => "written".to_owned(),
         Resp::Double(number) => number.to_string(),
         Resp::Boolean(value) => value.to_string(),

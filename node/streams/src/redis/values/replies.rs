@@ -21,6 +21,7 @@ pub fn to_resp(datum: &Datum) -> Resp {
         Datum::Set(members) => Resp::Set(members.iter().map(bulk).collect()),
         Datum::Map(fields) => Resp::Map(pairs(fields)),
         Datum::Fields(fields) => Resp::Tuples(pairs(fields)),
+        Datum::Omitted(_) => encode::refused(&Refusal::ReplyNotKept),
         Datum::Scored(members) => {
             Resp::Tuples(members.iter().map(|(it, score)| (bulk(it), Resp::Double(score.0))).collect())
         }
