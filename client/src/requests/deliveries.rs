@@ -237,8 +237,8 @@ impl Nack {
         self
     }
 
-    /// Names the consumer that releases the entries. In a group with a policy, an entry whose lease has expired at another
-    /// consumer is released only if this is its current consumer, or with [`force`](Self::force).
+    /// Names the consumer that releases the entries. In a group with a policy, an entry that another consumer has got
+    /// after an expired lease is then released only with [`force`](Self::force).
     pub fn consumer(mut self, consumer: impl Into<String>) -> Self {
         self.0.consumer = Some(consumer.into());
         self

@@ -161,6 +161,15 @@ fn a_late_release_ends_neither_a_backoff_nor_another_delivery() {
     assert_eq!(jobs.read("second", 1), [1]);
     assert!(!release(&mut jobs, Some("slow")) && !release(&mut jobs, None));
     assert!(release(&mut jobs, Some("second")));
+
+    jobs.apply(WriteValues::switch_to(Rules::V0_5).into()).outcome.unwrap();
+    jobs.restart();
+    assert_eq!(jobs.read("slow", 1), [1]);
+    jobs.wait(150);
+    assert!(!release(&mut jobs, None) && jobs.info().in_backoff == 1);
+    jobs.wait(100);
+    assert_eq!(jobs.read("second", 1), [1]);
+    assert!(!release(&mut jobs, Some("slow")) && release(&mut jobs, None));
 }
 
 #[test]

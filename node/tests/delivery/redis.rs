@@ -63,6 +63,28 @@ fn xnack_counts_for_the_consumer_that_last_read_on_its_connection() {
 }
 
 #[test]
+fn xnack_is_ignored_only_on_the_connection_that_had_the_expired_delivery() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        for read in [&[READ][..], &["MULTI", READ, "EXEC"], &["XCLAIM s g ada 0 1 FORCE"]] {
+            let [mut late, mut first, mut second] = [(); 3].map(|()| Redis::connect(&cluster, 1));
+            late.ask("DEL s").await;
+            create_group(&mut late, "LEASE 1").await;
+            late.ask("XADD s 1 f v").await;
+            late.ask_all(read).await;
+            while !late.ask("XINFO POLICY s g").await.contains(r#""leases-expired" :1"#) {}
+            assert_eq!(late.ask("XGROUP POLICY s g UPDATE LEASE 600000").await, "OK");
+            assert_eq!(first.ask(&READ.replace("ada", "bob")).await, delivery(&["1-0"]));
+            // The worker whose lease has expired continues on another connection of the pool.
+            second.ask_all(&["XGROUP SETID s g 1", "XADD s 2 f v"]).await;
+            assert_eq!(second.ask(READ).await, delivery(&["2-0"]));
+            assert_eq!(late.ask("XNACK s g FAIL IDS 1 1").await, ":0", "{read:?}");
+            assert_eq!(second.ask("XNACK s g FAIL IDS 1 1").await, ":1", "{read:?}");
+        }
+    });
+}
+
+#[test]
 fn a_blocked_reader_gets_the_entries_that_the_filter_and_the_rate_limit_let_through() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

@@ -94,8 +94,8 @@ pub(crate) struct Nack {
     /// Also make entries of the stream pending that are not; their delivery count starts at 0
     #[arg(long)]
     force: bool,
-    /// The consumer that releases the entries. With a policy, an entry whose lease has expired at another consumer is
-    /// released only by its current consumer, or with --force
+    /// The consumer that releases the entries. With a policy, an entry that another consumer has got after an
+    /// expired lease is then released only with --force
     #[arg(long, value_name = "NAME")]
     consumer: Option<String>,
 }

@@ -75,7 +75,7 @@ impl Connection {
                 Call::Execute(operation) if operation.takes_several() => {
                     self.write_parts(operation, Some((committed.outcome, committed.entries))).await
                 }
-                Call::Execute(operation) => operation.reply_to_command((committed.outcome, committed.entries)),
+                Call::Execute(operation) => self.reply_to_write(operation, (committed.outcome, committed.entries)),
                 _ => encode::mismatched(),
             },
         }

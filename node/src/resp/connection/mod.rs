@@ -11,9 +11,11 @@
 //! - [`subscriptions`] and [`messages`]: pub/sub, with the data in [`subscription_state`].
 //! - [`own_subscribers`]: the numbers of subscribers in cluster mode.
 //! - [`large_replies`]: how a connection waits for memory and for its client.
+//! - [`deliveries`]: which consumer has sent an XNACK.
 //! - [`deadline`]: how long the requests of a pipeline wait for the cluster.
 
 mod deadline;
+mod deliveries;
 mod execute;
 mod large_replies;
 mod messages;
@@ -37,12 +39,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::{Resp, Version};
-use millstream_streams::{ClusterLimit, ConsumerName, DEFAULT_DB, Guard};
-use parking_lot::Mutex;
+use millstream_streams::{ClusterLimit, DEFAULT_DB, Guard};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::deadline::Deadline;
+use self::deliveries::Deliveries;
 pub(super) use self::messages::to_push;
 use self::subscription_state::{Subscriptions, mailbox_changed};
 use crate::access::{Caller, Denied};
@@ -119,8 +121,7 @@ pub(crate) struct Connection {
     pub(crate) users_at: u64,
     /// Log index of the last write of this connection, for WAIT.
     pub(crate) last_write: u64,
-    /// The consumer of the last group read or claim. XNACK does not name its consumer, so this one counts as its sender.
-    consumer: Mutex<Option<ConsumerName>>,
+    deliveries: Deliveries,
     deadline: Deadline,
     /// The last barrier. Requests that arrived before it need no other one.
     barrier: Option<Barrier>,
@@ -159,7 +160,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         users_at: server.service.replica.users_changed_at(),
         caller: server.service.anonymous(),
         last_write: 0,
-        consumer: Mutex::default(),
+        deliveries: Deliveries::default(),
         deadline: Deadline::default(),
         barrier: None,
         is_new: true,

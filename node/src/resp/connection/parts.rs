@@ -22,6 +22,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Connection;
+use super::deliveries::Deliveries;
 use crate::access::Caller;
 use crate::network::Committed;
 use crate::replica::Freshness;
@@ -95,9 +96,10 @@ impl Gathered {
         self.streams.iter().all(|(delivery, _)| delivery.ids.is_empty())
     }
 
-    pub(crate) fn reply(self, read: &ReadGroup) -> Resp {
+    pub(super) fn reply(self, read: &ReadGroup, deliveries: &mut Deliveries) -> Resp {
         let (streams, entries): (Vec<_>, Vec<_>) = self.streams.into_iter().unzip();
         let entries: Vec<_> = entries.into_iter().flatten().collect();
+        deliveries.note_read(read, &streams);
         reads::deliveries(read, &Delivered { streams, more: self.more }, &mut entries.into_iter())
     }
 }
@@ -157,7 +159,7 @@ impl Connection {
             return failed_group_read(read, &error);
         }
         self.rest_of_group_read(read, count, &mut gathered).await;
-        gathered.reply(read)
+        gathered.reply(read, &mut self.deliveries)
     }
 
     /// Continues a group read that wants `count` entries of each stream, more than one command delivers. Without a count, or
@@ -238,6 +240,7 @@ impl Connection {
                     {
                         left.push_front(rest.into());
                     }
+                    self.deliveries.note(&command, &outcome);
                     results.push((outcome, entries));
                     commands.push(command);
                 }

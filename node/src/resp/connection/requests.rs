@@ -9,7 +9,7 @@ use millstream_streams::redis::call::Call;
 use millstream_streams::redis::dispatch;
 use millstream_streams::redis::local::Local;
 use millstream_streams::redis::{Resp, Version};
-use millstream_streams::{AutoClaim, Claim, ClusterLimit, Command, ConsumerName};
+use millstream_streams::{ClusterLimit, Command};
 use tokio::time::Instant;
 
 use super::pipeline::{Pipeline, Request, Work};
@@ -169,32 +169,18 @@ impl Connection {
         self.complete(dispatch::parse(found, request, db)?)
     }
 
-    fn note_consumer(&self, name: &ConsumerName) {
-        let mut consumer = self.consumer.lock();
-        if consumer.as_ref() != Some(name) {
-            *consumer = Some(name.clone());
-        }
-    }
-
     /// Adds to the commands of a call what they need of this node and this connection.
     pub(super) fn complete(&self, mut call: Call) -> Result<Call, ErrorReply> {
         let limits = &self.server.service.limits;
         call.check_entry_size(limits.entry_bytes_max)?;
         self.count_own_subscribers(&mut call);
-        if let Call::ReadGroup { read, .. } = &call {
-            self.note_consumer(&read.consumer);
-        }
         let Call::Execute(operation) = &mut call else { return Ok(call) };
         let settings = self.server.settings.of_streams();
         for command in &mut operation.commands {
             settings.copy_into(command);
             command.set_seed(|| self.server.world.random.next_u64());
-            match command {
-                Command::Claim(Claim { consumer, .. }) | Command::AutoClaim(AutoClaim { consumer, .. }) => {
-                    self.note_consumer(consumer)
-                }
-                Command::Nack(nack) => nack.consumer.clone_from(&self.consumer.lock()),
-                _ => {}
+            if let Command::Nack(nack) = command {
+                nack.consumer = self.deliveries.sender(nack);
             }
             if let Command::RunScript(run) = command {
                 if !limits.allows_scripts && !run.is_call() {

@@ -271,6 +271,9 @@ impl Connection {
         }
         match executed {
             (Ok(Reply::Batched(batched)), entries) => {
+                for (command, outcome) in transaction.commands().zip(&batched.results) {
+                    self.deliveries.note(command, outcome);
+                }
                 let results = call::split_batch(transaction.commands(), batched.results, entries);
                 self.reply_to_slots(transaction, results).await
             }

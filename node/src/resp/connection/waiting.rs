@@ -134,7 +134,7 @@ impl Connection {
             Ok(gathered) if gathered.is_empty() && ended == Some(Unblock::Error) => unblocked(),
             Ok(mut gathered) => {
                 self.rest_of_group_read(&read, count, &mut gathered).await;
-                gathered.reply(&read)
+                gathered.reply(&read, &mut self.deliveries)
             }
             Err(error) if wait.is_some() && self.disconnects_after(&error) => return None,
             Err(error) => parts::failed_group_read(&read, &error),

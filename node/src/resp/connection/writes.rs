@@ -22,9 +22,17 @@ impl Connection {
             _ => Box::pin(self.write(&operation.to_command())).await,
         };
         match executed {
-            Ok(executed) => operation.reply_to_command(executed),
+            Ok(executed) => self.reply_to_write(operation, executed),
             Err(error) => errors::failed(&error),
         }
+    }
+
+    /// The reply to a request that was applied as one command.
+    pub(super) fn reply_to_write(&mut self, operation: Operation, executed: Executed) -> Resp {
+        if let [command] = &operation.commands[..] {
+            self.deliveries.note(command, &executed.0);
+        }
+        operation.reply_to_command(executed)
     }
 
     /// Executes a command. A refusal is an outcome.

@@ -70,6 +70,7 @@ impl Group {
         };
         match &pending.consumer {
             None => nack.mode != NackMode::Fatal,
+            Some(_) if nack.consumer.is_none() && Rules::V0_5 <= self.rules => false,
             Some(owner) => {
                 nack.consumer.as_ref() != Some(owner) && self.silent_consumer(id).is_some_and(|it| it != owner.as_str())
             }

@@ -14,7 +14,8 @@ use crate::types::rules::Rules;
 /// takes them, whatever their idle time. A group with a [policy](crate::Policy) retries them itself.
 ///
 /// In such a group, the command may come from a consumer whose lease has expired. So without `force` it ignores an entry that has no
-/// consumer, unless the mode is `Fatal`, and one that another consumer has got after that lease, unless `consumer` names it.
+/// consumer, unless the mode is `Fatal`, and one that a consumer other than `consumer` has got after that lease. Before
+/// [`Rules::V0_5`], it also ignores the latter if `consumer` is missing.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Nack {
     #[n(0)]
@@ -94,7 +95,8 @@ impl Apply for Nack {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Nacked, Stop> {
-        let ignores_late = Rules::V0_4 <= context.state.rules() && !self.force && !crate::mutant!(LateReleaseAccepted);
+        let rules = context.state.rules();
+        let ignores_late = Rules::V0_4 <= rules && !self.force && !crate::mutant!(LateReleaseAccepted);
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         let mut cursor = entries.cursor(context.blocks);
         let is_unordered = group.policy().is_none_or(|policy| policy.ordering_key.is_none());
@@ -103,7 +105,7 @@ impl Apply for Nack {
             let count_before = match group.pending().get(id) {
                 Some(pending) if pending.consumer.is_none() && self.skip_released == Some(true) => continue,
                 Some(pending) if pending.consumer.is_none() && self.mode == NackMode::Fatal => pending.delivery_count,
-                Some(pending) if ignores_late && group.may_be_late(pending, self.consumer.as_ref()) => continue,
+                Some(pending) if ignores_late && group.may_be_late(pending, self.consumer.as_ref(), rules) => continue,
                 Some(pending) => pending.delivery_count,
                 None if self.force && is_unordered && cursor.contains(id)? => 0,
                 None => continue,

@@ -14,6 +14,7 @@ use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::names::ConsumerName;
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// The reasons for failures that the server detects. They are stored in dead letters.
 pub(crate) const LEASE_EXPIRED: &str = "lease expired";
@@ -116,9 +117,10 @@ impl Group {
     }
 
     /// Returns true if a release may be meant for a delivery that has ended. `sender` is the consumer that has sent it, if known.
-    pub(crate) fn may_be_late(&self, pending: &Pending, sender: Option<&ConsumerName>) -> bool {
+    pub(crate) fn may_be_late(&self, pending: &Pending, sender: Option<&ConsumerName>, rules: Rules) -> bool {
         match self.owner_name(pending) {
             None => self.policy().is_some(),
+            Some(_) if sender.is_none() && Rules::V0_5 <= rules => false,
             owner => sender != owner && self.silent_failure(pending.id).is_some_and(|it| it.consumer.as_ref() != owner),
         }
     }
