@@ -85,10 +85,20 @@ fn the_keyspace_section_counts_the_expiries_of_values_and_streams() {
         let lines = ["SELECT 2", "SET a 1 EX 5", "SET a 1 EX 100000", "SET b 1", "XADD s 1 a b", "EXPIRE s 300000"];
         client.ask_all(&lines).await;
         let line = field(&mut client, "db2").await;
-        let ttl_ms: u64 = line.strip_prefix("keys=3,expires=2,avg_ttl=").expect(&line).parse().expect("a number");
+        let ttl_ms = line.strip_prefix("keys=3,expires=2,avg_ttl=").and_then(|it| it.strip_suffix(",subexpiry=0"));
+        let ttl_ms: u64 = ttl_ms.expect(&line).parse().expect("a number");
         assert!((199_000_000..=200_001_000).contains(&ttl_ms), "{ttl_ms}");
         client.ask_all(&["PERSIST a", "PERSIST s"]).await;
-        assert_eq!(field(&mut client, "db2").await, "keys=3,expires=0,avg_ttl=0");
+        assert_eq!(field(&mut client, "db2").await, "keys=3,expires=0,avg_ttl=0,subexpiry=0");
+
+        client.ask_all(&["HSETEX h EX 100000 FIELDS 3 a 1 b 2 c 3", "HPEXPIRE h 1 FIELDS 1 a"]).await;
+        client.ask_all(&["PEXPIRE a 1", "PEXPIRE s 1", "DEL b"]).await;
+        while client.ask_all(&["DBSIZE", "HLEN h"]).await != [":1", ":2"] {}
+        assert_eq!(field(&mut client, "db2").await, "keys=1,expires=0,avg_ttl=0,subexpiry=1");
+        assert_eq!(field(&mut client, "expired_keys").await, "2");
+        assert_eq!(field(&mut client, "expired_subkeys").await, "1");
+        client.ask("CONFIG RESETSTAT").await;
+        assert_eq!(field(&mut client, "expired_keys").await, "0");
     });
 }
 

@@ -152,6 +152,8 @@ fn stats(server: &Server) -> String {
     let channels = server.service.replica.watch().channels();
     let statistics = &server.statistics;
     let [requests_per_second, received_per_second, sent_per_second] = statistics.rates();
+    let (expired_keys, expired_fields) = server.service.replica.with_state(State::expired_counts);
+    let (keys_before, fields_before) = *statistics.expired_before.lock();
     lines(&[
         ("total_connections_received", server.connections_received().to_string()),
         ("total_commands_processed", statistics.requests.load(Ordering::Relaxed).to_string()),
@@ -162,6 +164,8 @@ fn stats(server: &Server) -> String {
         ("instantaneous_ops_per_sec", format!("{requests_per_second:.0}")),
         ("instantaneous_input_kbps", format!("{:.2}", received_per_second / 1_024.0)),
         ("instantaneous_output_kbps", format!("{:.2}", sent_per_second / 1_024.0)),
+        ("expired_subkeys", expired_fields.saturating_sub(fields_before).to_string()),
+        ("expired_keys", expired_keys.saturating_sub(keys_before).to_string()),
         ("evicted_keys", "0".into()),
         ("pubsub_channels", channels.names(SubscriptionKind::Channel).to_string()),
         ("pubsub_patterns", channels.names(SubscriptionKind::Pattern).to_string()),
@@ -218,7 +222,8 @@ fn keyspace(server: &Server) -> String {
         let line = |(db, (expires, mean_expiry_ms)): (u8, (usize, u64))| {
             let keys = state.key_count(db);
             let ttl_ms = mean_expiry_ms.saturating_sub(now_ms);
-            (0 < keys).then(|| format!("db{db}:keys={keys},expires={expires},avg_ttl={ttl_ms}\r\n"))
+            let hashes = state.hashes_with_expiries(db);
+            (0 < keys).then(|| format!("db{db}:keys={keys},expires={expires},avg_ttl={ttl_ms},subexpiry={hashes}\r\n"))
         };
         (0..=u8::MAX).zip(state.expiries()).filter_map(line).collect()
     })

@@ -90,6 +90,8 @@ impl Server {
     /// Sets the counters of INFO to 0.
     pub(crate) fn reset_statistics(&self) {
         self.statistics.reset();
+        *self.statistics.expired_before.lock() =
+            self.service.replica.with_state(millstream_streams::State::expired_counts);
         self.connections_before.store(self.clients.ever(), Ordering::Relaxed);
     }
 

@@ -46,6 +46,8 @@ pub(crate) struct Statistics {
     pub(crate) errors: AtomicU64,
     pub(crate) refused_connections: AtomicU64,
     pub(crate) traffic: Arc<Traffic>,
+    /// The numbers of expired keys and fields at the last CONFIG RESETSTAT.
+    pub(crate) expired_before: Mutex<(u64, u64)>,
     /// By [`CommandSpec::index`].
     commands: Vec<CommandCounts>,
     errors_by_code: Mutex<BTreeMap<String, u64>>,
@@ -57,6 +59,7 @@ impl Statistics {
     pub(super) fn new() -> Self {
         Self {
             requests: AtomicU64::new(0),
+            expired_before: Mutex::default(),
             errors: AtomicU64::new(0),
             refused_connections: AtomicU64::new(0),
             traffic: Arc::default(),

@@ -53,6 +53,9 @@ pub(crate) struct Keyspace {
     gone: CowMap<usize, Objects>,
     /// The number of those deletions whose timers are removed.
     gone_unscheduled: usize,
+    /// See [`State::expired_counts`](crate::State::expired_counts). They are here so that a rollback restores them.
+    pub(crate) expired_keys: u64,
+    pub(crate) expired_fields: u64,
 }
 
 impl Keyspace {

@@ -3,7 +3,7 @@
 use crate::limits::{CURSOR_BITS, DATABASES};
 use crate::state::State;
 use crate::types::key_info::Properties;
-use crate::types::names::Key;
+use crate::types::names::{DEADLINES_DB, Key};
 use crate::types::value_type::ValueType;
 use crate::value::record::KEY_OVERHEAD_BYTES;
 
@@ -53,6 +53,16 @@ impl State {
             }
         }
         sums.into_iter().map(|(count, sum_ms)| (count, (sum_ms / count.max(1) as u128) as u64)).collect()
+    }
+
+    /// The numbers of keys and of fields of hashes that have expired since this state was loaded. They differ between replicas.
+    pub fn expired_counts(&self) -> (u64, u64) {
+        (self.keyspace.expired_keys, self.keyspace.expired_fields)
+    }
+
+    /// The number of hashes in a database that have fields with an expiry.
+    pub fn hashes_with_expiries(&self, db: u8) -> usize {
+        self.keyspace.values.count(DEADLINES_DB.saturating_add(db))
     }
 
     /// The number of streams in all databases.

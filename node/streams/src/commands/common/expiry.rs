@@ -1,6 +1,7 @@
 //! Deletes the keys and the fields of hashes that have expired, when a command names them or their timer fires.
 
 use super::apply::Context;
+use crate::limits::DATABASES;
 use crate::types::events::EventFlag;
 use crate::types::names::Key;
 use crate::value::Expired;
@@ -10,6 +11,7 @@ impl Context<'_> {
     pub(crate) fn expire_key(&mut self, key: &Key) -> bool {
         let has_expired = self.state.has_expired(key, self.now_ms) && self.state.keyspace.delete(key, self.changes);
         if has_expired {
+            self.state.keyspace.expired_keys += u64::from(key.db() < DATABASES);
             self.notify(EventFlag::Expired, "expired", key);
         }
         has_expired
@@ -19,6 +21,7 @@ impl Context<'_> {
     pub(crate) fn expire_fields(&mut self, key: &Key, limit: usize) -> usize {
         let fields = self.state.keyspace.values.delete_expired_fields(key, self.now_ms, limit, self.index);
         if !fields.is_empty() {
+            self.state.keyspace.expired_fields += fields.len() as u64;
             self.notify_edit(EventFlag::Hash, "hexpired", key, &fields);
         }
         fields.len()
