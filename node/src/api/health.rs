@@ -1,6 +1,6 @@
 //! Whether this node can serve calls, for load balancers and orchestrators (`grpc.health.v1`).
 //!
-//! The empty service name, which load balancers ask for unless told otherwise, and the names of the services for data say
+//! The empty service name, which load balancers ask for unless told otherwise, and the names of the other services say
 //! whether a call can succeed now: see [`Replica::health`].
 //! `millstream.admin.v1.ClusterService` answers without a leader, so its name says that the node runs: serving until it begins
 //! to stop. An orchestrator that restarts nodes asks for that one.
@@ -8,10 +8,6 @@
 use std::time::Duration;
 
 use millstream_proto::admin::v1::cluster_service_server as cluster;
-use millstream_proto::v1::{
-    batch_service_server as batches, consumer_group_service_server as groups, delivery_service_server as delivery,
-    session_service_server as sessions, stream_service_server as streams,
-};
 use tonic_health::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::server::{HealthReporter, health_reporter};
@@ -27,24 +23,14 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// The interval while this node catches up, which usually takes only a moment.
 const INTERVAL_BEHIND: Duration = Duration::from_millis(20);
 
-/// Those that need a leader.
-const LED: [&str; 6] = [
-    "",
-    streams::SERVICE_NAME,
-    groups::SERVICE_NAME,
-    delivery::SERVICE_NAME,
-    batches::SERVICE_NAME,
-    sessions::SERVICE_NAME,
-];
-
 /// The service, and where its answers come from.
 pub(super) fn service() -> (HealthServer<impl Health>, HealthReporter) {
     let (reporter, service) = health_reporter();
     (service, reporter)
 }
 
-/// Reports what the replica says, until it stops.
-pub(super) fn follow(replica: Replica, reporter: HealthReporter) {
+/// Reports what the replica says for all `services`, until it stops.
+pub(super) fn follow(replica: Replica, reporter: HealthReporter, services: Vec<String>) {
     spawn(async move {
         let mut reported = None;
         loop {
@@ -55,10 +41,11 @@ pub(super) fn follow(replica: Replica, reporter: HealthReporter) {
             let runs = health != Err(Unhealthy::Stopping);
             // Each report is sent to the clients that watch.
             if reported.replace((serves, runs)) != Some((serves, runs)) {
-                for name in LED {
-                    reporter.set_service_status(name, serving(serves)).await;
+                reporter.set_service_status("", serving(serves)).await;
+                for name in &services {
+                    let is_up = if name == cluster::SERVICE_NAME { runs } else { serves };
+                    reporter.set_service_status(name, serving(is_up)).await;
                 }
-                reporter.set_service_status(cluster::SERVICE_NAME, serving(runs)).await;
             }
             if !runs {
                 return;

@@ -33,12 +33,14 @@ mod users;
 
 use std::sync::Arc;
 
-use millstream_proto::admin::v1::user_service_server::{self, UserServiceServer};
+use millstream_proto::admin::v1::user_service_server::UserServiceServer;
 use millstream_proto::admin::v1::{archive_service_server, cluster_service_server};
 use millstream_proto::v1::{
     batch_service_server, consumer_group_service_server, delivery_service_server, diagnostics_service_server,
     session_service_server, stream_service_server,
 };
+use prost::Message;
+use prost_types::FileDescriptorSet;
 use tokio::sync::watch;
 
 use crate::service::Service;
@@ -55,12 +57,15 @@ const REQUEST_BYTES_MIN: usize = 4 << 20;
 pub(crate) fn handler(service: Service, stopping: watch::Receiver<bool>) -> Result<Handler, String> {
     let request_bytes_max = REQUEST_BYTES_MIN.max(service.limits.entry_bytes_max + REQUEST_OVERHEAD_BYTES);
     let (health, reporter) = health::service();
-    health::follow(service.replica.clone(), reporter);
+    let services = public_services()?;
+    health::follow(service.replica.clone(), reporter, services.clone());
     let api = Arc::new(Api { service });
 
     // Two versions of one protocol: many tools speak only the older.
     let reflection = || {
-        tonic_reflection::server::Builder::configure()
+        services
+            .iter()
+            .fold(tonic_reflection::server::Builder::configure(), |builder, name| builder.with_service_name(name))
             .include_reflection_service(false)
             .register_encoded_file_descriptor_set(millstream_proto::DESCRIPTORS)
             // `google.rpc`: without it, tools cannot decode the details of errors.
@@ -68,15 +73,6 @@ pub(crate) fn handler(service: Service, stopping: watch::Receiver<bool>) -> Resu
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
             .register_encoded_file_descriptor_set(tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET)
             .register_encoded_file_descriptor_set(tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET)
-            .with_service_name(stream_service_server::SERVICE_NAME)
-            .with_service_name(consumer_group_service_server::SERVICE_NAME)
-            .with_service_name(delivery_service_server::SERVICE_NAME)
-            .with_service_name(diagnostics_service_server::SERVICE_NAME)
-            .with_service_name(batch_service_server::SERVICE_NAME)
-            .with_service_name(session_service_server::SERVICE_NAME)
-            .with_service_name(cluster_service_server::SERVICE_NAME)
-            .with_service_name(archive_service_server::SERVICE_NAME)
-            .with_service_name(user_service_server::SERVICE_NAME)
             .with_service_name(health::SERVICE_NAME)
             .with_service_name(tonic_reflection::pb::v1::server_reflection_server::SERVICE_NAME)
             .with_service_name(tonic_reflection::pb::v1alpha::server_reflection_server::SERVICE_NAME)
@@ -99,4 +95,11 @@ pub(crate) fn handler(service: Service, stopping: watch::Receiver<bool>) -> Resu
         .public_server(reflection_v1)
         .public_server(reflection_v1alpha);
     Ok(Arc::new(move |request, connection| router.call(request, connection)))
+}
+
+/// The full names of all services in the `.proto` files, except those for other nodes.
+fn public_services() -> Result<Vec<String>, String> {
+    let files = FileDescriptorSet::decode(millstream_proto::DESCRIPTORS).map_err(|error| error.to_string())?.file;
+    let public = files.iter().filter(|file| !file.package().starts_with("millstream.internal."));
+    Ok(public.flat_map(|file| file.service.iter().map(move |it| format!("{}.{}", file.package(), it.name()))).collect())
 }

@@ -19,12 +19,16 @@ fn health(cluster: &Cluster, node: u64, service: &str) -> i32 {
     })
 }
 
-const LED: [&str; 5] = [
+const LED: [&str; 9] = [
     "",
     "millstream.v1.StreamService",
     "millstream.v1.ConsumerGroupService",
     "millstream.v1.BatchService",
     "millstream.v1.SessionService",
+    "millstream.v1.DeliveryService",
+    "millstream.v1.DiagnosticsService",
+    "millstream.admin.v1.UserService",
+    "millstream.admin.v1.ArchiveService",
 ];
 
 /// Waits until exactly these nodes report that they serve, for each service name.
