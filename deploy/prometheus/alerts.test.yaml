@@ -177,3 +177,19 @@ tests:
           - { labels: '{alertname="MillstreamArchiveProblem", instance="shared"}', value: 1 }
           - { labels: '{alertname="MillstreamArchiveGap", instance="gap"}', value: 1 }
           - { labels: '{alertname="MillstreamSegmentDamaged", instance="lost"}', value: 1 }
+  # All nodes report these problems, and each causes one alert.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_problems{instance="a", kind="connection"}', values: "1x40" }
+      - { series: 'millstream_problems{instance="b", kind="connection"}', values: "1x40" }
+      - { series: 'millstream_problems{instance="a", kind="flag"}', values: "2x40" }
+      - { series: 'millstream_problems{instance="b", kind="flag"}', values: "2x40" }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 10m
+        exp_samples: [{ labels: '{alertname="MillstreamMemberUnreachable"}', value: 1 }]
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 35m
+        exp_samples:
+          - { labels: '{alertname="MillstreamMemberUnreachable"}', value: 1 }
+          - { labels: '{alertname="MillstreamFlagsDiffer"}', value: 1 }

@@ -29,6 +29,21 @@ groups:
         annotations:
           summary: "The cluster has three or more members, but would not survive the loss of a voter"
           description: "`millstream cluster health` names the members that are down or have no vote. Start the former, and give the latter a vote with `millstream cluster promote`."
+      - alert: MillstreamMemberUnreachable
+        expr: max by (job, namespace, app_kubernetes_io_instance) (millstream_problems{kind="connection"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A member cannot connect to another one that runs"
+          description: "`millstream cluster health` names them. See 'Connections in only one direction' in docs/operations/troubleshooting.md."
+      # Long enough to change a flag node by node.
+      - alert: MillstreamFlagsDiffer
+        expr: max by (job, namespace, app_kubernetes_io_instance) (millstream_problems{kind="flag"}) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The members differ in a flag that must agree"
+          description: "`millstream cluster health` names the flag and its values. Restart the nodes that have the wrong one."
       - alert: MillstreamNoLeader
         expr: |
           max by (job, namespace, app_kubernetes_io_instance) (millstream_has_leader) == 0

@@ -2,6 +2,7 @@
 
 mod advertise;
 mod archive;
+mod common_flags;
 mod conflicts;
 mod security;
 mod unprotected;
@@ -94,7 +95,7 @@ impl std::str::FromStr for Engine {
     }
 }
 
-/// Limits that a node checks before it proposes a command. They may differ between nodes.
+/// Limits that a node checks before it proposes a command. The state machine does not depend on them.
 #[derive(Debug, Clone)]
 pub struct Limits {
     /// Bytes of the field names and values of an entry: 1 MiB. At most [`millstream_streams::limits::ENTRY_BYTES_MAX`].

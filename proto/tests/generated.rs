@@ -75,6 +75,7 @@ fn generate(out: &Path) {
         .client_mod_attribute(".", SERVICES)
         .server_mod_attribute(".", SERVICES)
         .message_attribute(STATUS_EXTENSION, "#[non_exhaustive]")
+        .message_attribute(".millstream.admin.v1.HealthFacts", "#[non_exhaustive]")
         .emit_rerun_if_changed(false)
         .out_dir(out)
         .compile_fds(split_status(protox::compile(FILES, ["."]).expect("valid files")))

@@ -32,7 +32,7 @@ pub const KINDS: [RpcKind; 10] = [
     RpcKind::Execute,
 ];
 
-/// Calls that only RESP clients cause.
+/// Calls that only RESP clients and the probes between members cause.
 pub const RESP_KINDS: [RpcKind; 1] = [RpcKind::Stored];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

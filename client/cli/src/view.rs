@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millstream_client::{Client, Error, Member, NodeRole, NodeStatus, StatusReport};
+use millstream_health::{nodes, spare};
 
 use crate::error::CliError;
 use crate::reach::{CHECK_INTERVAL, Reach};
@@ -270,20 +271,9 @@ impl View {
     }
 }
 
-/// How many of the running voters the cluster can lose.
-pub(crate) fn spare(running: usize, voters: usize) -> i64 {
-    running as i64 - (voters / 2 + 1) as i64
-}
-
 fn is_refusal(error: &Error) -> bool {
     // A node that is not ready may be later.
     matches!(error, Error::Refused { .. }) && !error.is_retryable()
-}
-
-/// `node 3`, or `nodes 1, 2`.
-fn nodes(ids: &BTreeSet<u64>) -> String {
-    let list = ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
-    format!("{} {list}", if ids.len() == 1 { "node" } else { "nodes" })
 }
 
 async fn ask(client: &Client, reach: &Reach, addresses: Vec<String>) -> Vec<(String, Result<StatusReport, Error>)> {

@@ -39,6 +39,9 @@ pub struct StatusReport {
     pub archive_problems: Vec<String>,
     /// Why the node accepts no writes: `held` or `standby`. `None`: it does.
     pub hold: Option<String>,
+    /// The facts from which the problems of the cluster follow: those of this node, and then those that it has recently received
+    /// from other members. Nodes up to version 0.4.0 report none.
+    pub health_facts: Vec<admin::HealthFacts>,
 }
 
 impl Client {
@@ -68,6 +71,7 @@ impl Client {
             archive_lag: extension.archive_lag_ms.map(Duration::from_millis),
             archive_problems: extension.archive_problems,
             hold: Some(extension.hold).filter(|hold| !hold.is_empty()),
+            health_facts: extension.health_facts,
         })
     }
 

@@ -53,7 +53,7 @@ pub(super) const BACKUP: &str = "/millstream.admin.v1.ClusterService/Backup";
 impl Api {
     fn get_status(&self, request: Bytes) -> RpcResult<Encoded> {
         let pb::GetStatusRequest {} = decode(request)?;
-        let (status, extension) = status(self.service.replica.status());
+        let (status, extension) = status(&self.service.replica);
         // Protobuf reads two messages in a row as one with the fields of both.
         Ok(Response::new([status.encode_to_vec(), extension.encode_to_vec()].concat()))
     }
@@ -189,7 +189,9 @@ fn node_ids(field: &str, ids: &[u64]) -> Result<BTreeSet<u64>, ApiError> {
     ids.iter().map(|id| node_id(field, *id)).collect()
 }
 
-fn status(status: replica::Status) -> (pb::GetStatusResponse, pb::StatusExtension) {
+fn status(replica: &Replica) -> (pb::GetStatusResponse, pb::StatusExtension) {
+    let status = replica.status();
+    let health_facts = replica.health_facts(&status);
     let replica::Status {
         cluster_id,
         node_id,
@@ -258,7 +260,8 @@ fn status(status: replica::Status) -> (pb::GetStatusResponse, pb::StatusExtensio
     extension.clock_offset_ms = Some(clock_offset_ms);
     extension.cluster_time_offset_ms = Some(cluster_time_offset_ms);
     extension.archive_lag_ms = archive.as_ref().map(|archive| archive.lag.as_millis() as u64);
-    extension.archive_problems = archive.unwrap_or_default().problems;
+    extension.archive_problems = replica.archive_problems();
+    extension.health_facts = health_facts;
     extension.hold = hold.map_or("", replica::HoldKind::name).to_owned();
     (status, extension)
 }

@@ -10,6 +10,7 @@ pub(super) struct Frame {
     /// The state of this node contains all commands that were acknowledged before the request.
     pub(super) is_current: bool,
     pub(super) term: u64,
+    pub(super) is_standby: bool,
     /// Sentences about what endangers the cluster.
     pub(super) warnings: Vec<String>,
     /// `None` without a login.

@@ -73,6 +73,7 @@ impl Console {
             leader_id,
             is_current,
             term,
+            is_standby: self.service.is_standby(),
             warnings: self.service.warnings_for(&caller),
             user: (!caller.is_anonymous).then(|| caller.name().to_owned()),
             notice: frame::notice(parameters.text("done"), count),

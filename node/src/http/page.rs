@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use millstream_health::Kind;
 use millstream_streams::limits::DATABASES;
 use millstream_streams::{Answer, EntryId, OffloadInfo, PendingQuery, PolicyCounters, PolicyInfo, Query, StreamName};
 
@@ -44,6 +45,9 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
     let others = || status.members.iter().filter(|member| member.node_id != status.node_id);
     let members = |voter| status.members.iter().filter(|member| member.voter == voter).count() as f64;
     let log = &status.log_counts;
+    let problems = service.replica.problems();
+    let count = |kind| problems.iter().filter(|problem| problem.kind == kind).count() as f64;
+    let archive_problems = Some(count(Kind::Archive)).filter(|count| status.archive.is_some() || 0.0 < *count);
     vec![
         Family::gauge("build_info", "The version of the node; always 1")
             .row([("version", env!("CARGO_PKG_VERSION"))], 1.0),
@@ -87,7 +91,9 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
         )
         .rows(status.archive.as_ref().map(|archive| ([] as [(&str, &str); 0], archive.lag.as_secs_f64()))),
         Family::gauge("archive_problems", "Problems of the archive, which `millstream cluster health` describes")
-            .rows(status.archive.as_ref().map(|archive| ([] as [(&str, &str); 0], archive.problems.len() as f64))),
+            .rows(archive_problems.map(|count| ([] as [(&str, &str); 0], count))),
+        Family::gauge("problems", "Problems of the cluster, which `millstream cluster health` describes")
+            .rows(Kind::ALL.map(|(kind, name)| ([("kind", name)], count(kind)))),
         Family::gauge("offloaded_entries", "Entries that are only in the object store")
             .value(offloaded(service, |info| info.offloaded_entries)),
         Family::gauge("offloaded_bytes", "Size of the offloaded entries before compression")

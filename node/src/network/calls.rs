@@ -2,6 +2,7 @@
 
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use millstream_proto::admin::v1::HealthFacts;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
@@ -72,6 +73,11 @@ pub trait RaftCalls: Send + Sync + 'static {
     /// Resolves when this node begins to stop. Streams that would otherwise stay open end then.
     fn stopping(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::pending())
+    }
+
+    /// The facts about health with which this node answers a probe, its own first.
+    fn health_facts(&self) -> Vec<HealthFacts> {
+        Vec::new()
     }
 
     /// Records the incarnation and the addresses of a member.

@@ -1,9 +1,12 @@
-//! Asks another node for the facts that only it knows, for the console.
+//! Asks another node for the facts that only it knows, for the console and for the health of the cluster.
 
 use std::time::Duration;
 
+use millstream_proto::admin::v1::HealthFacts;
 use millstream_proto::internal::v1 as pb;
+use tokio::time::Instant;
 
+use super::link::Lane;
 use super::peers::Target;
 use super::{PeerError, Peers};
 use crate::types::NodeId;
@@ -25,21 +28,63 @@ pub struct NodeDescription {
 impl NodeDescription {
     pub(super) fn into_pb(self, envelope: Option<pb::Envelope>) -> pb::DescribeResponse {
         let Self { version, applied_index, disk_free_bytes, memory_bytes, certificate_expiry_s } = self;
-        pb::DescribeResponse { envelope, version, applied_index, disk_free_bytes, memory_bytes, certificate_expiry_s }
+        pb::DescribeResponse {
+            envelope,
+            version,
+            applied_index,
+            disk_free_bytes,
+            memory_bytes,
+            certificate_expiry_s,
+            health_facts: Vec::new(),
+        }
     }
+}
+
+/// The result of [`Peers::probe`].
+#[derive(Debug)]
+pub(crate) enum Probed {
+    /// The facts of the node, and then any that it passes on. Nodes up to version 0.4.0 have none.
+    Answered(Vec<HealthFacts>),
+    /// There was no answer in time, but the connection works: the node has answered other calls on it meanwhile.
+    Late,
+    Failed,
 }
 
 impl Peers {
     /// Asks node `to` about itself.
     pub async fn describe(&self, to: NodeId, address: &str, deadline: Duration) -> Result<NodeDescription, PeerError> {
         let target = Target { id: to, address: address.to_owned() };
-        let request = pb::DescribeRequest { envelope: Some(self.context.envelope(to)) };
-        let call = self.call(&target, RpcKind::Stored, deadline, request, |mut client, request| async move {
-            client.describe(request).await
-        });
         let pb::DescribeResponse {
             version, applied_index, disk_free_bytes, memory_bytes, certificate_expiry_s, ..
-        } = call.await?;
+        } = self.call_describe(&target, false, deadline).await?;
         Ok(NodeDescription { version, applied_index, disk_free_bytes, memory_bytes, certificate_expiry_s })
+    }
+
+    /// Asks node `to` for its facts about health, on the connection that forwarded commands take.
+    pub(crate) async fn probe(&self, to: NodeId, address: &str, deadline: Duration) -> Probed {
+        let target = Target { id: to, address: address.to_owned() };
+        let Ok(link) = self.link(&target, Lane::Commands) else { return Probed::Failed };
+        let began = Instant::now();
+        match self.call_describe(&target, true, deadline).await {
+            Ok(answer) => Probed::Answered(answer.health_facts),
+            // Its version lacks the call.
+            Err(PeerError::Other(_)) => Probed::Answered(Vec::new()),
+            // An earlier error is a lost connection, or the answer of a wrong node.
+            Err(_) if deadline <= began.elapsed() && link.has_answered_since(began) => Probed::Late,
+            Err(_) => Probed::Failed,
+        }
+    }
+
+    async fn call_describe(
+        &self,
+        target: &Target,
+        health: bool,
+        deadline: Duration,
+    ) -> Result<pb::DescribeResponse, PeerError> {
+        let request = pb::DescribeRequest { envelope: Some(self.context.envelope(target.id)), health };
+        let call = self.call(target, RpcKind::Stored, deadline, request, |mut client, request| async move {
+            client.describe(request).await
+        });
+        call.await
     }
 }

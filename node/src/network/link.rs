@@ -111,6 +111,10 @@ impl Link {
         *self.heard.lock() = Instant::now();
     }
 
+    pub(super) fn has_answered_since(&self, time: Instant) -> bool {
+        time < *self.heard.lock()
+    }
+
     /// Time since the last answer, or since the creation of the channel if there was none.
     pub(super) fn silence(&self) -> Duration {
         self.heard.lock().elapsed()

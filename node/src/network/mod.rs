@@ -45,6 +45,7 @@ pub use address::AddressError;
 pub use calls::{RaftCalls, ReadIndexRefused, RegisterOutcome};
 pub use commands::{Committed, Execute, Executed, LeaderHint, Stored, Unavailable};
 pub use describe::NodeDescription;
+pub(crate) use describe::Probed;
 pub use digest::{Sample, StateDigest};
 pub use error::PeerError;
 pub use factory::{NetworkFactory, PeerNetwork};

@@ -414,7 +414,11 @@ impl RaftService for RaftApi {
 
     async fn describe(&self, request: Request<pb::DescribeRequest>) -> Result<Response<pb::DescribeResponse>, Status> {
         let from = self.0.admit(request.get_ref().envelope.as_ref(), None)?;
-        Ok(Response::new(self.0.commands.describe().into_pb(self.0.sign(from))))
+        let envelope = self.0.sign(from);
+        Ok(Response::new(match request.get_ref().health {
+            true => pb::DescribeResponse { envelope, health_facts: self.0.calls.health_facts(), ..Default::default() },
+            false => self.0.commands.describe().into_pb(envelope),
+        }))
     }
 }
 

@@ -7,6 +7,7 @@ use std::task::Poll;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use millstream_proto::admin::v1::HealthFacts;
 use millstream_streams::{Command, Growth, NodeRecord, Proposal as CoreProposal, RegisterNode};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
@@ -206,6 +207,14 @@ impl RaftCalls for Calls {
         let mut ready = self.0.inner.ready.subscribe();
         // An error means that the replica was dropped.
         Box::pin(async move { drop(ready.wait_for(|ready| !ready).await) })
+    }
+
+    fn health_facts(&self) -> Vec<HealthFacts> {
+        let status = self.0.status();
+        match status.leader_id == Some(status.node_id) {
+            true => self.0.health_facts(&status),
+            false => vec![self.0.own_facts(&status)],
+        }
     }
 
     async fn register(

@@ -1,5 +1,7 @@
 //! Whether clients should use this node, for health checks.
 
+use openraft::async_runtime::WatchReceiver;
+
 use super::handle::Replica;
 use super::outcome::Leadership;
 use crate::types::NodeId;
@@ -23,6 +25,9 @@ pub enum Unhealthy {
     OtherClusters(Vec<NodeId>),
     #[error("no leader is known")]
     NoLeader,
+    /// The node gets the messages of this leader, but cannot forward commands to it.
+    #[error("the node cannot connect to the peer address of its leader, node {0}")]
+    LeaderUnreachable(NodeId),
     /// The node follows a leader, but has not applied what that leader committed some seconds ago.
     #[error("the node is catching up with the leader")]
     Behind,
@@ -41,6 +46,10 @@ impl Replica {
         let foreign = shared.other_clusters.members();
         if !foreign.is_empty() {
             return Err(Unhealthy::OtherClusters(foreign.into_iter().collect()));
+        }
+        let leader = self.inner.raft.metrics().borrow_watched().current_leader;
+        if let Some(leader) = leader.filter(|leader| shared.contact.reach.is_unreachable(*leader)) {
+            return Err(Unhealthy::LeaderUnreachable(leader));
         }
         let applied = *shared.applied.borrow();
         let lag_max = BEHIND_AFTER_LEASES * shared.config.raft.lease();

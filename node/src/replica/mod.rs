@@ -26,6 +26,8 @@ mod locations;
 mod membership;
 mod outcome;
 mod prepare;
+mod probes;
+mod problems;
 mod read;
 mod remote;
 mod shared;

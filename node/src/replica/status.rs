@@ -113,10 +113,6 @@ pub struct Status {
 }
 
 impl Status {
-    /// A larger offset of a clock or of the cluster's time, in either direction, is a problem. The command line and the
-    /// alerts in `deploy/prometheus` have the same limit.
-    pub const OFFSET_MS_MAX: u64 = millstream_proto::status::CLOCK_OFFSET_MS_MAX;
-
     /// How many more voters can fail while a majority still answers the leader. `None` without a leader, because only
     /// the leader finds out which members answer.
     pub fn failures_tolerated(&self) -> Option<usize> {

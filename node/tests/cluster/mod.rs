@@ -7,6 +7,8 @@ mod large_commands;
 mod membership;
 mod no_majority;
 mod overload;
+mod problems;
 mod recovery;
 mod snapshots;
 mod timers;
+mod unreachable;

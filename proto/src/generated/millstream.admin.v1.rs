@@ -101,6 +101,69 @@ pub struct GetStatusResponse {
     #[prost(bool, tag = "34")]
     pub removed: bool,
 }
+/// What one node contributes to the health of its cluster. Nodes and the command line derive the problems of the cluster
+/// from the facts of all members.
+#[non_exhaustive]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HealthFacts {
+    /// The id of the node. All fields below describe this node or what it knows.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// As in GetStatusResponse.
+    #[prost(uint64, tag = "2")]
+    pub leader_id: u64,
+    /// As in GetStatusResponse.
+    #[prost(uint64, tag = "3")]
+    pub term: u64,
+    /// As in GetStatusResponse.
+    #[prost(uint64, tag = "4")]
+    pub last_log_index: u64,
+    /// As in GetStatusResponse.
+    #[prost(uint64, tag = "5")]
+    pub applied_index: u64,
+    /// As in GetStatusResponse.
+    #[prost(string, tag = "6")]
+    pub state_digest: ::prost::alloc::string::String,
+    /// The members, without their addresses. A follower sets `answers` as its leader has last reported it.
+    #[prost(message, repeated, tag = "7")]
+    pub members: ::prost::alloc::vec::Vec<Member>,
+    /// As in GetStatusResponse.
+    #[prost(uint64, repeated, tag = "8")]
+    pub nodes_without_room: ::prost::alloc::vec::Vec<u64>,
+    /// As in GetStatusResponse.
+    #[prost(string, tag = "9")]
+    pub states_disputed: ::prost::alloc::string::String,
+    /// As in GetStatusResponse.
+    #[prost(bool, tag = "10")]
+    pub removed: bool,
+    /// As in GetStatusResponse.
+    #[prost(uint64, repeated, tag = "11")]
+    pub members_of_other_clusters: ::prost::alloc::vec::Vec<u64>,
+    /// As in GetStatusResponse.
+    #[prost(sint64, tag = "12")]
+    pub clock_offset_ms: i64,
+    /// As in GetStatusResponse.
+    #[prost(sint64, tag = "13")]
+    pub cluster_time_offset_ms: i64,
+    /// The problems of the archive that this node has found itself, as sentences for people.
+    #[prost(string, repeated, tag = "14")]
+    pub archive_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The node accepts no writes until it is released, and is not a standby.
+    #[prost(bool, tag = "15")]
+    pub held: bool,
+    /// The ids of the members that have answered this node's last probe.
+    #[prost(uint64, repeated, tag = "16")]
+    pub reached_members: ::prost::alloc::vec::Vec<u64>,
+    /// The ids of the members that run, but have failed several probes of this node in a row.
+    #[prost(uint64, repeated, tag = "17")]
+    pub unreachable_members: ::prost::alloc::vec::Vec<u64>,
+    /// The flags that must agree between members, with their values. A flag without an effect on this node is absent.
+    #[prost(btree_map = "string, string", tag = "18")]
+    pub flags: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
 /// Request of ClusterService.AddLearner.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddLearnerRequest {
@@ -221,7 +284,7 @@ pub struct BackupEnd {
 /// The fields of GetStatusResponse that its Rust struct lacks.
 /// Decode it from the same bytes, or append its encoding to that of the struct.
 #[non_exhaustive]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatusExtension {
     /// The ids of members whose nodes belong to another cluster, as far as this node knows. Either cluster may have the
     /// only copy of some data, so no data directory may be deleted. Empty: none.
@@ -246,12 +309,17 @@ pub struct StatusExtension {
     /// since it last had all of the archive. Absent without an archive.
     #[prost(uint64, optional, tag = "40")]
     pub archive_lag_ms: ::core::option::Option<u64>,
-    /// What needs attention in the archive, as sentences for people. Only the leader knows the causes of a lag.
+    /// What needs attention in the archive, as sentences for people, whichever member has found it. Up to version 0.4.0,
+    /// only what this node has found.
     #[prost(string, repeated, tag = "41")]
     pub archive_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Why this node accepts no writes: `held` or `standby`. Empty: it does.
     #[prost(string, tag = "42")]
     pub hold: ::prost::alloc::string::String,
+    /// The facts of this node, followed by those that it has recently received from other members. Empty up to version
+    /// 0.4.0.
+    #[prost(message, repeated, tag = "43")]
+    pub health_facts: ::prost::alloc::vec::Vec<HealthFacts>,
 }
 /// The role of a node in its Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

@@ -938,9 +938,12 @@ pub struct DescribeRequest {
     /// Sender and receiver.
     #[prost(message, optional, tag = "1")]
     pub envelope: ::core::option::Option<Envelope>,
+    /// Asks for `health_facts` in place of the other fields. Nodes up to version 0.4.0 ignore it.
+    #[prost(bool, tag = "2")]
+    pub health: bool,
 }
 /// Response of Describe.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DescribeResponse {
     /// Sender and receiver.
     #[prost(message, optional, tag = "1")]
@@ -960,6 +963,9 @@ pub struct DescribeResponse {
     /// When the first certificate in use expires, in seconds since the Unix epoch. Absent: the node has none.
     #[prost(uint64, optional, tag = "6")]
     pub certificate_expiry_s: ::core::option::Option<u64>,
+    /// The facts of this node. The leader adds those of the other members, which may not reach each other.
+    #[prost(message, repeated, tag = "7")]
+    pub health_facts: ::prost::alloc::vec::Vec<super::super::admin::v1::HealthFacts>,
 }
 /// Generated client implementations.
 #[cfg(feature = "services")]
@@ -1460,7 +1466,8 @@ pub mod raft_service_client {
                 .insert(GrpcMethod::new("millstream.internal.v1.RaftService", "Stored"));
             self.inner.unary(req, path, codec).await
         }
-        /// Asks any node for the facts that the console shows about it. Nodes up to version 0.2.0 lack it.
+        /// Asks any node for the facts that the console shows about it, or for those about health. Nodes up to version 0.2.0
+        /// lack it.
         pub async fn describe(
             &mut self,
             request: impl tonic::IntoRequest<super::DescribeRequest>,
@@ -1663,7 +1670,8 @@ pub mod raft_service_server {
             &self,
             request: tonic::Request<super::StoredRequest>,
         ) -> std::result::Result<tonic::Response<super::StoredResponse>, tonic::Status>;
-        /// Asks any node for the facts that the console shows about it. Nodes up to version 0.2.0 lack it.
+        /// Asks any node for the facts that the console shows about it, or for those about health. Nodes up to version 0.2.0
+        /// lack it.
         async fn describe(
             &self,
             request: tonic::Request<super::DescribeRequest>,

@@ -47,8 +47,8 @@ pub enum ErrorReason {
     /// This node knows no leader at the moment.
     NoLeader = 13,
     /// The command may or may not be applied. Repeat it with the same RequestIdentity to learn the outcome.
-    /// If a follower has lost its connection to the leader during the call, the status code is UNAVAILABLE, as it is for a
-    /// client that has lost its own connection.
+    /// If the node has lost its connection to the leader or to the majority during the call, the status code is
+    /// UNAVAILABLE, as it is for a client that has lost its own connection.
     CommitUnknown = 14,
     /// The node processes too many calls. Metadata: "limit". A RetryInfo detail contains the time to wait.
     Overloaded = 15,
@@ -3112,8 +3112,8 @@ pub struct NackRequest {
     /// Makes the call safe to retry. Absent: a repeated call is applied again.
     #[prost(message, optional, tag = "7")]
     pub request: ::core::option::Option<RequestIdentity>,
-    /// The consumer that releases the entries. In a group with a policy, an entry whose lease has expired at another
-    /// consumer is released only if this is its current consumer, or with `force`: the call may be a late one.
+    /// The consumer that releases the entries. In a group with a policy, an entry that another consumer has got after an
+    /// expired lease is then released only with `force`: the call may be a late one. Absent: it is released.
     #[prost(string, optional, tag = "8")]
     pub consumer: ::core::option::Option<::prost::alloc::string::String>,
 }

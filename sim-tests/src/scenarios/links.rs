@@ -9,6 +9,8 @@ use crate::rpc::{RpcEffect, RpcFault};
 
 pub(super) const LEADER_HEARS_NOTHING: Scenario =
     Scenario { name: "leader_sends_and_hears_nothing", setup: coarse, run: leader_hears_nothing };
+pub(super) const LEADER_ACCEPTS_NO_CALLS: Scenario =
+    Scenario { name: "leader_accepts_no_calls", setup: coarse, run: leader_accepts_no_calls };
 pub(super) const BRIDGE_BETWEEN_TWO: Scenario =
     Scenario { name: "bridge_between_leader_and_follower", setup: coarse, run: bridge_between_two };
 pub(super) const BRIDGE_BETWEEN_HALVES: Scenario =
@@ -25,6 +27,22 @@ fn five(setup: &mut Setup) {
 
 fn term(cluster: &Cluster) -> u64 {
     cluster.statuses().into_iter().filter_map(|(_, status)| Some(status?.term)).max().unwrap_or_default()
+}
+
+/// The followers cannot call the leader, while its own calls work. It hands over, and its successor stays.
+fn leader_accepts_no_calls(cluster: &mut Cluster) -> Result<(), Failure> {
+    let leader = boot(cluster)?;
+    cluster.phase("the leader accepts no calls of other nodes");
+    let to = Some(cluster.id(&leader));
+    cluster.rpc().inject(RpcFault { from: None, to, kinds: Vec::new(), one_in: 1, effect: RpcEffect::DropRequest });
+    other_leader(cluster, &leader)?;
+    cluster.run_for(secs(2))?;
+    let before = term(cluster);
+    cluster.run_for(secs(15))?;
+    work_goes_on(cluster)?;
+    require("no further election", before == term(cluster), cluster)?;
+    cluster.rpc().clear();
+    repair_and_verify(cluster)
 }
 
 /// The leader can send but not receive, so the followers do not start an election. It must step down.

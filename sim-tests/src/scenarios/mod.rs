@@ -55,6 +55,7 @@ pub const SCENARIOS: &[Scenario] = &[
     tails::TRUNCATION_THEN_POWER_LOSS,
     tails::ISOLATED_LEADER_WITH_CLIENTS,
     links::LEADER_HEARS_NOTHING,
+    links::LEADER_ACCEPTS_NO_CALLS,
     links::BRIDGE_BETWEEN_TWO,
     links::BRIDGE_BETWEEN_HALVES,
     links::REPLAYED_CALLS,

@@ -164,7 +164,7 @@ fn status(view: &View, out: &mut Output) -> Result<(), CliError> {
         "error",
     ];
     let printed = out.table(header, rows.collect()).and_then(|()| out.flush());
-    let warnings = view.split_warning().map_or_else(|| dangers(view), |warning| vec![warning]);
+    let warnings = dangers(view, millstream_health::LAG_MAX);
     if !warnings.is_empty() {
         say("");
     }

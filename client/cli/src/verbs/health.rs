@@ -1,7 +1,7 @@
 //! `cluster health`: one verdict on the cluster, with its reasons.
 
 use clap::Args;
-use millstream_client::Member;
+use millstream_health::LAG_MAX;
 use serde_json::json;
 
 use crate::dangers::dangers;
@@ -15,14 +15,12 @@ Exit codes:
   1  degraded: it serves, but a member is down, behind, short of disk space or has another state,
      or it has three or more members and would not survive the loss of a voter,
      or a node's clock or the cluster's time is more than 2 s off,
+     or members cannot connect to each other, or differ in a flag that must agree,
      or the archive needs attention, or the node is held;
      or unknown: the nodes refuse to return their status to this user
   2  wrong usage
   3  unavailable: no node answers, or none knows a leader;
      or split: the nodes belong to different clusters";
-
-/// Log entries by which a healthy member may lag, unless an option says otherwise.
-const LAG_MAX: u64 = 2_000;
 
 /// Checks whether the cluster serves and all members are healthy, for scripts and monitoring
 #[derive(Args)]
@@ -85,58 +83,15 @@ impl Health {
             let verdict = if view.is_silent() { Verdict::Unavailable } else { Verdict::Unknown };
             return (verdict, view.errors().collect());
         }
-        if let Some(warning) = view.split_warning() {
-            return (Verdict::Split, vec![warning]);
-        }
-        let mut problems: Vec<_> = view.members().iter().filter_map(|member| self.problem_of(view, member)).collect();
-        problems.extend(state_problems(view));
-        problems.extend(dangers(view));
-        if view.leader_id().is_none() {
-            problems.insert(0, "no node that answers knows a leader".to_owned());
-            return (Verdict::Unavailable, problems);
-        }
-        (if problems.is_empty() { Verdict::Healthy } else { Verdict::Degraded }, problems)
-    }
-
-    fn problem_of(&self, view: &View, member: &Member) -> Option<String> {
-        let node_id = member.node_id;
-        let status = view.statuses().find(|status| status.node_id == node_id);
-        let has_no_entry = view.leader().is_some() && member.matched_index == Some(0);
-        let problem = match view.lag(node_id) {
-            _ if status.is_some_and(|status| status.leader_id == 0) => "knows no leader".to_owned(),
-            _ if member.answers == Some(false) => "does not answer the leader".to_owned(),
-            // This program need not reach a member that the others reach.
-            _ if !view.runs(member) && view.leader_id() != Some(node_id) => "does not answer".to_owned(),
-            // In a restored cluster, the lag of such a member is unknown.
-            lag if has_no_entry && lag.is_none_or(|lag| self.max_lag < lag) => {
-                "has confirmed no log entry yet".to_owned()
-            }
-            Some(lag) if self.max_lag < lag => format!("is {lag} log entries behind"),
-            _ if view.statuses().any(|status| status.nodes_without_room.contains(&node_id)) => {
-                "has a nearly full disk".to_owned()
-            }
-            _ => return None,
+        let problems = dangers(view, self.max_lag);
+        let verdict = match view.leader_id() {
+            _ if view.split_warning().is_some() => Verdict::Split,
+            None => Verdict::Unavailable,
+            Some(_) if problems.is_empty() => Verdict::Healthy,
+            Some(_) => Verdict::Degraded,
         };
-        Some(format!("node {node_id} {problem}"))
+        (verdict, problems)
     }
-}
-
-/// Differences between the states of the nodes.
-fn state_problems(view: &View) -> Vec<String> {
-    let disputed = view.leader().map(|leader| &leader.states_disputed).filter(|disputed| !disputed.is_empty());
-    let mut problems = Vec::new();
-    if let Some(disputed) = disputed {
-        problems.push(format!("the states differ: {disputed}"));
-    }
-    for (a, b) in view.statuses().flat_map(|a| view.statuses().map(move |b| (a, b))) {
-        if a.node_id < b.node_id && a.applied_index == b.applied_index && a.state_digest != b.state_digest {
-            let index = a.applied_index;
-            let a = a.node_id;
-            let b = b.node_id;
-            problems.push(format!("nodes {a} and {b} have different digests at log index {index}"));
-        }
-    }
-    problems
 }
 
 #[cfg(test)]

@@ -16,12 +16,16 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::acknowledgements::Acknowledgements;
+use super::reach::Reach;
 use crate::types::{LeaderId, LogId, NodeId, TypeConfig};
 
 /// The contact of this node with others.
 #[derive(Default)]
 pub(crate) struct Contact {
     pub(crate) acknowledgements: Acknowledgements,
+    pub(crate) reach: Reach,
+    /// This node has no leader, and cannot expect one from an election.
+    is_cut_off: watch::Sender<bool>,
     /// The position among the voters of the one that is asked first to confirm a read.
     pub(crate) first_asked: AtomicUsize,
     /// This node was elected and has lost the majority. Every envelope says so to the others.
@@ -38,6 +42,8 @@ pub(crate) struct Contact {
 /// What this node has heard from others.
 #[derive(Default)]
 struct Heard {
+    /// When each node last sent a request or an answer to this node.
+    nodes: BTreeMap<NodeId, Instant>,
     /// When a leader last sent a message to this node.
     leader: Option<Instant>,
     /// This node has [suspected](super::loss) its leader since that message.
@@ -178,13 +184,41 @@ impl Contact {
         self.heard().current_at(applied).is_some_and(|at| at.elapsed() < lag_max)
     }
 
-    /// Notes whether another node says that it has lost the majority.
+    /// Notes a message of another node, and whether it says that it has lost the majority.
     pub(crate) fn note(&self, node_id: NodeId, lost_quorum: bool) {
         let mut heard = self.heard();
+        heard.nodes.insert(node_id, Instant::now());
         match lost_quorum {
             true => heard.without_quorum.insert(node_id),
             false => heard.without_quorum.remove(&node_id),
         };
+    }
+
+    /// Whether another node has sent any message within `time`.
+    pub(crate) fn hears(&self, node_id: NodeId, time: Duration) -> bool {
+        self.heard().nodes.get(&node_id).is_some_and(|at| at.elapsed() < time)
+    }
+
+    /// Whether this node can expect a leader that it can use: it hears a majority, and can connect to the last leader if that runs.
+    pub(crate) fn expects_leader(&self, metrics: &RaftMetrics<TypeConfig>, lease: Duration) -> bool {
+        let is_heard = |id: &&NodeId| **id == metrics.id || self.hears(**id, lease);
+        let voter_sets = metrics.membership_config.membership().get_joint_config();
+        voter_sets.iter().all(|voters| voters.len() < 2 * voters.iter().filter(is_heard).count())
+            && !metrics.current_leader.is_some_and(|leader| self.reach.is_unreachable(leader))
+    }
+
+    pub(crate) fn set_cut_off(&self, is_cut_off: bool) {
+        self.is_cut_off.send_if_modified(|was| std::mem::replace(was, is_cut_off) != is_cut_off);
+    }
+
+    pub(crate) fn is_cut_off(&self) -> bool {
+        *self.is_cut_off.borrow()
+    }
+
+    /// Resolves when this node is cut off, which may be at once.
+    pub(crate) async fn cut_off(&self) {
+        // The sender is in `self`.
+        let _ = self.is_cut_off.subscribe().wait_for(|is_cut_off| *is_cut_off).await;
     }
 
     /// Notes the members that do not answer another node.

@@ -17,6 +17,9 @@ use crate::replica::subsystems::Subsystems;
 use crate::types::{NodeId, PeerNode, TypeConfig};
 use crate::world::spawn;
 
+/// A node has had no leader for at least this time before it counts as cut off. After a stall, it needs that to read its sockets.
+const CUT_OFF_AFTER: Duration = Duration::from_millis(250);
+
 /// Leadership as waiting calls see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct View {
@@ -39,6 +42,7 @@ pub(crate) fn leadership_of(shared: &Subsystems, raft: &Raft) -> Leadership {
             true => Leadership::Leader { term: metrics.current_term },
             false => Leadership::NoLeader,
         },
+        Some(node_id) if contact.reach.is_unreachable(node_id) => Leadership::NoLeader,
         Some(node_id) if node_id != shared.node_id() && contact.follows(node_id, lease) => {
             Leadership::Follower { leader: leader_hint(shared, node_id) }
         }
@@ -89,12 +93,18 @@ pub(crate) fn watch_leadership(
                 }
                 changed
             });
+            let has_waited = {
+                let view = sender.borrow();
+                view.leadership == Leadership::NoLeader && CUT_OFF_AFTER <= since.saturating_sub(view.since)
+            };
+            let lease = strong.config.raft.lease();
+            strong.contact.set_cut_off(has_waited && !strong.contact.expects_leader(&metrics.borrow_watched(), lease));
             drop(strong);
             tokio::select! {
                 biased;
                 changed = server.changed() => if changed.is_ok() { has_changed = true } else { break },
                 changed = metrics.changed(), if !is_settled => if changed.is_ok() { has_changed = false } else { break },
-                () = tokio::time::sleep(heartbeat), if is_settled => {}
+                () = tokio::time::sleep(heartbeat) => {}
                 changed = ready.changed() => if changed.is_err() { return },
             }
         }

@@ -6,4 +6,6 @@ pub(super) mod contact;
 pub(super) mod leadership;
 pub(super) mod loss;
 mod observe;
+pub(super) mod reach;
 pub(super) mod transfer;
+pub(super) mod unreachable;

@@ -106,13 +106,13 @@ impl PeerContext for Identity {
                 self.0.contact.note(envelope.from, envelope.lost_quorum);
                 self.0.contact.note_silent_members(envelope.from, &envelope.silent_members);
                 self.0.archive.advance(envelope.archived_index);
-                if envelope.busy {
+                let is_leader = self.vote().is_some_and(|leader| leader.node_id == envelope.from);
+                if envelope.busy && is_leader {
                     self.0.busy.note_leader();
                 }
                 self.0.feature_levels.note(envelope.from, envelope.feature_level);
                 self.0.feature_levels.note_cluster(envelope.cluster_feature_level);
                 if let Some(clocks) = &envelope.clocks {
-                    let is_leader = self.vote().is_some_and(|leader| leader.node_id == envelope.from);
                     self.0.clock.note(envelope.from, clocks, is_leader);
                 } else if envelope.feature_level < VERSION_0_4 {
                     self.0.clock.note_earlier_version(envelope.from);

@@ -15,43 +15,49 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import duration_pb2 as google_dot_protobuf_dot_duration__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n)millstream/admin/v1/cluster_service.proto\x12\x13millstream.admin.v1\x1a\x1egoogle/protobuf/duration.proto\"\x12\n\x10GetStatusRequest\"\xa6\x01\n\x06Member\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x14\n\x0cpeer_address\x18\x02 \x01(\t\x12\x16\n\x0e\x63lient_address\x18\x03 \x01(\t\x12\r\n\x05voter\x18\x04 \x01(\x08\x12\x1a\n\rmatched_index\x18\x05 \x01(\x04H\x00\x88\x01\x01\x12\x14\n\x07\x61nswers\x18\x06 \x01(\x08H\x01\x88\x01\x01\x42\x10\n\x0e_matched_indexB\n\n\x08_answers\"\xf3\x06\n\x11GetStatusResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\x04\x12+\n\x04role\x18\x03 \x01(\x0e\x32\x1d.millstream.admin.v1.NodeRole\x12\x11\n\tleader_id\x18\x04 \x01(\x04\x12\x0c\n\x04term\x18\x05 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x06 \x01(\x04\x12\x17\n\x0f\x63ommitted_index\x18\x07 \x01(\x04\x12\x15\n\rapplied_index\x18\x08 \x01(\x04\x12\x18\n\x10\x63heckpoint_index\x18\t \x01(\x04\x12\x14\n\x0cstate_digest\x18\n \x01(\t\x12,\n\x07members\x18\x0b \x03(\x0b\x32\x1b.millstream.admin.v1.Member\x12\x0f\n\x07version\x18\x0c \x01(\t\x12\x1a\n\rfeature_level\x18\x0f \x01(\rH\x00\x88\x01\x01\x12\x15\n\rdurable_index\x18\r \x01(\x04\x12\x17\n\x0f\x66irst_log_index\x18\x0e \x01(\x04\x12\x11\n\tlog_syncs\x18\x14 \x01(\x04\x12\x1a\n\x12log_entries_synced\x18\x15 \x01(\x04\x12\x1a\n\x12nodes_without_room\x18\x16 \x03(\x04\x12\x1a\n\x12states_equal_index\x18\x1e \x01(\x04\x12\x17\n\x0fstates_disputed\x18\x1f \x01(\t\x12\x14\n\x0cscrub_rounds\x18  \x01(\x04\x12\x1b\n\x13scrub_last_round_ms\x18! \x01(\x04\x12\x0f\n\x07removed\x18\" \x01(\x08\x12!\n\x19members_of_other_clusters\x18# \x03(\x04\x12\x15\n\rredis_address\x18$ \x01(\t\x12\x0e\n\x06\x65ngine\x18% \x01(\t\x12\x1c\n\x0f\x63lock_offset_ms\x18& \x01(\x12H\x01\x88\x01\x01\x12#\n\x16\x63luster_time_offset_ms\x18\' \x01(\x12H\x02\x88\x01\x01\x12\x1b\n\x0e\x61rchive_lag_ms\x18( \x01(\x04H\x03\x88\x01\x01\x12\x18\n\x10\x61rchive_problems\x18) \x03(\t\x12\x0c\n\x04hold\x18* \x01(\tB\x10\n\x0e_feature_levelB\x12\n\x10_clock_offset_msB\x19\n\x17_cluster_time_offset_msB\x11\n\x0f_archive_lag_ms\":\n\x11\x41\x64\x64LearnerRequest\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x14\n\x0cpeer_address\x18\x02 \x01(\t\"B\n\x12\x41\x64\x64LearnerResponse\x12,\n\x07members\x18\x01 \x03(\x0b\x32\x1b.millstream.admin.v1.Member\"m\n\x13\x43hangeVotersRequest\x12\x14\n\x0c\x61\x64\x64_node_ids\x18\x01 \x03(\x04\x12\x17\n\x0fremove_node_ids\x18\x02 \x03(\x04\x12\'\n\x04wait\x18\x03 \x01(\x0b\x32\x19.google.protobuf.Duration\"D\n\x14\x43hangeVotersResponse\x12,\n\x07members\x18\x01 \x03(\x0b\x32\x1b.millstream.admin.v1.Member\"(\n\x15TransferLeaderRequest\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\"&\n\x16TransferLeaderResponse\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\x0f\n\rBackupRequest\"\xc4\x01\n\x0e\x42\x61\x63kupResponse\x12\x13\n\tpreparing\x18\x01 \x01(\x08H\x00\x12\x33\n\x06header\x18\x02 \x01(\x0b\x32!.millstream.admin.v1.BackupHeaderH\x00\x12\x31\n\x05\x63hunk\x18\x03 \x01(\x0b\x32 .millstream.admin.v1.BackupChunkH\x00\x12-\n\x03\x65nd\x18\x04 \x01(\x0b\x32\x1e.millstream.admin.v1.BackupEndH\x00\x42\x06\n\x04part\"]\n\x0c\x42\x61\x63kupHeader\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x11\n\tlog_index\x18\x02 \x01(\x04\x12\x0e\n\x06length\x18\x03 \x01(\x04\x12\x16\n\x0eneeds_segments\x18\x04 \x01(\x08\";\n\x0b\x42\x61\x63kupChunk\x12\x0e\n\x06offset\x18\x01 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x02 \x01(\x0c\x12\x0e\n\x06\x63rc32c\x18\x03 \x01(\r\"\x1b\n\tBackupEnd\x12\x0e\n\x06length\x18\x01 \x01(\x04*\xa8\x01\n\x08NodeRole\x12\x19\n\x15NODE_ROLE_UNSPECIFIED\x10\x00\x12\x14\n\x10NODE_ROLE_LEADER\x10\x01\x12\x16\n\x12NODE_ROLE_FOLLOWER\x10\x02\x12\x17\n\x13NODE_ROLE_CANDIDATE\x10\x03\x12\x15\n\x11NODE_ROLE_LEARNER\x10\x04\x12#\n\x1fNODE_ROLE_LEADER_WITHOUT_QUORUM\x10\x05\x32\xf0\x03\n\x0e\x43lusterService\x12Z\n\tGetStatus\x12%.millstream.admin.v1.GetStatusRequest\x1a&.millstream.admin.v1.GetStatusResponse\x12]\n\nAddLearner\x12&.millstream.admin.v1.AddLearnerRequest\x1a\'.millstream.admin.v1.AddLearnerResponse\x12\x63\n\x0c\x43hangeVoters\x12(.millstream.admin.v1.ChangeVotersRequest\x1a).millstream.admin.v1.ChangeVotersResponse\x12i\n\x0eTransferLeader\x12*.millstream.admin.v1.TransferLeaderRequest\x1a+.millstream.admin.v1.TransferLeaderResponse\x12S\n\x06\x42\x61\x63kup\x12\".millstream.admin.v1.BackupRequest\x1a#.millstream.admin.v1.BackupResponse0\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n)millstream/admin/v1/cluster_service.proto\x12\x13millstream.admin.v1\x1a\x1egoogle/protobuf/duration.proto\"\x12\n\x10GetStatusRequest\"\xa6\x01\n\x06Member\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x14\n\x0cpeer_address\x18\x02 \x01(\t\x12\x16\n\x0e\x63lient_address\x18\x03 \x01(\t\x12\r\n\x05voter\x18\x04 \x01(\x08\x12\x1a\n\rmatched_index\x18\x05 \x01(\x04H\x00\x88\x01\x01\x12\x14\n\x07\x61nswers\x18\x06 \x01(\x08H\x01\x88\x01\x01\x42\x10\n\x0e_matched_indexB\n\n\x08_answers\"\xab\x07\n\x11GetStatusResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\x04\x12+\n\x04role\x18\x03 \x01(\x0e\x32\x1d.millstream.admin.v1.NodeRole\x12\x11\n\tleader_id\x18\x04 \x01(\x04\x12\x0c\n\x04term\x18\x05 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x06 \x01(\x04\x12\x17\n\x0f\x63ommitted_index\x18\x07 \x01(\x04\x12\x15\n\rapplied_index\x18\x08 \x01(\x04\x12\x18\n\x10\x63heckpoint_index\x18\t \x01(\x04\x12\x14\n\x0cstate_digest\x18\n \x01(\t\x12,\n\x07members\x18\x0b \x03(\x0b\x32\x1b.millstream.admin.v1.Member\x12\x0f\n\x07version\x18\x0c \x01(\t\x12\x1a\n\rfeature_level\x18\x0f \x01(\rH\x00\x88\x01\x01\x12\x15\n\rdurable_index\x18\r \x01(\x04\x12\x17\n\x0f\x66irst_log_index\x18\x0e \x01(\x04\x12\x11\n\tlog_syncs\x18\x14 \x01(\x04\x12\x1a\n\x12log_entries_synced\x18\x15 \x01(\x04\x12\x1a\n\x12nodes_without_room\x18\x16 \x03(\x04\x12\x1a\n\x12states_equal_index\x18\x1e \x01(\x04\x12\x17\n\x0fstates_disputed\x18\x1f \x01(\t\x12\x14\n\x0cscrub_rounds\x18  \x01(\x04\x12\x1b\n\x13scrub_last_round_ms\x18! \x01(\x04\x12\x0f\n\x07removed\x18\" \x01(\x08\x12!\n\x19members_of_other_clusters\x18# \x03(\x04\x12\x15\n\rredis_address\x18$ \x01(\t\x12\x0e\n\x06\x65ngine\x18% \x01(\t\x12\x1c\n\x0f\x63lock_offset_ms\x18& \x01(\x12H\x01\x88\x01\x01\x12#\n\x16\x63luster_time_offset_ms\x18\' \x01(\x12H\x02\x88\x01\x01\x12\x1b\n\x0e\x61rchive_lag_ms\x18( \x01(\x04H\x03\x88\x01\x01\x12\x18\n\x10\x61rchive_problems\x18) \x03(\t\x12\x0c\n\x04hold\x18* \x01(\t\x12\x36\n\x0chealth_facts\x18+ \x03(\x0b\x32 .millstream.admin.v1.HealthFactsB\x10\n\x0e_feature_levelB\x12\n\x10_clock_offset_msB\x19\n\x17_cluster_time_offset_msB\x11\n\x0f_archive_lag_ms\"\x9c\x04\n\x0bHealthFacts\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x11\n\tleader_id\x18\x02 \x01(\x04\x12\x0c\n\x04term\x18\x03 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x04 \x01(\x04\x12\x15\n\rapplied_index\x18\x05 \x01(\x04\x12\x14\n\x0cstate_digest\x18\x06 \x01(\t\x12,\n\x07members\x18\x07 \x03(\x0b\x32\x1b.millstream.admin.v1.Member\x12\x1a\n\x12nodes_without_room\x18\x08 \x03(\x04\x12\x17\n\x0fstates_disputed\x18\t \x01(\t\x12\x0f\n\x07removed\x18\n \x01(\x08\x12!\n\x19members_of_other_clusters\x18\x0b \x03(\x04\x12\x17\n\x0f\x63lock_offset_ms\x18\x0c \x01(\x12\x12\x1e\n\x16\x63luster_time_offset_ms\x18\r \x01(\x12\x12\x18\n\x10\x61rchive_problems\x18\x0e \x03(\t\x12\x0c\n\x04held\x18\x0f \x01(\x08\x12\x17\n\x0freached_members\x18\x10 \x03(\x04\x12\x1b\n\x13unreachable_members\x18\x11 \x03(\x04\x12:\n\x05\x66lags\x18\x12 \x03(\x0b\x32+.millstream.admin.v1.HealthFacts.FlagsEntry\x1a,\n\nFlagsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\":\n\x11\x41\x64\x64LearnerRequest\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x14\n\x0cpeer_address\x18\x02 \x01(\t\"B\n\x12\x41\x64\x64LearnerResponse\x12,\n\x07members\x18\x01 \x03(\x0b\x32\x1b.millstream.admin.v1.Member\"m\n\x13\x43hangeVotersRequest\x12\x14\n\x0c\x61\x64\x64_node_ids\x18\x01 \x03(\x04\x12\x17\n\x0fremove_node_ids\x18\x02 \x03(\x04\x12\'\n\x04wait\x18\x03 \x01(\x0b\x32\x19.google.protobuf.Duration\"D\n\x14\x43hangeVotersResponse\x12,\n\x07members\x18\x01 \x03(\x0b\x32\x1b.millstream.admin.v1.Member\"(\n\x15TransferLeaderRequest\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\"&\n\x16TransferLeaderResponse\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\x0f\n\rBackupRequest\"\xc4\x01\n\x0e\x42\x61\x63kupResponse\x12\x13\n\tpreparing\x18\x01 \x01(\x08H\x00\x12\x33\n\x06header\x18\x02 \x01(\x0b\x32!.millstream.admin.v1.BackupHeaderH\x00\x12\x31\n\x05\x63hunk\x18\x03 \x01(\x0b\x32 .millstream.admin.v1.BackupChunkH\x00\x12-\n\x03\x65nd\x18\x04 \x01(\x0b\x32\x1e.millstream.admin.v1.BackupEndH\x00\x42\x06\n\x04part\"]\n\x0c\x42\x61\x63kupHeader\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x11\n\tlog_index\x18\x02 \x01(\x04\x12\x0e\n\x06length\x18\x03 \x01(\x04\x12\x16\n\x0eneeds_segments\x18\x04 \x01(\x08\";\n\x0b\x42\x61\x63kupChunk\x12\x0e\n\x06offset\x18\x01 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x02 \x01(\x0c\x12\x0e\n\x06\x63rc32c\x18\x03 \x01(\r\"\x1b\n\tBackupEnd\x12\x0e\n\x06length\x18\x01 \x01(\x04*\xa8\x01\n\x08NodeRole\x12\x19\n\x15NODE_ROLE_UNSPECIFIED\x10\x00\x12\x14\n\x10NODE_ROLE_LEADER\x10\x01\x12\x16\n\x12NODE_ROLE_FOLLOWER\x10\x02\x12\x17\n\x13NODE_ROLE_CANDIDATE\x10\x03\x12\x15\n\x11NODE_ROLE_LEARNER\x10\x04\x12#\n\x1fNODE_ROLE_LEADER_WITHOUT_QUORUM\x10\x05\x32\xf0\x03\n\x0e\x43lusterService\x12Z\n\tGetStatus\x12%.millstream.admin.v1.GetStatusRequest\x1a&.millstream.admin.v1.GetStatusResponse\x12]\n\nAddLearner\x12&.millstream.admin.v1.AddLearnerRequest\x1a\'.millstream.admin.v1.AddLearnerResponse\x12\x63\n\x0c\x43hangeVoters\x12(.millstream.admin.v1.ChangeVotersRequest\x1a).millstream.admin.v1.ChangeVotersResponse\x12i\n\x0eTransferLeader\x12*.millstream.admin.v1.TransferLeaderRequest\x1a+.millstream.admin.v1.TransferLeaderResponse\x12S\n\x06\x42\x61\x63kup\x12\".millstream.admin.v1.BackupRequest\x1a#.millstream.admin.v1.BackupResponse0\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'millstream.admin.v1.cluster_service_pb2', _globals)
 if _descriptor._USE_C_DESCRIPTORS == False:
   DESCRIPTOR._options = None
-  _globals['_NODEROLE']._serialized_start=1966
-  _globals['_NODEROLE']._serialized_end=2134
+  _globals['_HEALTHFACTS_FLAGSENTRY']._options = None
+  _globals['_HEALTHFACTS_FLAGSENTRY']._serialized_options = b'8\001'
+  _globals['_NODEROLE']._serialized_start=2565
+  _globals['_NODEROLE']._serialized_end=2733
   _globals['_GETSTATUSREQUEST']._serialized_start=98
   _globals['_GETSTATUSREQUEST']._serialized_end=116
   _globals['_MEMBER']._serialized_start=119
   _globals['_MEMBER']._serialized_end=285
   _globals['_GETSTATUSRESPONSE']._serialized_start=288
-  _globals['_GETSTATUSRESPONSE']._serialized_end=1171
-  _globals['_ADDLEARNERREQUEST']._serialized_start=1173
-  _globals['_ADDLEARNERREQUEST']._serialized_end=1231
-  _globals['_ADDLEARNERRESPONSE']._serialized_start=1233
-  _globals['_ADDLEARNERRESPONSE']._serialized_end=1299
-  _globals['_CHANGEVOTERSREQUEST']._serialized_start=1301
-  _globals['_CHANGEVOTERSREQUEST']._serialized_end=1410
-  _globals['_CHANGEVOTERSRESPONSE']._serialized_start=1412
-  _globals['_CHANGEVOTERSRESPONSE']._serialized_end=1480
-  _globals['_TRANSFERLEADERREQUEST']._serialized_start=1482
-  _globals['_TRANSFERLEADERREQUEST']._serialized_end=1522
-  _globals['_TRANSFERLEADERRESPONSE']._serialized_start=1524
-  _globals['_TRANSFERLEADERRESPONSE']._serialized_end=1562
-  _globals['_BACKUPREQUEST']._serialized_start=1564
-  _globals['_BACKUPREQUEST']._serialized_end=1579
-  _globals['_BACKUPRESPONSE']._serialized_start=1582
-  _globals['_BACKUPRESPONSE']._serialized_end=1778
-  _globals['_BACKUPHEADER']._serialized_start=1780
-  _globals['_BACKUPHEADER']._serialized_end=1873
-  _globals['_BACKUPCHUNK']._serialized_start=1875
-  _globals['_BACKUPCHUNK']._serialized_end=1934
-  _globals['_BACKUPEND']._serialized_start=1936
-  _globals['_BACKUPEND']._serialized_end=1963
-  _globals['_CLUSTERSERVICE']._serialized_start=2137
-  _globals['_CLUSTERSERVICE']._serialized_end=2633
+  _globals['_GETSTATUSRESPONSE']._serialized_end=1227
+  _globals['_HEALTHFACTS']._serialized_start=1230
+  _globals['_HEALTHFACTS']._serialized_end=1770
+  _globals['_HEALTHFACTS_FLAGSENTRY']._serialized_start=1726
+  _globals['_HEALTHFACTS_FLAGSENTRY']._serialized_end=1770
+  _globals['_ADDLEARNERREQUEST']._serialized_start=1772
+  _globals['_ADDLEARNERREQUEST']._serialized_end=1830
+  _globals['_ADDLEARNERRESPONSE']._serialized_start=1832
+  _globals['_ADDLEARNERRESPONSE']._serialized_end=1898
+  _globals['_CHANGEVOTERSREQUEST']._serialized_start=1900
+  _globals['_CHANGEVOTERSREQUEST']._serialized_end=2009
+  _globals['_CHANGEVOTERSRESPONSE']._serialized_start=2011
+  _globals['_CHANGEVOTERSRESPONSE']._serialized_end=2079
+  _globals['_TRANSFERLEADERREQUEST']._serialized_start=2081
+  _globals['_TRANSFERLEADERREQUEST']._serialized_end=2121
+  _globals['_TRANSFERLEADERRESPONSE']._serialized_start=2123
+  _globals['_TRANSFERLEADERRESPONSE']._serialized_end=2161
+  _globals['_BACKUPREQUEST']._serialized_start=2163
+  _globals['_BACKUPREQUEST']._serialized_end=2178
+  _globals['_BACKUPRESPONSE']._serialized_start=2181
+  _globals['_BACKUPRESPONSE']._serialized_end=2377
+  _globals['_BACKUPHEADER']._serialized_start=2379
+  _globals['_BACKUPHEADER']._serialized_end=2472
+  _globals['_BACKUPCHUNK']._serialized_start=2474
+  _globals['_BACKUPCHUNK']._serialized_end=2533
+  _globals['_BACKUPEND']._serialized_start=2535
+  _globals['_BACKUPEND']._serialized_end=2562
+  _globals['_CLUSTERSERVICE']._serialized_start=2736
+  _globals['_CLUSTERSERVICE']._serialized_end=3232
 # @@protoc_insertion_point(module_scope)

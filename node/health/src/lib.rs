@@ -1,0 +1,268 @@
+//! Derives the problems of a cluster from the facts of its members.
+//!
+//! The command line, the console and the metrics all use [`problems`], so they agree. The command line runs it itself, because
+//! it has its own limit on the lag, and also works with nodes of earlier versions.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millstream_proto::admin::v1::{HealthFacts, Member};
+use millstream_proto::status::{CLOCK_OFFSET_MS_MAX, lag};
+use millstream_units::duration;
+
+/// Log entries by which a healthy member may lag, unless an option says otherwise.
+pub const LAG_MAX: u64 = 2_000;
+
+const CLOCKS: &str = "see docs/operations/clocks.md";
+
+/// What a problem is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// No node knows a leader.
+    Leader,
+    /// A member is down, behind, short of disk space, or in another cluster.
+    Member,
+    /// A member cannot connect to another one that runs.
+    Connection,
+    /// The states of the nodes differ.
+    State,
+    /// The cluster would not survive the loss of a voter.
+    Tolerance,
+    /// The clock of a node or the cluster's time is wrong.
+    Clock,
+    /// A flag differs that must agree between members.
+    Flag,
+    /// The archive or a standby needs attention.
+    Archive,
+    /// The node is held.
+    Hold,
+}
+
+impl Kind {
+    /// All kinds in the order of their problems, each with its name in the metrics.
+    pub const ALL: [(Self, &str); 9] = [
+        (Self::Leader, "leader"),
+        (Self::Member, "member"),
+        (Self::Connection, "connection"),
+        (Self::State, "state"),
+        (Self::Tolerance, "tolerance"),
+        (Self::Clock, "clock"),
+        (Self::Flag, "flag"),
+        (Self::Archive, "archive"),
+        (Self::Hold, "hold"),
+    ];
+}
+
+/// Something that an operator should correct.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Problem {
+    /// What it is about.
+    pub kind: Kind,
+    /// One line without a final period, which is safe to print.
+    pub text: String,
+}
+
+/// The problems of the cluster to which all `facts` belong. If a node occurs several times, its first facts count. A healthy
+/// member may lag by `lag_max` log entries.
+pub fn problems(facts: &[HealthFacts], lag_max: u64) -> Vec<Problem> {
+    let cluster = Cluster::new(facts);
+    let mut problems = Vec::new();
+    for (kind, _) in Kind::ALL {
+        let texts = match kind {
+            Kind::Leader => only_if(cluster.leader_id.is_none(), "no node that answers knows a leader"),
+            Kind::Member => cluster.members.iter().filter_map(|member| cluster.member(member, lag_max)).collect(),
+            Kind::Connection => cluster.connections(),
+            Kind::State => cluster.states(),
+            Kind::Tolerance => cluster.tolerance(),
+            Kind::Clock => cluster.clocks(),
+            Kind::Flag => cluster.flags(),
+            Kind::Archive => cluster.archive(),
+            Kind::Hold => only_if(
+                cluster.nodes.values().any(|node| node.held),
+                "the node is held, and accepts no writes until `millstream cluster release`",
+            ),
+        };
+        problems.extend(texts.iter().map(|text| Problem { kind, text: millstream_escape::line(text).into_owned() }));
+    }
+    problems
+}
+
+/// How many of the running voters the cluster can lose. Negative if they are no majority.
+pub fn spare(running: usize, voters: usize) -> i64 {
+    running as i64 - (voters / 2 + 1) as i64
+}
+
+/// `node 3`, or `nodes 1, 2`.
+pub fn nodes(ids: &BTreeSet<u64>) -> String {
+    let list = ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+    format!("{} {list}", if ids.len() == 1 { "node" } else { "nodes" })
+}
+
+struct Cluster<'a> {
+    nodes: BTreeMap<u64, &'a HealthFacts>,
+    leader_id: Option<u64>,
+    /// `None` if the facts of the leader are missing.
+    leader: Option<&'a HealthFacts>,
+    members: &'a [Member],
+}
+
+impl<'a> Cluster<'a> {
+    fn new(facts: &'a [HealthFacts]) -> Self {
+        let mut nodes = BTreeMap::new();
+        for node in facts.iter().filter(|node| !node.removed) {
+            nodes.entry(node.node_id).or_insert(node);
+        }
+        // The node that knows the cluster best: the newest leader, else one of its followers, else the most advanced node.
+        let rank = |node: &&HealthFacts| {
+            ((node.leader_id != 0).then_some(node.term), node.leader_id == node.node_id, node.applied_index)
+        };
+        let reference = nodes.values().copied().max_by_key(rank);
+        let members = reference.map_or(&[][..], |node| &node.members);
+        // A removed node may not know that yet. A standby leads without being a member.
+        nodes.retain(|id, node| node.leader_id == *id || members.iter().any(|member| member.node_id == *id));
+        Self {
+            nodes,
+            leader_id: reference.map(|node| node.leader_id).filter(|id| *id != 0),
+            leader: reference.filter(|node| node.leader_id == node.node_id),
+            members,
+        }
+    }
+
+    /// The caller need not reach a member that the others reach.
+    fn runs(&self, member: &Member) -> bool {
+        self.leader_id == Some(member.node_id)
+            || member.answers.unwrap_or_else(|| self.nodes.contains_key(&member.node_id))
+    }
+
+    fn member(&self, member: &Member, lag_max: u64) -> Option<String> {
+        let id = member.node_id;
+        let leader = self.leader.filter(|leader| leader.node_id != id);
+        let has_no_entry = leader.is_some() && member.matched_index == Some(0);
+        let problem = match leader.and_then(|leader| lag(leader.last_log_index, member.matched_index?)) {
+            // Such a node does not answer either, but an operator must not replace it like a failed one.
+            _ if self.nodes.values().any(|node| node.members_of_other_clusters.contains(&id)) => {
+                "belongs to another cluster: delete no data directory".to_owned()
+            }
+            // Before the node's own facts, which not everybody may receive.
+            _ if member.answers == Some(false) => "does not answer the leader".to_owned(),
+            _ if self.nodes.get(&id).is_some_and(|node| node.leader_id == 0) => "knows no leader".to_owned(),
+            _ if !self.runs(member) => "does not answer".to_owned(),
+            // In a restored cluster, the lag of such a member is unknown.
+            lag if has_no_entry && lag.is_none_or(|lag| lag_max < lag) => "has confirmed no log entry yet".to_owned(),
+            Some(lag) if lag_max < lag => format!("is {lag} log entries behind"),
+            _ if self.lacks_room(id) => "has a nearly full disk".to_owned(),
+            _ => return None,
+        };
+        Some(format!("node {id} {problem}"))
+    }
+
+    fn lacks_room(&self, id: u64) -> bool {
+        self.nodes.values().any(|node| node.nodes_without_room.contains(&id))
+    }
+
+    fn connections(&self) -> Vec<String> {
+        let problem = |Member { node_id, .. }: &Member| {
+            let failing = self.nodes.values().filter(|node| node.unreachable_members.contains(node_id));
+            let failing: BTreeSet<u64> = failing.map(|node| node.node_id).collect();
+            (!failing.is_empty()).then(|| {
+                format!("{} cannot connect to the peer address of node {node_id}, although it runs", nodes(&failing))
+            })
+        };
+        self.members.iter().filter_map(problem).collect()
+    }
+
+    fn states(&self) -> Vec<String> {
+        let disputed = self.leader.map(|leader| &leader.states_disputed).filter(|disputed| !disputed.is_empty());
+        let mut problems = Vec::from_iter(disputed.map(|disputed| format!("the states differ: {disputed}")));
+        for (a, first) in &self.nodes {
+            for (b, second) in &self.nodes {
+                let index = first.applied_index;
+                if a < b && index == second.applied_index && first.state_digest != second.state_digest {
+                    problems.push(format!("nodes {a} and {b} have different digests at log index {index}"));
+                }
+            }
+        }
+        problems
+    }
+
+    /// A cluster of one or two members cannot survive a failure by design, so that is no problem.
+    fn tolerance(&self) -> Vec<String> {
+        let members = self.members.len();
+        let (voters, learners): (Vec<&Member>, Vec<_>) = self.members.iter().partition(|member| member.voter);
+        let working = voters.iter().filter(|voter| self.runs(voter)).count();
+        if self.leader_id.is_none() || members < 3 || 0 < spare(working, voters.len()) {
+            return Vec::new();
+        }
+        let verbs = if working == 1 { "votes and answers" } else { "vote and answer" };
+        let mut problems =
+            vec![format!("the cluster would not survive the loss of a voter: {working} of {members} members {verbs}")];
+        for Member { node_id, .. } in learners {
+            problems.push(format!("node {node_id} has no vote until `millstream cluster promote {node_id}`"));
+        }
+        problems
+    }
+
+    fn clocks(&self) -> Vec<String> {
+        let clocks = self.nodes.iter().filter_map(|(id, node)| {
+            let offset = excessive(node.clock_offset_ms)?;
+            Some(format!("the clock of node {id} is {offset} the cluster's time: {CLOCKS}"))
+        });
+        // Only the leader compares the clocks of the voters.
+        let offset = self.leader.and_then(|leader| excessive(leader.cluster_time_offset_ms));
+        let time = offset.map(|offset| format!("the cluster's time is {offset} the clocks of the majority: {CLOCKS}"));
+        clocks.chain(time).collect()
+    }
+
+    fn flags(&self) -> Vec<String> {
+        let mut flags = BTreeMap::<&str, BTreeMap<&str, BTreeSet<u64>>>::new();
+        for (id, node) in &self.nodes {
+            for (flag, value) in &node.flags {
+                flags.entry(flag).or_default().entry(value).or_default().insert(*id);
+            }
+        }
+        let mut problems = Vec::new();
+        for (flag, values) in flags.iter().filter(|(_, values)| 1 < values.len()) {
+            let values: Vec<_> = values.iter().map(|(value, ids)| format!("{value} on {}", nodes(ids))).collect();
+            problems.push(format!("the flag {flag} must agree on all members, but is {}", values.join("; ")));
+        }
+        problems
+    }
+
+    /// Each problem once. One that the leader has not found names the nodes that have.
+    fn archive(&self) -> Vec<String> {
+        let followers =
+            self.nodes.values().copied().filter(|node| Some(node.node_id) != self.leader.map(|it| it.node_id));
+        let mut found = Vec::<(&str, BTreeSet<u64>)>::new();
+        for node in self.leader.into_iter().chain(followers) {
+            for text in &node.archive_problems {
+                match found.iter_mut().find(|(known, _)| *known == text || is_lag(known) && is_lag(text)) {
+                    Some((_, ids)) => ids.extend([node.node_id]),
+                    None => found.push((text, BTreeSet::from([node.node_id]))),
+                }
+            }
+        }
+        let problem = |(text, ids): (&str, BTreeSet<u64>)| match self.leader_id {
+            Some(leader) if ids.contains(&leader) => text.to_owned(),
+            _ => format!("{text} (reported by {})", nodes(&ids)),
+        };
+        found.into_iter().map(problem).collect()
+    }
+}
+
+/// Every node measures the lag of the archive, with slightly different results.
+fn is_lag(problem: &str) -> bool {
+    problem.starts_with("the archive is ") && problem.ends_with(" s behind")
+}
+
+fn only_if(condition: bool, problem: &str) -> Vec<String> {
+    Vec::from_iter(condition.then(|| problem.to_owned()))
+}
+
+/// `3s ahead of` or `2m05s behind`; `None` if the offset is no problem.
+fn excessive(offset_ms: i64) -> Option<String> {
+    let direction = if 0 < offset_ms { "ahead of" } else { "behind" };
+    let ms = offset_ms.unsigned_abs();
+    (CLOCK_OFFSET_MS_MAX < ms).then(|| format!("{} {direction}", duration::compact(ms)))
+}

@@ -1,0 +1,100 @@
+use super::*;
+
+/// The facts of the nodes that run. Node 1 leads, and the members up to `voters` vote.
+fn cluster(members: u64, voters: u64, down: &[u64]) -> Vec<HealthFacts> {
+    let member = |node_id| Member {
+        node_id,
+        voter: node_id <= voters,
+        answers: Some(!down.contains(&node_id)),
+        ..Member::default()
+    };
+    let node = |node_id| {
+        let mut facts = HealthFacts::default();
+        (facts.node_id, facts.leader_id, facts.members) = (node_id, 1, (1..=members).map(member).collect());
+        facts
+    };
+    (1..=members).filter(|id| !down.contains(id)).map(node).collect()
+}
+
+/// Also checks that the order of the facts does not matter, because each node has its own facts first.
+fn texts(facts: &[HealthFacts]) -> Vec<String> {
+    let found = problems(facts, LAG_MAX);
+    assert_eq!(found, problems(&Vec::from_iter(facts.iter().rev().cloned()), LAG_MAX));
+    found.into_iter().map(|problem| problem.text).collect()
+}
+
+#[test]
+fn three_or_more_members_must_survive_a_failure() {
+    for (members, voters, down, expected) in [
+        (1, 1, &[][..], false),
+        (2, 1, &[], false),
+        (2, 2, &[], false),
+        (3, 1, &[], true),
+        (3, 2, &[], true),
+        (3, 3, &[], false),
+        (3, 3, &[3], true),
+        (4, 3, &[4], false),
+        (4, 4, &[4], true),
+        (5, 5, &[5], false),
+    ] {
+        let found = problems(&cluster(members, voters, down), LAG_MAX).iter().any(|it| it.kind == Kind::Tolerance);
+        assert_eq!(found, expected, "{voters} of {members} vote, {down:?} down");
+    }
+}
+
+#[test]
+fn each_member_with_a_problem_is_named() {
+    let mut facts = cluster(7, 7, &[2, 3]);
+    (facts[0].members_of_other_clusters, facts[1].nodes_without_room) = (vec![2], vec![4]);
+    (facts[2].unreachable_members, facts[3].unreachable_members) = (vec![7], vec![7]);
+    let expected = [
+        "node 2 belongs to another cluster: delete no data directory",
+        "node 3 does not answer the leader",
+        "node 4 has a nearly full disk",
+        "nodes 5, 6 cannot connect to the peer address of node 7, although it runs",
+    ];
+    assert_eq!(texts(&facts), expected);
+}
+
+#[test]
+fn an_offset_beyond_two_seconds_is_a_problem_in_both_directions() {
+    let of = |clock_offset_ms, cluster_time_offset_ms| {
+        let mut facts = cluster(3, 3, &[]);
+        (facts[1].clock_offset_ms, facts[0].cluster_time_offset_ms) = (clock_offset_ms, cluster_time_offset_ms);
+        // Only the leader's value counts.
+        facts[2].cluster_time_offset_ms = 60_000;
+        texts(&facts).join("\n").replace(CLOCKS, "")
+    };
+    assert_eq!([of(2_000, -2_000), of(-2_000, 2_000)], ["", ""]);
+    assert_eq!(of(2_001, 0), "the clock of node 2 is 2s ahead of the cluster's time: ");
+    assert_eq!(of(-5_000, 0), "the clock of node 2 is 5s behind the cluster's time: ");
+    assert_eq!(of(0, -2_001), "the cluster's time is 2s behind the clocks of the majority: ");
+    assert_eq!(of(0, 9_000), "the cluster's time is 9s ahead of the clocks of the majority: ");
+    assert!(of(i64::MIN, 0).contains("behind"));
+}
+
+#[test]
+fn each_problem_of_the_archive_appears_once() {
+    let mut facts = cluster(3, 3, &[]);
+    facts[0].archive_problems = vec!["uploads fail".into(), "the archive is 41 s behind".into()];
+    facts[1].archive_problems = vec!["the archive is 40 s behind".into(), "two\nlines".into()];
+    facts[2].archive_problems = vec!["uploads fail".into(), "two\nlines".into()];
+    assert_eq!(texts(&facts), ["uploads fail", "the archive is 41 s behind", r"two\nlines (reported by nodes 2, 3)"]);
+}
+
+#[test]
+fn a_standby_without_members_has_its_problems() {
+    let mut facts = cluster(1, 1, &[]);
+    (facts[0].members, facts[0].archive_problems) = (Vec::new(), vec!["the source is empty".into()]);
+    assert_eq!(texts(&facts), ["the source is empty"]);
+}
+
+#[test]
+fn flags_are_compared_among_the_members_that_report_them() {
+    let mut facts = cluster(5, 5, &[]);
+    facts[0].members.pop();
+    for (index, value) in [(0, "a"), (1, "b"), (2, "a"), (4, "removed")] {
+        facts[index].flags = [("--x".into(), value.into()), ("--y".into(), "equal".into())].into();
+    }
+    assert_eq!(texts(&facts), ["the flag --x must agree on all members, but is a on nodes 1, 3; b on node 2"]);
+}

@@ -1,0 +1,65 @@
+//! The results of this node's [probes](crate::replica::probes): which members it can connect to, and their facts about health.
+
+use std::collections::BTreeMap;
+
+use millstream_proto::admin::v1::HealthFacts;
+use parking_lot::Mutex;
+
+use crate::network::Probed;
+use crate::types::NodeId;
+
+/// A member is unreachable after this many failed probes in a row. Fewer also occur when it restarts or a partition ends.
+const FAILURES_MAX: u32 = 3;
+
+#[derive(Default)]
+pub(crate) struct Reach(Mutex<BTreeMap<NodeId, Member>>);
+
+#[derive(Default)]
+struct Member {
+    /// Its last answer; `None` if a probe has failed since.
+    facts: Option<Vec<HealthFacts>>,
+    /// Probes in a row that have failed although it was running.
+    failures: u32,
+}
+
+impl Reach {
+    /// Records a probe. `should_answer`: the member is known to have been running during it.
+    pub(crate) fn record(&self, id: NodeId, probed: Probed, should_answer: bool) {
+        let mut members = self.0.lock();
+        let member = members.entry(id).or_default();
+        *member = match probed {
+            Probed::Answered(facts) => Member { facts: Some(facts), failures: 0 },
+            Probed::Late => Member { facts: Some(member.facts.take().unwrap_or_default()), failures: 0 },
+            Probed::Failed if should_answer => Member { facts: None, failures: member.failures.saturating_add(1) },
+            Probed::Failed => Member::default(),
+        };
+    }
+
+    /// Forgets the nodes that are no longer members.
+    pub(crate) fn retain(&self, is_member: impl Fn(NodeId) -> bool) {
+        self.0.lock().retain(|id, _| is_member(*id));
+    }
+
+    /// Whether a member has answered the last probe.
+    pub(crate) fn is_reached(&self, id: NodeId) -> bool {
+        self.0.lock().get(&id).is_some_and(|member| member.facts.is_some())
+    }
+
+    /// Whether this node cannot connect to a member although that runs.
+    pub(crate) fn is_unreachable(&self, id: NodeId) -> bool {
+        self.0.lock().get(&id).is_some_and(|member| FAILURES_MAX <= member.failures)
+    }
+
+    /// The facts of the members by their ids. The answer of `leader` fills in for those that have not answered. Facts are passed
+    /// on only once, so that outdated ones cannot circulate.
+    pub(crate) fn facts(&self, leader: Option<NodeId>) -> BTreeMap<NodeId, HealthFacts> {
+        let members = self.0.lock();
+        let own = members.values().filter_map(|member| member.facts.as_ref()?.first());
+        let passed_on = leader.and_then(|leader| members.get(&leader)?.facts.as_ref());
+        let mut found = BTreeMap::new();
+        for facts in own.chain(passed_on.into_iter().flatten()) {
+            found.entry(facts.node_id).or_insert_with(|| facts.clone());
+        }
+        found
+    }
+}
