@@ -243,10 +243,14 @@ impl From<Unavailable> for ApiError {
             }
             Unavailable::NoLeader => Self::no_leader("no leader is known"),
             // A client that is connected to the leader itself gets this code from its library.
-            Unavailable::CommitUnknown(problem) if problem == Unavailable::LEADER_LOST => Self {
-                code: Some(Code::Unavailable),
-                ..Self::commit_unknown(format!("{problem}; the call may or may not have been applied"))
-            },
+            Unavailable::CommitUnknown(problem)
+                if matches!(&*problem, Unavailable::LEADER_LOST | Unavailable::CUT_OFF) =>
+            {
+                Self {
+                    code: Some(Code::Unavailable),
+                    ..Self::commit_unknown(format!("{problem}; the call may or may not have been applied"))
+                }
+            }
             Unavailable::CommitUnknown(problem) => Self::commit_unknown(problem),
             Unavailable::NotReady => Self::new(ErrorReason::NotReady, "the node is starting, stopping or far behind"),
             Unavailable::Stopped => Self::stopped("the node has stopped"),

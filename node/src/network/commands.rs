@@ -97,6 +97,8 @@ pub enum Unavailable {
 impl Unavailable {
     /// The text of [`CommitUnknown`](Self::CommitUnknown) for a call that was sent to a leader that then disappeared.
     pub const LEADER_LOST: &str = "the connection to the leader was lost before it answered";
+    /// The same for a call that was in progress when its node was cut off.
+    pub const CUT_OFF: &str = "this node has lost its connection to the leader or to the majority";
 }
 
 /// Where a log entry is on stable storage.

@@ -27,11 +27,18 @@ impl Service {
     ) -> Result<MembersChanged, E> {
         let mut users_at = caller.users_at;
         loop {
-            let outcome = match self.replica.leadership() {
-                _ if !self.replica.is_ready() => Err(Unavailable::NotReady.into()),
-                Leadership::Leader { .. } => self.change_members_here(change, users_at).await,
-                Leadership::Follower { leader } => self.change_members_at(leader, change, users_at).await,
-                Leadership::NoLeader => Err(Unavailable::NoLeader.into()),
+            let changing = async {
+                match self.replica.leadership() {
+                    _ if !self.replica.is_ready() => Err(Unavailable::NotReady.into()),
+                    Leadership::Leader { .. } => self.change_members_here(change, users_at).await,
+                    Leadership::Follower { leader } => self.change_members_at(leader, change, users_at).await,
+                    Leadership::NoLeader => Err(Unavailable::NoLeader.into()),
+                }
+            };
+            let outcome = tokio::select! {
+                biased;
+                outcome = changing => outcome,
+                unavailable = self.leader_lost() => Err(unavailable.into()),
             };
             self.audit_change(caller, change, &outcome);
             let min_applied_index = match outcome? {

@@ -193,7 +193,7 @@ impl Service {
     /// For clients that send request ids and repeat calls, perhaps at another node.
     ///
     /// If the outcome of a numbered command is unknown, the service looks for the next leader for as long as an election usually
-    /// takes. After that another node may know more, and the client can ask it.
+    /// takes. After that another node may know more, and the client can ask it. A node that is cut off does not wait that long.
     pub(crate) fn new(replica: Replica, limits: Limits, raft: &RaftTimes, access: Access) -> Self {
         let remote_calls = Arc::new(Semaphore::new(remote_calls_max(&limits).min(Semaphore::MAX_PERMITS)));
         let outcome = Duration::from_millis(3 * raft.election_ms_max);
@@ -272,6 +272,12 @@ impl Service {
                 Err(_) => return Err(Unavailable::NotReady.into()),
             }
         }
+    }
+
+    /// Whether the clients repeat their calls at another node, so that a node that is cut off should end them. Most Redis clients
+    /// stay with a node that answers with an error, so their commands wait for their whole timeout.
+    fn clients_fail_over(&self) -> bool {
+        self.sessions.is_none()
     }
 
     /// How long every command waits for a leader. A client that is refused during an election would pause for longer than that takes.

@@ -74,11 +74,17 @@ impl Service {
             }
             Ok(answered)
         };
+        let cut_off = async {
+            // A local read may have chosen a node that is cut off already, and a short wait there is no error.
+            tokio::time::sleep(self.replica.config().raft.lease()).await;
+            self.replica.cut_off().await;
+        };
         tokio::select! {
             biased;
             answered = waiting => answered,
             unavailable = self.no_longer_ready() => Err(unavailable.into()),
-            // In both cases no new entry would arrive here.
+            // In these cases no new entry would arrive here.
+            () = cut_off, if self.clients_fail_over() => Err(Unavailable::NoLeader.into()),
             () = self.replica.without_leader_for(self.timeouts.blocked) => Err(Unavailable::NoLeader.into()),
             () = self.replica.removed() => Err(Unavailable::NoLeader.into()),
         }

@@ -7,7 +7,7 @@ use millstream_node::config::{Config, RespMode};
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::stream_service_client::StreamServiceClient;
 
-use crate::api::support::{error_details, id, seconds};
+use crate::api::support::{append_to, error_details, eventually, field, id, seconds};
 use crate::resp::support::{Redis, blocked, request, with_resp};
 use crate::support::{Cluster, channel, run};
 
@@ -89,6 +89,41 @@ fn a_client_that_half_closes_gets_all_its_work_done() {
         }
         assert_eq!(client.reply().await, "closed");
     });
+}
+
+/// Without the detection of the lost majority, calls would wait until the test fails.
+fn waiting_for_hours(config: &mut Config) {
+    waiting(Duration::from_secs(7_200))(config);
+    config.limits.call_time_max = Duration::from_secs(7_200);
+}
+
+#[test]
+fn grpc_calls_leave_a_leader_that_has_lost_its_majority() {
+    let cluster = Cluster::start(3, waiting_for_hours);
+    let leader = cluster.leader();
+    let order = [leader, leader % 3 + 1, (leader + 1) % 3 + 1];
+    run(async {
+        let client = cluster.client(order);
+        client.append(Append::to("orders").field("a", "b")).await.expect("appended");
+        let mut plain = StreamServiceClient::new(channel(cluster.network.clone(), leader));
+        let request = pb::AppendRequest { fields: vec![field("a", "b")], ..append_to("plain") };
+        let reader = cluster.client(order);
+        let read = Read::new().after("events", millstream_client::EntryId::MIN).wait(Duration::from_secs(3_600));
+        let reader = tokio::spawn(async move { reader.read(read).await });
+        eventually("a reader", || (1..=3).any(|id| cluster.server(id).replica().watch().places_taken() == 1)).await;
+
+        order[1..].iter().for_each(|other| cluster.cut(&[leader, *other]));
+        let (plain, appended) =
+            tokio::join!(plain.append(request), client.append(Append::to("events").field("a", "b")));
+        let error = plain.expect_err("it has no majority");
+        assert_eq!(error.code(), tonic::Code::Unavailable, "{error}");
+        // On a busy machine, the call may arrive after the node has noticed the loss.
+        assert!(["COMMIT_UNKNOWN", "NO_LEADER"].contains(&error_details(&error).0.as_str()), "{error}");
+        let found = reader.await.expect("no panic").expect("read at another node");
+        assert_eq!(found[0].entries[0].id, appended.expect("appended at another node").id);
+    });
+    cluster.heal();
+    assert_eq!(run(when_served(&mut Redis::connect(&cluster, leader), "XLEN events")), ":1");
 }
 
 #[test]

@@ -263,3 +263,16 @@ fn a_call_follows_the_permissions_of_its_user() {
         check_refused(call.next().await, "UNAUTHENTICATED", &[]);
     });
 }
+
+#[test]
+fn a_call_with_a_full_window_ends_when_its_node_is_cut_off() {
+    let cluster = Cluster::start(3, with_resp);
+    let leader = cluster.leader();
+    run(async {
+        prepare(&cluster, leader, "LEASE 3600000", 1).await;
+        let mut call = Call::start(&cluster, leader, 1, 0).await;
+        call.receive(1, 0).await;
+        (1..=3).for_each(|other| cluster.cut(&[leader, other]));
+        check_refused(call.next().await, "NO_LEADER", &[]);
+    });
+}

@@ -10,7 +10,7 @@ use super::tools::*;
 use crate::cluster::{CLIENTS, Cluster, Failure, Life, Setup, failure};
 use crate::disk::{Area, DiskFault};
 use crate::net::Links;
-use crate::rpc::{RpcEffect, RpcFault};
+use crate::rpc::{KINDS, RpcEffect, RpcFault};
 
 pub(super) const VOTES_WAIT_FOR_SLOW_DISKS: Scenario =
     Scenario { name: "votes_wait_for_slow_disks", setup: coarse, run: votes_wait_for_slow_disks };
@@ -216,7 +216,18 @@ fn displaced_entry_comes_back(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.phase("the leader is isolated with all clients, and the latency between the other nodes is high");
         let mut links = Links::default();
         for node in &rest {
-            apart(&mut links, node, &[&old, CLIENTS]);
+            apart(&mut links, node, &[CLIENTS]);
+            // Only the probes pass. Without them, the old leader would end its calls before their entries are displaced.
+            for (from, to) in [(&old, node), (node, &old)] {
+                let (from, to) = (Some(cluster.id(from)), Some(cluster.id(to)));
+                cluster.rpc().inject(RpcFault {
+                    from,
+                    to,
+                    kinds: KINDS.to_vec(),
+                    one_in: 1,
+                    effect: RpcEffect::DropRequest,
+                });
+            }
             others(cluster, &[&old, node]).iter().for_each(|other| links.slow(node, other, ms(250)));
         }
         cluster.set_links(links);
@@ -239,6 +250,7 @@ fn displaced_entry_comes_back(cluster: &mut Cluster) -> Result<(), Failure> {
         let mut links = Links::default();
         third.iter().for_each(|node| apart(&mut links, node, &[&old, &new]));
         cluster.set_links(links);
+        cluster.rpc().clear();
         let displaced = steps_until(cluster, secs(6), |c| before < mark(c, &old, "log_truncated"))?;
         // The clients are told, but the truncation is not durable. Clients that retry are refused and try again later.
         set(cluster, &[&new], Life::Dead)?;

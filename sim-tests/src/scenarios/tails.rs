@@ -66,26 +66,22 @@ fn truncation_then_power_loss(cluster: &mut Cluster) -> Result<(), Failure> {
 }
 
 /// Clients reach an isolated leader as well as the other nodes. Commands that the isolated leader accepts must not be
-/// acknowledged. Their outcome is unknown: the old leader reports this if it learns of its successor in time, otherwise
-/// the client's deadline expires.
+/// acknowledged. Their outcome is unknown: the old leader reports this within 2 s, and does not wait for its successor.
 fn isolated_leader_with_clients(cluster: &mut Cluster) -> Result<(), Failure> {
     boot(cluster)?;
     for alone in [ms(500), secs(12), ms(500), secs(2)] {
         let leader = a_leader(cluster)?;
-        let (unknown, discarded) = (cluster.tally().unknown, mark(cluster, &leader, "log_discarded"));
+        let (unknown, reported) = (cluster.tally().unknown, mark(cluster, &leader, "commit_unknown"));
         cluster.phase("the leader is disconnected from the other nodes, but not from clients");
         cut_from_nodes(cluster, &leader);
+        let has_reported = |cluster: &Cluster| reported < mark(cluster, &leader, "commit_unknown");
+        cluster.run_until("the isolated leader reports unknown outcomes", secs(2), has_reported)?;
         other_leader(cluster, &leader)?;
         cluster.run_for(alone)?;
         heal(cluster);
         cluster.run_for(secs(4))?;
         work_goes_on(cluster)?;
         require("unknown outcomes", unknown < cluster.tally().unknown, cluster)?;
-        // The leader learns of its successor before the clients' deadlines.
-        if alone < secs(5) {
-            let discarded = discarded < mark(cluster, &leader, "log_discarded");
-            require("outcomes that the isolated leader reports as unknown", discarded, cluster)?;
-        }
     }
     repair_and_verify(cluster)
 }

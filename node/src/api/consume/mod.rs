@@ -80,7 +80,13 @@ async fn serve(
     responses: Responses,
     stopping: watch::Receiver<bool>,
 ) {
-    if let Err(error) = consume(&api, caller, requests, &responses, stopping).await {
+    let consumed = tokio::select! {
+        biased;
+        consumed = consume(&api, caller, requests, &responses, stopping) => consumed,
+        // The client continues at another node, and repeats the settlements that were not confirmed.
+        () = api.service.replica.cut_off() => Err(Unavailable::NoLeader.into()),
+    };
+    if let Err(error) = consumed {
         // The client may be gone.
         let _ = responses.send(Err(error.into())).await;
     }

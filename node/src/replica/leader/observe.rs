@@ -44,6 +44,17 @@ impl Replica {
         }
     }
 
+    /// Whether this node has no leader, and hears no majority or cannot connect to the leader. In contrast to an election, waiting
+    /// here probably does not help, while other nodes may serve.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.inner.shared.contact.is_cut_off()
+    }
+
+    /// Resolves when this node [is cut off](Self::is_cut_off), which may be at once.
+    pub(crate) async fn cut_off(&self) {
+        self.inner.shared.contact.cut_off().await;
+    }
+
     /// Resolves when a node other than `node_id` leads.
     pub(crate) async fn replaced(&self, node_id: NodeId) {
         let is_other = |view: &View| match &view.leadership {

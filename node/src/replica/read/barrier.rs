@@ -130,7 +130,12 @@ pub(crate) async fn as_leader(
 
 async fn by_heartbeats(shared: &Subsystems, raft: &Raft) -> Result<LogId, Unavailable> {
     let time = Duration::from_millis(2 * shared.config.raft.election_ms_max);
-    match tokio::time::timeout(time, confirmed_index(shared, raft)).await {
+    let confirmed = tokio::select! {
+        biased;
+        confirmed = tokio::time::timeout(time, confirmed_index(shared, raft)) => confirmed,
+        () = shared.contact.cut_off() => return Err(Unavailable::NoLeader),
+    };
+    match confirmed {
         Ok(index) => index,
         // No other node has to answer, so this one is busy.
         Err(_) if is_alone(raft) => Err(Unavailable::Overloaded { limit: WAITING_MAX as u64 }),

@@ -2,7 +2,8 @@
 //!
 //! A command with a request id is sent again under the same id after a lost answer or a change of leaders, until its
 //! outcome is known. The outcome stays unknown only if no leader can be reached for longer than
-//! [`Timeouts::outcome`](super::Timeouts). A command without an id is not sent again once it may have been proposed.
+//! [`Timeouts::outcome`](super::Timeouts), or if the node of a gRPC client is cut off.
+//! A command without an id is not sent again once it may have been proposed.
 //!
 //! `route` chooses the request id, if necessary from a session that it [borrows](borrow). [`retries`] then sends the
 //! command under that id. Group reads and blocking pops pass through [`waiting`] between these two steps.

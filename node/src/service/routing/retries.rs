@@ -82,7 +82,7 @@ impl Service {
                 Failed::OutcomeUnknown(problem) if !may_repeat(&routed.execute) => return Err(unknown(problem)),
                 Failed::OutcomeUnknown(problem) => {
                     // A gRPC client has its own deadline for the answer, so the timeout for the outcome starts now.
-                    if routed.outcome_unknown.is_none() && self.sessions.is_none() {
+                    if routed.outcome_unknown.is_none() && self.clients_fail_over() {
                         idle_since = Instant::now();
                     }
                     routed.outcome_unknown = Some(problem.clone().into());
@@ -99,7 +99,7 @@ impl Service {
                 Error::Unavailable(Unavailable::NoLeader) => idle_since + timeout.max(self.election_wait()),
                 _ => idle_since + timeout,
             };
-            if end <= Instant::now() {
+            if end <= Instant::now() || self.clients_fail_over() && self.replica.is_cut_off() {
                 if millstream_streams::mutant!(RespLostMeansNothing) {
                     return Err(Unavailable::NoLeader.into());
                 }
@@ -140,21 +140,51 @@ impl Service {
         };
         // If the caller drops this future, the attempt may still be proposed.
         let before = routed.outcome_unknown.replace("the call was cancelled".into());
-        let mut end = answer_by;
+        // Most attempts end before the first timeout, and so save the cost of watching for the loss of the leader.
+        let first_end = if self.clients_fail_over() { answer_by.min(now + PROGRESS_INTERVAL) } else { answer_by };
         let result = {
             let mut attempt = pin!(self.send_to_leader(routed.execute, leadership.clone(), &on_blocked));
-            loop {
-                match tokio::time::timeout_at(end, &mut attempt).await {
-                    Ok(result) => break result,
-                    Err(_) if self.may_be_answered(routed.execute.command, &leadership, answer_by) => {
-                        end = Instant::now() + PROGRESS_INTERVAL;
-                    }
-                    Err(_) => break Err(Failed::OutcomeUnknown("no answer in time".into())),
-                }
+            match tokio::time::timeout_at(first_end, &mut attempt).await {
+                Ok(result) => result,
+                Err(_) => tokio::select! {
+                    biased;
+                    result = attempt => result,
+                    failed = Box::pin(self.give_up(routed.execute.command, &leadership, answer_by)) => Err(failed),
+                },
             }
         };
         routed.outcome_unknown = before;
         result
+    }
+
+    /// Resolves when an attempt that was sent under this leadership should end without its answer.
+    async fn give_up(&self, command: &Command, leadership: &Leadership, answer_by: Instant) -> Failed {
+        let late = async {
+            tokio::time::sleep_until(answer_by).await;
+            while self.may_be_answered(command, leadership, answer_by) {
+                tokio::time::sleep(PROGRESS_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = late => Failed::OutcomeUnknown("no answer in time".into()),
+            unavailable = self.leader_lost(), if self.clients_fail_over() => Failed::Final(unavailable.into()),
+        }
+    }
+
+    /// Resolves when a client should ask another node for the outcome of a call in progress. A leader that has lost its majority
+    /// keeps its proposals until it hears of its successor.
+    pub(in crate::service) async fn leader_lost(&self) -> Unavailable {
+        tokio::select! {
+            biased;
+            () = self.replica.cut_off() => {}
+            () = self.replica.without_leader_for(self.timeouts.outcome) => {}
+        }
+        if millstream_streams::mutant!(TimeoutMeansNothing) {
+            return Unavailable::NoLeader;
+        }
+        self.replica.mark("commit_unknown");
+        Unavailable::CommitUnknown(Unavailable::CUT_OFF.into())
     }
 
     /// Returns true if a command that was sent under this leadership, and is late since `answer_by`, will probably still be answered.
