@@ -1,12 +1,17 @@
-//! Data directories and backups that the releases wrote (`fixtures/write_data.py`) open with all their content.
+//! Data directories, backups and archives that the releases wrote (`fixtures/write_data.py`) open with all their content.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
 
+use millstream_client::proto::admin as pb;
+use millstream_node::archive::{Archive, Until};
 use millstream_node::config::Engine;
 use millstream_node::offline;
-use millstream_node::replica::{Restore, restore};
+use millstream_node::replica::{Restore, restore, restore_archive};
 use millstream_node::world::World;
+use millstream_objects::{ObjectStore, S3Options};
 
 use crate::resp::support::{Redis, request, with_resp};
 use crate::support::{Cluster, peer, run};
@@ -24,10 +29,18 @@ struct Release {
 
 const VERSION_0_2: Release = Release { commit: "b2219df", replies: 5, use_data: use_streams_of_0_2 };
 const VERSION_0_3: Release = Release { commit: "e84e9cd", replies: 30, use_data: use_data_of_0_3 };
+const VERSION_0_4: Release = Release { commit: "a1b26087", replies: 39, use_data: use_data_of_0_4 };
 
 impl Release {
     fn fixture(&self, name: &str) -> PathBuf {
         Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/data-{}", self.commit)).join(name)
+    }
+
+    /// Extracts `NAME.tar.gz` into a directory that exists.
+    fn unpack(&self, name: &str, to: &Path) {
+        let status =
+            Command::new("tar").arg("-xzf").arg(self.fixture(&format!("{name}.tar.gz"))).arg("-C").arg(to).status();
+        assert!(status.expect("tar runs").success());
     }
 }
 
@@ -60,8 +73,8 @@ impl Recorded {
 
     fn compare(&self, client: &mut Redis) {
         for (query, expected) in &self.replies {
-            let reply = run(client.ask(query)).replace(NEWER_POLICY_FIELDS, "");
-            assert_eq!(without_seen_times(&reply), without_seen_times(expected), "{query}");
+            let comparable = |reply: &str| without_seen_times(&reply.replace(NEWER_POLICY_FIELDS, ""));
+            assert_eq!(comparable(&run(client.ask(query))), comparable(expected), "{query}");
         }
     }
 }
@@ -95,8 +108,8 @@ fn without_seen_times(reply: &str) -> String {
     parts.collect()
 }
 
-/// Compares the node's replies with those of the node that wrote the data, then uses the data.
-fn check_content(release: &Release, mut cluster: Cluster, replies: &str) {
+/// Compares the node's replies with those of the node that wrote the data, then uses the data. Returns the running node.
+fn check_content(release: &Release, mut cluster: Cluster, replies: &str) -> Cluster {
     let recorded = Recorded::read(&release.fixture(replies));
     assert_eq!(recorded.replies.len(), release.replies);
     recorded.set_clock(&mut cluster, 60_000);
@@ -108,6 +121,7 @@ fn check_content(release: &Release, mut cluster: Cluster, replies: &str) {
     assert!(report.fine, "{report:#?}");
     recorded.compare(&mut boot(&mut cluster));
     (release.use_data)(&mut cluster, &recorded);
+    cluster
 }
 
 /// Checks that the reply to each request starts with the expected text.
@@ -186,6 +200,27 @@ fn use_data_of_0_3(cluster: &mut Cluster, recorded: &Recorded) {
     }
 }
 
+fn use_data_of_0_4(cluster: &mut Cluster, recorded: &Recorded) {
+    let mut client = log_in(cluster);
+    let scheduled = run(client.ask("XSCHEDULE LIST reminders"));
+    for key in ["first", "second"] {
+        let ticket = run(client.ask(&format!("XSCHEDULE ADD reminders IDMP shop {key} DELAY 1 number 9")));
+        assert!(scheduled.contains(&ticket), "{ticket} in {scheduled}");
+    }
+    // Each tenant has had its one delivery of this hour.
+    expect_replies(&mut client, &[("XREADGROUP GROUP fair bob STREAMS tasks >", "nil")]);
+
+    // Two hours pass.
+    use_data_of_0_3(cluster, recorded);
+    let mut client = log_in(cluster);
+    for (line, expected) in [
+        ("HMGET fields short persisted long", r#"[nil "2" "3"]"#),
+        ("XREADGROUP GROUP fair bob STREAMS tasks >", r#"[["tasks" [["2-0" ["tenant" "a" "urgency" "1"]]]]]"#),
+    ] {
+        cluster.eventually(&format!("{expected} for {line}"), || (run(client.ask(line)) == expected).then_some(()));
+    }
+}
+
 fn check_directory(release: &Release, name: &str, engine: Engine) {
     let cluster = Cluster::prepare(1, |config| {
         with_resp(config);
@@ -193,16 +228,7 @@ fn check_directory(release: &Release, name: &str, engine: Engine) {
     });
     let path = cluster.data_dir(1);
     std::fs::create_dir(&path).expect("created");
-    let mut tar = Command::new("tar");
-    assert!(
-        tar.arg("-xzf")
-            .arg(release.fixture(&format!("{name}.tar.gz")))
-            .arg("-C")
-            .arg(&path)
-            .status()
-            .expect("tar runs")
-            .success()
-    );
+    release.unpack(name, &path);
 
     let report = offline::verify(&World::real(), &path, None, &mut |_, _| ()).expect("can be checked");
     assert!(report.fine, "{report:#?}");
@@ -212,9 +238,8 @@ fn check_directory(release: &Release, name: &str, engine: Engine) {
     check_content(release, cluster, &format!("{name}.txt"));
 }
 
-fn check_backup(release: &Release) {
-    let cluster = Cluster::prepare(1, with_resp);
-    let asked = Restore {
+fn restore_into(cluster: &Cluster) -> Restore {
+    Restore {
         data_dir: cluster.data_dir(1),
         node_id: 1,
         peer_advertise: peer(1),
@@ -222,9 +247,67 @@ fn check_backup(release: &Release) {
         segment_bytes: 1 << 20,
         with_users: true,
         is_held: false,
-    };
-    run(restore(&World::real(), &release.fixture("redb.backup"), &asked)).expect("restored");
+    }
+}
+
+fn check_backup(release: &Release) {
+    let cluster = Cluster::prepare(1, with_resp);
+    run(restore(&World::real(), &release.fixture("redb.backup"), &restore_into(&cluster))).expect("restored");
     check_content(release, cluster, "redb.txt");
+}
+
+/// The fixture whose stream `old` has two segments.
+struct Offloaded {
+    /// Contains `data`, `archive` and `backup`.
+    directory: tempfile::TempDir,
+    store: Arc<dyn ObjectStore>,
+}
+
+impl Offloaded {
+    const ENTRIES: u64 = 180;
+
+    fn unpack(release: &Release) -> Self {
+        let directory = tempfile::tempdir().expect("a directory");
+        release.unpack("offloaded", directory.path());
+        let store =
+            millstream_objects::open(&directory.path().join("archive").to_string_lossy(), &S3Options::default());
+        Self { directory, store: store.expect("a directory") }
+    }
+
+    /// A node without data that only reads the segments.
+    fn prepare_reader(&self) -> Cluster {
+        Cluster::prepare(1, |config| {
+            with_resp(config);
+            config.archive.segments_from = Some(self.store.clone());
+        })
+    }
+
+    /// Restores the end of the archive to a node that has not started yet.
+    fn restore_archive(&self) -> Cluster {
+        let cluster = self.prepare_reader();
+        let restored = run(async {
+            let archive = Archive::select(&self.store, None).await?;
+            restore_archive(&World::real(), archive, Until::End, &restore_into(&cluster), Arc::new(drop)).await
+        });
+        assert!(2 <= restored.expect("restored").segments);
+        cluster
+    }
+}
+
+fn old_text(entry: u64) -> String {
+    format!("{entry:x>50000}")
+}
+
+/// Checks that the stream `old` has exactly the entries from 1 to `last`.
+fn check_old_entries(cluster: &Cluster, last: u64) {
+    let mut client = log_in(cluster);
+    assert_eq!(run(client.ask("XLEN old")), format!(":{last}"));
+    for entry in 1..=last {
+        let read =
+            || Some(run(client.ask(&format!("XRANGE old {entry} {entry}")))).filter(|it| !it.starts_with("-TRYAGAIN"));
+        let reply = cluster.eventually("the download of a segment", read);
+        assert!(reply == format!(r#"[["{entry}-0" ["text" "{}"]]]"#, old_text(entry)), "{entry}: {reply:.200}");
+    }
 }
 
 #[test]
@@ -255,4 +338,72 @@ fn a_directory_of_0_3_with_sled_opens() {
 #[test]
 fn a_backup_of_0_3_is_restored() {
     check_backup(&VERSION_0_3);
+}
+
+#[test]
+fn a_directory_of_0_4_with_redb_opens() {
+    check_directory(&VERSION_0_4, "redb", Engine::Redb);
+}
+
+#[test]
+fn a_directory_of_0_4_with_sled_opens() {
+    check_directory(&VERSION_0_4, "sled", Engine::Sled);
+}
+
+#[test]
+fn a_backup_of_0_4_is_restored() {
+    check_backup(&VERSION_0_4);
+}
+
+#[test]
+fn a_backup_of_0_4_with_segments_is_restored() {
+    let fixture = Offloaded::unpack(&VERSION_0_4);
+    let cluster = fixture.prepare_reader();
+    run(restore(&World::real(), &fixture.directory.path().join("backup"), &restore_into(&cluster))).expect("restored");
+    check_old_entries(&check_content(&VERSION_0_4, cluster, "offloaded.txt"), Offloaded::ENTRIES);
+}
+
+#[test]
+fn an_archive_of_0_4_with_segments_is_restored() {
+    let fixture = Offloaded::unpack(&VERSION_0_4);
+    check_old_entries(&check_content(&VERSION_0_4, fixture.restore_archive(), "offloaded.txt"), Offloaded::ENTRIES);
+}
+
+#[test]
+fn a_node_of_0_4_continues_its_archive() {
+    let fixture = Offloaded::unpack(&VERSION_0_4);
+    let cluster = Cluster::prepare(1, |config| {
+        with_resp(config);
+        config.engine = Engine::Sled;
+        config.archive.store = Some(fixture.store.clone());
+        config.archive.check_interval = Duration::from_millis(200);
+        config.archive.segment_bytes = 1;
+    });
+    std::fs::rename(fixture.directory.path().join("data"), cluster.data_dir(1)).expect("moved");
+    let mut cluster = check_content(&VERSION_0_4, cluster, "offloaded.txt");
+    check_old_entries(&cluster, Offloaded::ENTRIES);
+
+    let mut redis = log_in(&cluster);
+    let last = Offloaded::ENTRIES + 10;
+    for entry in Offloaded::ENTRIES + 1..=last {
+        assert_eq!(run(redis.ask(&format!("XADD old {entry} text {}", old_text(entry)))), format!(r#""{entry}-0""#));
+    }
+    assert_eq!(run(redis.ask("ACL SETUSER default on nopass ~* +@all")), "OK");
+    let client = cluster.client([1]);
+    cluster.eventually("a segment with new entries", || {
+        let request = pb::ConfigureOffloadRequest { stream: "old".into(), database: 0, limits: None };
+        run(client.archive(request, |_| {})).ok().filter(|info| Offloaded::ENTRIES < info.offloaded_entries)
+    });
+    let index = cluster.status(1).applied_index;
+    cluster.eventually("an archive with all entries and without problems", || {
+        cluster.status(1).archive.filter(|archive| index <= archive.log_index && archive.problems.is_empty())
+    });
+    // Replays the log of both versions from the first base, and compares the digests.
+    let verified = run(client.archive(pb::VerifyArchiveRequest { all: true }, |_| {})).expect("intact");
+    assert!(0 < verified.digests_compared && 300 < verified.log_entries, "{verified:?}");
+    cluster.stop(1);
+
+    let mut restored = fixture.restore_archive();
+    boot(&mut restored);
+    check_old_entries(&restored, last);
 }
