@@ -158,7 +158,7 @@ def offload(stack):
 
 
 def backlog(stack):
-    """A group reads local entries from the disk, while appends make the nodes open sled again."""
+    """A group reads local entries from the disk, while other clients append."""
     nodes = Nodes(stack, 3).start_all()
     fill(nodes, "large", 2_000_000)
     nodes.call("XGROUP", "CREATE", "large", "slow", 0)

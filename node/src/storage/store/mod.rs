@@ -18,6 +18,8 @@ mod sled_database;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod sled_power_tests;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod sled_reads;
 // On other systems, sled syncs the whole file by itself.
 #[cfg(target_os = "linux")]
 mod sled_sync;

@@ -26,7 +26,7 @@ use sled::IVec;
 
 use super::error::StoreError;
 use super::rows::{KeyRange, Obsolete, Piece, RawBatch, RawStore};
-use super::sled_database::{Database, guarded};
+use super::sled_database::{Database, LOG, guarded};
 use super::state_store::Rows;
 
 /// Size of sled's segments: 8 MiB. With our size of pieces, leaves stay inside them.
@@ -41,7 +41,6 @@ const SPACERS: [u8; 4] = [1, 1, 1, 2];
 /// Unit of [`MetadataExt::blocks`].
 const BLOCK_BYTES: u64 = 512;
 
-const LOG: &str = "db";
 const BLOBS: &str = "blobs";
 
 pub(super) struct SledStore {
@@ -129,10 +128,10 @@ impl SledStore {
 
 impl RawStore for SledStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let tree = self.database.tree()?;
+        let tree = &self.database.tree;
         guarded(|| {
             let Some(value) = tree.get(key)? else { return Ok(None) };
-            hasten_eviction(&tree, key, &value)?;
+            hasten_eviction(tree, key, &value)?;
             Ok(Some(Bytes::from_owner(value)))
         })
     }
@@ -141,10 +140,7 @@ impl RawStore for SledStore {
         if end <= start {
             return Box::new(std::iter::empty());
         }
-        let tree = match self.database.tree() {
-            Ok(tree) => tree,
-            Err(error) => return Box::new(std::iter::once(Err(error))),
-        };
+        let tree = &self.database.tree;
         let mut range = tree.range(start..end);
         let mut failed = false;
         Box::new(std::iter::from_fn(move || {
@@ -155,7 +151,7 @@ impl RawStore for SledStore {
                 let is_spacer =
                     |row: &sled::Result<(IVec, IVec)>| row.as_ref().is_ok_and(|(_, value)| value.is_empty());
                 let Some((key, value)) = range.find(|row| !is_spacer(row)).transpose()? else { return Ok(None) };
-                hasten_eviction(&tree, &key, &value)?;
+                hasten_eviction(tree, &key, &value)?;
                 Ok(Some((key.to_vec(), Bytes::from_owner(value))))
             });
             failed = found.is_err();
@@ -164,7 +160,7 @@ impl RawStore for SledStore {
     }
 
     fn apply(&self, batch: RawBatch, obsolete: Obsolete) -> Result<(), StoreError> {
-        let tree = self.database.tree()?;
+        let tree = &self.database.tree;
         let mut changes = sled::Batch::default();
         for (key, value) in batch {
             let before = guarded(|| tree.get(&key))?;
@@ -173,7 +169,6 @@ impl RawStore for SledStore {
                     changes.remove(found?.0);
                 }
             }
-            self.database.note_written(key.len() + value.as_ref().map_or(0, Bytes::len));
             match value {
                 Some(value) => changes.insert(key, &*value),
                 None => changes.remove(key),
@@ -183,7 +178,7 @@ impl RawStore for SledStore {
     }
 
     fn add(&self, pieces: Vec<Piece>) -> Result<(), StoreError> {
-        let tree = self.database.tree()?;
+        let tree = &self.database.tree;
         guarded(|| {
             for (piece, spacers) in pieces.iter().zip(SPACERS.into_iter().cycle()) {
                 tree.insert(&piece.key, &[])?;
@@ -191,16 +186,12 @@ impl RawStore for SledStore {
                     tree.insert([&piece.key[..], &[spacer]].concat(), &[])?;
                 }
             }
-            pieces.iter().try_for_each(|piece| {
-                let value = piece.value();
-                self.database.note_written(value.len());
-                tree.insert(&piece.key, &*value).map(drop)
-            })
+            pieces.iter().try_for_each(|piece| tree.insert(&piece.key, &*piece.value()).map(drop))
         })
     }
 
     fn remove(&self, ranges: Vec<KeyRange>) -> Result<(), StoreError> {
-        let tree = self.database.tree()?;
+        let tree = &self.database.tree;
         guarded(|| {
             let mut keys = Vec::new();
             for row in ranges.into_iter().flat_map(|(start, end)| tree.range(start..end)) {
@@ -216,12 +207,11 @@ impl RawStore for SledStore {
     }
 
     fn sync(&self) -> Result<(), StoreError> {
-        let tree = self.database.tree()?;
+        let tree = &self.database.tree;
         guarded(move || tree.flush())?;
         self.check_blobs()?;
         self.log.sync_data()?;
         self.log_syncs.fetch_add(1, Ordering::Relaxed);
-        self.database.reopen_if_due(self.log.metadata()?.len())?;
         Ok(self.sync_other_files()?)
     }
 
@@ -269,28 +259,15 @@ mod tests {
     }
 
     #[test]
-    fn a_growing_store_writes_snapshots_unless_a_scan_is_in_progress() {
+    fn a_snapshot_that_a_crash_has_interrupted_is_ignored() {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let open = || SledStore::open_with(directory.path(), 32 << 10).expect("opens");
+        let open = || SledStore::open(directory.path()).expect("opens");
         let store = open();
-        let snapshot = || store.synced.lock().keys().find(|path| path.to_string_lossy().contains("/snap.")).cloned();
-        let grow = |round: u32| {
-            let rows = (0..10_000)
-                .map(move |n| ((round * 10_000 + n).to_be_bytes().to_vec(), Some(Bytes::from_static(&[1; 120]))));
-            store.apply(Box::new(rows), |_, _, _| None).and_then(|()| store.sync()).expect("commits");
-            snapshot()
-        };
-        let first = grow(0);
-        assert!(first.is_some());
-        let scan = store.scan(Vec::new(), vec![0xff]);
-        assert_eq!(grow(1), first);
-        assert_eq!(scan.flatten().count(), 20_000);
-        assert!(first < grow(2));
-
-        // A crash has interrupted the next snapshot.
+        let batch = Box::new([(vec![1], Some(Bytes::from_static(b"v")))].into_iter());
+        store.apply(batch, |_, _, _| None).and_then(|()| store.sync()).expect("commits");
         drop(store);
         std::fs::write(directory.path().join("snap.00000000FFFFFFFF.generating"), b"").expect("writes");
-        assert_eq!(open().scan(Vec::new(), vec![0xff]).flatten().count(), 30_000);
+        assert_eq!(open().scan(Vec::new(), vec![0xff]).flatten().count(), 1);
     }
 
     #[test]

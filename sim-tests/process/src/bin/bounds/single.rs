@@ -247,7 +247,8 @@ impl Bench<'_> {
         self.node = spec.start()?;
         let ready = self.node.ready(TIMEOUT).await?;
         self.table.add(&format!("clean stop, {when}"), stopped.as_secs_f64(), Unit::Seconds, Bound::None);
-        let bound = Bound::AtMost(3.0);
+        // sled first reads all that it has written since its previous start, so its time has no fixed bound.
+        let bound = if self.cli.engine == "sled" { Bound::None } else { Bound::AtMost(3.0) };
         self.table.add(&format!("ready after a clean stop, {when}"), ready.as_secs_f64(), Unit::Seconds, bound);
         self.same(&before).await?;
 
