@@ -50,9 +50,10 @@ pub enum StartError {
     /// The state store was corrupt and could not be rebuilt.
     #[error(
         "the state store of this node was corrupt ({reason}), and its log begins at entry {first_index}, so the state \
-         must come from another member: {problem}. Start this node again when another member can be reached; if none \
-         has the state, remove this node's data directory and let it join under a new node id. The corrupt store \
-         is kept in {}",
+         must come from another member: {problem}. Start this node again when another member can be reached. If the \
+         cluster works without it, you can instead let it join under a new node id with an empty data directory. If no \
+         member has the state, restore a backup into another directory, and keep the corrupt store in {}: it may be the \
+         only copy of newer data",
         path.display()
     )]
     Rebuild {

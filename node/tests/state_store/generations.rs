@@ -29,7 +29,8 @@ fn a_generation_replaces_the_one_before_at_once() {
         drop((dir, new));
 
         std::fs::create_dir(directory.path().join("9")).expect("creates");
-        let (_dir, store) = open(directory.path(), engine).expect("opens again");
+        let (dir, store) = open(directory.path(), engine).expect("opens again");
+        dir.remove_other_generations().expect("removes");
         assert_eq!(store.get(b"row").expect("reads"), Some("new".into()));
         assert!(!directory.path().join("9").exists(), "leftovers are removed");
     }
@@ -68,6 +69,7 @@ fn a_prepared_generation_becomes_current_only_by_the_rename() {
 
         let (dir, store) = open(directory.path(), engine).expect("opens again");
         assert_eq!(store.get(b"row").expect("reads"), Some("old".into()));
+        dir.remove_other_generations().expect("removes");
         assert!(!directory.path().join("2").exists(), "what was not made current is removed");
         // The prepared pointer of one generation is not used for another one.
         let (first, second) = (dir.create_next().expect("creates"), dir.create_next().expect("creates"));

@@ -60,16 +60,16 @@ fn a_broken_state_is_kept_aside_and_an_empty_one_takes_its_place() {
 }
 
 #[test]
-fn at_most_one_broken_state_is_kept() {
+fn a_broken_state_that_was_replaced_is_kept_only_until_the_next_one() {
     let directory = temporary();
     drop(open(directory.path(), Engine::Memory).expect("opens"));
     for round in 1..5_u64 {
-        drop(set_aside(directory.path(), Engine::Memory, "again", round));
+        set_aside(directory.path(), Engine::Memory, "again", round).0.rebuilt(round).expect("takes note");
         let names = std::fs::read_dir(directory.path()).expect("lists");
         let names: Vec<_> = names.map(|entry| entry.expect("lists").file_name().into_string().expect("text")).collect();
         let broken: Vec<_> = names.iter().filter(|name| name.starts_with("broken-")).collect();
         assert_eq!(broken, [&format!("broken-{round}")]);
-        assert_eq!(names.len(), 4, "CURRENT, REBUILD, the broken and the new one: {names:?}");
+        assert_eq!(names.len(), 3, "CURRENT, the broken and the new one: {names:?}");
     }
 }
 

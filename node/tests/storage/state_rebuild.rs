@@ -140,3 +140,48 @@ fn without_the_whole_log_a_node_does_not_take_part_until_it_has_a_state() {
         }
     }
 }
+
+#[test]
+fn no_missing_or_outdated_file_lets_a_start_delete_the_only_state() {
+    for mistake in
+        ["no CURRENT and no BATCHES", "no CURRENT and two generations", "CURRENT names nothing", "an old CURRENT"]
+    {
+        let mut cluster = node(Engine::Memory, 10);
+        cluster.eventually("a purge", || (0 < cluster.status(1).first_log_index).then_some(()));
+        cluster.stop(1);
+        let state = state(&cluster);
+        let rows = std::fs::read(state.join("1/memory/rows")).expect("reads");
+        let remove = |name: &str| std::fs::remove_file(state.join(name)).expect("removes");
+        let rename = |from: &str, to: &str| std::fs::rename(state.join(from), state.join(to)).expect("renames");
+        drop(StateDir::open(&World::real(), &state.join("empty"), Engine::Memory).expect("creates"));
+        match mistake {
+            "no CURRENT and no BATCHES" => ["CURRENT", "1/BATCHES"].into_iter().for_each(remove),
+            "no CURRENT and two generations" => {
+                remove("CURRENT");
+                rename("empty/1", "2");
+            }
+            "CURRENT names nothing" => rename("1", "2"),
+            _ => {
+                rename("1", "2");
+                rename("empty/1", "1");
+            }
+        }
+        // The operator then deletes more files to get the node to start.
+        for removed in [&[][..], &[], &["REBUILD"], &["REBUILD", "CURRENT"]] {
+            removed.iter().copied().for_each(remove);
+            let error = cluster.boot(1).expect_err("it must not start");
+            assert!(matches!(error, StartError::Replica(replica::StartError::Rebuild { .. })), "{mistake}: {error}");
+            let has_rows = |name| std::fs::read(state.join(name).join("memory/rows")).is_ok_and(|found| found == rows);
+            assert!(has_rows("broken-1") || has_rows("broken-2"), "{mistake}, then without {removed:?}");
+        }
+    }
+}
+
+#[test]
+fn a_start_with_a_complete_state_removes_the_other_generations() {
+    let mut cluster = node(Engine::Memory, 10);
+    cluster.stop(1);
+    std::fs::create_dir_all(state(&cluster).join("2/memory")).expect("creates");
+    cluster.boot(1).expect("it starts");
+    assert!(!state(&cluster).join("2").exists());
+}

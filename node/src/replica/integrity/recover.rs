@@ -66,7 +66,10 @@ async fn recover_state(
 ) -> Result<Recovered, StartError> {
     let path = data_dir.state_path();
     let reason = match open(world, &path, config, log) {
-        Ok(recovered) if recovered.state_dir.must_rebuild().is_none() => return Ok(recovered),
+        Ok(recovered) if recovered.state_dir.must_rebuild().is_none() => {
+            recovered.state_dir.remove_other_generations()?;
+            return Ok(recovered);
+        }
         Ok(incomplete) => return rebuild(world, config, data_dir, log, incomplete.state_dir, incomplete.store).await,
         Err(StartError::Store(StoreError::Corrupt { what })) => what,
         Err(error) => return Err(error),

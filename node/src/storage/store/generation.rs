@@ -6,12 +6,14 @@
 //! state/<generation>/<engine>/    the store's files
 //! state/<generation>/BATCHES      "<number of the last batch> <crc32c>\n"
 //! state/broken-<generation>/      a corrupt store, kept for the operator
+//! state/broken-<n>/REPLACED       empty; present since the node has had a complete state again
 //! state/PACKED                    empty; present since all members can read a store with packs
 //! state/REBUILD                   why the current store is incomplete or corrupt (`rebuild.rs`)
 //! ```
 //! Each checksum has eight hexadecimal digits and covers the line before it, without the space.
 //!
-//! After a crash either the old or the new generation is current; the next start removes the other one.
+//! After a crash either the old or the new generation is current; the next start removes the other one, after it has found
+//! the current one complete.
 //!
 //! Each batch stores its number in the store and then in `BATCHES`. If a store opens with a smaller number, it has lost
 //! batches, and the log may not have them any more. This happens: if a file of sled was damaged or truncated anywhere,
@@ -32,7 +34,7 @@ use super::rows::{RawStore, RowStore};
 use super::sled::SledStore;
 use super::state_store::{Batch, Migration, Rows, StateStore, Verified};
 use crate::config::Engine;
-use crate::world::{OpenMode, World};
+use crate::world::{OpenMode, World, is_disk_full};
 
 const CURRENT: &str = "CURRENT";
 /// The next pointer, until it is renamed to [`CURRENT`].
@@ -40,6 +42,7 @@ const CURRENT_NEW: &str = "CURRENT.new";
 const BATCHES: &str = "BATCHES";
 const PACKED: &str = "PACKED";
 const BROKEN: &str = "broken-";
+const REPLACED: &str = "REPLACED";
 
 /// The directory of the state, with one current generation.
 pub struct StateDir {
@@ -85,17 +88,11 @@ impl StateDir {
         let is_new = !fs.exists(&pointer)?;
         let number = if is_new { 1 } else { read_pointer(&fs.read_durably(&pointer)?, engine)? };
         if is_new {
-            check_nothing_is_lost(world, path)?;
+            remove_empty_generations(world, path)?;
         }
         let directory = path.join(number.to_string());
         if !is_new && !fs.exists(&directory)? {
             return Err(StoreError::corrupt(format!("the directory {} is missing", directory.display())));
-        }
-        // New generations that were not completed, and old ones that were not removed completely.
-        for other in generations(world, path)? {
-            if other != number || is_new {
-                fs.remove_dir_all(&path.join(other.to_string()))?;
-            }
         }
         let current = match is_new {
             false => Generation::open(world, directory, number, engine)?,
@@ -107,6 +104,17 @@ impl StateDir {
         }
         let current = Arc::new(current);
         Ok(Self::new(world, path, engine, current, rebuild))
+    }
+
+    /// Removes the generations that a crash has left: new ones that were not completed, and old ones that were replaced. The caller
+    /// must have checked that the current one is complete, because an outdated `CURRENT` does not name the newest state. No other
+    /// generation may be in use. Blocks on files.
+    pub fn remove_other_generations(&self) -> Result<(), StoreError> {
+        let current = self.state().current.number;
+        for other in generations(&self.world, &self.path)?.into_iter().filter(|number| *number != current) {
+            self.world.fs.remove_dir_all(&self.path.join(other.to_string()))?;
+        }
+        Ok(())
     }
 
     /// The generation and the engine of the state in the directory `path`, without opening it. `None` if there is no state.
@@ -145,10 +153,10 @@ impl StateDir {
         }
     }
 
-    /// Replaces a corrupt state by an empty one. Keeps the corrupt one as `broken-<n>` for the operator, and removes an
-    /// older `broken-<n>`. [`StateDir::must_rebuild`] returns the reason, also after restarts, until
-    /// [`StateDir::rebuilt`] is called with `least_index` or more. No store may be open in `path`. Blocks on files.
-    /// After a crash at any step the state is still marked, or still does not open.
+    /// Replaces a corrupt state by an empty one. Keeps each generation as `broken-<n>` for the operator, and removes the
+    /// older `broken-<n>` that a complete state has replaced. [`StateDir::must_rebuild`] returns the reason, also after
+    /// restarts, until [`StateDir::rebuilt`] is called with `least_index` or more. No store may be open in `path`.
+    /// Blocks on files. After a crash at any step the state is still marked, or still does not open.
     pub fn set_aside(
         world: &World,
         path: &Path,
@@ -161,22 +169,21 @@ impl StateDir {
         let rebuild = Rebuild { reason: reason.to_owned(), least_index };
         Mark::Rebuilding(rebuild.clone()).write(world, path)?;
 
-        // The pointer itself may be damaged.
-        let pointer = path.join(CURRENT);
-        let content = if fs.exists(&pointer)? { fs.read(&pointer)? } else { Vec::new() };
         let mut found = generations(world, path)?;
-        let broken = match parse_pointer(&content) {
-            // If the directory is missing, an earlier call crashed between the steps below.
-            Some((number, _)) => found.contains(&number).then_some(number),
-            None => found.last().copied(),
-        };
-        if let Some(broken) = broken {
-            for name in fs.list(path)? {
-                if name.starts_with(BROKEN) {
-                    fs.remove_dir_all(&path.join(name))?;
-                }
+        for broken in broken_stores(world, path)? {
+            // Without the file, it may be the only copy of the data.
+            if !found.is_empty() && fs.exists(&broken.join(REPLACED))? {
+                fs.remove_dir_all(&broken)?;
             }
-            fs.rename(&path.join(broken.to_string()), &path.join(format!("{BROKEN}{broken}")))?;
+        }
+        // The pointer may be missing, damaged or outdated, so any generation may be the one with the data.
+        for generation in &found {
+            let broken = |number: u64| path.join(format!("{BROKEN}{number}"));
+            let mut unused = *generation;
+            while fs.exists(&broken(unused))? {
+                unused += 1;
+            }
+            fs.rename(&path.join(generation.to_string()), &broken(unused))?;
             fs.sync_dir(path)?;
         }
         let number = found.pop().unwrap_or(0) + 1;
@@ -208,6 +215,7 @@ impl StateDir {
     pub fn rebuilt(&self, applied_index: u64) -> Result<(), StoreError> {
         let mut state = self.state();
         if state.rebuild.as_ref().is_some_and(|rebuild| rebuild.least_index <= applied_index) {
+            mark_replaced(&self.world, &self.path)?;
             Mark::remove(&self.world, &self.path)?;
             state.rebuild = None;
         }
@@ -473,13 +481,49 @@ fn generations(world: &World, path: &Path) -> Result<Vec<u64>, StoreError> {
     Ok(numbers)
 }
 
-/// Fails if there is no pointer, but a generation with commits: nothing is committed before the pointer exists.
-fn check_nothing_is_lost(world: &World, path: &Path) -> Result<(), StoreError> {
-    for number in generations(world, path)? {
-        let stamp = path.join(number.to_string()).join(BATCHES);
-        if world.fs.exists(&stamp)? && read_batches(&world.fs.read(&stamp)?)? != 0 {
+/// The directories `broken-<n>`. An operator's copy, such as `broken-1.tar`, is not among them.
+fn broken_stores(world: &World, path: &Path) -> Result<Vec<PathBuf>, StoreError> {
+    let is_broken = |name: &String| name.strip_prefix(BROKEN).is_some_and(|number| number.parse::<u64>().is_ok());
+    Ok(world.fs.list(path)?.into_iter().filter(is_broken).map(|name| path.join(name)).collect())
+}
+
+/// Records in each corrupt store that the node no longer depends on it.
+fn mark_replaced(world: &World, path: &Path) -> Result<(), StoreError> {
+    for broken in broken_stores(world, path)? {
+        match world.fs.write_atomically(&broken.join(REPLACED), &[]) {
+            // The store is then only kept for longer.
+            Err(error) if is_disk_full(&error) => {}
+            written => written?,
+        }
+    }
+    Ok(())
+}
+
+/// Removes what a crash has left before the first pointer was written. Fails and removes nothing if a generation may have commits:
+/// nothing is committed before the pointer exists.
+fn remove_empty_generations(world: &World, path: &Path) -> Result<(), StoreError> {
+    let fs = &*world.fs;
+    let directories: Vec<_> = generations(world, path)?.iter().map(|number| path.join(number.to_string())).collect();
+    for directory in &directories {
+        let names = fs.list(directory)?;
+        let is_empty = match names.iter().any(|name| name == BATCHES) {
+            true => read_batches(&fs.read(&directory.join(BATCHES))?)? == 0,
+            // That file is written before those of the engine.
+            false => names.iter().all(|name| name.strip_suffix(".new") == Some(BATCHES)),
+        };
+        if !is_empty {
             return Err(StoreError::corrupt("the file CURRENT of the state is missing"));
         }
+    }
+    for directory in &directories {
+        // `BATCHES` goes last, so that the next start can repeat the check after a crash.
+        for engine in ENGINES.map(|engine| directory.join(engine.name())) {
+            if fs.exists(&engine)? {
+                fs.remove_dir_all(&engine)?;
+            }
+        }
+        fs.sync_dir(directory)?;
+        fs.remove_dir_all(directory)?;
     }
     Ok(())
 }
