@@ -199,9 +199,10 @@ impl DataDir {
         let names = fs.list(path).map_err(&io)?;
         let is_new = is_new(&names, path)?;
         let lock = lock(fs, path)?;
-        if is_new && names.iter().any(|name| name == RESTORING) {
+        // Also after a complete restore, because the next one takes this directory as proof that no node has used the files.
+        if names.iter().any(|name| name == RESTORING) {
             let left = path.join(RESTORING);
-            fs.remove_dir_all(&left).map_err(io_error(&left))?;
+            fs.remove_dir_all(&left).and_then(|()| fs.sync_dir(path)).map_err(io_error(&left))?;
         }
 
         let identity = if is_new {
@@ -310,6 +311,10 @@ impl Restoring {
         name.push(RESTORING);
         let beside = target.with_file_name(name);
         let within = target.join(RESTORING);
+        if fs.exists(&beside.join(LOCK)).map_err(io_error(&beside))? {
+            // Fails if another restore still fills that directory.
+            drop(lock(fs, &beside)?);
+        }
         let is_there = fs.exists(target).map_err(io_error(target))?;
         let lock = if is_there { Some(lock(fs, target)?) } else { None };
         // Checked under the lock, so that nothing of a running node is removed below.
@@ -348,6 +353,8 @@ impl Restoring {
             }
         }
         sync(target)?;
+        // A start removes the draft with all its content, so the moved files must not return there after a power failure.
+        sync(draft)?;
         let identity = target.join(IDENTITY);
         fs.rename(&draft.join(IDENTITY), &identity).map_err(io_error(&identity))?;
         sync(target)?;

@@ -1,6 +1,6 @@
 //! Snapshot files and the data directory.
 
-use millstream_node::storage::{DataDir, DataDirError, Identity, SnapshotFile, SnapshotWriter};
+use millstream_node::storage::{DataDir, DataDirError, Identity, Restoring, SnapshotFile, SnapshotWriter};
 use millstream_node::world::World;
 
 use crate::support::{pattern, temporary};
@@ -96,4 +96,28 @@ fn every_changed_byte_of_an_identity_is_noticed() {
             Err(error) => assert!(matches!(error, DataDirError::Damaged { .. }), "{error}"),
         }
     }
+}
+
+#[test]
+fn a_restore_keeps_a_node_that_has_lost_its_identity() {
+    let (world, target) = (World::real(), temporary());
+    drop(DataDir::open(&world, target.path(), 1).expect("creates"));
+    // The earlier restore crashed just before it removed its empty draft.
+    for name in [".restoring", "wal", "state"] {
+        std::fs::create_dir(target.path().join(name)).expect("creates");
+    }
+    drop(DataDir::open(&world, target.path(), 1).expect("opens"));
+    std::fs::remove_file(target.path().join("identity")).expect("removes");
+    assert!(Restoring::begin(&world, target.path()).expect("reads").is_none());
+    assert!(target.path().join("wal").exists() && target.path().join("state").exists());
+}
+
+#[test]
+fn a_restore_keeps_the_draft_of_one_that_still_runs() {
+    let (world, parent) = (World::real(), temporary());
+    let target = parent.path().join("data");
+    let first = Restoring::begin(&world, &target).expect("begins").expect("is possible");
+    let _draft = DataDir::open(&world, first.path(), 1).expect("creates");
+    assert!(matches!(Restoring::begin(&world, &target), Err(DataDirError::InUse { .. })));
+    assert!(first.path().join("identity").exists());
 }
