@@ -125,6 +125,34 @@ fn the_sentinel_port_has_no_data_and_only_its_own_events() {
 }
 
 #[test]
+fn each_sentinel_port_announces_a_replica_that_fails_and_returns() {
+    let (mut cluster, [leader, first, second]) = start(|config| {
+        with_sentinel_port(config);
+        config.resp.mode = RespMode::OnePrimary;
+    });
+    let mut subscribers = [leader, first].map(|id| sentinel(&cluster, id));
+    for subscriber in &mut subscribers {
+        run(subscriber.ask("PSUBSCRIBE *"));
+    }
+    let mut wait_for = |channel: &str| {
+        let event = format!(
+            r#""{channel}" "slave outside{second}:1637{second} outside{second} 1637{second} @ mymaster outside"#
+        );
+        for subscriber in &mut subscribers {
+            run(async {
+                while !subscriber.reply().await.contains(&event) {
+                    tokio::task::yield_now().await;
+                }
+            });
+        }
+    };
+    cluster.kill(second);
+    wait_for("+sdown");
+    cluster.boot(second).expect("it starts");
+    wait_for("-sdown");
+}
+
+#[test]
 fn the_sentinel_port_needs_a_login_unless_it_is_open() {
     for is_open in [false, true] {
         let cluster = Cluster::start(1, |config| {

@@ -16,6 +16,9 @@ use crate::replica::{Freshness, MemberStatus, Status};
 use crate::service::Service;
 use crate::watch::Channels;
 
+/// Time between two comparisons of the replicas. Redis's Sentinel also checks them once a second.
+const REPLICA_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Where Redis clients reach a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Address {
@@ -47,7 +50,7 @@ pub(crate) struct Node {
 }
 
 /// A Raft group that has a leader.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Shard {
     pub(crate) slots: RangeInclusive<u16>,
     /// The term of the leader.
@@ -62,6 +65,28 @@ impl Shard {
     /// The primary, and then the replicas.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = &Node> {
         std::iter::once(&self.primary).chain(&self.replicas)
+    }
+
+    /// The events of Sentinel for the replicas that have changed since `before`: the channel and the replica.
+    fn replica_events<'s>(&'s self, before: &'s Self) -> Vec<(&'static str, &'s Node)> {
+        let find = |shard: &'s Self, node: &Node| shard.nodes().find(|other| other.address == node.address);
+        let changed = self.replicas.iter().filter_map(|replica| {
+            match (find(before, replica).map(|known| known.is_connected), replica.is_connected) {
+                (None, true) => Some(("+slave", replica)),
+                (Some(false), true) => Some(("-sdown", replica)),
+                (None | Some(true), false) => Some(("+sdown", replica)),
+                _ => None,
+            }
+        });
+        // Sentinel has no event for a removal, but clients must stop reading from that node.
+        let removed = before.nodes().filter(|known| known.is_connected && find(self, known).is_none());
+        changed.chain(removed.map(|node| ("+sdown", node))).collect()
+    }
+
+    /// A replica as the events of Sentinel name it.
+    fn describe_replica(&self, replica: &Node, master_name: &str) -> String {
+        let (Address { host, port }, primary) = (&replica.address, &self.primary.address);
+        format!("slave {host}:{port} {host} {port} @ {master_name} {} {}", primary.host, primary.port)
     }
 }
 
@@ -173,6 +198,30 @@ impl Discovery {
 
     /// Publishes the events of Sentinel to the subscribers of this node. It never returns.
     pub(crate) async fn announce_changes(&self, master_name: &str) {
+        futures::future::join(self.announce_primaries(master_name), self.announce_replicas(master_name)).await;
+    }
+
+    /// These events go only to the Sentinel port. At the Redis port, they would also reach an application's `PSUBSCRIBE *`.
+    async fn announce_replicas(&self, master_name: &str) {
+        if self.service.replica.config().resp.sentinel_listen.is_none() {
+            return;
+        }
+        let mut known: Option<Shard> = None;
+        loop {
+            // Only a leader knows which replicas answer, so nothing changes while there is none.
+            if let Some(shard) = self.current().shards.into_iter().next() {
+                // A client may have subscribed before the first comparison, so all replicas are new then.
+                let before = known.unwrap_or_else(|| Shard { replicas: Vec::new(), ..shard.clone() });
+                for (channel, replica) in shard.replica_events(&before) {
+                    self.events.announce(self.message(channel, &shard.describe_replica(replica, master_name)));
+                }
+                known = Some(shard);
+            }
+            tokio::time::sleep(REPLICA_CHECK_INTERVAL).await;
+        }
+    }
+
+    async fn announce_primaries(&self, master_name: &str) {
         let replica = &self.service.replica;
         let mut known_id = None;
         let mut is_down = false;
@@ -183,11 +232,11 @@ impl Discovery {
             // The address is looked up now, because the first leader registers it after its election.
             let known = known_id.map(|id| self.address_of(id));
             match (Topology::new(&status, &self.own_address).own_shard(), known) {
-                (Some(Shard { primary: Node { address: new, .. }, replicas, .. }), Some(old)) if old != *new => {
+                (Some(shard @ Shard { primary: Node { address: new, .. }, .. }), Some(old)) if old != *new => {
                     self.publish(SWITCH_MASTER, format!("{} {} {}", master(&old), new.host, new.port));
                     // node-redis reacts only to these events and to the next two.
-                    for Node { address: Address { host, port }, .. } in replicas {
-                        self.publish("+slave", format!("slave {host}:{port} {host} {port} @ {}", master(new)));
+                    for replica in &shard.replicas {
+                        self.publish("+slave", shard.describe_replica(replica, master_name));
                     }
                 }
                 (Some(_), Some(old)) if is_down => self.publish("-sdown", format!("master {}", master(&old))),
@@ -214,12 +263,15 @@ impl Discovery {
         self.service.replica.with_state(registered).unwrap_or_else(|| self.own_address.clone())
     }
 
-    fn publish(&self, channel: &str, payload: String) {
+    fn message(&self, channel: &str, payload: &str) -> Message {
         // Later than every subscription so far.
         let index = self.service.replica.with_state(State::applied_index) + 1;
-        let channel = channel.into();
-        let payload = payload.as_str().into();
-        let message = Message { index, channel, is_sharded: false, payload };
+        Message { index, channel: channel.into(), is_sharded: false, payload: payload.into() }
+    }
+
+    /// Publishes an event at both ports.
+    fn publish(&self, channel: &str, payload: String) {
+        let message = self.message(channel, &payload);
         self.events.announce(message.clone());
         self.service.replica.watch().channels().announce(message);
     }
@@ -228,6 +280,30 @@ impl Discovery {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_replicas_that_change_have_events() {
+        let node = |(port, is_connected): (u16, bool)| Node {
+            id: String::new(),
+            address: Address { host: "host".to_owned(), port },
+            sentinel_address: None,
+            is_myself: false,
+            is_connected,
+            offset: None,
+        };
+        let shard = |primary, replicas: [_; 4]| Shard {
+            slots: 0..=0,
+            epoch: 1,
+            primary: node((primary, true)),
+            replicas: replicas.map(node).into(),
+        };
+        let before = shard(1, [(2, true), (3, false), (4, false), (5, true)]);
+        let after = shard(2, [(1, false), (3, true), (4, false), (6, true)]);
+        let events: Vec<_> =
+            after.replica_events(&before).iter().map(|(channel, node)| (*channel, node.address.port)).collect();
+        assert_eq!(events, [("+sdown", 1), ("-sdown", 3), ("+slave", 6), ("+sdown", 5)]);
+        assert!(after.replica_events(&after).is_empty());
+    }
 
     #[test]
     fn an_ipv6_address_loses_its_brackets() {
