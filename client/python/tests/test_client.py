@@ -29,6 +29,16 @@ class Package(Case):
     def test_the_reasons_are_those_of_errors_proto(self):
         self.assertEqual({f"ERROR_REASON_{r.name}": r.value for r in m.Reason}, dict(errors_pb2.ErrorReason.items()))
 
+    def test_a_password_file_has_one_line(self) -> None:
+        with (
+            tempfile.NamedTemporaryFile() as file,
+            mock.patch.dict("os.environ", MILLSTREAM_USER="ada", MILLSTREAM_PASSWORD_FILE=file.name),
+        ):
+            Path(file.name).write_text("new\n")
+            self.assertEqual(m.Options.from_env().password, "new")
+            Path(file.name).write_text("#old\nnew\n")
+            self.assertRaisesRegex(m.InvalidArgumentError, "more than one line", m.Options.from_env)
+
     def test_both_interfaces_have_the_same_methods(self):
         for blocking, other in [(m.Client, m.AsyncClient), (m.Consumer, m.AsyncConsumer), (m.Producer, m.AsyncProducer)]:
             self.assertEqual(*[{name for name in dir(kind) if name[0] != "_"} for kind in (blocking, other)])

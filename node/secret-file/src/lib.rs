@@ -20,6 +20,8 @@ pub enum Error {
     Empty,
     #[error("the password has trailing spaces or tabs: remove them from the file")]
     TrailingSpace,
+    #[error("the file has more than one line: remove comments, empty lines and further users or passwords")]
+    SeveralLines,
 }
 
 /// The content without a byte-order mark. It may be text or random bytes.
@@ -41,7 +43,7 @@ pub fn bytes(content: &[u8]) -> Result<&[u8], Error> {
 ///
 /// # Errors
 ///
-/// If the content is not UTF-8, is empty, or ends with other white space than line ends.
+/// If the content is not UTF-8, is empty, has several lines, or ends with other white space than line ends.
 pub fn password(content: &[u8]) -> Result<&str, Error> {
     if UTF16_MARKS.iter().any(|mark| content.starts_with(mark)) {
         return Err(Error::Utf16);
@@ -50,6 +52,7 @@ pub fn password(content: &[u8]) -> Result<&str, Error> {
     match text.trim_end_matches(['\r', '\n']) {
         "" => Err(Error::Empty),
         password if password.ends_with(char::is_whitespace) => Err(Error::TrailingSpace),
+        password if password.contains(['\r', '\n']) => Err(Error::SeveralLines),
         password => Ok(password),
     }
 }
@@ -68,6 +71,13 @@ mod tests {
         }
         assert_eq!([password(b""), password("\u{feff}\n".as_bytes())], [Err(Error::Empty); 2]);
         assert_eq!(password(b"p\xf6"), Err(Error::NotUtf8));
+    }
+
+    #[test]
+    fn a_second_line_is_refused() {
+        for text in ["admin:pw\nshop:pw\n", "#admin:old\r\nadmin:pw\r\n", "\npw", "old\rnew"] {
+            assert_eq!(password(text.as_bytes()), Err(Error::SeveralLines), "{text:?}");
+        }
     }
 
     #[test]

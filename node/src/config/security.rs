@@ -74,9 +74,13 @@ pub struct Administrator {
 impl std::str::FromStr for Administrator {
     type Err = String;
 
-    /// Parses `name:password`. A line end after it is ignored.
+    /// Parses `name:password`. A line end after it is ignored, and a second line is an error.
     fn from_str(text: &str) -> Result<Self, String> {
-        match text.trim_end_matches(['\r', '\n']).split_once(':') {
+        let line = text.trim_end_matches(['\r', '\n']);
+        if line.contains(['\r', '\n']) {
+            return Err("expected NAME:PASSWORD in one line".to_owned());
+        }
+        match line.split_once(':') {
             Some((name, password)) if !name.is_empty() && !password.is_empty() => {
                 Ok(Self { name: name.to_owned(), password: Secret::new(password) })
             }
@@ -102,5 +106,17 @@ impl Secret {
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("(hidden)")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_administrator_is_one_line() {
+        let password = |text: &str| text.parse::<Administrator>().ok().map(|administrator| administrator.password);
+        assert_eq!(password("admin:a:b\r\n"), Some(Secret::new("a:b")));
+        assert_eq!(["admin:a\nshop:b", "#admin:a\nadmin:b"].map(password), [None, None]);
     }
 }

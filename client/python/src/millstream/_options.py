@@ -56,6 +56,8 @@ class Options:
         user, password = variable("USER"), variable("PASSWORD")
         if user and (path := variable("PASSWORD_FILE")):
             password = read_file("MILLSTREAM_PASSWORD_FILE", path).decode(errors="surrogateescape").rstrip("\r\n")
+            if "\n" in password or "\r" in password:
+                raise invalid("MILLSTREAM_PASSWORD_FILE", "the file has more than one line")
         tls = Tls(ca=variable("TLS_CA"), cert=variable("TLS_CERT"), key=variable("TLS_KEY"))
         return Options(
             endpoints=variable("ENDPOINTS") or Options.endpoints,
