@@ -19,8 +19,9 @@ use tokio::sync::mpsc;
 
 use crate::error::CliError;
 use crate::lines::{Line, Lines};
-use crate::output::{Output, say};
+use crate::output::{Output, say, warn};
 use crate::record::Record;
+use crate::remembered::RememberedKeys;
 use crate::verb::mismatch;
 
 /// Bytes of lines that the reading thread passes on together.
@@ -53,6 +54,8 @@ pub(crate) struct Import {
     pub(crate) keep_ids: bool,
     /// Number of concurrent batches.
     pub(crate) in_flight: usize,
+    /// The stream, if the appends have idempotency keys.
+    pub(crate) idempotent_stream: Option<String>,
     /// Receives the refused lines.
     pub(crate) rejected: Option<PathBuf>,
 }
@@ -61,9 +64,12 @@ impl Import {
     /// Appends the entry of each line. Refused lines are reported and skipped. Any other error ends the import, since
     /// later lines could otherwise be appended out of order.
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let Self { file, template, template_bytes, scans, keep_ids, in_flight, rejected } = self;
+        let Self { file, template, template_bytes, scans, keep_ids, in_flight, idempotent_stream, rejected } = self;
         let (input, bytes) = open(&file)?;
         let mut tally = Tally::new(progress_bar(bytes), Refused::new(rejected)?);
+        if let Some(stream) = idempotent_stream {
+            tally.remembered = Some(RememberedKeys::of(client, &stream).await);
+        }
         let mut batches = Batches {
             items: read_ahead(input, template, keep_ids),
             ahead: VecDeque::new(),
@@ -193,6 +199,8 @@ struct Tally {
     duplicates: u64,
     last_id: Option<EntryId>,
     refused: Refused,
+    /// `None` without idempotency keys.
+    remembered: Option<RememberedKeys>,
     /// The first error that ends the import.
     failure: Option<CliError>,
     progress: ProgressBar,
@@ -200,7 +208,7 @@ struct Tally {
 
 impl Tally {
     fn new(progress: ProgressBar, refused: Refused) -> Self {
-        Self { appended: 0, duplicates: 0, last_id: None, refused, failure: None, progress }
+        Self { appended: 0, duplicates: 0, last_id: None, refused, remembered: None, failure: None, progress }
     }
 
     fn add(&mut self, items: &[Item], outcomes: Vec<Result<Appended, Error>>) {
@@ -227,6 +235,9 @@ impl Tally {
                     break;
                 }
             }
+        }
+        if let Some(warning) = self.remembered.as_ref().and_then(|keys| keys.warning(self.appended, self.duplicates)) {
+            self.progress.suspend(|| warn(warning));
         }
         self.progress.inc(items.iter().map(Item::bytes).sum::<usize>() as u64);
         self.progress.set_message(format!("{} appended", self.appended));

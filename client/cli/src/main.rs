@@ -21,6 +21,7 @@ mod period;
 mod port;
 mod reach;
 mod record;
+mod remembered;
 mod table;
 mod verb;
 mod verbs;

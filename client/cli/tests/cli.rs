@@ -145,6 +145,19 @@ async fn a_file_of_lines_is_appended_in_order_and_refusals_are_numbered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_import_with_more_lines_than_idempotency_keys_warns_once() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    for (count, warnings) in [(100, 0), (101, 1), (5_001, 1)] {
+        cluster.script("tcp", "get_stream", [Step::Refuse(ErrorReason::StreamNotFound, &[])]);
+        let lines: String = (0..count).map(|n| format!("{{\"n\":{n}}}\n")).collect();
+        let (code, _, stderr) =
+            millstream_with(&node, &["append", "orders", "--jsonl", "-", "--producer", "shop"], &lines);
+        assert_eq!((code, stderr.matches("stores all lines again").count()), (0, warnings), "{count}: {stderr}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn lines_are_sent_in_batches() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;

@@ -28,7 +28,7 @@ pub(crate) struct Append {
     no_create: bool,
     /// Append only if this producer has not appended the same entry before (IDMP, IDMPAUTO). A stream remembers the
     /// last 100 appends of each producer for 100 seconds, unless configured otherwise. Without --key, entries are the
-    /// same if they have equal fields in any order
+    /// same if they have equal fields in any order. A repeated --jsonl with more lines than that stores all of them again
     #[arg(long, conflicts_with = "id")]
     producer: Option<String>,
     /// With --producer: the producer's key for this append
@@ -117,6 +117,7 @@ impl Append {
             scans: self.trim.references == Some(References::Acked),
             keep_ids: self.keep_ids,
             in_flight: self.in_flight.into(),
+            idempotent_stream: self.producer.is_some().then(|| self.stream.clone()),
             rejected: self.rejected.clone(),
         };
         import.run(client, out).await
