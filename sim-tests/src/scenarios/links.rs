@@ -29,6 +29,10 @@ fn term(cluster: &Cluster) -> u64 {
     cluster.statuses().into_iter().filter_map(|(_, status)| Some(status?.term)).max().unwrap_or_default()
 }
 
+fn applied(cluster: &Cluster) -> Vec<u64> {
+    cluster.statuses().into_iter().filter_map(|(_, status)| Some(status?.applied_index)).collect()
+}
+
 /// The followers cannot call the leader, while its own calls work. It hands over, and its successor stays.
 fn leader_accepts_no_calls(cluster: &mut Cluster) -> Result<(), Failure> {
     let leader = boot(cluster)?;
@@ -42,6 +46,9 @@ fn leader_accepts_no_calls(cluster: &mut Cluster) -> Result<(), Failure> {
     work_goes_on(cluster)?;
     require("no further election", before == term(cluster), cluster)?;
     cluster.rpc().clear();
+    // A snapshot whose request was dropped is sent again only after its timeout.
+    let newest = applied(cluster).into_iter().max();
+    cluster.run_until("the old leader catches up", secs(30), |cluster| newest <= applied(cluster).into_iter().min())?;
     repair_and_verify(cluster)
 }
 
