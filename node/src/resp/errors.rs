@@ -49,7 +49,9 @@ pub(crate) fn outcome_of(reply: &Resp) -> metrics::Outcome {
 /// The error for a command that failed. The code shows whether it may have been executed: only after UNKNOWN.
 pub(crate) fn failed(error: &Error) -> Resp {
     Resp::Error(match error {
-        Error::Refused(refusal @ (Refusal::WrongType { .. } | Refusal::OutOfMemory | Refusal::Held)) => {
+        Error::Refused(
+            refusal @ (Refusal::WrongType { .. } | Refusal::OutOfMemory | Refusal::Held | Refusal::ReplyNotKept),
+        ) => {
             return encode::refused(refusal);
         }
         Error::Refused(refusal) => format!("ERR {refusal}"),

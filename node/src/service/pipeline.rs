@@ -1,10 +1,10 @@
 //! Executes independent commands of Redis clients as one log entry, in a form that all members can apply.
 
-use millstream_streams::{Batch, BatchMode, Batched, Command, Pipeline, Pipelined, Query, References, Reply};
+use millstream_streams::{Batch, BatchMode, Batched, Command, Pipeline, Pipelined, Query, References, Refusal, Reply};
 
 use super::{Error, Result, Service};
 use crate::access::Caller;
-use crate::replica::Committed;
+use crate::replica::{Committed, Unavailable};
 
 impl Service {
     /// Executes the first commands, at least one, in one log entry; each has the outcome that it would have had alone. The
@@ -45,9 +45,11 @@ impl Service {
 
     /// Executes a pipeline or a batch, and returns the outcome of each of its commands with their entries.
     async fn execute_split(&self, caller: &Caller, all: Command) -> Result<Vec<Committed>> {
-        let Committed { log_index, term, outcome, entries } = self.execute_permitted(None, caller, &all).await?;
+        let executed = self.execute_permitted(None, caller, &all).await;
+        let Committed { log_index, term, outcome, entries } = executed.map_err(unknown_if_applied)?;
+        let reply = outcome.map_err(|refusal| unknown_if_applied(Error::Refused(refusal)))?;
         let ((Command::Pipeline(Pipeline { requests: commands }), Reply::Pipelined(Pipelined { results }))
-        | (Command::Batch(Batch { operations: commands, .. }), Reply::Batched(Batched { results }))) = (all, outcome?)
+        | (Command::Batch(Batch { operations: commands, .. }), Reply::Batched(Batched { results }))) = (all, reply)
         else {
             return Err(Error::Internal("the reply does not fit the command"));
         };
@@ -77,4 +79,27 @@ fn without_lengths(mut batch: Batch) -> Command {
         }
     }
     batch.into()
+}
+
+/// Callers repeat the commands of a refused entry one by one. If only its reply was lost, that would apply them twice. The entry may
+/// have ended early, so it is unknown which of them were applied.
+fn unknown_if_applied(error: Error) -> Error {
+    match error {
+        Error::Refused(Refusal::ReplyNotKept) => {
+            Error::Unavailable(Unavailable::CommitUnknown("the reply was lost, and was too large to keep".into()))
+        }
+        error => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_reply_is_no_refusal() {
+        let convert = |refusal| unknown_if_applied(Error::Refused(refusal));
+        assert!(matches!(convert(Refusal::ReplyNotKept), Error::Unavailable(Unavailable::CommitUnknown(_))));
+        assert!(matches!(convert(Refusal::Outdated), Error::Refused(Refusal::Outdated)));
+    }
 }

@@ -75,6 +75,18 @@ fn describe_limit(limit: Refusal) -> String {
     }
 }
 
+/// The reply to an EXEC whose outcome is a refusal.
+fn refused_transaction(refusal: Refusal) -> Resp {
+    match refusal {
+        Refusal::GuardFailed { .. } => Resp::NullArray,
+        Refusal::OutOfMemory => Resp::Error(discarded(encode::OUT_OF_MEMORY)),
+        Refusal::OperationRefused { refusal, .. } => Resp::Error(discarded(&describe_limit(*refusal))),
+        // It was applied, and EXECABORT would tell the client that it may repeat it.
+        Refusal::ReplyNotKept => encode::refused(&Refusal::ReplyNotKept),
+        refusal => Resp::Error(format!("EXECABORT Transaction discarded: {refusal}")),
+    }
+}
+
 impl Transaction {
     fn operations(&self) -> impl Iterator<Item = &Operation> {
         self.slots.iter().filter_map(|slot| match slot {
@@ -277,10 +289,7 @@ impl Connection {
                 let results = call::split_batch(transaction.commands(), batched.results, entries);
                 self.reply_to_slots(transaction, results).await
             }
-            (Err(Refusal::GuardFailed { .. }), _) => Resp::NullArray,
-            (Err(Refusal::OutOfMemory), _) => Resp::Error(discarded(encode::OUT_OF_MEMORY)),
-            (Err(Refusal::OperationRefused { refusal, .. }), _) => Resp::Error(discarded(&describe_limit(*refusal))),
-            (Err(refusal), _) => Resp::Error(format!("EXECABORT Transaction discarded: {refusal}")),
+            (Err(refusal), _) => refused_transaction(refusal),
             (Ok(_), _) => encode::mismatched(),
         }
     }
@@ -396,5 +405,17 @@ impl Connection {
         let db = self.db;
         self.client
             .with_info(|info| (info.queued, info.watching, info.version, info.db) = (queued, watching, version, db));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transaction_whose_reply_was_lost_is_not_reported_as_discarded() {
+        let expected = Resp::Error("UNKNOWN it was done, but its reply was lost, and was too large to keep".into());
+        assert_eq!(refused_transaction(Refusal::ReplyNotKept), expected);
+        assert_eq!(errors::failed(&service::Error::Refused(Refusal::ReplyNotKept)), expected);
     }
 }
