@@ -8,8 +8,9 @@ use parking_lot::Mutex;
 use crate::network::Probed;
 use crate::types::NodeId;
 
-/// A member is unreachable after this many failed probes in a row. Fewer also occur when it restarts or a partition ends.
-const FAILURES_MAX: u32 = 3;
+/// A member is unreachable after this many failed probes in a row. Fewer also occur when it restarts or a partition ends, and
+/// between its crash and the leader's report that it is silent.
+const FAILURES_MAX: u32 = 4;
 
 #[derive(Default)]
 pub(crate) struct Reach(Mutex<BTreeMap<NodeId, Member>>);
