@@ -47,6 +47,8 @@ pub(crate) enum Probed {
     Answered(Vec<HealthFacts>),
     /// There was no answer in time, but the connection works: the node has answered other calls on it meanwhile.
     Late,
+    /// No connection was established.
+    NotConnected,
     Failed,
 }
 
@@ -63,7 +65,7 @@ impl Peers {
     /// Asks node `to` for its facts about health, on the connection that forwarded commands take.
     pub(crate) async fn probe(&self, to: NodeId, address: &str, deadline: Duration) -> Probed {
         let target = Target { id: to, address: address.to_owned() };
-        let Ok(link) = self.link(&target, Lane::Commands) else { return Probed::Failed };
+        let Ok(link) = self.link(&target, Lane::Commands) else { return Probed::NotConnected };
         let began = Instant::now();
         match self.call_describe(&target, true, deadline).await {
             Ok(answer) => Probed::Answered(answer.health_facts),
@@ -71,6 +73,7 @@ impl Peers {
             Err(PeerError::Other(_)) => Probed::Answered(Vec::new()),
             // An earlier error is a lost connection, or the answer of a wrong node.
             Err(_) if deadline <= began.elapsed() && link.has_answered_since(began) => Probed::Late,
+            Err(PeerError::NotSent(_)) => Probed::NotConnected,
             Err(_) => Probed::Failed,
         }
     }

@@ -73,9 +73,8 @@ async fn probe_member(replica: &Replica, id: NodeId, address: &str) {
             Probed::Answered(_) if leads && !replica.answers(id, timeout).await => Probed::Failed,
             probed => probed,
         };
-        // A large command delays answers, but is no sign that a broken connection works again.
-        let is_excused = !was_unreachable && (replica.is_busy() || replica.is_leader_busy());
-        reach.record(id, probed, was_running && runs(replica, id) && !is_excused);
+        let is_busy = replica.is_busy() || replica.is_leader_busy();
+        reach.record(id, probed, was_running && runs(replica, id), is_busy);
         if reach.is_unreachable(id) && !was_unreachable {
             tracing::warn!(peer = id, address, "this node cannot connect to a member that runs");
         }

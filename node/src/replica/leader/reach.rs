@@ -24,15 +24,20 @@ struct Member {
 }
 
 impl Reach {
-    /// Records a probe. `should_answer`: the member is known to have been running during it.
-    pub(crate) fn record(&self, id: NodeId, probed: Probed, should_answer: bool) {
+    /// Records a probe. `should_answer`: the member is known to have been running during it. `is_busy`: this node or the leader has
+    /// long work.
+    pub(crate) fn record(&self, id: NodeId, probed: Probed, should_answer: bool, is_busy: bool) {
         let mut members = self.0.lock();
         let member = members.entry(id).or_default();
         *member = match probed {
             Probed::Answered(facts) => Member { facts: Some(facts), failures: 0 },
             Probed::Late => Member { facts: Some(member.facts.take().unwrap_or_default()), failures: 0 },
-            Probed::Failed if should_answer => Member { facts: None, failures: member.failures.saturating_add(1) },
-            Probed::Failed => Member::default(),
+            Probed::Failed | Probed::NotConnected if !should_answer => Member::default(),
+            // A large command delays answers, but is no sign that a broken connection works again.
+            Probed::Failed if is_busy => Member { facts: None, failures: member.failures },
+            Probed::Failed | Probed::NotConnected => {
+                Member { facts: None, failures: member.failures.saturating_add(1) }
+            }
         };
     }
 
@@ -62,5 +67,24 @@ impl Reach {
             found.entry(facts.node_id).or_insert_with(|| facts.clone());
         }
         found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_work_excuses_only_a_missing_answer_and_keeps_the_count() {
+        let reach = Reach::default();
+        for _ in 0..3 {
+            reach.record(2, Probed::Failed, true, false);
+            reach.record(2, Probed::Failed, true, true);
+        }
+        assert!(!reach.is_unreachable(2));
+        reach.record(2, Probed::NotConnected, true, true);
+        assert!(reach.is_unreachable(2));
+        reach.record(2, Probed::NotConnected, false, true);
+        assert!(!reach.is_unreachable(2), "it has stopped");
     }
 }
