@@ -199,12 +199,14 @@ impl Contact {
         self.heard().nodes.get(&node_id).is_some_and(|at| at.elapsed() < time)
     }
 
-    /// Whether this node can expect a leader that it can use: it hears a majority, and can connect to the last leader if that runs.
+    /// Whether this node can expect a leader that it can use: it hears a majority, can connect to the last leader if that runs,
+    /// and no leader fails to connect to it.
     pub(crate) fn expects_leader(&self, metrics: &RaftMetrics<TypeConfig>, lease: Duration) -> bool {
         let is_heard = |id: &&NodeId| **id == metrics.id || self.hears(**id, lease);
         let voter_sets = metrics.membership_config.membership().get_joint_config();
         voter_sets.iter().all(|voters| voters.len() < 2 * voters.iter().filter(is_heard).count())
             && !metrics.current_leader.is_some_and(|leader| self.reach.is_unreachable(leader))
+            && !self.reach.is_unreachable_for_leader(metrics.id)
     }
 
     pub(crate) fn set_cut_off(&self, is_cut_off: bool) {

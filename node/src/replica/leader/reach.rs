@@ -56,6 +56,14 @@ impl Reach {
         self.0.lock().get(&id).is_some_and(|member| FAILURES_MAX <= member.failures)
     }
 
+    /// Whether a member says that it leads and cannot connect to node `id`. Probes that fail while that node is down do not count,
+    /// so a restart does not cause this.
+    pub(crate) fn is_unreachable_for_leader(&self, id: NodeId) -> bool {
+        let members = self.0.lock();
+        let mut own = members.values().filter_map(|member| member.facts.as_ref()?.first());
+        own.any(|facts| facts.leader_id == facts.node_id && facts.unreachable_members.contains(&id))
+    }
+
     /// The facts of the members by their ids. The answer of `leader` fills in for those that have not answered. Facts are passed
     /// on only once, so that outdated ones cannot circulate.
     pub(crate) fn facts(&self, leader: Option<NodeId>) -> BTreeMap<NodeId, HealthFacts> {
@@ -73,6 +81,19 @@ impl Reach {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_last_answer_of_a_leader_says_whom_it_cannot_reach() {
+        let reach = Reach::default();
+        for (leader, unreachable, expected) in [(3, 1, false), (2, 3, false), (2, 1, true)] {
+            let mut facts = HealthFacts::default();
+            (facts.node_id, facts.leader_id, facts.unreachable_members) = (2, leader, vec![unreachable]);
+            reach.record(2, Probed::Answered(vec![facts]), true, false);
+            assert_eq!(reach.is_unreachable_for_leader(1), expected);
+        }
+        reach.record(2, Probed::Failed, true, false);
+        assert!(!reach.is_unreachable_for_leader(1));
+    }
 
     #[test]
     fn long_work_excuses_only_a_missing_answer_and_keeps_the_count() {
