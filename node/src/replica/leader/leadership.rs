@@ -19,6 +19,8 @@ use crate::world::spawn;
 
 /// A node has had no leader for at least this time before it counts as cut off. After a stall, it needs that to read its sockets.
 const CUT_OFF_AFTER: Duration = Duration::from_millis(250);
+/// The same while this node or its leader is busy, because a large command can delay heartbeats.
+const CUT_OFF_AFTER_BUSY: Duration = Duration::from_secs(3);
 
 /// Leadership as waiting calls see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -94,8 +96,10 @@ pub(crate) fn watch_leadership(
                 changed
             });
             let has_waited = {
+                let is_busy = strong.busy.is_busy() || strong.busy.is_leader_busy();
+                let wait = if is_busy { CUT_OFF_AFTER_BUSY } else { CUT_OFF_AFTER };
                 let view = sender.borrow();
-                view.leadership == Leadership::NoLeader && CUT_OFF_AFTER <= since.saturating_sub(view.since)
+                view.leadership == Leadership::NoLeader && wait <= since.saturating_sub(view.since)
             };
             let lease = strong.config.raft.lease();
             strong.contact.set_cut_off(has_waited && !strong.contact.expects_leader(&metrics.borrow_watched(), lease));
