@@ -19,9 +19,6 @@ impl State {
     /// Returns true if a command examines or removes more than `PIPELINE_ELEMENTS_MAX` elements of values, including the fields
     /// that have expired at `now_ms`.
     pub fn is_heavy(&self, command: &Command, now_ms: u64) -> bool {
-        if self.keyspace.values.is_unused() {
-            return false;
-        }
         let values = &self.keyspace.values;
         let visits = |operation: &Command| {
             let keys = if values.may_have_expired(now_ms) { operation.keys() } else { Vec::new() };
