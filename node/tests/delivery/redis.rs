@@ -63,6 +63,25 @@ fn xnack_counts_for_the_consumer_that_last_read_on_its_connection() {
 }
 
 #[test]
+fn an_empty_read_passes_a_connection_to_another_consumer() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        for poll in ["XREADGROUP GROUP g bob STREAMS s >", "XREADGROUP GROUP g bob BLOCK 1 STREAMS s >"] {
+            let [mut first, mut second] = [(); 2].map(|()| Redis::connect(&cluster, 1));
+            first.ask("DEL s").await;
+            create_group(&mut first, "LEASE 1").await;
+            first.ask("XADD s 1 f v").await;
+            assert_eq!(first.ask(READ).await, delivery(&["1-0"]));
+            while !first.ask("XINFO POLICY s g").await.contains(r#""leases-expired" :1"#) {}
+            assert_eq!(first.ask("XGROUP POLICY s g UPDATE LEASE 600000").await, "OK");
+            assert_eq!(second.ask(&READ.replace("ada", "bob")).await, delivery(&["1-0"]));
+            first.ask(poll).await;
+            assert_eq!(first.ask("XNACK s g FAIL IDS 1 1").await, ":1", "{poll}");
+        }
+    });
+}
+
+#[test]
 fn xnack_is_ignored_only_on_the_connection_that_had_the_expired_delivery() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

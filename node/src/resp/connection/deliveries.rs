@@ -47,12 +47,12 @@ impl Deliveries {
     }
 
     fn add(&mut self, stream: &StreamName, group: &GroupName, consumer: &ConsumerName, ids: &[EntryId]) {
-        let Some((&first, &last)) = ids.iter().min().zip(ids.iter().max()) else { return };
         let is_of_group = |it: &Received| it.stream == *stream && it.group == *group;
         if self.0.iter().rfind(|it| is_of_group(it)).is_some_and(|it| it.consumer != *consumer) {
             // The connection has passed to another worker, so its earlier deliveries say nothing about a sender.
             self.0.retain(|it| !is_of_group(it));
         }
+        let Some((&first, &last)) = ids.iter().min().zip(ids.iter().max()) else { return };
         if self.0.len() == DELIVERIES_MAX {
             self.0.pop_front();
         }
