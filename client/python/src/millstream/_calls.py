@@ -1,20 +1,24 @@
 """Unary calls with retries, and the sessions that make the retry of a write safe."""
 
 import asyncio
-import importlib
 import os
-import pkgutil
 import time
 from contextlib import suppress
 from typing import TypeVar
 
 from google.protobuf.message import Message
 
-from . import v1
 from ._errors import ClosedError, MillstreamError, OutcomeUnknownError, Reason, RefusedError, UnavailableError, invalid
 from ._failure import Failure, pauses
 from ._transport import Transport
-from .v1 import session_service_pb2
+from .v1 import (
+    batch_service_pb2,
+    consumer_group_service_pb2,
+    delivery_service_pb2,
+    diagnostics_service_pb2,
+    session_service_pb2,
+    stream_service_pb2,
+)
 from .v1.common_pb2 import RequestIdentity
 
 Response = TypeVar("Response", bound=Message)
@@ -25,11 +29,19 @@ SESSION_WINDOW = 4096
 SESSIONS_LOST_MAX = 3
 CLOSE_SECONDS = 1.0
 
+# Imported by name, because bundlers such as PyInstaller find only such imports.
+_SERVICE_MODULES = (
+    batch_service_pb2,
+    consumer_group_service_pb2,
+    delivery_service_pb2,
+    diagnostics_service_pb2,
+    session_service_pb2,
+    stream_service_pb2,
+)
 _METHODS = {
     method.input_type.full_name: method
-    for module in pkgutil.iter_modules(v1.__path__, f"{v1.__name__}.")
-    if module.name.endswith("_pb2")
-    for service in importlib.import_module(module.name).DESCRIPTOR.services_by_name.values()
+    for module in _SERVICE_MODULES
+    for service in module.DESCRIPTOR.services_by_name.values()
     for method in service.methods
     if method.name != "Consume"
 }
