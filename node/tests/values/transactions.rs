@@ -161,6 +161,24 @@ fn commands_on_streams_do_not_share_their_limits_in_a_transaction() {
 }
 
 #[test]
+fn notifications_for_fields_count_also_for_commands_that_add_no_values() {
+    let cluster = patient_node();
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        let key = "k".repeat(1_000);
+        let pairs = (0..500).map(|n| format!("f{n} v")).collect::<Vec<_>>().join(" ");
+        assert_eq!(client.ask(&format!("HSET {key} {pairs}")).await, ":500");
+        for setting in ["notify-keyspace-events Ih", "transaction-max-bytes 1mb", "maxmemory 2mb"] {
+            assert_eq!(client.ask(&format!("CONFIG SET {setting}")).await, "OK");
+        }
+        let fields = pairs.replace(" v", "");
+        let requests: Vec<_> = (1..9).map(|n| line(&format!("HEXPIRE {key} {n}000 FIELDS 500 {fields}"))).collect();
+        assert_refused(&mut client, &requests, "OOM").await;
+        assert_eq!(client.ask(&format!("HTTL {key} FIELDS 1 f0")).await, "[:-1]");
+    });
+}
+
+#[test]
 fn the_limits_of_scripts_refuse_a_transaction() {
     let cluster = patient_node();
     run(async {
