@@ -210,11 +210,7 @@ impl RaftCalls for Calls {
     }
 
     fn health_facts(&self) -> Vec<HealthFacts> {
-        let status = self.0.status();
-        match status.leader_id == Some(status.node_id) {
-            true => self.0.health_facts(&status),
-            false => vec![self.0.own_facts(&status)],
-        }
+        self.0.answer_probe()
     }
 
     async fn register(

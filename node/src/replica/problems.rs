@@ -1,11 +1,16 @@
 //! The problems of the cluster, from the facts of this node and those that its [probes](super::probes) have collected.
 
+use std::time::Duration;
+
 use millstream_health::{Kind, LAG_MAX, Problem};
 use millstream_proto::admin::v1::{HealthFacts, Member};
 
 use super::handle::Replica;
 use super::hold::HoldKind;
 use super::status::{MemberStatus, Status};
+
+/// How long a probe waits for the state. Without any wait, the facts of a node under steady load would often be outdated.
+const LOCK_WAIT_MAX: Duration = Duration::from_millis(5);
 
 impl Replica {
     /// The problems that `millstream cluster health` reports. Those of other members arrive within about a second.
@@ -23,6 +28,21 @@ impl Replica {
         let mut others = self.inner.shared.contact.reach.facts(status.leader_id);
         others.remove(&status.node_id);
         std::iter::once(self.own_facts(status)).chain(others.into_values()).collect()
+    }
+
+    /// Repeats the last answer while a long command holds the state, because a waiting thread of the runtime sends no heartbeats.
+    pub(super) fn answer_probe(&self) -> Vec<HealthFacts> {
+        let shared = &self.inner.shared;
+        if shared.stays_locked_for(LOCK_WAIT_MAX) {
+            return shared.contact.last_answer.lock().clone();
+        }
+        let status = self.status();
+        let facts = match status.leader_id == Some(status.node_id) {
+            true => self.health_facts(&status),
+            false => vec![self.own_facts(&status)],
+        };
+        shared.contact.last_answer.lock().clone_from(&facts);
+        facts
     }
 
     pub(super) fn own_facts(&self, status: &Status) -> HealthFacts {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use millstream_streams::{Blocks, ClusterLimits, NodeRecord, Rules, State};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -158,6 +159,11 @@ impl Shared {
 
     pub(crate) fn machine(&self) -> RwLockReadGuard<'_, Machine> {
         self.machine.read()
+    }
+
+    /// Waits at most `time` for the lock of the state. Returns true if a writer still holds it.
+    pub(crate) fn stays_locked_for(&self, time: Duration) -> bool {
+        self.machine.try_read_for(time).is_none()
     }
 
     pub(crate) fn machine_mut(&self) -> RwLockWriteGuard<'_, Machine> {

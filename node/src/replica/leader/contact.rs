@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use millstream_proto::admin::v1::HealthFacts;
 use openraft::{Instant as _, RaftMetrics, ServerState};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
@@ -24,6 +25,8 @@ use crate::types::{LeaderId, LogId, NodeId, TypeConfig};
 pub(crate) struct Contact {
     pub(crate) acknowledgements: Acknowledgements,
     pub(crate) reach: Reach,
+    /// This node's last answer to a probe.
+    pub(crate) last_answer: Mutex<Vec<HealthFacts>>,
     /// This node has no leader, and cannot expect one from an election.
     is_cut_off: watch::Sender<bool>,
     /// The position among the voters of the one that is asked first to confirm a read.
