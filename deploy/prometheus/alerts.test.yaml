@@ -167,6 +167,8 @@ tests:
       - { series: 'millstream_archive_problems{instance="behind"}', values: "1x15" }
       - { series: 'millstream_archive_lag_seconds{instance="shared"}', values: "1x15" }
       - { series: 'millstream_archive_problems{instance="shared"}', values: "1x15" }
+      - { series: 'millstream_standby_source_stale{instance="abandoned"}', values: "0 0 1x13" }
+      - { series: 'millstream_standby_source_stale{instance="current"}', values: "0x15" }
       - { series: 'millstream_events_total{instance="gap", event="archive_gap"}', values: "0 0 1x13" }
       - { series: 'millstream_events_total{instance="lost", event="offload_damaged"}', values: "0 0 1x13" }
     promql_expr_test:
@@ -175,6 +177,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="MillstreamArchiveBehind", instance="behind"}', value: 1 }
           - { labels: '{alertname="MillstreamArchiveProblem", instance="shared"}', value: 1 }
+          - { labels: '{alertname="MillstreamStandbySourceStale", instance="abandoned"}', value: 1 }
           - { labels: '{alertname="MillstreamArchiveGap", instance="gap"}', value: 1 }
           - { labels: '{alertname="MillstreamSegmentDamaged", instance="lost"}', value: 1 }
   # All nodes report these problems, and each causes one alert.

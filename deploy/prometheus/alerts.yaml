@@ -197,6 +197,13 @@ groups:
         annotations:
           summary: "The archive needs attention, according to {{ $labels.instance }}"
           description: "`millstream cluster health` describes the problem; see docs/operations/archive.md."
+      - alert: MillstreamStandbySourceStale
+        expr: millstream_standby_source_stale > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The standby {{ $labels.instance }} may lack the newest writes"
+          description: "Its cluster gives no sign of life, cannot archive, or has a successor; see docs/operations/archive.md."
       - alert: MillstreamArchiveGap
         expr: increase(millstream_events_total{event="archive_gap"}[1h]) > 0
         labels: { severity: warning }

@@ -58,6 +58,7 @@ impl ArchiveArguments {
         };
         Ok(ArchiveOptions {
             store: open("--archive", &self.archive, self.archive_encryption.clone())?,
+            encryption: self.archive_encryption.clone(),
             source: open("--standby-of", &self.standby_of, None)?,
             source_cluster: self.store.source_cluster.clone(),
             window: self.archive_window,

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_objects::ObjectStore;
+use millstream_objects::{Encryption, ObjectStore};
 
 #[derive(Debug, Clone)]
 pub struct ArchiveOptions {
     /// Where the cluster keeps its archive. `None`: it has none. All nodes must have the same.
     pub store: Option<Arc<dyn ObjectStore>>,
+    /// How `store` encrypts new objects, for the comparison between the members. `None`: as the bucket does.
+    pub encryption: Option<Encryption>,
     /// The archive that this node follows as a standby, if it starts without data or is a standby already.
     pub source: Option<Arc<dyn ObjectStore>>,
     /// The cluster in that archive. `None`: the only one.
@@ -63,6 +65,7 @@ impl Default for ArchiveOptions {
     fn default() -> Self {
         Self {
             store: None,
+            encryption: None,
             source: None,
             source_cluster: None,
             window: Duration::from_secs(7 * 24 * 3_600),

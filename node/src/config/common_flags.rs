@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use millstream_objects::Encryption;
+
 use super::{ClientCertificates, Config, RespMode};
 
 impl Config {
@@ -24,9 +26,16 @@ impl Config {
             RespMode::OnePrimary => "one-primary",
             RespMode::Cluster => "cluster",
         };
+        let encryption = match &self.archive.encryption {
+            None => switch(false),
+            Some(Encryption::S3) => "s3".to_owned(),
+            Some(Encryption::Kms(None)) => "kms".to_owned(),
+            Some(Encryption::Kms(Some(key))) => format!("kms:{key}"),
+        };
         let has_resp = resp.listen.is_some();
         let flags = [
             ("--archive", Some(switch(self.archive.store.is_some()))),
+            ("--archive-encryption", self.archive.store.is_some().then_some(encryption)),
             ("--compare-interval-ms", Some(self.checks.compare_interval.as_millis().to_string())),
             ("--election-ms", Some(format!("{}-{}", raft.election_ms_min, raft.election_ms_max))),
             ("--entry-bytes-max", Some(limits.entry_bytes_max.to_string())),

@@ -92,6 +92,11 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
         .rows(status.archive.as_ref().map(|archive| ([] as [(&str, &str); 0], archive.lag.as_secs_f64()))),
         Family::gauge("archive_problems", "Problems of the archive, which `millstream cluster health` describes")
             .rows(archive_problems.map(|count| ([] as [(&str, &str); 0], count))),
+        Family::gauge(
+            "standby_source_stale",
+            "Whether the cluster that a standby follows is silent, behind or replaced",
+        )
+        .rows(status.archive.as_ref().and_then(|it| Some(([] as [(&str, &str); 0], f64::from(it.is_source_stale?))))),
         Family::gauge("problems", "Problems of the cluster, which `millstream cluster health` describes")
             .rows(Kind::ALL.map(|(kind, name)| ([("kind", name)], count(kind)))),
         Family::gauge("offloaded_entries", "Entries that are only in the object store")

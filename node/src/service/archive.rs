@@ -53,10 +53,10 @@ impl Service {
         Ok(Replaying { replayer: self.replica.replayer(archive, on_progress).await?, end, _alone: alone })
     }
 
-    /// What can be restored, with the problems that this node knows.
+    /// What can be restored, with the problems that the members have found.
     pub(crate) async fn archive_content(&self) -> Result<Content> {
         let mut content = self.archive()?.content().await?;
-        content.problems.extend(self.replica.status().archive.unwrap_or_default().problems);
+        content.problems.extend(self.replica.archive_problems());
         Ok(content)
     }
 
