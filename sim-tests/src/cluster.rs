@@ -3,6 +3,7 @@
 //! The driver runs the simulation step by step and injects faults between the steps, never from inside a host.
 
 mod archive;
+mod archive_view;
 mod faults;
 mod host;
 mod panics;
@@ -22,8 +23,8 @@ use millstream_node::config::Config;
 use parking_lot::Mutex;
 use turmoil::Sim;
 
+pub use self::archive_view::{ArchiveView, VIEW_INTERVAL};
 use self::host::{Host, Stops, Timers};
-pub use self::sites::{ArchiveView, VIEW_INTERVAL};
 use crate::clock::NodeClock;
 use crate::disk::Disk;
 use crate::entropy::{EPOCH, Rng, SimRandom, Time};
@@ -123,6 +124,8 @@ pub struct Cluster {
     faults_at: Vec<Duration>,
     /// See [`Evidence::clock_skew_ms`](crate::checks::Evidence::clock_skew_ms).
     clock_skew_ms: Option<u64>,
+    /// See [`Evidence::unmounted`](crate::checks::Evidence::unmounted).
+    unmounted: Option<(u64, u64)>,
     events: Events,
     invariants: Invariants,
     /// For random choices of scenarios.
@@ -260,6 +263,7 @@ impl Cluster {
             witness,
             faults_at: Default::default(),
             clock_skew_ms: Some(0),
+            unmounted: None,
             events,
             invariants: Invariants::new(),
             rng,

@@ -54,6 +54,8 @@ pub struct Evidence {
     pub replicas: Vec<ReplicaEnd>,
     /// Periods without faults and with time to recover from earlier ones, in simulated milliseconds.
     pub calm: Vec<(u64, u64)>,
+    /// The period in which the archive was not mounted, in simulated milliseconds.
+    pub unmounted: Option<(u64, u64)>,
     /// By how much the cluster's measure of a duration may be wrong, in milliseconds; `None` if unknown.
     pub clock_skew_ms: Option<u64>,
 }

@@ -11,6 +11,8 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
     let closers: BTreeSet<&str> = closers.map(|call| call.client.as_str()).collect();
     for call in &evidence.calls {
         match call.outcome() {
+            Some(Outcome::NothingChanged { text, .. })
+                if text.contains("is missing") && was_unmounted(evidence, call) => {}
             Some(Outcome::NothingChanged { reason, text }) if !fits(evidence, call, reason, ledger, &closers) => {
                 let (client, made) = (&call.client, call.made);
                 return Err(format!("{client} was refused with {reason:?} (call {made}, {:?}): {text}", call.action));
@@ -29,6 +31,11 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
         }
     }
     Ok(())
+}
+
+fn was_unmounted(evidence: &Evidence, call: &Call) -> bool {
+    let ended_ms = call.response.as_ref().map_or(u64::MAX, |response| response.ms);
+    evidence.unmounted.is_some_and(|(from, to)| call.made_ms <= to && from <= ended_ms)
 }
 
 fn fits(evidence: &Evidence, call: &Call, reason: &str, ledger: &Ledger<'_>, closers: &BTreeSet<&str>) -> bool {

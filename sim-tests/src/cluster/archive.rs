@@ -19,6 +19,19 @@ impl Cluster {
         &self.objects
     }
 
+    /// Runs `meanwhile` with an empty store. Then the objects return and hide the new ones, as the mount of a file system does.
+    pub fn with_archive_unmounted(
+        &mut self,
+        meanwhile: impl FnOnce(&mut Self) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let (from, mounted) = (self.elapsed(), std::mem::take(&mut *self.objects.content.objects()));
+        let result = meanwhile(self);
+        *self.objects.content.objects() = mounted;
+        // A later call can share a download that has begun before the mount.
+        self.unmounted = Some((from.as_millis() as u64, self.elapsed().as_millis() as u64 + 200));
+        result
+    }
+
     /// The archive, read without faults and without latency.
     fn archive(&self) -> Option<Archive> {
         Archive::select(&(self.objects.content.clone() as _), None).now_or_never()?.ok()

@@ -23,7 +23,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::{RngSeed, Runtime};
 use tokio::sync::Notify;
 
-use super::sites::{ArchiveView, publish_view};
+use super::archive_view::{ArchiveView, publish_view};
 use crate::clock::NodeClock;
 use crate::disk::Disk;
 use crate::entropy::{Rng, SimRandom, Time};

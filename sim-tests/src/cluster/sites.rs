@@ -3,51 +3,19 @@
 //! Clients do not reach them, and the witness does not see them. The driver sees the [`ArchiveView`] of each node.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use millstream_node::archive::{Archive, Until};
 use millstream_node::config::{ArchiveOptions, Config};
-use millstream_node::replica::{Replica, Restore, restore_archive};
+use millstream_node::replica::{Restore, restore_archive};
 use millstream_node::world::{Fs, World};
-use parking_lot::Mutex;
 
+use super::archive_view::ArchiveView;
 use super::{Cluster, Failure, Life, failure, host};
 
-/// The time between two views.
-pub const VIEW_INTERVAL: Duration = Duration::from_millis(250);
 const PREPARED: &str = "another site can be prepared";
-
-/// What a node has, and what it reports.
-#[derive(Debug, Clone, Default)]
-pub struct ArchiveView {
-    pub cluster_id: String,
-    pub applied_index: u64,
-    /// The paths of the segments whose entries are only in the store, and of those that are also local.
-    pub offloaded: Vec<String>,
-    pub loaded: Vec<String>,
-    pub problems: Vec<String>,
-}
-
-/// Runs beside a node, and keeps its view current.
-pub(super) async fn publish_view(replica: &Replica, view: &Mutex<ArchiveView>) -> Infallible {
-    loop {
-        let status = replica.status();
-        let cluster_id = status.cluster_id.to_string();
-        let [offloaded, loaded] = [true, false].map(|is_offloaded| {
-            replica.with_state(|state| {
-                let segments = state.segments().filter(|it| state.is_offloaded(*it) == is_offloaded);
-                segments.map(|segment| format!("{cluster_id}/segments/{}", segment.id)).collect()
-            })
-        });
-        let problems = status.archive.unwrap_or_default().problems;
-        *view.lock() = ArchiveView { cluster_id, applied_index: status.applied_index, offloaded, loaded, problems };
-        tokio::time::sleep(VIEW_INTERVAL).await;
-    }
-}
 
 impl Cluster {
     /// The last view of a node that has an archive.

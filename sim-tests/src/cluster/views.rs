@@ -133,6 +133,12 @@ impl Cluster {
         let last = self.faults_at.last().map_or(ms(self.elapsed()), |last| ms(*last + RECOVERY));
         let calm = vec![(0, first), (last, ms(self.elapsed()))];
         let clock_skew_ms = self.clock_skew_ms;
-        Evidence { replicas: replicas.collect(), calm, clock_skew_ms, ..self.workload.evidence() }
+        Evidence {
+            replicas: replicas.collect(),
+            calm,
+            clock_skew_ms,
+            unmounted: self.unmounted,
+            ..self.workload.evidence()
+        }
     }
 }

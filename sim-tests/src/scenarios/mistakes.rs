@@ -65,10 +65,10 @@ fn problems(cluster: &Cluster, node: &str) -> Vec<String> {
     problems
 }
 
-/// These nodes must soon report a problem with `words`, and must not look healthy afterwards.
+/// Each of these nodes must soon report a problem with `words`, and must not look healthy afterwards.
 fn reports(cluster: &mut Cluster, nodes: &[&str], words: &str) -> Result<(), Failure> {
     let has =
-        |cluster: &Cluster, words| nodes.iter().any(|node| problems(cluster, node).iter().any(|it| it.contains(words)));
+        |cluster: &Cluster, words| nodes.iter().all(|node| problems(cluster, node).iter().any(|it| it.contains(words)));
     let is_reported = steps_until(cluster, REPORT_TIME, |it| it.is_check_due() && has(it, words))?
         && !steps_until(cluster, secs(5), |it| it.is_check_due() && !has(it, ""))?;
     let all: Vec<_> = nodes.iter().map(|node| (node, problems(cluster, node))).collect();
@@ -135,13 +135,13 @@ fn differing_windows(cluster: &mut Cluster) -> Result<(), Failure> {
 /// The file system of the archive is unmounted on all machines, and later its server stops answering.
 fn empty_and_hanging_store(cluster: &mut Cluster) -> Result<(), Failure> {
     boot_with_segments(cluster)?;
-    let mounted = std::mem::take(&mut *cluster.objects().content.objects());
-    if cluster.rng.one_in(2) {
-        cycle(cluster, &MEMBERS, Life::Dead, secs(1))?;
-    }
-    reports(cluster, &MEMBERS, "archive")?;
-    cluster.run_for(secs(10))?;
-    *cluster.objects().content.objects() = mounted;
+    cluster.with_archive_unmounted(|cluster| {
+        if cluster.rng.one_in(2) {
+            cycle(cluster, &MEMBERS, Life::Dead, secs(1))?;
+        }
+        reports(cluster, &MEMBERS, "archive")?;
+        cluster.run_for(secs(10))
+    })?;
     keeps_entries(cluster, &MEMBERS, secs(5))?;
     becomes_healthy(cluster, &MEMBERS, secs(60))?;
 
@@ -208,6 +208,9 @@ fn restored_source(cluster: &mut Cluster) -> Result<(), Failure> {
         set(cluster, &[machine], Life::Dead)?;
         set(cluster, &MEMBERS, Life::Runs)?;
         a_leader(cluster)?;
+    }
+    if 0 < marks(cluster, "archive_gap") {
+        return Err(failure("no false alarm", "a gap was reported, although all nodes have kept their logs"));
     }
     set(cluster, &[standby], Life::Dead)?;
     repair_and_verify(cluster)

@@ -148,8 +148,8 @@ impl<'a> Uploader<'a> {
         if let Some(next) = self.next.filter(|_| self.checked.elapsed() < shared.config.archive.check_interval) {
             return Ok(next);
         }
-        // The first base is not older than the state at this moment.
-        let applied = shared.machine().complete_index();
+        // The first base is not older than the state at this moment. The log of a restored cluster begins after that state.
+        let applied = shared.machine().complete_index().max(shared.log.first_index());
         let known = match shared.archive.index() {
             0 => self.archive.bases().await?.complete.iter().rev().take(2).next_back().map(|it| it.id.point.log_index),
             index => Some(index),
