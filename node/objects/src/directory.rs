@@ -20,6 +20,8 @@ use crate::{Error, Listed, ObjectStore};
 const ABANDONED: Duration = Duration::from_secs(24 * 3_600);
 /// Threads for writes and deletions. One that hangs keeps its object in memory.
 const CHANGES_MAX: usize = 2;
+/// Smaller objects have a thread of their own, so that a heartbeat does not wait behind large ones on a slow file system.
+const SMALL_BYTES: usize = 8 << 10;
 /// Threads for reads and listings.
 const READS_MAX: usize = 16;
 
@@ -28,6 +30,7 @@ pub(crate) struct Directory {
     root: PathBuf,
     location: String,
     changes: Threads,
+    small_writes: Threads,
     reads: Threads,
 }
 
@@ -36,7 +39,13 @@ impl Directory {
     pub(crate) fn new(path: &Path) -> Result<Self, String> {
         let root: PathBuf = std::path::absolute(path).map_err(|error| error.to_string())?.components().collect();
         let location = root.display().to_string();
-        Ok(Self { root, location, changes: Threads::new(CHANGES_MAX), reads: Threads::new(READS_MAX) })
+        Ok(Self {
+            root,
+            location,
+            changes: Threads::new(CHANGES_MAX),
+            small_writes: Threads::new(1),
+            reads: Threads::new(READS_MAX),
+        })
     }
 
     async fn run<T: Send + 'static>(
@@ -188,7 +197,8 @@ impl ObjectStore for Directory {
     }
 
     async fn put(&self, path: &str, content: Bytes) -> Result<(), Error> {
-        self.run(&self.changes, path, move |file, step| write(file, &content, step)).await
+        let threads = if content.len() < SMALL_BYTES { &self.small_writes } else { &self.changes };
+        self.run(threads, path, move |file, step| write(file, &content, step)).await
     }
 
     async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes, Error> {

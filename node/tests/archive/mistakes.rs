@@ -77,6 +77,7 @@ fn the_objects_of_a_copy_with_version_0_4_are_noticed() {
     let foreign = format!("{folder}/{:020}-{}", numbers[0] + 3_600_000, !numbers[1]);
     store.objects().insert(foreign.clone(), "".into());
     wait_for_problem(&cluster, &format!("it has uploaded {foreign}"));
+    wait_for_no_problem(&cluster);
 }
 
 #[test]
@@ -146,8 +147,7 @@ fn a_local_segment_is_uploaded_again_if_its_object_is_missing_or_damaged() {
 #[test]
 fn nothing_is_offloaded_to_an_empty_mount_point() {
     // Version 0.4.0 does not remember its location.
-    for (remembers, problem) in [(true, "the archive has lost its objects"), (false, "memory has none of the segments")]
-    {
+    for remembers in [true, false] {
         let (mut cluster, store) = start_with(1, |_| {});
         cluster.stop(1);
         if !remembers {
@@ -158,7 +158,7 @@ fn nothing_is_offloaded_to_an_empty_mount_point() {
         cluster.leader();
         append_300(&cluster);
         wait_until_restorable(&cluster);
-        wait_for_problem(&cluster, &format!("old entries cannot be moved: {problem}"));
+        wait_for_problem(&cluster, "old entries cannot be moved: the archive has lost its objects");
         assert_eq!(configure(&cluster, "old", None).expect("it exists").segments, 29);
 
         *store.objects() = mounted;
@@ -177,4 +177,31 @@ fn a_damaged_segment_is_a_problem_from_the_first_read_until_it_is_back() {
     wait_for_problem(&cluster, &format!("{path} is damaged"));
     store.objects().insert(path, intact);
     wait_for_no_problem(&cluster);
+}
+
+#[test]
+fn the_gap_after_a_mount_is_closed_before_the_next_regular_check() {
+    let store = Arc::default();
+    let cluster = Cluster::start(1, |config| {
+        with_archive(&store)(config);
+        config.archive.check_interval = Duration::from_secs(300);
+    });
+    wait_until_restorable(&cluster);
+    let mounted = std::mem::take(&mut *store.objects());
+    write(&cluster, &["XADD s 1 f v"]);
+    wait_until_restorable(&cluster);
+    *store.objects() = mounted;
+    wait_until_restorable(&cluster);
+}
+
+#[test]
+fn a_single_node_keeps_its_earlier_window_for_a_day() {
+    let (mut cluster, store) = start(1);
+    let path = cluster.eventually("the object of the node", || paths(&store, "nodes").pop());
+    cluster.stop(1);
+    cluster.configs.get_mut(&1).expect("a node").archive.window = Duration::from_secs(3 * 86_400);
+    cluster.boot(1).expect("it starts");
+    wait_for_problem(&cluster, "had --archive-window 7d, and now has 3d; the shorter window applies 1d after");
+    wait_until_restorable(&cluster);
+    assert_eq!(store.objects()[&path], "{\"window_ms\":604800000}\n");
 }

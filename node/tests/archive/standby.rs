@@ -55,7 +55,9 @@ fn a_standby_follows_across_a_restart_and_a_gap_and_becomes_a_cluster() {
     let old_id = source.status(1).cluster_id;
     source.kill(1);
     let released = call(&standby, pb::ReleaseRequest {}).expect("released");
-    assert_eq!((released.was_standby, released.at.map(|at| at.log_index), &*released.problem), (true, Some(end), ""));
+    assert_eq!((released.was_standby, released.at.map(|at| at.log_index)), (true, Some(end)));
+    // On a busy machine, the standby has noticed the kill by now.
+    assert!(released.problem.is_empty() || released.problem.contains("no sign of life"), "{released:?}");
     standby.kill(1);
     standby.boot(1).expect("it starts");
     standby.leader();
@@ -89,6 +91,7 @@ fn a_standby_reports_a_source_that_is_silent_or_has_a_successor() {
     standby.boot(1).expect("it starts");
     wait_for_problem(&standby, "no sign of life");
     wait_for_problem(&standby, &format!("--source-cluster {id}"));
+    assert!(call(&standby, pb::ReleaseRequest {}).expect("released").problem.contains(&id));
 }
 
 #[test]

@@ -75,6 +75,17 @@ fn reports(cluster: &mut Cluster, nodes: &[&str], words: &str) -> Result<(), Fai
     if is_reported { Ok(()) } else { Err(failure(REPORTED, format!("expected {words:?}, found {all:?}"))) }
 }
 
+/// Runs for longer than a danger may be unreported. From then on, each of these nodes must have a problem whenever there is the danger.
+fn reports_while(cluster: &mut Cluster, nodes: &[&str], is_danger: impl Fn(&Cluster) -> bool) -> Result<(), Failure> {
+    cluster.run_for(REPORT_TIME)?;
+    require("the danger lasts", is_danger(cluster), cluster)?;
+    let looks_healthy = |cluster: &Cluster| nodes.iter().any(|node| problems(cluster, node).is_empty());
+    match steps_until(cluster, secs(5), |it| it.is_check_due() && is_danger(it) && looks_healthy(it))? {
+        true => Err(failure(REPORTED, format!("one of {nodes:?} is healthy, although it lacks acknowledged entries"))),
+        false => Ok(()),
+    }
+}
+
 fn becomes_healthy(cluster: &mut Cluster, nodes: &[&str], limit: Duration) -> Result<(), Failure> {
     let all = |cluster: &Cluster| nodes.iter().flat_map(|node| problems(cluster, node)).collect::<Vec<_>>();
     match steps_until(cluster, limit, |it| it.is_check_due() && all(it).is_empty())? {
@@ -135,12 +146,13 @@ fn differing_windows(cluster: &mut Cluster) -> Result<(), Failure> {
 /// The file system of the archive is unmounted on all machines, and later its server stops answering.
 fn empty_and_hanging_store(cluster: &mut Cluster) -> Result<(), Failure> {
     boot_with_segments(cluster)?;
+    // The leader would restore a few segments from its cache.
+    cluster.run_until("more entries are offloaded", secs(60), |it| 30 < it.archive_view(MEMBERS[0]).offloaded.len())?;
     cluster.with_archive_unmounted(|cluster| {
         if cluster.rng.one_in(2) {
             cycle(cluster, &MEMBERS, Life::Dead, secs(1))?;
         }
-        reports(cluster, &MEMBERS, "archive")?;
-        cluster.run_for(secs(10))
+        reports_while(cluster, &MEMBERS, |cluster| lost_segment(cluster, &MEMBERS).is_some())
     })?;
     keeps_entries(cluster, &MEMBERS, secs(5))?;
     becomes_healthy(cluster, &MEMBERS, secs(60))?;
@@ -204,6 +216,8 @@ fn restored_source(cluster: &mut Cluster) -> Result<(), Failure> {
         follows(cluster)?;
         set(cluster, &MEMBERS, Life::PoweredOff)?;
         cluster.start_restored(machine)?;
+        let index = |cluster: &Cluster, node| cluster.archive_view(node).applied_index;
+        reports_while(cluster, &[standby], |cluster| index(cluster, standby) < index(cluster, machine))?;
         reports(cluster, &[standby], words)?;
         set(cluster, &[machine], Life::Dead)?;
         set(cluster, &MEMBERS, Life::Runs)?;

@@ -113,7 +113,7 @@ pub(crate) fn open(place: &str, options: &S3Options, environment: Environment<'_
     // The transport signs the requests.
     let builder = builder.with_credentials(credentials).with_skip_signature(true).with_http_connector(transport);
     let store = builder.build().map_err(|error| error.to_string())?;
-    Ok(Adapter { location: format!("s3://{place}"), store, prefix })
+    Ok(Adapter { location: format!("s3://{}", place.trim_end_matches('/')), store, prefix })
 }
 
 /// The URL of the server. For a virtual-hosted address, its host begins with the bucket.

@@ -166,10 +166,12 @@ impl<'a> Ownership<'a> {
         let round = async {
             let stored = self.archive.heartbeat().await?;
             if stored.as_ref().is_none_or(|stored| stored.writer.id != self.id) {
-                self.replace(known, stored.as_ref(), is_waiting).await?;
+                self.replace(known, stored.as_ref()).await?;
             }
-            // A write has failed after it took effect, or an earlier one has arrived late.
-            known.written.take_if(|(written, _)| Some(&*written) != stored.as_ref());
+            if known.written.take_if(|(written, _)| Some(&*written) != stored.as_ref()).is_some() {
+                // A write has arrived late, the archive was emptied, or a file system was mounted or unmounted.
+                self.replica.inner.shared.archive.check_all();
+            }
             Ok(self.write_if_due(known, is_waiting).await?)
         };
         let late = || ArchiveError::Unavailable(format!("no answer within {} s", ROUND_TIME.as_secs()));
@@ -177,12 +179,7 @@ impl<'a> Ownership<'a> {
     }
 
     /// Prepares to replace the heartbeat of another writer, or to write the first one.
-    async fn replace(
-        &self,
-        known: &mut Known,
-        other: Option<&Heartbeat>,
-        is_waiting: bool,
-    ) -> Result<(), Interruption> {
+    async fn replace(&self, known: &mut Known, other: Option<&Heartbeat>) -> Result<(), Interruption> {
         self.confirm().await?;
         if let Some(other) = other {
             if other.replaces == Some(self.id) && !mutant!(CopyNotNoticed) {
@@ -193,13 +190,6 @@ impl<'a> Ownership<'a> {
             }
             (known.replaces, known.claimed) = (Some(other.writer.id), None);
             known.uptime = Some(other.uptime.clone());
-        } else if known.uptime.is_none() {
-            let newest = self.archive.bases().await?.complete.pop();
-            known.uptime = Some(Uptime::until(newest.map_or(0, |base| base.id.clock_ms)));
-        }
-        if known.written.is_some() && !is_waiting {
-            // The archive may have been emptied, or a file system was mounted or unmounted.
-            self.replica.inner.shared.archive.check_all();
         }
         Ok(())
     }
@@ -210,6 +200,7 @@ impl<'a> Ownership<'a> {
         // A leader of version 0.4.0 would not keep the promise of `newest`.
         let announces = (is_idle || self.archive.reads_whole_folder()) && VERSION_0_5 <= self.replica.feature_level();
         let counts = known.sign_of_copy().is_none();
+        // Without an earlier heartbeat, nothing proves that time has passed.
         let uptime = known.uptime.get_or_insert(Uptime::until(0));
         let step_max =
             if counts { 2 * options.heartbeat_interval() + WAIT_INTERVALS * options.interval } else { Duration::ZERO };
@@ -259,7 +250,7 @@ impl<'a> Ownership<'a> {
             }
             (writer, _) => known.conflict = writer.map(|writer| (writer, Instant::now())),
         }
-        // Each check of the segments renews it.
+        // It must outlast the next check of the segments, which finds new signs if the copy still runs.
         let lasts = options.silence_max() + 2 * options.maintenance_interval();
         known.evidence.take_if(|(_, since)| known.conflict.is_some() || lasts <= since.elapsed());
         let sign = known.sign_of_copy();

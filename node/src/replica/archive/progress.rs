@@ -2,6 +2,7 @@
 //! it also notices a leader that has no archive.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -43,6 +44,7 @@ pub(super) enum Subject {
     Base,
     OtherCluster,
     Sharing,
+    Window,
     Standby,
     Source,
     Successor,
@@ -68,6 +70,8 @@ pub(crate) struct Progress {
     /// A base is due, whatever the archive has.
     pub(super) needs_base: AtomicBool,
     writer: Mutex<Option<u64>>,
+    /// When this process has first compared its window with the one that the node had before.
+    pub(super) window_compared: OnceLock<Instant>,
     /// The segments that this node has found missing or damaged when it read them, with the error.
     pub(super) unreadable: Mutex<Vec<(SegmentRef, String)>>,
 }
@@ -152,7 +156,15 @@ impl Progress {
 
     /// Forgets the problems that a leader finds. The next leader reports those that remain.
     pub(super) fn forget_problems(&self) {
-        self.problems.lock().retain(|subject, _| matches!(subject, Subject::Emptied | Subject::Sharing));
+        self.problems
+            .lock()
+            .retain(|subject, _| matches!(subject, Subject::Emptied | Subject::Sharing | Subject::Window));
+    }
+
+    /// Why the archive that a standby follows may lack what clients have written.
+    pub(super) fn problem_of_source(&self) -> Option<String> {
+        let problems = self.problems.lock();
+        problems.get(&Subject::Successor).or(problems.get(&Subject::Source)).cloned()
     }
 
     fn lag(&self) -> Duration {
@@ -167,10 +179,8 @@ impl Progress {
 
     pub(super) fn status(&self, is_standby: bool) -> ArchiveStatus {
         let (log_index, lag) = (self.index(), self.lag());
-        let reported = self.problems.lock().clone();
-        let is_source_stale =
-            is_standby.then(|| reported.keys().any(|it| matches!(it, Subject::Source | Subject::Successor)));
-        let mut problems: Vec<_> = reported.into_values().collect();
+        let is_source_stale = is_standby.then(|| self.problem_of_source().is_some());
+        let mut problems: Vec<_> = self.problems.lock().values().cloned().collect();
         problems.extend(self.unreadable.lock().first().map(|(_, problem)| problem.clone()));
         if LAG_MAX < lag {
             let who = if is_standby { "standby" } else { "archive" };

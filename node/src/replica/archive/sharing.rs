@@ -9,9 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use millstream_streams::mutant;
 use millstream_units::duration;
 use openraft::async_runtime::WatchReceiver;
+use tokio::time::Instant;
 
 use super::progress::Subject;
-use crate::archive::{Archive, ArchiveError, Folder, NodeName, NodeObject};
+use crate::archive::{Archive, ArchiveError, Folder, NodeName, NodeObject, find_segment};
 use crate::replica::handle::Replica;
 use crate::replica::locations::Locations;
 use crate::types::NodeId;
@@ -46,7 +47,7 @@ async fn round(replica: &Replica, archive: &Archive) -> Result<bool, ArchiveErro
         return Err(not_shared(archive, &absent));
     }
     let windows = windows_ms(replica, archive).await?;
-    if windows.values().flatten().all(|ms| *ms == own_object(replica).window_ms) {
+    if windows.values().flatten().min() == windows.values().flatten().max() {
         return Ok(!is_emptied);
     }
     let texts = windows.iter().filter_map(|(id, ms)| Some(format!("{} on node {id}", duration::exact((*ms)?))));
@@ -64,23 +65,41 @@ async fn register(replica: &Replica, archive: &Archive) -> Result<BTreeSet<NodeN
     let mut locations = locations.unwrap_or_else(|| Locations::new(&shared.config));
     let was_here = locations.archive.as_deref() == Some(archive.location());
     let mut nodes = archive.nodes().await?;
-    // A listing of a directory can miss a file that is being replaced, so this needs a second look.
-    let is_absent = nodes.insert(NodeName::Node(id));
+    nodes.insert(NodeName::Node(id));
     let stored = archive.node(id).await?;
-    if is_absent && stored.is_none() && was_here && !mutant!(EmptiedArchiveTrusted) {
+    if stored.is_none() && (was_here || lacks_first_segment(replica, archive).await) && !mutant!(EmptiedArchiveTrusted)
+    {
         // Before the object of the node, with which the leader could offload again.
         archive.put_node(NodeName::Emptied, object).await?;
         nodes.insert(NodeName::Emptied);
     }
-    if stored != Some(object) {
+    // A flag that was forgotten must not delete the history before an operator has seen the report.
+    let delay = shared.config.archive.base_interval();
+    let left = delay.saturating_sub(shared.archive.window_compared.get_or_init(Instant::now).elapsed());
+    let earlier = stored.filter(|stored| object.window_ms < stored.window_ms && !left.is_zero());
+    let problem = earlier.map(|earlier| {
+        let [before, now, delay] = [earlier.window_ms, object.window_ms, delay.as_millis() as u64].map(duration::exact);
+        format!("node {id} had --archive-window {before}, and now has {now}; the shorter window applies {delay} after its start")
+    });
+    shared.archive.report(Subject::Window, problem);
+    if stored != Some(object) && earlier.is_none() {
         archive.put_node(NodeName::Node(id), object).await?;
     }
-    if !was_here {
+    if !was_here && !nodes.contains(&NodeName::Emptied) {
         locations.archive = Some(archive.location().to_owned());
         let data = shared.data.clone();
         shared.world.blocking(move || locations.store(&data.world, &data.data_dir)).await?;
     }
     Ok(nodes)
+}
+
+/// Recognises an empty mount point for a node that does not remember the location. Several nodes notice one by their objects, and the
+/// state of a follower may name segments that were deleted long ago.
+async fn lacks_first_segment(replica: &Replica, archive: &Archive) -> bool {
+    let first = replica.with_state(|state| state.segments().find(|segment| state.is_offloaded(*segment)));
+    let Some(first) = first.filter(|_| members(replica) == [replica.config().node_id].into()) else { return false };
+    let found = find_segment(Some(archive), &replica.config().archive.segment_sources(), first.id).await;
+    matches!(found, Err(ArchiveError::Damaged(_)))
 }
 
 fn own_object(replica: &Replica) -> NodeObject {
@@ -93,9 +112,8 @@ fn members(replica: &Replica) -> BTreeSet<NodeId> {
 
 /// The window of each member, also of one that is down; `None` if the archive does not have it.
 async fn windows_ms(replica: &Replica, archive: &Archive) -> Result<BTreeMap<NodeId, Option<u64>>, ArchiveError> {
-    let own_id = replica.config().node_id;
-    let mut windows = BTreeMap::from([(own_id, Some(own_object(replica).window_ms))]);
-    for id in members(replica).into_iter().filter(|id| *id != own_id) {
+    let mut windows = BTreeMap::new();
+    for id in members(replica) {
         windows.insert(id, archive.node(id).await?.map(|node| node.window_ms));
     }
     Ok(windows)
@@ -106,14 +124,17 @@ pub(super) async fn longest_window_ms(replica: &Replica, archive: &Archive) -> R
     if mutant!(OwnWindowUsed) {
         return Ok(Some(own_object(replica).window_ms));
     }
-    Ok(windows_ms(replica, archive).await?.into_values().try_fold(0, |longest, ms| Some(ms?.max(longest))))
+    // The object of this node may still be that of its previous start.
+    let own_ms = own_object(replica).window_ms;
+    Ok(windows_ms(replica, archive).await?.into_values().try_fold(own_ms, |longest, ms| Some(ms?.max(longest))))
 }
 
 /// Fails unless the archive may get the only copy of entries: a majority of the voters has written to it, and it has kept that. A node
 /// that is down must not stop the uploads of segments.
 pub(super) async fn require_shared(replica: &Replica, archive: &Archive) -> Result<(), ArchiveError> {
     let (nodes, voters) = (archive.nodes().await?, replica.voters());
-    if nodes.contains(&NodeName::Emptied) {
+    // A mount point can have the objects that version 0.4.0 has left there.
+    if nodes.contains(&NodeName::Emptied) || archive.node(replica.config().node_id).await?.is_none() {
         return Err(ArchiveError::Invalid("the archive has lost its objects".to_owned()));
     }
     let count = voters.len();

@@ -56,7 +56,9 @@ impl<'a> Source<'a> {
         }
         let unread = heartbeat.newest.clone().and_then(|mut objects| {
             objects.retain(|(name, _)| applied < name.last);
-            let end = objects.iter().try_fold(applied, |end, (name, _)| name.contains(end + 1).then_some(name.last))?;
+            let end = objects
+                .iter()
+                .try_fold(applied, |end, (name, _)| name.contains(end.checked_add(1)?).then_some(name.last))?;
             (heartbeat.log_index <= end && end < u64::MAX).then_some(objects)
         });
         self.heartbeat = Some(heartbeat);

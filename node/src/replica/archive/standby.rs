@@ -238,7 +238,7 @@ impl Replica {
         Ok(Released { kind, at, problem })
     }
 
-    /// Waits while a standby gets closer to the present end of its archive. Returns why it has not reached it.
+    /// Waits while a standby gets closer to the present end of its archive. Returns why it may lack entries.
     async fn wait_for_archive(&self) -> Option<String> {
         let Some(archive) = self.archive() else { return Some("the standby has no archive".to_owned()) };
         let mut applied = self.inner.shared.applied.subscribe();
@@ -254,7 +254,7 @@ impl Replica {
                 return Some(format!("the archive has entries up to log index {end}"));
             }
         }
-        None
+        self.inner.shared.archive.problem_of_source()
     }
 
     /// Resolves when this standby was released. Its next start makes it a cluster.

@@ -41,10 +41,9 @@ pub(crate) fn offload_segments(replica: &Replica) {
 
 async fn run(replica: &Replica) {
     let mut intervals = 1;
-    let mut has_found_segments = false;
     loop {
         tokio::time::sleep(intervals * replica.config().archive.interval).await;
-        let (has_progressed, result) = round(replica, &mut has_found_segments).await;
+        let (has_progressed, result) = round(replica).await;
         replica.inner.shared.archive.report_result(Subject::Offload, "old entries cannot be moved", &result);
         intervals = match result {
             _ if has_progressed => 0,
@@ -59,13 +58,16 @@ fn is_responsible(replica: &Replica) -> bool {
 }
 
 /// Returns whether a task has taken effect, and the first error.
-async fn round(replica: &Replica, has_found_segments: &mut bool) -> (bool, Result<(), ArchiveError>) {
+async fn round(replica: &Replica) -> (bool, Result<(), ArchiveError>) {
     let mut tasks = match plan(replica).await {
         Ok(tasks) => tasks,
         Err(error) => return (false, Err(error)),
     };
     let is_load = |task: &OffloadTask| matches!(task, OffloadTask::Load(_));
-    let mut first = if tasks.iter().all(is_load) { Ok(()) } else { check_archive(replica, has_found_segments).await };
+    let mut first = match replica.archive().filter(|_| !tasks.iter().all(is_load)) {
+        Some(archive) => require_shared(replica, &archive).await,
+        None => Ok(()),
+    };
     tasks.retain(|task| first.is_ok() || is_load(task));
     let run = |task| match task {
         OffloadTask::Upload(plan) => upload(replica, plan).boxed(),
@@ -91,21 +93,6 @@ async fn round(replica: &Replica, has_found_segments: &mut bool) -> (bool, Resul
 
 fn archive(replica: &Replica) -> Result<Archive, ArchiveError> {
     replica.archive().ok_or_else(|| ArchiveError::Invalid("--archive is not set".to_owned()))
-}
-
-/// Fails if no entries may leave the nodes.
-async fn check_archive(replica: &Replica, has_found_segments: &mut bool) -> Result<(), ArchiveError> {
-    let archive = archive(replica)?;
-    require_shared(replica, &archive).await?;
-    // Only after a start, because this reads a whole directory. It is for a node that does not remember the location.
-    if !*has_found_segments
-        && replica.with_state(|state| state.segments().next().is_some())
-        && archive.list::<SegmentId>(Folder::Segments, 0, 1).await?.is_empty()
-    {
-        return Err(ArchiveError::Invalid(format!("{} has none of the segments of this cluster", archive.location())));
-    }
-    *has_found_segments = true;
-    Ok(())
 }
 
 async fn plan(replica: &Replica) -> Result<Vec<OffloadTask>, ArchiveError> {

@@ -40,15 +40,33 @@ impl Records {
     }
 }
 
+/// The segments that were uploaded during the term of this leader, but not by it.
+struct ForeignUploads {
+    /// Their earliest deadline, by the state's clock.
+    from_ms: u64,
+    /// The id of this leader.
+    writer: u64,
+    /// The last one that was reported.
+    newest: Option<SegmentId>,
+}
+
+impl ForeignUploads {
+    fn contains(&self, id: SegmentId) -> bool {
+        self.from_ms <= id.deadline_ms && (id.random ^ self.writer) & WRITER_BITS != 0
+    }
+}
+
 /// Runs on the leader until the future is dropped.
 pub(in crate::replica::archive) async fn sweep_segments(ownership: &Ownership<'_>) -> Infallible {
     let shared = &ownership.replica.inner.shared;
     let options = &shared.config.archive;
-    let began_ms = ownership.replica.stamp_ms();
+    // The uploads of earlier leaders have earlier deadlines.
+    let from_ms = ownership.replica.stamp_ms().saturating_add(2 * UPLOAD_TIME.as_millis() as u64);
+    let mut uploads = ForeignUploads { from_ms, writer: shared.archive.writer().unwrap_or(0), newest: None };
     let mut backoff = options.interval;
     loop {
         let asked = shared.archive.checks_asked();
-        let result = round(ownership, began_ms).await;
+        let result = round(ownership, &mut uploads).await;
         shared.archive.report_result(Subject::Segments, "the check of the segments has failed", &result);
         backoff = if result.is_err() { options.maintenance_interval().min(2 * backoff) } else { options.interval };
         let _ =
@@ -56,8 +74,7 @@ pub(in crate::replica::archive) async fn sweep_segments(ownership: &Ownership<'_
     }
 }
 
-/// `began_ms` is the state's clock at the start of the term.
-async fn round(ownership: &Ownership<'_>, began_ms: u64) -> Result<(), ArchiveError> {
+async fn round(ownership: &Ownership<'_>, uploads: &mut ForeignUploads) -> Result<(), ArchiveError> {
     let Ownership { replica, archive, .. } = *ownership;
     // In this order, so that each tombstone is older than the records, and the segment of each record is older than the listing.
     let listed = archive.list::<Tombstone>(Folder::Tombstones, 0, usize::MAX).await?;
@@ -67,8 +84,9 @@ async fn round(ownership: &Ownership<'_>, began_ms: u64) -> Result<(), ArchiveEr
     let (foreign, tombstones): (Vec<_>, _) =
         listed.into_iter().map(|(tombstone, _)| tombstone).partition(|it| records.segments.contains_key(&it.segment));
     let collect = async {
-        notice_copy(ownership, began_ms, &foreign, &stored).await?;
-        collect_garbage(ownership, &records, &stored, tombstones).await
+        notice_copy(ownership, uploads, &foreign, &stored).await?;
+        let own = stored.iter().copied().filter(|id| !uploads.contains(*id)).collect();
+        collect_garbage(ownership, &records, &own, tombstones).await
     };
     let collected = collect.await;
     let missing = records.segments.into_values().filter(|segment| !stored.contains(&segment.id));
@@ -78,15 +96,14 @@ async fn round(ownership: &Ownership<'_>, began_ms: u64) -> Result<(), ArchiveEr
 /// Looks for the objects of a copy that runs version 0.4.0, which writes no heartbeat. `foreign` are tombstones of recorded segments.
 async fn notice_copy(
     ownership: &Ownership<'_>,
-    began_ms: u64,
+    uploads: &mut ForeignUploads,
     foreign: &[Tombstone],
     stored: &BTreeSet<SegmentId>,
 ) -> Result<(), ArchiveError> {
-    let Ownership { replica, archive, .. } = *ownership;
-    let writer = replica.inner.shared.archive.writer().unwrap_or(0);
-    // The uploads of earlier leaders have earlier deadlines.
-    let first = SegmentId { deadline_ms: began_ms.saturating_add(2 * UPLOAD_TIME.as_millis() as u64), random: 0 };
-    if let Some(id) = stored.range(first..).find(|id| (id.random ^ writer) & WRITER_BITS != 0) {
+    let archive = ownership.archive;
+    if let Some(&id) = stored.iter().rfind(|id| uploads.contains(**id))
+        && uploads.newest.replace(id) != Some(id)
+    {
         ownership.note_copy(format!("it has uploaded {}", archive.path(Folder::Segments, id))).await;
     }
     if let Some(Tombstone { segment, .. }) = foreign.first() {
