@@ -189,7 +189,7 @@ impl Clients {
     }
 
     /// Updates the bytes that a connection holds. If all connections hold too much, the largest are closed, as with Redis's
-    /// `maxmemory-clients`, but those that read their replies come last.
+    /// `maxmemory-clients`, but among the large ones, those that read their replies come last.
     pub(crate) fn hold(&self, client: &Client, bytes: usize) {
         let before = client.held.swap(bytes, Ordering::Relaxed);
         if bytes <= before {
@@ -227,7 +227,9 @@ impl Clients {
         // The bytes of connections that are being closed will soon be free.
         let mut all: usize = clients.iter().map(held).sum();
         clients.sort_by_cached_key(|client| {
-            (client.with_info(|info| info.no_evict), client.is_reading(), Reverse(held(client)))
+            // A small connection has no reply to read, and closing it would free little.
+            let is_small = held(client) < LARGE_REPLY_BYTES;
+            (client.with_info(|info| info.no_evict), is_small, client.is_reading(), Reverse(held(client)))
         });
         for client in clients {
             if all <= self.held_max {
@@ -434,5 +436,15 @@ mod tests {
         assert!(one.line().contains(" tot-mem=101 "));
         drop(connected);
         assert_eq!(clients.held(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_small_connection_outlasts_a_large_one_that_reads() {
+        let clients = Arc::new(Clients::of(1, LARGE_REPLY_BYTES));
+        let [small, large] = [(); 2].map(|()| clients.connect(None, None, 2).expect("room"));
+        clients.hold(&small.client, 1_000);
+        large.client.note_sent(1);
+        clients.hold(&large.client, LARGE_REPLY_BYTES);
+        assert_eq!(clients.all().iter().map(|client| client.id).collect::<Vec<_>>(), [small.client.id]);
     }
 }
