@@ -34,7 +34,10 @@ impl Config {
         };
         let has_resp = resp.listen.is_some();
         let flags = [
-            ("--archive", Some(switch(self.archive.store.is_some()))),
+            (
+                "--archive",
+                Some(self.archive.store.as_ref().map_or_else(|| switch(false), |it| it.location().to_owned())),
+            ),
             ("--archive-encryption", self.archive.store.is_some().then_some(encryption)),
             ("--compare-interval-ms", Some(self.checks.compare_interval.as_millis().to_string())),
             ("--election-ms", Some(format!("{}-{}", raft.election_ms_min, raft.election_ms_max))),

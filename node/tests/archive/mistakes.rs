@@ -2,7 +2,7 @@
 
 use pb::recover_key_request::Before;
 
-use super::offload::{assert_same, configure, start_with, wait_for, with_segments};
+use super::offload::{KEEP_NOTHING, assert_same, configure, start_with, wait_for, with_segments};
 use super::recover::recover;
 use super::*;
 use crate::support::{image, with_stable_leader, write_image};
@@ -204,4 +204,32 @@ fn a_single_node_keeps_its_earlier_window_for_a_day() {
     wait_for_problem(&cluster, "had --archive-window 7d, and now has 3d; the shorter window applies 1d after");
     wait_until_restorable(&cluster);
     assert_eq!(store.objects()[&path], "{\"window_ms\":604800000}\n");
+}
+
+#[test]
+fn nothing_is_offloaded_to_a_location_that_the_other_members_have_left() {
+    let (store, directory) = (Arc::default(), tempfile::tempdir().expect("a directory"));
+    let mut cluster = Cluster::start(3, |config| {
+        with_segments(&store)(config);
+        with_stable_leader(config);
+    });
+    cluster.eventually("the objects of all nodes", || (paths(&store, "nodes").len() == 3).then_some(()));
+    let (leader, location) = (cluster.leader(), directory.path().to_string_lossy());
+    let moved = millstream_objects::open(&location, &Default::default()).expect("a store");
+    let reports = |cluster: &Cluster, words: &str| {
+        let problems = || cluster.server(leader).replica().problems();
+        cluster.eventually(words, || problems().into_iter().find(|problem| problem.text.contains(words)));
+    };
+    let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
+    for &follower in &followers {
+        cluster.stop(follower);
+        cluster.configs.get_mut(&follower).expect("a node").archive.store = Some(moved.clone());
+        cluster.boot(follower).expect("it starts");
+        cluster.converged();
+    }
+    reports(&cluster, &format!("{location} on nodes {}, {}", followers[0], followers[1]));
+    append_300(&cluster);
+    configure(&cluster, "old", KEEP_NOTHING).expect("configured");
+    reports(&cluster, "old entries cannot be moved");
+    assert_eq!(paths(&store, "segments"), [""; 0]);
 }

@@ -34,7 +34,7 @@ pub(super) fn configure(
     call(cluster, pb::ConfigureOffloadRequest { stream: stream.into(), database: 0, limits })
 }
 
-const KEEP_NOTHING: Option<pb::LocalLimits> = Some(pb::LocalLimits { max_bytes: Some(0), max_age_ms: None });
+pub(super) const KEEP_NOTHING: Option<pb::LocalLimits> = Some(pb::LocalLimits { max_bytes: Some(0), max_age_ms: None });
 
 pub(super) fn wait_for(cluster: &Cluster, stream: &'static str, holds: impl Fn(&pb::OffloadInfo) -> bool) {
     cluster.eventually("the entries have moved", || configure(cluster, stream, None).ok().filter(&holds));

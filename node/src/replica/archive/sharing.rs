@@ -76,7 +76,12 @@ async fn register(replica: &Replica, archive: &Archive) -> Result<BTreeSet<NodeN
     // A flag that was forgotten must not delete the history before an operator has seen the report.
     let delay = shared.config.archive.base_interval();
     let left = delay.saturating_sub(shared.archive.window_compared.get_or_init(Instant::now).elapsed());
-    let earlier = stored.filter(|stored| object.window_ms < stored.window_ms && !left.is_zero());
+    let mut earlier = stored.filter(|stored| object.window_ms < stored.window_ms && !left.is_zero());
+    if earlier.is_some() {
+        // The window of the other members is a correction, and no mistake.
+        let others = windows_ms(replica, archive).await?.into_iter().filter(|(other, _)| *other != id);
+        earlier.take_if(|_| others.filter_map(|(_, ms)| ms).max() == Some(object.window_ms));
+    }
     let problem = earlier.map(|earlier| {
         let [before, now, delay] = [earlier.window_ms, object.window_ms, delay.as_millis() as u64].map(duration::exact);
         format!("node {id} had --archive-window {before}, and now has {now}; the shorter window applies {delay} after its start")
@@ -132,7 +137,13 @@ pub(super) async fn longest_window_ms(replica: &Replica, archive: &Archive) -> R
 /// Fails unless the archive may get the only copy of entries: a majority of the voters has written to it, and it has kept that. A node
 /// that is down must not stop the uploads of segments.
 pub(super) async fn require_shared(replica: &Replica, archive: &Archive) -> Result<(), ArchiveError> {
-    let (nodes, voters) = (archive.nodes().await?, replica.voters());
+    let (mut nodes, voters) = (archive.nodes().await?, replica.voters());
+    // The object of a node stays when the node gets another location.
+    for (id, facts) in replica.inner.shared.contact.reach.facts(None) {
+        if facts.flags.get("--archive").is_some_and(|location| location != archive.location()) {
+            nodes.remove(&NodeName::Node(id));
+        }
+    }
     // A mount point can have the objects that version 0.4.0 has left there.
     if nodes.contains(&NodeName::Emptied) || archive.node(replica.config().node_id).await?.is_none() {
         return Err(ArchiveError::Invalid("the archive has lost its objects".to_owned()));

@@ -156,11 +156,8 @@ impl<'a> Source<'a> {
                 )));
             }
         }
-        Ok(archive.conflict().await?.map(|writer| {
-            format!(
-                "two copies of the cluster use {location}, and this standby does not follow the one at {}",
-                writer.address
-            )
+        Ok(archive.conflict().await?.and(self.heartbeat.as_ref()).map(|Heartbeat { writer, .. }| {
+            format!("two copies of the cluster use {location}, and this standby follows the one at {}", writer.address)
         }))
     }
 }
