@@ -310,8 +310,9 @@ fn arguments_and_names_are_any_bytes() {
         panic!("no array");
     };
     let Some(Resp::Array(entry)) = found.first() else { panic!("no entry") };
-    let fields = Resp::Array(vec![Resp::Bulk(Bytes::from_static(b"a\xff")), Resp::Bulk(Bytes::from_static(b"\0"))]);
-    assert_eq!(entry.get(1), Some(&fields));
+    let mut fields = bytes::BytesMut::new();
+    entry[1].encode(crate::redis::Version::Two, &mut fields);
+    assert_eq!(&fields[..], b"*2\r\n$2\r\na\xff\r\n$1\r\n\0\r\n");
     assert_eq!(machine.ask_words(&add(b"s\xff")), "1-0");
 }
 
