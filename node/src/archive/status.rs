@@ -92,6 +92,17 @@ impl Archive {
         self.put_json(Folder::Status, HEARTBEAT, heartbeat).await
     }
 
+    /// Another cluster at this location that was restored after this one began, and whose heartbeat is later than the Unix time `since_ms`.
+    /// `log_index` is an index of this cluster: the log of a restored cluster begins above those of all earlier ones.
+    pub(crate) async fn newer_cluster(&self, log_index: u64, since_ms: u64) -> Result<Option<String>, ArchiveError> {
+        for other in self.others().await? {
+            if other.heartbeat().await?.is_some_and(|it| log_index < it.log_index && since_ms < it.writer.unix_ms) {
+                return Ok(Some(other.cluster_id().to_owned()));
+            }
+        }
+        Ok(None)
+    }
+
     /// The leader of a second cluster with this id. It does not upload, but may need the objects.
     pub(crate) async fn conflict(&self) -> Result<Option<Writer>, ArchiveError> {
         self.get_json(Folder::Status, CONFLICT).await

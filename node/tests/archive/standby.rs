@@ -198,3 +198,26 @@ fn a_standby_lists_neither_the_log_of_an_idle_cluster_nor_a_directory() {
         append();
     }
 }
+
+#[test]
+fn a_released_standby_reports_that_the_first_site_has_taken_over_again() {
+    let (mut first, store) = start(1);
+    write(&first, &["XADD s 1 f v"]);
+    let mut second = start_standby(store.clone());
+    wait_for_length(&second, 1);
+    first.stop(1);
+    store.objects().clear();
+    wait_for_problem(&second, "cannot follow");
+    assert_ne!(call(&second, pb::ReleaseRequest {}).expect("released").problem, "");
+    second.kill(1);
+    let own = Arc::<MemoryStore>::default();
+    second.configs.get_mut(&1).expect("a node").archive.store = Some(own.clone());
+    second.boot(1).expect("it starts");
+    wait_until_restorable(&second);
+    wait_for_no_problem(&second);
+
+    let mut first = Cluster::prepare(1, with_archive(&store));
+    let id = restore(own, Until::End, &first, false).expect("restored").cluster_id;
+    first.boot(1).expect("it starts");
+    wait_for_problem(&second, &format!("does not follow the newer cluster {id}"));
+}

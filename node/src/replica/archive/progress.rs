@@ -163,8 +163,11 @@ impl Progress {
 
     /// Why the archive that a standby follows may lack what clients have written.
     pub(super) fn problem_of_source(&self) -> Option<String> {
-        let problems = self.problems.lock();
-        problems.get(&Subject::Successor).or(problems.get(&Subject::Source)).cloned()
+        self.problem(Subject::Successor).or_else(|| self.problem(Subject::Source))
+    }
+
+    pub(super) fn problem(&self, subject: Subject) -> Option<String> {
+        self.problems.lock().get(&subject).cloned()
     }
 
     fn lag(&self) -> Duration {

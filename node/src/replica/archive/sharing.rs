@@ -62,12 +62,15 @@ async fn register(replica: &Replica, archive: &Archive) -> Result<BTreeSet<NodeN
     let (shared, id, object) = (&replica.inner.shared, replica.config().node_id, own_object(replica));
     let data = shared.data.clone();
     let locations = shared.world.blocking(move || Locations::load(&data.world, &data.data_dir)).await?;
+    let remembers = locations.is_some();
     let mut locations = locations.unwrap_or_else(|| Locations::new(&shared.config));
     let was_here = locations.archive.as_deref() == Some(archive.location());
     let mut nodes = archive.nodes().await?;
     nodes.insert(NodeName::Node(id));
     let stored = archive.node(id).await?;
-    if stored.is_none() && (was_here || lacks_first_segment(replica, archive).await) && !mutant!(EmptiedArchiveTrusted)
+    if stored.is_none()
+        && (was_here || !remembers && lacks_first_segment(replica, archive).await)
+        && !mutant!(EmptiedArchiveTrusted)
     {
         // Before the object of the node, with which the leader could offload again.
         archive.put_node(NodeName::Emptied, object).await?;
@@ -98,7 +101,7 @@ async fn register(replica: &Replica, archive: &Archive) -> Result<BTreeSet<NodeN
     Ok(nodes)
 }
 
-/// Recognises an empty mount point for a node that does not remember the location. Several nodes notice one by their objects, and the
+/// Recognises an empty mount point at the first start after version 0.4.0. Several nodes notice one by their objects, and the
 /// state of a follower may name segments that were deleted long ago.
 async fn lacks_first_segment(replica: &Replica, archive: &Archive) -> bool {
     let first = replica.with_state(|state| state.segments().find(|segment| state.is_offloaded(*segment)));

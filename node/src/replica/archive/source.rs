@@ -2,6 +2,7 @@
 //!
 //! Both come from its [`Heartbeat`]. Reading that costs S3's users a twelfth of a listing, and a directory need not be read.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use millstream_streams::mutant;
@@ -142,22 +143,37 @@ impl<'a> Source<'a> {
         };
         let (index, unix_ms) = self.heartbeat.as_ref().map_or((0, state_ms), |it| (it.log_index, it.writer.unix_ms));
         let since_ms = unix_ms.saturating_sub(self.shared.config.archive.silence_max().as_millis() as u64);
-        for other in archive.others().await? {
-            // The log of a restored cluster begins above those of all earlier ones.
-            if other
-                .heartbeat()
-                .await?
-                .is_some_and(|it| applied.max(index) < it.log_index && since_ms < it.writer.unix_ms)
-            {
-                let id = other.cluster_id();
-                return Ok(Some(format!(
-                    "the newer cluster {id} has written to {location}, and this standby does not follow it; if it is the successor, \
-                     start the standby with an empty data directory and --source-cluster {id}"
-                )));
-            }
+        if let Some(id) = archive.newer_cluster(applied.max(index), since_ms).await? {
+            return Ok(Some(format!(
+                "the newer cluster {id} has written to {location}, and this standby does not follow it; if it is the successor, start \
+                 the standby with an empty data directory and --source-cluster {id}"
+            )));
         }
         Ok(archive.conflict().await?.and(self.heartbeat.as_ref()).map(|Heartbeat { writer, .. }| {
             format!("two copies of the cluster use {location}, and this standby follows the one at {}", writer.address)
         }))
+    }
+}
+
+/// Runs on a released standby that has kept its flag, until the future is dropped. If the first site has taken over again, the operator
+/// may believe that this node follows it.
+pub(super) async fn watch_former_source(shared: &Subsystems, cluster_id: &str) -> Infallible {
+    let options = &shared.config.archive;
+    let Some(store) = &options.source else { return std::future::pending().await };
+    let archive = Archive::new(store.clone(), cluster_id);
+    loop {
+        let applied = *shared.applied.borrow();
+        let since_ms = shared.world.clock.wall_ms().saturating_sub(options.silence_max().as_millis() as u64);
+        // That location may have been lost with its site.
+        let newer = archive.newer_cluster(applied, since_ms).await.ok().flatten();
+        let problem = newer.map(|id| {
+            format!(
+                "this node was released, and does not follow the newer cluster {id} at {}, so both accept writes; a standby needs an \
+                 empty data directory",
+                archive.location()
+            )
+        });
+        shared.archive.report(Subject::Successor, problem);
+        tokio::time::sleep(options.heartbeat_interval()).await;
     }
 }

@@ -254,7 +254,8 @@ impl Replica {
                 return Some(format!("the archive has entries up to log index {end}"));
             }
         }
-        self.inner.shared.archive.problem_of_source()
+        let progress = &self.inner.shared.archive;
+        progress.problem_of_source().or_else(|| progress.problem(Subject::Standby))
     }
 
     /// Resolves when this standby was released. Its next start makes it a cluster.

@@ -6,10 +6,11 @@ use futures::FutureExt;
 
 use super::maintain::maintain;
 use super::ownership::Ownership;
-use super::progress::ArchiveStatus;
+use super::progress::{ArchiveStatus, Subject};
 use super::replay::{OnProgress, Replayer};
 use super::segments::sweep::sweep_segments;
 use super::sharing::watch_sharing;
+use super::source::watch_former_source;
 use super::upload::Uploader;
 use crate::archive::{Archive, ArchiveError};
 use crate::replica::handle::Replica;
@@ -45,11 +46,13 @@ pub(crate) fn run_archive(replica: &Replica) {
                     biased;
                     () = changed => {}
                     () = lead(&replica, &archive, term).boxed() => {}
+                    never = watch_former_source(shared, archive.cluster_id()).boxed() => match never {},
                     () = watch_sharing(&replica, &archive).boxed() => {}
                 },
                 (_, Some(archive)) => tokio::select! {
                     biased;
                     () = changed => {}
+                    never = watch_former_source(shared, archive.cluster_id()).boxed() => match never {},
                     () = watch_sharing(&replica, &archive).boxed() => {}
                 },
                 (_, None) => changed.await,
@@ -61,6 +64,17 @@ pub(crate) fn run_archive(replica: &Replica) {
 
 /// Does the work of the leader of `term`, until the future is dropped.
 async fn lead(replica: &Replica, archive: &Archive, term: u64) {
+    let shared = &replica.inner.shared;
+    let (has_segments, is_restored) =
+        replica.with_state(|state| (state.segments().next().is_some(), state.is_restored()));
+    if has_segments
+        && (is_restored && shared.archive.index() == 0 || !shared.config.archive.segment_sources().is_empty())
+    {
+        // An operator may delete the old location as soon as the cluster is healthy.
+        shared
+            .archive
+            .report(Subject::Segments, Some("the segments in the archive have not been checked yet".to_owned()));
+    }
     let ownership = Ownership::new(replica, archive, term);
     let evidence = match Uploader::start(&ownership).await {
         Ok(uploader) => tokio::select! {
