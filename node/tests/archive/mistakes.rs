@@ -233,3 +233,22 @@ fn nothing_is_offloaded_to_a_location_that_the_other_members_have_left() {
     reports(&cluster, "old entries cannot be moved");
     assert_eq!(paths(&store, "segments"), [""; 0]);
 }
+
+#[test]
+fn damage_that_a_check_finds_is_reported_and_repaired_from_the_cache() {
+    let (cluster, store) = start_with(1, |config| config.archive.cache_bytes = 16 << 20);
+    let path = paths(&store, "segments").remove(3);
+    let damage = || {
+        let intact = store.objects().insert(path.clone(), "damaged".into()).expect("a segment");
+        call(&cluster, pb::VerifyArchiveRequest { all: true }).expect_err("damage");
+        intact
+    };
+    let intact = damage();
+    wait_for_problem(&cluster, &format!("{path} is damaged"));
+    store.objects().insert(path.clone(), intact.clone());
+    wait_for_no_problem(&cluster);
+
+    assert_same(&cluster, &["XRANGE @ - +"]);
+    damage();
+    cluster.eventually("the upload", || (store.objects()[&path] == intact).then_some(()));
+}

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use millstream_streams::{Blocks, Decoded, FrozenRows, Part, Parts, Proposal, State};
+use millstream_streams::{Blocks, Decoded, FrozenRows, Part, Parts, Proposal, SegmentRef, State};
 
 use crate::archive::{Archive, ArchiveError, Base, Folder, LogObject, LogReader, Point, Until, decode_rows};
 use crate::config::Engine;
@@ -30,12 +30,16 @@ pub type OnProgress = Arc<dyn Fn(String) + Send + Sync>;
 /// Gets the log index, the proposal and the resulting state of each command.
 pub(super) type OnApplied = Box<dyn FnMut(u64, &Bytes, &State) + Send + Sync>;
 
+/// Receives a segment that a check has found missing or damaged, with the description.
+type OnDamagedSegment = Arc<dyn Fn(SegmentRef, &str) + Send + Sync>;
+
 /// Replays an archive in a state directory, which has room for one [`Replay`] at a time. Cheap to clone.
 #[derive(Clone)]
 pub struct Replayer {
     pub(super) world: World,
     pub(super) archive: Archive,
     pub(super) on_progress: OnProgress,
+    pub(super) on_damaged_segment: OnDamagedSegment,
     directory: Arc<StateDir>,
     path: PathBuf,
     /// The disk space that must stay free, in bytes.
@@ -74,7 +78,16 @@ impl Replayer {
         path: PathBuf,
         on_progress: OnProgress,
     ) -> Self {
-        Self { world: world.clone(), archive, on_progress, directory, path, reserve_bytes: 0, _scratch: None }
+        Self {
+            world: world.clone(),
+            archive,
+            on_progress,
+            on_damaged_segment: Arc::new(|_, _| {}),
+            directory,
+            path,
+            reserve_bytes: 0,
+            _scratch: None,
+        }
     }
 
     /// Replays in a temporary directory within `parent`. Blocks on files.

@@ -1,5 +1,6 @@
 //! Runs the uploads while this node leads, and gives the services access to the archive.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -148,6 +149,10 @@ impl Replica {
             let replayer = Replayer::temporary(&shared.world, archive, &shared.data_dir.spool_path(), on_progress);
             Ok(replayer.map(|replayer| replayer.leaving_free(shared.config.log.reserve_bytes.saturating_mul(2))))
         };
-        self.inner.shared.world.blocking(create).await?
+        let mut replayer = self.inner.shared.world.blocking(create).await??;
+        let shared = self.inner.shared.clone();
+        replayer.on_damaged_segment =
+            Arc::new(move |segment, problem| shared.archive.note_unreadable(segment, problem));
+        Ok(replayer)
     }
 }

@@ -20,11 +20,17 @@ impl Replayer {
     /// Checks that the segments of a state exist, and with `reads` that they are intact.
     pub async fn check_segments(&self, state: &State, reads: bool) -> Result<(), ArchiveError> {
         let listed = if reads { Default::default() } else { self.archive.segments().await? };
-        let ids: Vec<_> = state.segments().map(|segment| segment.id).filter(|id| !listed.contains(id)).collect();
-        for (number, id) in (1..).zip(&ids) {
-            (self.on_progress)(format!("reading segment {number} of {}", ids.len()));
-            let object = find_segment(Some(&self.archive), &[], *id).await?;
-            self.blocking(move |_| decode_segment(&object).map(drop)).await?;
+        let segments: Vec<_> = state.segments().filter(|segment| !listed.contains(&segment.id)).collect();
+        for (number, segment) in (1..).zip(&segments) {
+            (self.on_progress)(format!("reading segment {number} of {}", segments.len()));
+            let checked = match find_segment(Some(&self.archive), &[], segment.id).await {
+                Ok(object) => self.blocking(move |_| decode_segment(&object).map(drop)).await,
+                Err(error) => Err(error),
+            };
+            if let Err(ArchiveError::Damaged(problem)) = &checked {
+                (self.on_damaged_segment)(*segment, problem);
+            }
+            checked?;
         }
         Ok(())
     }

@@ -59,6 +59,15 @@ pub(super) async fn verify_or_upload(
     Ok(())
 }
 
+/// Returns true if a segment is intact again or no longer needed. It is uploaded if this node still has its entries.
+async fn is_repaired(replica: &Replica, segment: SegmentRef) -> bool {
+    match replica.own_archive() {
+        _ if !replica.with_state(|state| state.is_offloaded(segment)) => true,
+        Some(archive) => verify_or_upload(replica, &archive, segment).await.is_ok(),
+        None => replica.fetch_segment(segment.id).await.is_ok(),
+    }
+}
+
 /// Ends the report of each unreadable segment when it is back, or no longer needed.
 pub(crate) fn watch_unreadable(replica: &Replica) {
     let options = &replica.config().archive;
@@ -74,8 +83,7 @@ pub(crate) fn watch_unreadable(replica: &Replica) {
             loop {
                 tokio::time::sleep(RETRY_INTERVALS * replica.config().archive.interval).await;
                 while let Some(segment) = first()
-                    && (!replica.with_state(|state| state.is_offloaded(segment))
-                        || replica.fetch_segment(segment.id).await.is_ok())
+                    && is_repaired(&replica, segment).await
                 {
                     unreadable.lock().retain(|(other, _)| *other != segment);
                 }
