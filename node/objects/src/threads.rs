@@ -1,7 +1,7 @@
 //! Runs calls to a file system that may hang, as a hard NFS mount does without its server.
 //!
 //! Such a call cannot be cancelled. In tokio's pool it would occupy a thread that the node's storage needs, and keep the process from
-//! ending. So each call gets a thread that nobody joins.
+//! ending. So each call gets a thread that is never joined.
 
 use std::io;
 use std::sync::Arc;

@@ -39,7 +39,7 @@ pub trait Host {
     /// Aborts the script if its reply may not have this size. Each value counts as 64 bytes plus the length of its text.
     fn check_reply(&self, bytes: usize) -> Result<(), Abort>;
 
-    /// Aborts the script if the arguments of a call may not have so many bytes. It is asked before they are copied.
+    /// Aborts the script if the arguments of a call may not have this many bytes. It is asked before they are copied.
     fn check_request(&self, _bytes: usize) -> Result<(), Abort> {
         Ok(())
     }

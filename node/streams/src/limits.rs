@@ -198,7 +198,7 @@ pub const RECORDED_BYTES_MAX: usize = 24 << 20;
 pub const SCRIPT_RECORDED_BYTES_MAX: usize = 10 << 20;
 /// What each item of a result counts besides its bytes in the digest, and in the limit of a reply before the rules of 0.5.0.
 pub const REPLY_ITEM_BYTES: u64 = 8;
-/// What each string or number counts in the limit of a reply besides its bytes. It takes about so much memory as a part of the result,
+/// What each string or number counts in the limit of a reply besides its bytes. It takes about this much memory as a part of the result,
 /// and again as a part of the reply, just as its bytes do.
 pub const REPLY_ELEMENT_BYTES: u64 = 64;
 /// What an entry of a stream or a pending entry counts in that limit besides its fields or names.

@@ -110,7 +110,7 @@ pub struct Size {
     /// With [`REPLY_ITEM_BYTES`] for each item. The digest depends on this number.
     #[n(2)]
     pub(crate) bytes: u64,
-    /// The encoded result has at least so many bytes.
+    /// The encoded result has at least this many bytes.
     #[n(3)]
     pub(crate) encoded_bytes_min: u64,
 }

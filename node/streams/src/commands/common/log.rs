@@ -78,7 +78,7 @@ fn is_recorded_later(command: &Command, outcome: &Outcome) -> bool {
         || matches!(outcome, Ok(Reply::Delivered(_))) && crate::mutant!(DeliveriesNotRecorded)
 }
 
-/// The values and the replies of scripts in an outcome have at least so many bytes when they are encoded.
+/// The values and the replies of scripts in an outcome have at least this many bytes when they are encoded.
 fn encoded_bytes_min(outcome: &Outcome) -> usize {
     match outcome {
         Ok(Reply::ScriptRun(run)) => run.reply.len(),

@@ -23,7 +23,7 @@ impl Limit {
         }
     }
 
-    /// Refuses a result before it is built, if so many elements with so many bytes together cannot fit. It counts nothing.
+    /// Refuses a result before it is built, if this many elements with this many bytes together cannot fit. It counts nothing.
     pub(super) fn check(&self, elements: usize, bytes: usize) -> Result<(), Refusal> {
         let needed = (elements as u64).saturating_mul(self.element_bytes).saturating_add(bytes as u64);
         if needed <= self.bytes_left { Ok(()) } else { Err(ValueError::ReplyTooLarge.into()) }
