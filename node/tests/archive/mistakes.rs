@@ -95,7 +95,8 @@ fn the_longest_window_applies_also_while_its_node_is_down() {
     let oldest = paths(&store, "base").remove(0);
     cluster.stop(3);
     let_windows_pass(&cluster, &store);
-    // Version 0.4.0 does not write its window.
+    // Version 0.4.0 does not write its window, and does not remember its location.
+    std::fs::remove_file(cluster.data_dir(3).join("state/ARCHIVE")).expect("removed");
     let object = paths(&store, "nodes").pop().expect("node 3");
     store.objects().insert(object, "3\n".into());
     let_windows_pass(&cluster, &store);
