@@ -40,6 +40,8 @@ fn a_cluster_and_its_copy_report_each_other_and_keep_what_the_other_needs() {
     });
     write_image(&copy.data_dir(1), &image(&live.data_dir(1)));
     live.boot(1).expect("it starts");
+    // Only an upload shows that it owns the archive again. Before that, nothing tells the original from its copy.
+    write(&live, &["INCR time"]);
     wait_until_restorable(&live);
     copy.boot(1).expect("it starts");
     wait_for_problem(&copy, "so this cluster archives nothing");
