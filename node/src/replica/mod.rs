@@ -38,7 +38,7 @@ mod status;
 mod subsystems;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
-pub(crate) mod testing;
+mod testing;
 mod time;
 mod users;
 mod write;

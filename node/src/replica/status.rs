@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use millstream_proto::admin::v1 as admin;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
@@ -57,6 +58,13 @@ pub struct MemberStatus {
     pub answers: Option<bool>,
     /// The leader's last report of that. False if there is no leader.
     pub is_connected: bool,
+}
+
+impl From<MemberStatus> for admin::Member {
+    fn from(member: MemberStatus) -> Self {
+        let MemberStatus { node_id, peer_address, client_address, voter, matched_index, answers, .. } = member;
+        Self { node_id, peer_address, client_address, voter, matched_index, answers }
+    }
 }
 
 /// The state of the replica.

@@ -151,8 +151,8 @@ impl Aborts {
 }
 
 /// A node that is a cluster of its own. It has no listeners, and writes no checkpoint by itself.
-pub(crate) struct SingleNode {
-    pub(crate) replica: Replica,
+pub(super) struct SingleNode {
+    pub(super) replica: Replica,
     pub(super) aborts: Arc<Aborts>,
     pub(super) disk: Arc<Disk>,
     wal: Wal,
@@ -161,7 +161,7 @@ pub(crate) struct SingleNode {
 
 impl SingleNode {
     /// Starts the node, and waits until it leads and has registered.
-    pub(crate) async fn start() -> Self {
+    pub(super) async fn start() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let (aborts, disk) = (Arc::<Aborts>::default(), Arc::new(Disk { free: AtomicU64::new(1 << 40) }));
         let world = World { fs: disk.clone(), abort: aborts.clone(), ..World::real() };
@@ -209,19 +209,13 @@ impl SingleNode {
         }
     }
 
-    /// Stores all entries, and removes them from memory.
-    pub(crate) async fn evict(&self) {
-        assert!(self.shared().checkpoints.write().await.unwrap());
-        self.shared().blocks.replace(self.shared().blocks.store());
-    }
-
     /// Stops the node cleanly.
-    pub(crate) async fn stop(self) {
+    pub(super) async fn stop(self) {
         self.replica.shutdown().await.unwrap();
         self.wal.close().await;
     }
 }
 
-pub(crate) fn stream(name: &str) -> StreamName {
+pub(super) fn stream(name: &str) -> StreamName {
     StreamName::new(name).unwrap()
 }

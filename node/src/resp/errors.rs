@@ -36,6 +36,14 @@ pub(crate) fn no_leader() -> ErrorReply {
     ErrorReply("CLUSTERDOWN this node reaches no leader; ask another node".into())
 }
 
+/// The reply of [`failed`], for functions that return an [`ErrorReply`].
+pub(crate) fn error_reply(error: &Error) -> ErrorReply {
+    match failed(error) {
+        Resp::Error(text) => ErrorReply(text),
+        _ => ErrorReply::err("unknown"),
+    }
+}
+
 /// Classifies a reply for the metrics, by its error code.
 pub(crate) fn outcome_of(reply: &Resp) -> metrics::Outcome {
     let Resp::Error(text) = reply else { return metrics::Outcome::Ok };

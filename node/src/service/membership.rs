@@ -3,7 +3,6 @@
 //! As for commands, the node that has the client checks the permission, and the leader refuses the change if the users have
 //! changed since. The change is sent once: the client can safely repeat it.
 
-use millstream_proto::admin::v1 as admin;
 use millstream_streams::Refusal;
 use millstream_streams::redis::CommandSpec;
 
@@ -11,7 +10,7 @@ use super::audit_log::{Action, Effect};
 use super::{Service, remote_calls_max};
 use crate::access::{Caller, Denied};
 use crate::network::{ChangeOutcome, MemberChange, MembersChanged, MembershipError, PeerError, VOTERS_WAIT_MAX};
-use crate::replica::{Freshness, LeaderHint, Leadership, MemberStatus, Unavailable};
+use crate::replica::{Freshness, LeaderHint, Leadership, Unavailable};
 
 /// Steps of a change that may each take the time of a call on the leader: waiting for the previous change, completing it, and
 /// the change itself.
@@ -111,12 +110,5 @@ impl Service {
             // A leader of an older version takes changes only from clients.
             Err(PeerError::Other(_) | PeerError::Identity(_)) => Err(Unavailable::NotLeader(leader).into()),
         }
-    }
-}
-
-impl From<MemberStatus> for admin::Member {
-    fn from(member: MemberStatus) -> Self {
-        let MemberStatus { node_id, peer_address, client_address, voter, matched_index, answers, .. } = member;
-        Self { node_id, peer_address, client_address, voter, matched_index, answers }
     }
 }

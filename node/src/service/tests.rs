@@ -5,19 +5,60 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::join_all;
-use millstream_streams::{Ack, Append, ChangeUsers, Command, EntryId, Fields, GroupName, NewId, Query, Refusal, Reply};
+use millstream_streams::{
+    Ack, Append, ChangeUsers, Command, EntryId, Fields, GroupName, NewId, Query, Refusal, Reply, StreamName,
+};
+use tempfile::TempDir;
 
 use super::{Error, Result, Service};
 use crate::access::{Access, Caller, Users};
-use crate::config::{Limits, RaftTimes};
-use crate::replica::Committed;
-use crate::replica::testing::{SingleNode, stream};
+use crate::config::{Config, Engine, Limits, RaftTimes};
+use crate::replica::{Committed, Freshness, Replica, ReplicaParts};
+use crate::storage::{DataDir, Wal, WalOptions};
+use crate::watch::Watch;
+use crate::world::World;
+
+/// A node without listeners that is a cluster of its own.
+struct SingleNode {
+    replica: Replica,
+    wal: Wal,
+    directory: TempDir,
+}
+
+impl SingleNode {
+    async fn stop(self) -> TempDir {
+        self.replica.shutdown().await.unwrap();
+        self.wal.close().await;
+        self.directory
+    }
+}
 
 async fn start() -> (SingleNode, Service, Caller) {
-    let node = SingleNode::start().await;
-    let service = Service::new(node.replica.clone(), Limits::default(), &RaftTimes::default(), Access::new(false));
+    start_in(tempfile::tempdir().unwrap()).await
+}
+
+async fn start_in(directory: TempDir) -> (SingleNode, Service, Caller) {
+    let world = World::real();
+    let config = Config { data_dir: directory.path().join("data"), engine: Engine::Memory, ..Config::single_node() };
+    let data_dir = DataDir::open(&world, &config.data_dir, config.node_id).unwrap();
+    let wal = Wal::open(&world, &data_dir.wal_path(), WalOptions::default()).unwrap();
+    let parts = ReplicaParts { world, config, data_dir, log: wal.group(0), watch: Watch::new(10) };
+    let replica = Replica::start(parts).await.unwrap();
+    let service = Service::new(replica.clone(), Limits::default(), &RaftTimes::default(), Access::new(false))
+        .with_sessions(Duration::from_secs(30));
+    service.barrier(Freshness::Linearizable).await.unwrap();
+    let registered = async {
+        while replica.status().members.iter().all(|member| member.client_address.is_empty()) {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), registered).await.unwrap();
     let caller = service.anonymous().unwrap();
-    (node, service.with_sessions(Duration::from_secs(30)), caller)
+    (SingleNode { replica, wal, directory }, service, caller)
+}
+
+fn stream(name: &str) -> StreamName {
+    StreamName::new(name).unwrap()
 }
 
 fn append(name: &str, ms: u64, bytes: usize) -> Command {
@@ -98,7 +139,9 @@ fn only_a_query_that_needs_the_store_waits_for_another_thread() {
     runtime.block_on(async {
         let (node, service, caller) = start().await;
         service.execute(None, &caller, &append("s", 7, 1)).await.unwrap();
-        node.evict().await;
+        // After a restart, the entry is only in the store.
+        drop(service);
+        let (node, service, caller) = start_in(node.stop().await).await;
         let (release, held) = std::sync::mpsc::channel::<()>();
         tokio::task::spawn_blocking(move || held.recv());
 

@@ -124,7 +124,7 @@ impl Connection {
         if let Error::Unavailable(why) = &error {
             self.disconnect_unavailable(why);
         }
-        error.into()
+        crate::resp::errors::error_reply(&error)
     }
 
     /// UNSUBSCRIBE, PUNSUBSCRIBE, SUNSUBSCRIBE. No names: all of this kind. It also succeeds without a leader.

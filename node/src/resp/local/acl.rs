@@ -211,7 +211,8 @@ impl Connection {
     /// Returns the number of deleted users.
     async fn change_users(&mut self, change: impl Fn(&Users) -> Parsed<ChangeUsers>) -> Parsed<u64> {
         let caller = self.caller.clone().map_err(|why| ErrorReply(errors::denied(&why)))?;
-        let changed = self.server.service.change_users(&caller, change).await?;
+        let changed = self.server.service.change_users(&caller, |users| change(users).map_err(NotChanged)).await;
+        let changed = changed.map_err(|NotChanged(reply)| reply)?;
         // The next request on this connection may need the new permissions.
         self.refresh_caller();
         Ok(changed.deleted)
@@ -279,12 +280,12 @@ impl Connection {
     }
 }
 
-impl From<service::Error> for ErrorReply {
+/// The reply for invalid rules, or for a failure of the service.
+struct NotChanged(ErrorReply);
+
+impl From<service::Error> for NotChanged {
     fn from(error: service::Error) -> Self {
-        match errors::failed(&error) {
-            Resp::Error(text) => Self(text),
-            _ => Self::err("unknown"),
-        }
+        Self(errors::error_reply(&error))
     }
 }
 
