@@ -17,4 +17,4 @@ pub mod storage;
 pub mod transport;
 pub mod types;
 pub mod watch;
-pub mod world;
+pub use millstream_node_world as world;

@@ -35,7 +35,7 @@ impl BoxedIo {
 
     /// Sets both addresses.
     #[must_use]
-    pub(crate) fn at(self, peer: Option<SocketAddr>, local: Option<SocketAddr>) -> Self {
+    pub fn at(self, peer: Option<SocketAddr>, local: Option<SocketAddr>) -> Self {
         Self { peer, local, ..self }
     }
 
