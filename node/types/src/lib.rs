@@ -1,6 +1,6 @@
 //! openraft's generic types with the parameters of this server.
 //!
-//! openraft is an alpha version and its API changes, so its types are used under these names only, and only in the modules
+//! openraft is an alpha version and its API changes, so its types are used under these names only, and only in the crates
 //! `types`, `storage`, `network` and `replica`.
 
 pub mod wire;
