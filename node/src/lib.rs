@@ -15,6 +15,6 @@ pub mod server;
 mod service;
 pub mod storage;
 pub mod transport;
-pub mod watch;
 pub use millstream_node_world as world;
 pub use millstream_node_types as types;
+pub use millstream_node_watch as watch;

@@ -14,7 +14,7 @@
 //!
 //! A subscriber of pub/sub registers in `channels`, and gets its messages through a `mailbox`.
 //!
-//! This module starts no task, reads no clock and does not know Raft. To cancel a wait, drop the waiter.
+//! This crate starts no task, reads no clock and does not know Raft. To cancel a wait, drop the waiter.
 
 mod attempts;
 mod channels;
@@ -29,9 +29,9 @@ mod registry;
 mod tests;
 
 pub use attempts::Attempt;
-pub(crate) use channels::{Channels, Subscriber};
+pub use channels::{Channels, Subscriber};
 pub use group_waiter::GroupWaiter;
-pub(crate) use mailbox::{Closed, Delivery, Mailbox, UNREAD_BYTES_MAX};
-pub(crate) use permits::{Full, Permit};
+pub use mailbox::{Closed, Delivery, Mailbox, UNREAD_BYTES_MAX};
+pub use permits::{Full, Permit};
 pub use reader::Reader;
 pub use registry::Watch;

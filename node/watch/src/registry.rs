@@ -39,12 +39,12 @@ impl Watch {
     }
 
     /// The permits for waiting calls.
-    pub(crate) fn permits(&self) -> &Arc<Permits> {
+    pub fn permits(&self) -> &Arc<Permits> {
         &self.permits
     }
 
     /// The subscriptions of this node.
-    pub(crate) fn channels(&self) -> &Arc<Channels> {
+    pub fn channels(&self) -> &Arc<Channels> {
         &self.channels
     }
 

@@ -8,16 +8,16 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// The bytes that may wait for a subscriber before it is disconnected: 32 MiB, as in Redis.
-pub(crate) const UNREAD_BYTES_MAX: usize = 32 << 20;
+pub const UNREAD_BYTES_MAX: usize = 32 << 20;
 /// What a message counts in that limit besides its channel and its payload.
 const MESSAGE_OVERHEAD_BYTES: usize = 32;
 
 /// A message for one subscription.
 #[derive(Debug)]
-pub(crate) struct Delivery {
-    pub(crate) message: Arc<Message>,
+pub struct Delivery {
+    pub message: Arc<Message>,
     /// `None`: the subscription names the channel.
-    pub(crate) pattern: Option<Blob>,
+    pub pattern: Option<Blob>,
 }
 
 impl Delivery {
@@ -28,7 +28,7 @@ impl Delivery {
 
 /// Why a subscriber gets no further messages. Its client must be disconnected, so that it notices the gap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Closed {
+pub enum Closed {
     /// More than [`UNREAD_BYTES_MAX`] bytes were waiting.
     TooSlow,
     /// This node has installed a snapshot, has had no leader for a long time, or stops.
@@ -36,7 +36,7 @@ pub(crate) enum Closed {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Mailbox {
+pub struct Mailbox {
     contents: Mutex<Contents>,
     changed: Notify,
 }
@@ -80,12 +80,12 @@ impl Mailbox {
     }
 
     /// Resolves if the mailbox may have changed since this resolved last.
-    pub(crate) async fn changed(&self) {
+    pub async fn changed(&self) {
         self.changed.notified().await;
     }
 
     /// Removes the messages whose log index is less than `end`.
-    pub(crate) fn take_before(&self, end: u64) -> Result<VecDeque<Delivery>, Closed> {
+    pub fn take_before(&self, end: u64) -> Result<VecDeque<Delivery>, Closed> {
         let mut contents = self.contents.lock();
         contents.closed.map_or(Ok(()), Err)?;
         let count = contents.queue.partition_point(|delivery| delivery.message.index < end);

@@ -18,7 +18,7 @@ const PATTERN_BYTES_MAX: usize = 64 << 10;
 
 /// Why a subscription is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum TooMany {
+pub enum TooMany {
     #[error("the clients of a node may have {SUBSCRIPTIONS_MAX} subscriptions at most")]
     Subscriptions,
     #[error("the subscribed patterns of a node may have {PATTERN_BYTES_MAX} bytes together")]
@@ -26,14 +26,14 @@ pub(crate) enum TooMany {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Channels {
+pub struct Channels {
     registry: Mutex<Registry>,
     /// Changed only under the lock. A node without subscribers needs no lock to apply the log.
     subscriptions: AtomicUsize,
     /// Notified when a number of subscribers has changed.
-    pub(crate) counts_changed: Notify,
+    pub counts_changed: Notify,
     /// The subscribers that were disconnected because they were too slow, since the start of the node.
-    pub(crate) slow_subscribers: AtomicU64,
+    pub slow_subscribers: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -89,12 +89,12 @@ impl Channels {
     }
 
     /// Delivers a message that is not in the log to the subscribers of this node.
-    pub(crate) fn announce(&self, message: Message) {
+    pub fn announce(&self, message: Message) {
         self.registry.lock().publish(&Arc::new(message));
     }
 
     /// Adds a subscriber without subscriptions. `id` must differ from those of the others.
-    pub(crate) fn subscriber(self: &Arc<Self>, id: u64) -> Subscriber {
+    pub fn subscriber(self: &Arc<Self>, id: u64) -> Subscriber {
         let mailbox = Arc::new(Mailbox::default());
         let mut registry = self.registry.lock();
         if registry.is_shut_down {
@@ -105,31 +105,31 @@ impl Channels {
     }
 
     /// The number of all subscriptions.
-    pub(crate) fn subscriptions(&self) -> usize {
+    pub fn subscriptions(&self) -> usize {
         self.subscriptions.load(Ordering::Acquire)
     }
 
-    pub(crate) fn subscribers(&self) -> usize {
+    pub fn subscribers(&self) -> usize {
         self.registry.lock().mailboxes.len()
     }
 
     /// The number of distinct names that have subscribers.
-    pub(crate) fn names(&self, kind: SubscriptionKind) -> usize {
+    pub fn names(&self, kind: SubscriptionKind) -> usize {
         self.registry.lock().subscriptions[kind].len()
     }
 
     /// The names that have subscribers, in ascending order.
-    pub(crate) fn list(&self, kind: SubscriptionKind) -> Vec<Blob> {
+    pub fn list(&self, kind: SubscriptionKind) -> Vec<Blob> {
         self.registry.lock().subscriptions[kind].keys().cloned().collect()
     }
 
     /// The number of subscriptions to exactly this name.
-    pub(crate) fn subscribers_of(&self, kind: SubscriptionKind, name: &Blob) -> usize {
+    pub fn subscribers_of(&self, kind: SubscriptionKind, name: &Blob) -> usize {
         self.registry.lock().subscriptions[kind].get(name).map_or(0, BTreeMap::len)
     }
 
     /// The number of subscriptions that a message to this channel would reach.
-    pub(crate) fn receivers(&self, channel: &Blob, is_sharded: bool) -> usize {
+    pub fn receivers(&self, channel: &Blob, is_sharded: bool) -> usize {
         let direct = self.subscribers_of(SubscriptionKind::of_channel(is_sharded), channel);
         if is_sharded {
             return direct;
@@ -141,27 +141,27 @@ impl Channels {
     }
 
     /// Wakes all subscribers, so that they check their permissions.
-    pub(crate) fn wake_all(&self) {
+    pub fn wake_all(&self) {
         self.registry.lock().mailboxes.values().for_each(|mailbox| mailbox.wake());
     }
 
     /// Closes all mailboxes, because this node has missed messages or may be missing them.
-    pub(crate) fn close_all(&self) {
+    pub fn close_all(&self) {
         self.registry.lock().mailboxes.values().for_each(|mailbox| mailbox.close(Closed::MessagesMissed));
     }
 
     /// Closes all mailboxes, including those of later subscribers, because this node stops.
-    pub(crate) fn shut_down(&self) {
+    pub fn shut_down(&self) {
         self.registry.lock().is_shut_down = true;
         self.close_all();
     }
 
-    pub(crate) fn is_shut_down(&self) -> bool {
+    pub fn is_shut_down(&self) -> bool {
         self.registry.lock().is_shut_down
     }
 
     /// The numbers of subscribers that have changed since the last call. With `all`, also the others.
-    pub(crate) fn take_changed_counts(&self, all: bool) -> Vec<SubscriberCount> {
+    pub fn take_changed_counts(&self, all: bool) -> Vec<SubscriberCount> {
         let mut registry = self.registry.lock();
         let mut changed = std::mem::take(&mut registry.changed);
         if all {
@@ -177,27 +177,27 @@ impl Channels {
     }
 
     /// Makes the next call of [`Self::take_changed_counts`] return these names again.
-    pub(crate) fn mark_changed(&self, counts: &[SubscriberCount]) {
+    pub fn mark_changed(&self, counts: &[SubscriberCount]) {
         self.registry.lock().changed.extend(counts.iter().map(|count| (count.kind, count.name.clone())));
     }
 }
 
 /// The subscriptions of one client. Dropping this ends them.
 #[derive(Debug)]
-pub(crate) struct Subscriber {
+pub struct Subscriber {
     channels: Arc<Channels>,
     id: u64,
-    pub(crate) mailbox: Arc<Mailbox>,
+    pub mailbox: Arc<Mailbox>,
     names: ByKind<BTreeSet<Blob>>,
 }
 
 impl Subscriber {
-    pub(crate) fn names(&self, kind: SubscriptionKind) -> &BTreeSet<Blob> {
+    pub fn names(&self, kind: SubscriptionKind) -> &BTreeSet<Blob> {
         &self.names[kind]
     }
 
     /// Subscribes to the messages after the log index `after`. Returns false if the subscription exists already.
-    pub(crate) fn add(&mut self, kind: SubscriptionKind, name: &Blob, after: u64) -> Result<bool, TooMany> {
+    pub fn add(&mut self, kind: SubscriptionKind, name: &Blob, after: u64) -> Result<bool, TooMany> {
         if self.names[kind].contains(name) {
             return Ok(false);
         }
@@ -220,7 +220,7 @@ impl Subscriber {
     }
 
     /// Ends a subscription. Returns false if there is none.
-    pub(crate) fn remove(&mut self, kind: SubscriptionKind, name: &Blob) -> bool {
+    pub fn remove(&mut self, kind: SubscriptionKind, name: &Blob) -> bool {
         if !self.names[kind].remove(name) {
             return false;
         }
@@ -253,7 +253,7 @@ impl Drop for Subscriber {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::watch::mailbox::UNREAD_BYTES_MAX;
+    use crate::mailbox::UNREAD_BYTES_MAX;
 
     fn published(index: u64, payload: &[u8]) -> Change {
         Change::Published(Arc::new(Message { index, channel: "a".into(), is_sharded: false, payload: payload.into() }))

@@ -18,7 +18,7 @@ const BYTES_MAX: usize = 256 << 20;
 
 /// Why a call may not wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Full {
+pub enum Full {
     /// The node has reached this limit of calls or of bytes. The call may succeed later.
     Node { limit: u64 },
     /// The call has more keys than this limit.
@@ -26,7 +26,7 @@ pub(crate) enum Full {
 }
 
 #[derive(Debug)]
-pub(crate) struct Permits {
+pub struct Permits {
     calls_max: usize,
     /// By the id of the follower that has the clients; `None` is this node.
     used: Mutex<BTreeMap<Option<u64>, Used>>,
@@ -40,7 +40,7 @@ struct Used {
 
 /// The right of a call to wait. Dropping it returns it.
 #[derive(Debug)]
-pub(crate) struct Permit {
+pub struct Permit {
     permits: Arc<Permits>,
     follower: Option<u64>,
     bytes: usize,
@@ -52,13 +52,13 @@ impl Permits {
     }
 
     /// Returns a permit for a client of this node.
-    pub(crate) fn acquire<'a>(self: &Arc<Self>, keys: impl IntoIterator<Item = &'a Key>) -> Result<Permit, Full> {
+    pub fn acquire<'a>(self: &Arc<Self>, keys: impl IntoIterator<Item = &'a Key>) -> Result<Permit, Full> {
         self.acquire_within(None, self.calls_max, keys)
     }
 
     /// Returns a permit for a call that a follower has sent. The leader limits only the memory, because one client may need
     /// several calls, and because followers up to version 0.3.0 do not limit their keys.
-    pub(crate) fn acquire_for<'a>(
+    pub fn acquire_for<'a>(
         self: &Arc<Self>,
         follower: u64,
         keys: impl IntoIterator<Item = &'a Key>,

@@ -33,23 +33,23 @@ impl Watch {
     }
 
     /// Returns true if there is any waiter for elements or for the entries of a group.
-    pub(crate) fn has_queues(&self) -> bool {
+    pub fn has_queues(&self) -> bool {
         !self.waiting().queues.waiters.is_empty()
     }
 
     /// Returns true if a client waits for the entries of this group.
-    pub(crate) fn awaits_entries(&self, stream: &StreamName, group: &GroupName) -> bool {
+    pub fn awaits_entries(&self, stream: &StreamName, group: &GroupName) -> bool {
         self.waiting().queues.queues.get(stream).is_some_and(|queues| queues.contains_key(group))
     }
 
     /// Returns true if a client waits for the elements of a list or sorted set with this name.
-    pub(crate) fn awaits_elements(&self, key: &Key) -> bool {
+    pub fn awaits_elements(&self, key: &Key) -> bool {
         self.waiting().queues.queues.get(key).is_some_and(|queues| queues.keys().any(GroupName::is_of_type))
     }
 
     /// Resolves when the waiters of these keys that were woken before the call have asked for a delivery or found nothing. `None`: the
     /// waiters for any element.
-    pub(crate) async fn woken_served(&self, keys: Option<&[&Key]>) {
+    pub async fn woken_served(&self, keys: Option<&[&Key]>) {
         let is_concerned = |waiter: &QueuedWaiter| match keys {
             Some(keys) => keys.iter().any(|key| waiter.streams.contains(*key)),
             None => waiter.group.is_of_type(),
