@@ -1,6 +1,5 @@
 //! The Millstream server. The map and its floors are in `ARCHITECTURE.md`.
 
-mod access;
 pub mod api;
 pub mod archive;
 pub mod config;
@@ -18,3 +17,4 @@ pub mod transport;
 pub use millstream_node_world as world;
 pub use millstream_node_types as types;
 pub use millstream_node_watch as watch;
+pub use millstream_node_access as access;

@@ -16,7 +16,7 @@ const INTERVAL: Duration = Duration::from_millis(5);
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
-pub(crate) struct Updates {
+pub struct Updates {
     /// The number of updates that have begun.
     begun: AtomicU64,
     /// Locked during an update.
@@ -37,7 +37,7 @@ impl Updates {
     ///
     /// `update` returns whether it has succeeded. Its argument says whether it may wait for a leader: after a failure it may
     /// not, so that a node without a leader refuses at once.
-    pub(crate) async fn join<F: Future<Output = bool>>(&self, update: impl FnOnce(bool) -> F) {
+    pub async fn join<F: Future<Output = bool>>(&self, update: impl FnOnce(bool) -> F) {
         let earlier = self.begun.load(Ordering::SeqCst);
         let updating = async {
             let mut last = self.last.lock().await;

@@ -17,7 +17,7 @@ const GROUPED: Duration = Duration::from_secs(60);
 
 /// Why something was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RefusedBecause {
+pub enum RefusedBecause {
     Auth,
     Command,
     Key,
@@ -26,30 +26,30 @@ pub(crate) enum RefusedBecause {
 
 /// Where something was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RefusedIn {
+pub enum RefusedIn {
     Request,
     Transaction,
     Script,
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Refused {
+pub struct Refused {
     /// Increases by one with each entry.
-    pub(crate) number: u64,
-    pub(crate) count: u64,
-    pub(crate) because: RefusedBecause,
-    pub(crate) context: RefusedIn,
+    pub number: u64,
+    pub count: u64,
+    pub because: RefusedBecause,
+    pub context: RefusedIn,
     /// The command, the key or the channel.
-    pub(crate) object: String,
-    pub(crate) user: String,
+    pub object: String,
+    pub user: String,
     /// The connection, as CLIENT LIST shows it.
-    pub(crate) client: String,
-    pub(crate) created: Instant,
-    pub(crate) updated: Instant,
+    pub client: String,
+    pub created: Instant,
+    pub updated: Instant,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Log(Mutex<Entries>);
+pub struct Log(Mutex<Entries>);
 
 #[derive(Debug, Default)]
 struct Entries {
@@ -67,7 +67,7 @@ fn shortened(name: &str) -> &str {
 
 impl Log {
     /// Adds a refusal. `user`: the name that the client has or has given. `command`: its command, for a wrong password.
-    pub(crate) fn add(&self, denied: &Denied, user: &str, command: &str, context: RefusedIn, client: String) {
+    pub fn add(&self, denied: &Denied, user: &str, command: &str, context: RefusedIn, client: String) {
         let (because, object) = match denied {
             Denied::NotAuthenticated | Denied::NoUsersYet | Denied::Malformed => return,
             Denied::WrongPassword | Denied::TooManyAttempts => (RefusedBecause::Auth, command),
@@ -95,16 +95,16 @@ impl Log {
     }
 
     /// The newest entries.
-    pub(crate) fn newest(&self, count: usize) -> Vec<Refused> {
+    pub fn newest(&self, count: usize) -> Vec<Refused> {
         self.entries().entries.iter().take(count).cloned().collect()
     }
 
     /// The number of commands and calls that were refused for lack of a permission. [`Self::clear`] does not reset it.
-    pub(crate) fn denied_calls(&self) -> u64 {
+    pub fn denied_calls(&self) -> u64 {
         self.entries().denied_calls
     }
 
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         self.entries().entries.clear();
     }
 

@@ -11,30 +11,30 @@ use super::updates::Updates;
 use super::users::{Caller, Denied, Users};
 
 #[derive(Debug, Default)]
-pub(crate) struct Access {
+pub struct Access {
     /// Clients must authenticate even if the default user has no password.
     must_authenticate: bool,
     attempts: Attempts,
-    pub(crate) log: Log,
-    pub(crate) updates: Updates,
+    pub log: Log,
+    pub updates: Updates,
     /// Logins that this node has refused since its start.
-    pub(crate) failed_logins: AtomicU64,
+    pub failed_logins: AtomicU64,
     /// Changes of the users that clients of this node have made since its start.
-    pub(crate) user_changes: AtomicU64,
+    pub user_changes: AtomicU64,
 }
 
 impl Access {
-    pub(crate) fn new(must_authenticate: bool) -> Self {
+    pub fn new(must_authenticate: bool) -> Self {
         Self { must_authenticate, ..Self::default() }
     }
 
     /// The caller of a client that has not authenticated.
-    pub(crate) fn anonymous(&self, users: &Users) -> Result<Caller, Denied> {
+    pub fn anonymous(&self, users: &Users) -> Result<Caller, Denied> {
         users.anonymous(self.must_authenticate)
     }
 
     /// Whether a change of the users could permit what was refused.
-    pub(crate) fn depends_on_users(&self, denied: &Denied) -> bool {
+    pub fn depends_on_users(&self, denied: &Denied) -> bool {
         match denied {
             // Clients repeat a call that was answered with `NoUsersYet`.
             Denied::Malformed | Denied::NoUsersYet => false,
@@ -48,7 +48,7 @@ impl Access {
     }
 
     /// Logs and counts a login that was refused.
-    pub(crate) fn report_failed_login(&self, users: &Users, address: Option<IpAddr>, user: &str, denied: &Denied) {
+    pub fn report_failed_login(&self, users: &Users, address: Option<IpAddr>, user: &str, denied: &Denied) {
         if *denied == Denied::NoUsersYet {
             return;
         }
@@ -60,7 +60,7 @@ impl Access {
     }
 
     /// Whether these users include an administrator.
-    pub(crate) fn has_administrator(&self, users: &Users) -> bool {
+    pub fn has_administrator(&self, users: &Users) -> bool {
         users.administrators().any(|user| !self.refuses(user))
     }
 
@@ -70,12 +70,12 @@ impl Access {
     }
 
     /// Whether this node is new and does not know the users of its cluster yet.
-    pub(crate) fn lacks_users(&self, users: &Users) -> bool {
+    pub fn lacks_users(&self, users: &Users) -> bool {
         self.must_authenticate && users.changed_at == 0
     }
 
     /// Checks a password that came from `address`.
-    pub(crate) fn authenticate(
+    pub fn authenticate(
         &self,
         users: &Users,
         address: Option<IpAddr>,

@@ -14,7 +14,7 @@ use super::redis_commands;
 
 /// A rule that cannot be applied.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct RuleError {
+pub struct RuleError {
     /// As it may be shown: without a password.
     rule: String,
     problem: &'static str,
@@ -55,7 +55,7 @@ pub(crate) fn created(name: &str) -> User {
 }
 
 /// A user that may do everything once it is enabled and has a password.
-pub(crate) fn unrestricted(name: &str) -> User {
+pub fn unrestricted(name: &str) -> User {
     let channels = stored_channels(name, vec![ALL_CHANNELS.to_owned()]);
     User { commands: "+@all".to_owned(), patterns: vec![all_streams()], channels, ..created(name) }
 }
@@ -135,7 +135,7 @@ fn apply_with_value(user: &mut User, rule: &str) -> Result<(), &'static str> {
 }
 
 /// The SHA-256 of a password.
-pub(crate) fn hash(password: &[u8]) -> PasswordHash {
+pub fn hash(password: &[u8]) -> PasswordHash {
     let digest = ring::digest::digest(&ring::digest::SHA256, password);
     let mut bytes = [0; 32];
     bytes.iter_mut().zip(digest.as_ref()).for_each(|(to, from)| *to = *from);
@@ -279,7 +279,7 @@ pub(super) fn actions(commands: &str) -> ActionSet {
 }
 
 /// The patterns of a user, as ACL GETUSER shows them: `~orders:* %R~log`.
-pub(crate) fn patterns_text(user: &User) -> String {
+pub fn patterns_text(user: &User) -> String {
     let text = |StreamPattern { pattern, read, write }: &StreamPattern| match (read, write) {
         (true, true) => format!("~{pattern}"),
         (true, false) => format!("%R~{pattern}"),
@@ -289,13 +289,13 @@ pub(crate) fn patterns_text(user: &User) -> String {
 }
 
 /// The channels of a user, as ACL GETUSER shows them: `&news:* &log`.
-pub(crate) fn channels_text(user: &User) -> String {
+pub fn channels_text(user: &User) -> String {
     channels(user).iter().map(|pattern| format!("&{pattern}")).collect::<Vec<_>>().join(" ")
 }
 
 /// The user as rules, as ACL LIST shows it. Contains the hashes of its passwords, and its channels unless they are the initial
 /// ones.
-pub(crate) fn user_text(user: &User) -> String {
+pub fn user_text(user: &User) -> String {
     let mut words = vec!["user".to_owned(), user.name.clone(), if user.enabled { "on" } else { "off" }.to_owned()];
     words.extend(user.no_password.then(|| "nopass".to_owned()));
     words.extend(user.passwords.iter().map(|hash| format!("#{}", hex(hash))));
@@ -310,7 +310,7 @@ pub(crate) fn user_text(user: &User) -> String {
 }
 
 /// A hash in hexadecimal.
-pub(crate) fn hex(hash: &PasswordHash) -> String {
+pub fn hex(hash: &PasswordHash) -> String {
     hash.0.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

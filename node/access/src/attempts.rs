@@ -69,7 +69,7 @@ mod tests {
     use millstream_streams::{User, UserRecord};
 
     use super::*;
-    use crate::access::rules::created;
+    use crate::rules::created;
 
     #[tokio::test(start_paused = true)]
     async fn wrong_passwords_are_limited_for_their_address_and_user() {

@@ -19,8 +19,8 @@ use super::rules::RuleError;
 
 /// A user and what it may do.
 #[derive(Debug)]
-pub(crate) struct Account {
-    pub(crate) user: User,
+pub struct Account {
+    pub user: User,
     created_at: u64,
     actions: ActionSet,
     /// Actions that are permitted to Redis clients with this first argument.
@@ -51,7 +51,7 @@ impl Account {
     }
 
     /// Checks an action without its streams.
-    pub(crate) fn check_action(&self, action: &CommandSpec) -> Result<(), Denied> {
+    pub fn check_action(&self, action: &CommandSpec) -> Result<(), Denied> {
         if self.is_unrestricted || self.actions.has(action) {
             return Ok(());
         }
@@ -72,7 +72,7 @@ impl Account {
     }
 
     /// Checks the words of a request of a Redis client or of a script.
-    pub(crate) fn check_words(&self, found: &'static CommandSpec, request: &[Bytes]) -> Result<(), Denied> {
+    pub fn check_words(&self, found: &'static CommandSpec, request: &[Bytes]) -> Result<(), Denied> {
         if found.has(Flag::PubSub) {
             return self.check_pubsub(found, request.get(1..).unwrap_or_default());
         }
@@ -99,7 +99,7 @@ impl Account {
 
     /// Checks the access to a channel. A pattern of PSUBSCRIBE must be equal to a permitted one, as in Redis. The events of
     /// Sentinel need no permission.
-    pub(crate) fn check_channel(&self, kind: SubscriptionKind, name: &[u8]) -> Result<(), Denied> {
+    pub fn check_channel(&self, kind: SubscriptionKind, name: &[u8]) -> Result<(), Denied> {
         let permits = |pattern: &String| match kind {
             SubscriptionKind::Pattern => pattern == rules::ALL_CHANNELS || pattern.as_bytes() == name,
             SubscriptionKind::Channel | SubscriptionKind::ShardChannel => glob::matches(pattern.as_bytes(), name),
@@ -151,7 +151,7 @@ impl Account {
 
 /// Why a call is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Denied {
+pub enum Denied {
     /// The client must authenticate first.
     NotAuthenticated,
     /// A new node has not learned the users of its cluster yet.
@@ -195,19 +195,19 @@ impl fmt::Display for Denied {
 
 /// All users, as of a log index.
 #[derive(Debug)]
-pub(crate) struct Users {
+pub struct Users {
     /// The log index of the last change; 0: there was none.
-    pub(crate) changed_at: u64,
+    pub changed_at: u64,
     accounts: BTreeMap<String, Arc<Account>>,
     default: Arc<Account>,
 }
 
 impl Users {
-    pub(crate) fn of(state: &State) -> Self {
+    pub fn of(state: &State) -> Self {
         Self::new(state.users_changed_at(), state.users().cloned())
     }
 
-    pub(crate) fn new(changed_at: u64, users: impl Iterator<Item = UserRecord>) -> Self {
+    pub fn new(changed_at: u64, users: impl Iterator<Item = UserRecord>) -> Self {
         let account = |record: UserRecord| (record.user.name.clone(), Arc::new(Account::new(record)));
         let mut accounts: BTreeMap<_, _> = users.map(account).collect();
         let default = accounts.entry(DEFAULT_USER.to_owned()).or_insert_with(|| {
@@ -218,16 +218,16 @@ impl Users {
     }
 
     /// By name, the default user included.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Account> {
+    pub fn all(&self) -> impl Iterator<Item = &Account> {
         self.accounts.values().map(|account| &**account)
     }
 
-    pub(crate) fn get(&self, name: &str) -> Option<&Arc<Account>> {
+    pub fn get(&self, name: &str) -> Option<&Arc<Account>> {
         self.accounts.get(name)
     }
 
     /// A user, or a new one, after some rules. The error has the position of the rule that is not valid.
-    pub(crate) fn changed(&self, name: &str, rules: &[impl AsRef<str>]) -> Result<User, (usize, RuleError)> {
+    pub fn changed(&self, name: &str, rules: &[impl AsRef<str>]) -> Result<User, (usize, RuleError)> {
         let mut user = self.get(name).map_or_else(|| rules::created(name), |account| account.user.clone());
         for (n, rule) in rules.iter().enumerate() {
             rules::change(&mut user, rule.as_ref()).map_err(|error| (n, error))?;
@@ -241,7 +241,7 @@ impl Users {
     }
 
     /// The caller of a client that has not authenticated.
-    pub(crate) fn anonymous(&self, must_authenticate: bool) -> Result<Caller, Denied> {
+    pub fn anonymous(&self, must_authenticate: bool) -> Result<Caller, Denied> {
         if must_authenticate || !self.default.is_open() {
             return Err(Denied::NotAuthenticated);
         }
@@ -254,7 +254,7 @@ impl Users {
     }
 
     /// Checks a password.
-    pub(crate) fn authenticate(&self, name: &str, password: &[u8]) -> Result<Caller, Denied> {
+    pub fn authenticate(&self, name: &str, password: &[u8]) -> Result<Caller, Denied> {
         let given = rules::hash(password);
         let account = self.accounts.get(name).filter(|account| account.user.enabled).ok_or(Denied::WrongPassword)?;
         let is_right = account.user.passwords.iter().any(|hash| bool::from(hash.0.ct_eq(&given.0)));
@@ -272,31 +272,31 @@ impl Users {
 
 /// The user of a connection or a call.
 #[derive(Debug, Clone)]
-pub(crate) struct Caller {
-    pub(crate) account: Arc<Account>,
+pub struct Caller {
+    pub account: Arc<Account>,
     /// The client has not authenticated.
-    pub(crate) is_anonymous: bool,
+    pub is_anonymous: bool,
     /// The change of the users as of which the permissions are known.
-    pub(crate) users_at: u64,
-    pub(crate) origin: Origin,
+    pub users_at: u64,
+    pub origin: Origin,
 }
 
 /// How a client is connected, for the audit log.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Origin {
+pub struct Origin {
     /// `grpc`, `redis`, `console` or `script`.
-    pub(crate) protocol: &'static str,
-    pub(crate) address: Option<SocketAddr>,
+    pub protocol: &'static str,
+    pub address: Option<SocketAddr>,
 }
 
 impl Caller {
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         &self.account.user.name
     }
 
     /// The caller of a connection after a change of the users. If its user was deleted or disabled, it can do nothing until it
     /// authenticates again.
-    pub(crate) fn refreshed(&self, users: &Users) -> Self {
+    pub fn refreshed(&self, users: &Users) -> Self {
         self.current(users).unwrap_or_else(|_| {
             let Account { user, created_at, .. } = &*self.account;
             let account = Account {
@@ -312,7 +312,7 @@ impl Caller {
     }
 
     /// The same caller with its current permissions. An error if the user was deleted or disabled.
-    pub(crate) fn current(&self, users: &Users) -> Result<Self, Denied> {
+    pub fn current(&self, users: &Users) -> Result<Self, Denied> {
         if self.is_anonymous {
             return users.anonymous(false).map(|caller| Self { origin: self.origin, ..caller });
         }
@@ -321,7 +321,7 @@ impl Caller {
     }
 
     /// Whether the user was deleted, even if a new one has its name. False if `users` are older than the caller.
-    pub(crate) fn is_deleted(&self, users: &Users) -> bool {
+    pub fn is_deleted(&self, users: &Users) -> bool {
         self.account.created_at <= users.changed_at && self.account_in(users).is_none()
     }
 
@@ -332,25 +332,21 @@ impl Caller {
         users.accounts.get(self.name()).filter(is_same)
     }
 
-    pub(crate) fn is_unrestricted(&self) -> bool {
+    pub fn is_unrestricted(&self) -> bool {
         self.account.is_unrestricted
     }
 
-    pub(crate) fn may_read(&self, stream: &[u8]) -> bool {
+    pub fn may_read(&self, stream: &[u8]) -> bool {
         self.is_unrestricted() || self.account.may_access(stream, KeyAccess::READ)
     }
 
     /// Checks an action on streams.
-    pub(crate) fn check<'s>(
-        &self,
-        action: &CommandSpec,
-        streams: impl Iterator<Item = &'s [u8]>,
-    ) -> Result<(), Denied> {
+    pub fn check<'s>(&self, action: &CommandSpec, streams: impl Iterator<Item = &'s [u8]>) -> Result<(), Denied> {
         self.account.check(action, streams)
     }
 
     /// Checks a command of the state machine.
-    pub(crate) fn check_command(&self, command: &Command) -> Result<(), Denied> {
+    pub fn check_command(&self, command: &Command) -> Result<(), Denied> {
         for operation in command.operations() {
             if let Command::Publish(publish) = operation {
                 self.account.check_channel(SubscriptionKind::of_channel(publish.is_sharded), &publish.channel)?;
@@ -365,7 +361,7 @@ impl Caller {
     }
 
     /// The caller as of a later change of the users, if it may still execute the command.
-    pub(crate) fn renewed(&self, users: &Users, command: &Command) -> Result<Self, Denied> {
+    pub fn renewed(&self, users: &Users, command: &Command) -> Result<Self, Denied> {
         let caller = self.current(users)?;
         // A change of its password, say, makes no difference.
         let rules = |Self { account, .. }: &Self| {

@@ -21,7 +21,7 @@ mod rules;
 mod updates;
 mod users;
 
-pub(crate) use log::{Refused, RefusedBecause, RefusedIn};
-pub(crate) use node::Access;
-pub(crate) use rules::{channels_text, hash, hex, patterns_text, unrestricted, user_text};
-pub(crate) use users::{Account, Caller, Denied, Origin, Users};
+pub use log::{Refused, RefusedBecause, RefusedIn};
+pub use node::Access;
+pub use rules::{channels_text, hash, hex, patterns_text, unrestricted, user_text};
+pub use users::{Account, Caller, Denied, Origin, Users};
