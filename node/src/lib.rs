@@ -2,7 +2,6 @@
 
 pub mod api;
 pub mod archive;
-pub mod config;
 mod console;
 mod http;
 pub mod metrics;
@@ -18,3 +17,4 @@ pub use millstream_node_world as world;
 pub use millstream_node_types as types;
 pub use millstream_node_watch as watch;
 pub use millstream_node_access as access;
+pub use millstream_node_config as config;

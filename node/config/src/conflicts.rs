@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use super::Config;
 
 /// Fails if a node that belongs to no cluster yet would neither form one nor wait to be added.
-pub(crate) fn check_initial_members(config: &Config) -> Result<(), String> {
+pub fn check_initial_members(config: &Config) -> Result<(), String> {
     let Config { node_id, initial_members, .. } = config;
     // A node that chooses its id joins by itself if it is not an initial member.
     if *node_id == 0 || config.chose_id || initial_members.is_empty() || initial_members.contains_key(node_id) {
@@ -18,7 +18,7 @@ pub(crate) fn check_initial_members(config: &Config) -> Result<(), String> {
 }
 
 /// Fails if two servers of the node would listen at the same port, or if its Sentinel has no port to name.
-pub(crate) fn check_listeners(config: &Config) -> Result<(), String> {
+pub fn check_listeners(config: &Config) -> Result<(), String> {
     if config.resp.sentinel_listen.is_some() && config.resp.listen.is_none() {
         return Err(
             "--sentinel-listen needs the port for Redis clients: set --resp-listen, or --sentinel-listen none".into()

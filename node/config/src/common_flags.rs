@@ -13,7 +13,7 @@ use super::{ClientCertificates, Config, RespMode};
 impl Config {
     /// Those flags with their values, except the ones that have no effect on this node. Nodes of different versions compare these
     /// texts, so they must not change. `is_default_user_open`: the user `default` is enabled and needs no password.
-    pub(crate) fn common_flags(&self, is_default_user_open: bool) -> BTreeMap<String, String> {
+    pub fn common_flags(&self, is_default_user_open: bool) -> BTreeMap<String, String> {
         let Self { limits, raft, resp, security, .. } = self;
         let switch = |is_set: bool| if is_set { "set" } else { "not set" }.to_owned();
         let client_certificates = match security.client_certificates {

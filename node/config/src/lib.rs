@@ -1,4 +1,6 @@
 //! The configuration of a node: each option with its unit, its default and what it trades.
+//!
+//! The program fills a [`Config`] from flags, environment variables and a file; tests and the simulation build one directly.
 
 mod advertise;
 mod archive;
@@ -11,20 +13,19 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::types::NodeId;
 pub use advertise::{Advertised, Told, advertised, with_host_of};
 pub use archive::ArchiveOptions;
-pub(crate) use conflicts::{check_initial_members, check_listeners};
+pub use conflicts::{check_initial_members, check_listeners};
+use millstream_node_types::NodeId;
 pub use security::{Administrator, ClientCertificates, SECRET_BYTES_MIN, Secret, Security, TlsFiles};
-pub(crate) use unprotected::is_console_unprotected;
-pub use unprotected::{only_encrypted, unprotected};
+pub use unprotected::{is_console_unprotected, only_encrypted, unprotected};
 
 #[derive(Debug, Clone)]
 pub struct Config {
     /// This node's id. Never reused, even after the node has lost its data. 0: the node chooses it at its first start, and
-    /// perhaps joins a running cluster; see [`crate::replica::choose_id`].
+    /// perhaps joins a running cluster; see `choose_id` of the replica.
     pub node_id: NodeId,
-    /// Set by [`crate::replica::choose_id`].
+    /// Set by `choose_id` of the replica.
     pub chose_id: bool,
     /// Where the node keeps its log and state.
     pub data_dir: PathBuf,
@@ -156,7 +157,7 @@ pub struct RaftTimes {
 impl RaftTimes {
     /// The leader is considered reachable for this time after a majority has answered it, and by a follower after its
     /// last message.
-    pub(crate) fn lease(&self) -> Duration {
+    pub fn lease(&self) -> Duration {
         Duration::from_millis(self.election_ms_max)
     }
 }
@@ -346,7 +347,7 @@ pub struct ConsoleOptions {
 
 impl Config {
     /// Whether the node asks the initial members to add it.
-    pub(crate) fn joins(&self) -> bool {
+    pub fn joins(&self) -> bool {
         self.chose_id && !self.initial_members.is_empty() && !self.initial_members.contains_key(&self.node_id)
     }
 
@@ -364,7 +365,7 @@ impl Config {
     }
 
     /// The host names that the console accepts besides IP addresses: `localhost`, those of the node, and the configured ones.
-    pub(crate) fn console_hosts(&self) -> Vec<String> {
+    pub fn console_hosts(&self) -> Vec<String> {
         let own = [
             Some(&self.advertise),
             Some(&self.peer_advertise),

@@ -36,27 +36,27 @@ pub struct ArchiveOptions {
 
 impl ArchiveOptions {
     /// The other locations that may have segments.
-    pub(crate) fn segment_sources(&self) -> Vec<Arc<dyn ObjectStore>> {
+    pub fn segment_sources(&self) -> Vec<Arc<dyn ObjectStore>> {
         self.segments_from.iter().chain(&self.source).cloned().collect()
     }
 
     /// Time between two checks of the archive.
-    pub(crate) fn maintenance_interval(&self) -> Duration {
+    pub fn maintenance_interval(&self) -> Duration {
         self.check_interval.min(self.base_interval())
     }
 
     /// The longest time between two heartbeats of the leader in the archive: a minute.
-    pub(crate) fn heartbeat_interval(&self) -> Duration {
+    pub fn heartbeat_interval(&self) -> Duration {
         (60 * self.interval).min(self.base_interval())
     }
 
     /// A cluster that has written no heartbeat for this time counts as stopped: 150 s.
-    pub(crate) fn silence_max(&self) -> Duration {
+    pub fn silence_max(&self) -> Duration {
         150 * self.interval
     }
 
     /// A base is also due after this time, if anything has changed. Deleted data stays at most this long beyond the window.
-    pub(crate) fn base_interval(&self) -> Duration {
+    pub fn base_interval(&self) -> Duration {
         (self.window / 2).min(Duration::from_secs(24 * 3_600))
     }
 }

@@ -22,7 +22,7 @@ pub fn unprotected(config: &Config, must_authenticate: bool) -> Option<String> {
 }
 
 /// Returns true if the console is one of the ports that [`unprotected`] names.
-pub(crate) fn is_console_unprotected(config: &Config, must_authenticate: bool) -> bool {
+pub fn is_console_unprotected(config: &Config, must_authenticate: bool) -> bool {
     let is_open = !must_authenticate && config.security.client_tls.is_none();
     is_open && config.console.listen.as_deref().is_some_and(|address| is_reachable(&address))
 }
@@ -54,7 +54,7 @@ fn is_reachable(address: &&str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Secret;
+    use crate::Secret;
 
     #[test]
     fn ports_on_loopback_need_no_protection() {
