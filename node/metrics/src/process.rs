@@ -4,7 +4,7 @@ use std::mem::MaybeUninit;
 use std::time::Duration;
 
 /// The resident memory of this process; 0 if the system does not report it.
-pub(crate) fn resident_bytes() -> u64 {
+pub fn resident_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let kib = line.and_then(|line| line.split_whitespace().next()).and_then(|kib| kib.parse::<u64>().ok());
@@ -12,7 +12,7 @@ pub(crate) fn resident_bytes() -> u64 {
 }
 
 /// The CPU time of all threads so far: in user mode, and in the kernel.
-pub(crate) fn cpu_times() -> [Duration; 2] {
+pub fn cpu_times() -> [Duration; 2] {
     let mut usage = MaybeUninit::<libc::rusage>::zeroed();
     // SAFETY: the pointer is valid for the call, and the struct consists of integers, so it is also valid if the call fails.
     let usage = unsafe {

@@ -7,7 +7,7 @@ use super::Histogram;
 
 /// How a call ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub enum Outcome {
     Ok,
     /// The request contradicts the state, is not valid, or is not permitted any more.
     Refused,
@@ -18,10 +18,10 @@ pub(crate) enum Outcome {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Calls {
+pub struct Calls {
     outcomes: [AtomicU64; Self::OUTCOMES.len()],
     /// Without calls that waited for entries.
-    pub(crate) seconds: Histogram,
+    pub seconds: Histogram,
 }
 
 impl Calls {
@@ -33,7 +33,7 @@ impl Calls {
     ];
 
     /// Adds a call, with its duration unless it waited.
-    pub(crate) fn add(&self, outcome: Outcome, time: Option<Duration>) {
+    pub fn add(&self, outcome: Outcome, time: Option<Duration>) {
         if let Some(counter) = self.outcomes.get(outcome as usize) {
             counter.fetch_add(1, Ordering::Relaxed);
         }
@@ -43,7 +43,7 @@ impl Calls {
     }
 
     /// The number of calls with each outcome.
-    pub(crate) fn outcomes(&self) -> impl Iterator<Item = (&'static str, u64)> {
+    pub fn outcomes(&self) -> impl Iterator<Item = (&'static str, u64)> {
         Self::OUTCOMES.iter().zip(&self.outcomes).map(|((_, name), count)| (*name, count.load(Ordering::Relaxed)))
     }
 }

@@ -1,4 +1,6 @@
-//! What a node counts while it works, for its HTTP endpoint ([`crate::http`]).
+//! What a node counts while it works, for its HTTP endpoint.
+//!
+//! Each node has its own [`Metrics`], so that many nodes can run in one process. The crate `millstream-node` formats them.
 
 mod calls;
 mod events;
@@ -10,27 +12,26 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+pub(crate) use calls::Calls;
+pub use calls::Outcome;
+pub use events::Counted;
+pub use histogram::{Histogram, Recorded};
+use millstream_node_world::MARKS;
 use millstream_streams::ClusterLimit;
 use parking_lot::{Mutex, MutexGuard};
+pub use process::{cpu_times, resident_bytes};
+pub use traces::{TracedEntry, Traces};
 
-pub(crate) use calls::{Calls, Outcome};
-pub(crate) use events::Counted;
-pub use histogram::{Histogram, Recorded};
-pub(crate) use process::{cpu_times, resident_bytes};
-pub(crate) use traces::{TracedEntry, Traces};
-
-use crate::world::MARKS;
-
-pub(crate) struct Metrics {
+pub struct Metrics {
     /// By the name of the operation.
-    pub(crate) calls: BTreeMap<&'static str, Calls>,
+    pub calls: BTreeMap<&'static str, Calls>,
     /// How often each of [`MARKS`] occurred.
-    pub(crate) events: [AtomicU64; MARKS.len()],
+    pub events: [AtomicU64; MARKS.len()],
     /// The refusals at each limit of the cluster.
-    pub(crate) limit_refusals: [AtomicU64; ClusterLimit::ALL.len()],
+    pub limit_refusals: [AtomicU64; ClusterLimit::ALL.len()],
     /// Each connection of a Redis client holds a clone.
-    pub(crate) redis_clients: Arc<()>,
-    pub(crate) traces: Option<Traces>,
+    pub redis_clients: Arc<()>,
+    pub traces: Option<Traces>,
     certificate_expiries: Mutex<CertificateExpiries>,
 }
 
@@ -39,7 +40,7 @@ type CertificateExpiries = BTreeMap<(&'static str, &'static str), u64>;
 
 impl Metrics {
     /// `operations`: the names of everything that clients can call.
-    pub(crate) fn new(operations: impl Iterator<Item = &'static str>, traces: Option<Traces>) -> Arc<Self> {
+    pub fn new(operations: impl Iterator<Item = &'static str>, traces: Option<Traces>) -> Arc<Self> {
         Arc::new(Self {
             calls: operations.map(|name| (name, Calls::default())).collect(),
             events: std::array::from_fn(|_| AtomicU64::new(0)),
@@ -51,7 +52,7 @@ impl Metrics {
     }
 
     /// When the certificates in use expire.
-    pub(crate) fn certificate_expiries(&self) -> MutexGuard<'_, CertificateExpiries> {
+    pub fn certificate_expiries(&self) -> MutexGuard<'_, CertificateExpiries> {
         self.certificate_expiries.lock()
     }
 }

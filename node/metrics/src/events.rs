@@ -4,15 +4,15 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use millstream_node_world::{MARKS, Probe, StateAccess};
 use millstream_streams::{Blocks, Outcome, State};
 
 use super::{Metrics, Traces};
-use crate::world::{MARKS, Probe, StateAccess};
 
 /// Counts marks, records what traces need, and passes everything on to another probe.
-pub(crate) struct Counted {
-    pub(crate) metrics: Arc<Metrics>,
-    pub(crate) next: Arc<dyn Probe>,
+pub struct Counted {
+    pub metrics: Arc<Metrics>,
+    pub next: Arc<dyn Probe>,
 }
 
 impl Counted {

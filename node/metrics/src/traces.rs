@@ -6,28 +6,27 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_node_world::Clock;
 use parking_lot::{Mutex, MutexGuard};
-
-use crate::world::Clock;
 
 /// Maximum number of recorded entries. Further entries are not recorded until these have been exported.
 const ENTRIES_MAX: usize = 1_000;
 
 /// Times of the node's monotonic clock.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct TracedEntry {
+pub struct TracedEntry {
     /// The entry was passed to the log.
-    pub(crate) appended: Duration,
+    pub appended: Duration,
     /// It is on stable storage here.
-    pub(crate) synced: Option<Duration>,
+    pub synced: Option<Duration>,
     /// This node knows that it is committed.
-    pub(crate) committed: Option<Duration>,
-    pub(crate) applied: Option<Duration>,
+    pub committed: Option<Duration>,
+    pub applied: Option<Duration>,
     /// On the leader: the name of the command, when it arrived, and when it was answered.
-    pub(crate) call: Option<(&'static str, Duration, Duration)>,
+    pub call: Option<(&'static str, Duration, Duration)>,
 }
 
-pub(crate) struct Traces {
+pub struct Traces {
     clock: Arc<dyn Clock>,
     /// Entries with a multiple of this index are recorded.
     every: u64,
@@ -36,7 +35,7 @@ pub(crate) struct Traces {
 
 impl Traces {
     /// Records one entry of `every`, which is at least 1.
-    pub(crate) fn new(clock: Arc<dyn Clock>, every: u64) -> Self {
+    pub fn new(clock: Arc<dyn Clock>, every: u64) -> Self {
         Self { clock, every, entries: Mutex::default() }
     }
 
@@ -76,7 +75,7 @@ impl Traces {
     }
 
     /// Takes the entries that were applied before the last call of this method, so that nothing follows.
-    pub(crate) fn take(&self, last_call: Duration) -> BTreeMap<u64, TracedEntry> {
+    pub fn take(&self, last_call: Duration) -> BTreeMap<u64, TracedEntry> {
         let mut entries = self.entries();
         let is_complete = |entry: &TracedEntry| entry.applied.is_some_and(|applied| applied < last_call);
         let (complete, others) = mem::take(&mut *entries).into_iter().partition(|(_, entry)| is_complete(entry));
@@ -99,8 +98,9 @@ impl Traces {
 
 #[cfg(test)]
 mod tests {
+    use millstream_node_world::SystemClock;
+
     use super::*;
-    use crate::world::SystemClock;
 
     #[test]
     fn only_sampled_entries_are_recorded() {
