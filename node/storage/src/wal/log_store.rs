@@ -6,13 +6,13 @@ use std::ops::{Bound, RangeBounds, RangeInclusive};
 use std::time::Duration;
 
 use futures::Stream;
+use millstream_node_metrics::Recorded;
+use millstream_node_types::{LogEntry, LogId, TypeConfig, Vote};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 
 use super::counters::LogCounts;
 use super::raft_group_log::RaftGroupLog;
 use super::scrub::{ScrubCursor, Scrubbed};
-use crate::metrics::Recorded;
-use crate::types::{LogEntry, LogId, TypeConfig, Vote};
 
 /// Entries are read in portions of at most this many bytes, or one entry if it is larger: 2 MiB.
 const READ_BYTES_MAX: usize = 2 << 20;

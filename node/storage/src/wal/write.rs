@@ -4,10 +4,11 @@
 use std::io;
 use std::sync::Arc;
 
+use millstream_node_types::{LogEntry, LogId, Vote};
+
 use super::frame::{self, Kind};
 use super::queue::{Change, Done, Push, Queue};
 use super::raft_group::RaftGroup;
-use crate::types::{LogEntry, LogId, Vote};
 
 impl RaftGroup {
     /// Appends entries. `done` completes when they are on stable storage, or with an error if they never will be.

@@ -8,13 +8,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use millstream_node_types::{LogId, TypeConfig, Vote};
 use openraft::storage::IOFlushed;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 
 use super::frame::BATCH_HEADER;
 use super::raft_group::RaftGroup;
-use crate::types::{LogId, TypeConfig, Vote};
 
 /// Frames without a waiter are flushed on their own only when there are more bytes of them than this: 64 KiB.
 const LAZY_BYTES_MAX: usize = 64 << 10;

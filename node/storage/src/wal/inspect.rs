@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 
+use millstream_node_types::{LogEntry, LogId, Vote};
+use millstream_node_world::{OpenMode, World};
+
 use super::error::WalError;
 use super::frame::{BATCH_HEADER, Frame, Kind};
 use super::recovery::Replay;
 use super::walk::{Batch, Walk};
-use crate::types::{LogEntry, LogId, Vote};
-use crate::world::{OpenMode, World};
 
 /// The progress of [`verify`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millstream_node_world::{OpenMode, World};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::error::StoreError;
 use super::rows::{KeyRange, Obsolete, Piece, RawBatch, RawStore};
 use super::state_store::Rows;
-use crate::world::{OpenMode, World};
 
 const FILE: &str = "rows";
 const MAGIC: &[u8; 8] = b"MILROWS\x01";

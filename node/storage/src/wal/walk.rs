@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millstream_node_world::{OpenMode, World};
 
 use super::error::WalError;
 use super::frame::{self, ALIGNMENT, BATCH_HEADER};
 use super::segment::{self, SEGMENT_HEADER, Segment, SegmentHeader};
 use super::window::Window;
-use crate::world::{OpenMode, World};
 
 /// Bytes of one read: 1 MiB, or one batch if it is larger.
 const WINDOW_BYTES: u64 = 1 << 20;

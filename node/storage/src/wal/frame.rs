@@ -3,11 +3,11 @@
 use std::io;
 
 use bytes::Bytes;
+use millstream_node_types::{CommittedLeaderId, LogEntry, LogId, Vote};
 use openraft::vote::RaftLeaderId;
 
 use super::decode::{malformed, u32_at, u64_at};
 use super::payload;
-use crate::types::{CommittedLeaderId, LogEntry, LogId, Vote};
 
 /// Length in bytes.
 pub(super) const BATCH_HEADER: usize = 32;

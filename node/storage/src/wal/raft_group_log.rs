@@ -5,6 +5,9 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use millstream_node_metrics::Recorded;
+use millstream_node_types::{LogEntry, LogId, TypeConfig, Vote};
+use millstream_node_world::World;
 use openraft::storage::IOFlushed;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
@@ -15,9 +18,6 @@ use super::queue::{Done, Queue};
 use super::raft_group::RaftGroup;
 use super::reader::{self, Cursor};
 use super::scrub::{Registry, ScrubCursor, Scrubbed};
-use crate::metrics::Recorded;
-use crate::types::{LogEntry, LogId, TypeConfig, Vote};
-use crate::world::World;
 
 /// Shared by the log of the node and those of its Raft groups. When the last of them is dropped, the flusher ends.
 pub(super) struct Shared {

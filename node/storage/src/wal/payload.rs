@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use bytes::Bytes;
+use millstream_node_types::{LogPayload, Membership, PeerNode, Proposal};
 use minicbor::{Decoder, Encoder};
 
 use super::decode::malformed;
-use crate::types::{LogPayload, Membership, PeerNode, Proposal};
 
 // These numbers are on disk: never change or reuse one.
 const BLANK: u8 = 0;

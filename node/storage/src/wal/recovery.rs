@@ -33,6 +33,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use millstream_node_types::LogId;
+use millstream_node_world::{OpenMode, World};
+
 use super::error::WalError;
 use super::flusher::{Durable, Files, Used};
 use super::frame::{BATCH_HEADER, Frame, Kind};
@@ -43,8 +46,6 @@ use super::raft_group::RaftGroup;
 use super::reader;
 use super::segment::{self, SEGMENT_HEADER};
 use super::walk::{Batch, Part, Walk};
-use crate::types::LogId;
-use crate::world::{OpenMode, World};
 
 pub(super) struct Recovered {
     pub(super) files: Files,

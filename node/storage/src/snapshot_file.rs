@@ -14,9 +14,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
+use millstream_node_world::{File, OpenMode, World};
 
 use super::incremental_sync::IncrementalSync;
-use crate::world::{File, OpenMode, World};
 
 const MAGIC: &[u8; 8] = b"MILSNAP\x01";
 /// A block is written when it has at least this many bytes.

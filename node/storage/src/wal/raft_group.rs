@@ -7,12 +7,12 @@
 use std::collections::VecDeque;
 use std::io;
 
+use millstream_node_types::{CommittedLeaderId, LogEntry, LogId, Vote};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::frame;
 use super::index::{Index, Place, Span};
 use super::sizes::Sizes;
-use crate::types::{CommittedLeaderId, LogEntry, LogId, Vote};
 
 /// Bytes that an entry in memory takes besides its payload.
 const ENTRY_OVERHEAD: usize = 96;
@@ -345,7 +345,7 @@ impl Log {
     /// Adds the entries before those in memory.
     pub(super) fn fill_tail(&mut self, entries: Vec<LogEntry>, tail_bytes_max: usize) {
         for mut entry in entries.into_iter().rev() {
-            if let crate::types::LogPayload::Normal(proposal) = &mut entry.payload {
+            if let millstream_node_types::LogPayload::Normal(proposal) = &mut entry.payload {
                 // A copy, because the payload is a view of everything that was read with it.
                 proposal.0 = bytes::Bytes::copy_from_slice(&proposal.0);
             }
@@ -363,7 +363,7 @@ impl Log {
 
 fn tail_cost(entry: &LogEntry) -> usize {
     let payload = match &entry.payload {
-        crate::types::LogPayload::Normal(proposal) => proposal.0.len(),
+        millstream_node_types::LogPayload::Normal(proposal) => proposal.0.len(),
         _ => 0,
     };
     ENTRY_OVERHEAD + frame::FRAME_HEADER + payload

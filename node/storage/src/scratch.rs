@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::world::World;
+use millstream_node_world::World;
 
 /// A temporary directory, removed when it is dropped.
 pub struct Scratch {
@@ -13,13 +13,13 @@ pub struct Scratch {
 
 impl Scratch {
     /// Creates a directory with a new name within `parent`. Blocks on files.
-    pub(crate) fn create(world: &World, parent: &Path) -> io::Result<Self> {
+    pub fn create(world: &World, parent: &Path) -> io::Result<Self> {
         let path = parent.join(format!("millstream-scratch-{:016x}", world.random.next_u64()));
         world.fs.create_dir_all(&path)?;
         Ok(Self { world: world.clone(), path })
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.path
     }
 }

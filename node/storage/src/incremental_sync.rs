@@ -8,9 +8,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
+use millstream_node_world::File;
 use parking_lot::{Mutex, MutexGuard};
-
-use crate::world::File;
 
 /// Writes are counted for regions of this size, and a step has at least as many written bytes.
 const STEP_BYTES: u64 = 1 << 20;
@@ -75,8 +74,9 @@ impl File for IncrementalSync {
 mod tests {
     use std::ops::Range;
 
+    use millstream_node_world::{Fs, OpenMode, RealFs};
+
     use super::*;
-    use crate::world::{Fs, OpenMode, RealFs};
 
     const BAD_REGION: u64 = 100;
 

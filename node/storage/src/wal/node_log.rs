@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use millstream_node_world::World;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -16,7 +17,6 @@ use super::raft_group::RaftGroup;
 use super::raft_group_log::{RaftGroupLog, Shared};
 use super::recovery;
 use super::segment::Fill;
-use crate::world::World;
 
 /// The log of a node. A directory must not be opened twice at a time.
 pub struct Wal {

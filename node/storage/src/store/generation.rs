@@ -23,6 +23,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use millstream_node_config::Engine;
+use millstream_node_world::{OpenMode, World, is_disk_full};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::error::StoreError;
@@ -33,8 +35,6 @@ use super::redb::RedbStore;
 use super::rows::{RawStore, RowStore};
 use super::sled::SledStore;
 use super::state_store::{Batch, Migration, Rows, StateStore, Verified};
-use crate::config::Engine;
-use crate::world::{OpenMode, World, is_disk_full};
 
 const CURRENT: &str = "CURRENT";
 /// The next pointer, until it is renamed to [`CURRENT`].

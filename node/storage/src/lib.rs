@@ -5,7 +5,7 @@
 //! - [`store`]: the state, as rows in an engine behind [`StateStore`]; [`StateDir`] replaces a whole store by another.
 //! - [`SnapshotWriter`], [`SnapshotFile`]: the state as one file, for a transfer to another node.
 //!
-//! This module does not interpret entries and rows. It reaches all files through [`crate::world::World::fs`], except those
+//! This crate does not interpret entries and rows. It reaches all files through [`millstream_node_world::World::fs`], except those
 //! of sled, which opens files of the machine directly.
 
 mod data_dir;

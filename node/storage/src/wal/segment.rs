@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use millstream_node_world::{File, Fs, OpenMode};
+
 use super::decode::{u32_at, u64_at};
-use crate::world::{File, Fs, OpenMode};
 
 /// Bytes before a segment's first batch.
 pub(super) const SEGMENT_HEADER: u64 = 64;

@@ -21,10 +21,9 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use millstream_node_world::File;
 use parking_lot::{Mutex, MutexGuard};
 use redb::StorageBackend;
-
-use crate::world::File;
 
 const PAGE: usize = 4096;
 const PAGE_BYTES: u64 = PAGE as u64;
@@ -277,8 +276,9 @@ fn not_pages() -> io::Error {
 
 #[cfg(test)]
 mod tests {
+    use millstream_node_world::{OpenMode, World};
+
     use super::*;
-    use crate::world::{OpenMode, World};
 
     /// A checked file in a directory of its own, and the file below it.
     fn file() -> (tempfile::TempDir, Arc<dyn File>, CheckedFile) {

@@ -10,6 +10,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use millstream_node_world::{File, OpenMode, World};
 use redb::{Database, Durability, ReadableDatabase, ReadableTable, TableDefinition, TableError};
 
 use super::error::StoreError;
@@ -17,8 +18,7 @@ use super::guard::guarded;
 use super::pages::CheckedFile;
 use super::rows::{KeyRange, Obsolete, Piece, RawBatch, RawStore};
 use super::state_store::Rows;
-use crate::storage::incremental_sync::IncrementalSync;
-use crate::world::{File, OpenMode, World};
+use crate::incremental_sync::IncrementalSync;
 
 /// redb's cache: 64 MiB. At most half of it holds pages of a commit that are not written to the file yet.
 const CACHE_BYTES: usize = 64 << 20;

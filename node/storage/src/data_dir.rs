@@ -7,12 +7,12 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use millstream_node_config::Engine;
+use millstream_node_world::{Fs, World};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::store::{StateDir, StoreError};
-use crate::config::Engine;
-use crate::world::{Fs, World};
 
 const IDENTITY: &str = "identity";
 const LOCK: &str = "lock";

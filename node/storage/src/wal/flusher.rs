@@ -10,6 +10,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use millstream_node_types::{LogId, Vote};
+use millstream_node_world::{FlushTask, World, is_disk_full};
 use tokio::sync::watch;
 
 use super::counters::Counters;
@@ -20,8 +22,6 @@ use super::queue::{Change, Chunk, Failure, Queue};
 use super::scrub::Registry;
 use super::segment::{Fill, SEGMENT_HEADER, Segment};
 use super::walk::Part;
-use crate::types::{LogId, Vote};
-use crate::world::{FlushTask, World, is_disk_full};
 
 /// Time between two attempts to create a segment on a full disk.
 const DISK_FULL_RETRY: Duration = Duration::from_millis(250);

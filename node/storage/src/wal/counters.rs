@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use crate::metrics::Histogram;
+use millstream_node_metrics::Histogram;
 
 #[derive(Debug, Default)]
 pub(super) struct Counters {

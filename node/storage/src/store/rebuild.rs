@@ -8,8 +8,9 @@
 
 use std::path::Path;
 
+use millstream_node_world::World;
+
 use super::error::StoreError;
-use crate::world::World;
 
 const MARK: &str = "REBUILD";
 const SUSPECT: &str = "suspect";

@@ -12,10 +12,10 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use millstream_node_world::{FlushTask, World, is_disk_full};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::segment::{self, Fill, Segment, SegmentHeader};
-use crate::world::{FlushTask, World, is_disk_full};
 
 /// The state of the next segment.
 enum Next {

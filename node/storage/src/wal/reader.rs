@@ -4,11 +4,11 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millstream_node_types::LogEntry;
 
 use super::frame::{self, BATCH_HEADER, Frame, Kind};
 use super::index::Span;
 use super::window::Window;
-use crate::types::LogEntry;
 
 /// Bytes of one read: 128 KiB, or one batch if it is larger.
 const WINDOW_BYTES: u64 = 128 << 10;
