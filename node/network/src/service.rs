@@ -11,6 +11,9 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use hyper::server::conn::http2::Builder;
 use hyper_util::rt::TokioExecutor;
+use millstream_node_types::wire::{WireError, leader_id_from_pb, leader_id_to_pb, log_id_to_pb, snapshot_meta_from_pb};
+use millstream_node_types::{NodeId, TypeConfig};
+use millstream_node_world::{World, spawn};
 use millstream_proto::internal::v1 as pb;
 use millstream_proto::internal::v1::execute_waiting_response::Step;
 use millstream_proto::internal::v1::raft_service_server::{RaftService, RaftServiceServer};
@@ -38,9 +41,6 @@ use super::options::{LOGGED_BYTES_MAX, NetworkOptions};
 use super::receive_snapshot::Receiver;
 use super::snapshot::SnapshotOffer;
 use super::throttle::Throttle;
-use crate::types::wire::{WireError, leader_id_from_pb, leader_id_to_pb, log_id_to_pb, snapshot_meta_from_pb};
-use crate::types::{NodeId, TypeConfig};
-use crate::world::{World, spawn};
 
 /// Messages of a snapshot transfer that are prepared before the connection takes them.
 const SNAPSHOT_ANSWERS: usize = 2;

@@ -1,6 +1,6 @@
 //! Errors of calls to a peer.
 
-use crate::types::wire::WireError;
+use millstream_node_types::wire::WireError;
 
 /// Why a call to a peer has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

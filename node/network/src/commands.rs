@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use millstream_node_types::NodeId;
+use millstream_node_world::{OnAnswer, OnRequest, RpcKind};
 use millstream_proto::internal::v1 as pb;
 use millstream_proto::internal::v1::execute_result::Result as Kind;
 use millstream_proto::internal::v1::execute_waiting_response::Step;
@@ -15,8 +17,6 @@ use tonic::Status;
 use super::link::Lane;
 use super::peers::{Target, later};
 use super::{PeerError, Peers};
-use crate::types::NodeId;
-use crate::world::{OnAnswer, OnRequest, RpcKind};
 
 /// A command or a result with more bytes is decoded on another thread, because heartbeats need this one.
 pub(super) const LARGE_BYTES: usize = 4 << 20;
@@ -56,7 +56,7 @@ pub struct Committed {
 
 impl Committed {
     /// A command that was refused before it was proposed.
-    pub(crate) fn refused(refusal: Refusal) -> Self {
+    pub fn refused(refusal: Refusal) -> Self {
         Self { log_index: 0, term: 0, outcome: Err(refusal), entries: Vec::new() }
     }
 }
@@ -112,7 +112,7 @@ pub struct Stored {
 
 impl<'c> Execute<'c> {
     /// A command that does not wait.
-    pub(crate) fn new(request: Option<RequestId>, command: &'c Command, users_at: u64) -> Self {
+    pub fn new(request: Option<RequestId>, command: &'c Command, users_at: u64) -> Self {
         Self { request, command, users_at, wait: Duration::ZERO, queue_timeout: None, is_first_attempt: false }
     }
 
@@ -297,8 +297,9 @@ impl Peers {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use millstream_streams::{EntryId, Fields, Reply, SessionOpened};
+
+    use super::*;
 
     #[test]
     fn results_survive_the_wire() {

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use millstream_node_types::NodeId;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
-
-use crate::types::NodeId;
 
 /// Causes that are distinguished per peer. The number of different error texts is not bounded.
 const CAUSES_MAX: usize = 8;

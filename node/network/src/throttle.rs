@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use millstream_node_types::NodeId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
-
-use crate::types::NodeId;
 
 /// Maximum number of peers to remember. Ids in messages may be invented, so the memory for them is bounded.
 const PEERS_MAX: usize = 256;

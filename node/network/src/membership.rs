@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use millstream_node_types::NodeId;
+use millstream_node_world::RpcKind;
 use millstream_proto::admin::v1 as admin;
 use millstream_proto::internal::v1 as pb;
 use pb::change_members_request::Change;
@@ -12,8 +14,6 @@ use super::commands::{Unavailable, unavailable_from_pb, unavailable_to_pb};
 use super::convert::Enveloped;
 use super::error::PeerError;
 use super::peers::{Peers, Target};
-use crate::types::NodeId;
-use crate::world::RpcKind;
 
 /// Longest wait for new voters.
 pub const VOTERS_WAIT_MAX: Duration = Duration::from_secs(30);

@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::io;
 
+use millstream_node_types::NodeId;
 use millstream_proto::internal::v1 as pb;
 use tonic::{Code, Status};
 
@@ -10,7 +11,6 @@ use super::error::PeerError;
 use super::identity::refusal;
 use super::link::Link;
 use super::peers::{Peers, is_connect_error};
-use crate::types::NodeId;
 
 const ADVICE: &str = "give the node's peer address (--peer-listen), not its port for gRPC, Redis or HTTP clients";
 

@@ -5,6 +5,9 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
+use millstream_node_types::wire::{log_id_to_pb, stored_membership_to_pb, vote_from_pb, vote_to_pb};
+use millstream_node_types::{SnapshotMeta, Vote};
+use millstream_node_world::{OnAnswer, OnRequest, RpcKind, World};
 use millstream_proto::internal::v1 as pb;
 use millstream_proto::internal::v1::install_snapshot_request::Part;
 use millstream_proto::internal::v1::install_snapshot_response::Progress;
@@ -18,9 +21,6 @@ use super::options::NetworkOptions;
 use super::peers::{Peers, Target};
 use super::receive_snapshot::CHUNK_BYTES_MAX;
 use super::snapshot::{SnapshotBytes, SnapshotSource};
-use crate::types::wire::{log_id_to_pb, stored_membership_to_pb, vote_from_pb, vote_to_pb};
-use crate::types::{SnapshotMeta, Vote};
-use crate::world::{OnAnswer, OnRequest, RpcKind, World};
 
 /// Messages that are prepared before the connection takes them.
 const AHEAD: usize = 2;

@@ -4,6 +4,9 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::StreamExt;
+use millstream_node_types::wire::snapshot_meta_from_pb;
+use millstream_node_types::{NodeId, SnapshotMeta};
+use millstream_node_world::{World, spawn};
 use millstream_proto::internal::v1 as pb;
 use millstream_proto::internal::v1::fetch_snapshot_response::Part;
 use tokio::sync::mpsc;
@@ -18,9 +21,6 @@ use super::peers::{Peers, Target};
 use super::receive_snapshot::{cannot_store, check_end, take};
 use super::send_snapshot::{chunks, header};
 use super::snapshot::{SnapshotBytes, SnapshotSink};
-use crate::types::wire::snapshot_meta_from_pb;
-use crate::types::{NodeId, SnapshotMeta};
-use crate::world::{World, spawn};
 
 /// Makes a snapshot and sends its parts, starting with the first byte that the caller does not have. If the caller
 /// disconnects, the snapshot is still completed, for the next attempt.

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use millstream_node_types::NodeId;
+use millstream_node_world::World;
 use millstream_proto::internal::v1 as pb;
 
 use super::link::Link;
 use super::options::NetworkOptions;
-use crate::types::NodeId;
-use crate::world::World;
 
 /// The question of a node that may not belong to a cluster yet.
 #[derive(Debug, Clone)]

@@ -4,8 +4,7 @@ use std::any::Any;
 use std::io;
 
 use futures::future::BoxFuture;
-
-use crate::types::{SnapshotMeta, Vote};
+use millstream_node_types::{SnapshotMeta, Vote};
 
 /// A snapshot as openraft passes it around: the state machine's `SnapshotData` is a box of this.
 #[tonic::async_trait]

@@ -85,7 +85,7 @@ impl Default for NetworkOptions {
 impl NetworkOptions {
     /// Additional time for the answer to a request of this many bytes: 1 s per 2 MB, which 20 Mbit/s achieve. Without
     /// it the largest entries would time out on a slow connection again and again.
-    pub(crate) fn time_for(bytes: usize) -> Duration {
+    pub fn time_for(bytes: usize) -> Duration {
         Duration::from_millis(bytes as u64 / BYTES_PER_MS_MIN)
     }
 }

@@ -2,6 +2,7 @@
 
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use millstream_node_types::{LeaderId, LogId, NodeId, SnapshotMeta, TypeConfig, Vote};
 use millstream_proto::admin::v1::HealthFacts;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
@@ -10,7 +11,6 @@ use openraft::raft::{
 use super::digest::StateDigest;
 use super::join::{JoinOutcome, JoinRequest};
 use super::snapshot::{Reception, SnapshotBytes, SnapshotOffer, SnapshotSink};
-use crate::types::{LeaderId, LogId, NodeId, SnapshotMeta, TypeConfig, Vote};
 
 /// Handles the requests that [`raft_service`](super::raft_service) has decoded. An `Err` is a failure of this node (its
 /// Raft has stopped, its disk is full): the caller treats the node as unreachable and tries again later.

@@ -4,6 +4,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_node_types::wire::vote_to_pb;
+use millstream_node_world::World;
 use millstream_proto::internal::v1 as pb;
 use millstream_proto::internal::v1::install_snapshot_request::Part;
 use millstream_proto::internal::v1::install_snapshot_response::Progress;
@@ -13,8 +15,6 @@ use tonic::{Status, Streaming};
 
 use super::calls::RaftCalls;
 use super::snapshot::{Reception, SnapshotOffer, SnapshotSink};
-use crate::types::wire::vote_to_pb;
-use crate::world::World;
 
 /// Largest chunk of a snapshot, in bytes: 1 MiB.
 pub(super) const CHUNK_BYTES_MAX: usize = 1 << 20;

@@ -1,18 +1,17 @@
 //! Converts openraft's requests and answers to messages of `millstream.internal.v1` and back. Their parts are in
-//! [`crate::types::wire`].
+//! [`millstream_node_types::wire`].
 
+use millstream_node_types::wire::{
+    WireError, entry_from_pb, entry_to_pb, log_id_from_pb, log_id_to_pb, optional_log_id_from_pb, vote_from_pb,
+    vote_to_pb,
+};
+use millstream_node_types::{LogId, TypeConfig, Vote};
 use millstream_proto::internal::v1 as pb;
 use openraft::errors::{RPCError, Unreachable};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult, TransferLeaderRequest,
     VoteRequest, VoteResponse,
 };
-
-use crate::types::wire::{
-    WireError, entry_from_pb, entry_to_pb, log_id_from_pb, log_id_to_pb, optional_log_id_from_pb, vote_from_pb,
-    vote_to_pb,
-};
-use crate::types::{LogId, TypeConfig, Vote};
 
 /// A message with an envelope.
 pub(super) trait Enveloped {
@@ -188,10 +187,10 @@ pub(super) fn unreachable(error: impl ToString) -> RPCError<TypeConfig> {
 
 #[cfg(test)]
 mod tests {
+    use millstream_node_types::CommittedLeaderId;
     use openraft::vote::RaftLeaderId;
 
     use super::*;
-    use crate::types::CommittedLeaderId;
 
     #[test]
     fn a_leader_cannot_announce_a_commit_of_a_later_one() {

@@ -6,6 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use millstream_node_types::wire::{leader_id_from_pb, leader_id_to_pb, log_id_from_pb};
+use millstream_node_types::{LeaderId, LogId, NodeId, Vote};
+use millstream_node_world::{OnAnswer, OnRequest, RpcKind, World, spawn};
 use millstream_proto::internal::v1 as pb;
 use millstream_proto::internal::v1::raft_service_client::RaftServiceClient;
 use openraft::raft::VoteRequest;
@@ -22,9 +25,6 @@ use super::link::{Channel, Lane, Link};
 use super::options::NetworkOptions;
 use super::outages::Outages;
 use super::throttle::Throttle;
-use crate::types::wire::{leader_id_from_pb, leader_id_to_pb, log_id_from_pb};
-use crate::types::{LeaderId, LogId, NodeId, Vote};
-use crate::world::{OnAnswer, OnRequest, RpcKind, World, spawn};
 
 /// The node to call.
 #[derive(Debug, Clone)]

@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
+use millstream_node_types::{LogEntry, LogPayload, NodeId, TypeConfig};
+use millstream_node_world::{OnAnswer, OnRequest, RpcKind};
 use millstream_proto::internal::v1 as pb;
 use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
@@ -27,8 +29,6 @@ use super::link::{Lane, Link};
 use super::options::NetworkOptions;
 use super::pacing::{Commits, Pause};
 use super::peers::{Peers, Target, later};
-use crate::types::{LogEntry, LogPayload, NodeId, TypeConfig};
-use crate::world::{OnAnswer, OnRequest, RpcKind};
 
 /// Maximum number of small requests in flight: the follower writes one to its log while the next arrives. Entries that are
 /// proposed meanwhile share a request.
@@ -385,13 +385,13 @@ impl<S: Stream<Item = Append> + Send + Unpin + 'static> Stream for Requests<S> {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
+    use millstream_node_types::{CommittedLeaderId, LogId, Vote};
     use openraft::vote::RaftLeaderId;
     use tokio::sync::mpsc;
     use tokio_stream::wrappers::UnboundedReceiverStream;
 
     use super::*;
-    use crate::network::pacing::COMMIT_DELAY;
-    use crate::types::{CommittedLeaderId, LogId, Vote};
+    use crate::pacing::COMMIT_DELAY;
 
     /// The request with the entry at `index`, or that announces its commit.
     fn request(index: u64, has_entry: bool) -> Append {

@@ -11,9 +11,9 @@
 //! socket.
 //!
 //! Every request and every answer carries an envelope that names sender and receiver; [`PeerContext`] checks it. This
-//! finds mistakes in the configuration; strangers are kept out by [`crate::transport`].
+//! finds mistakes in the configuration; strangers are kept out by the crate `millstream-node-transport`.
 //!
-//! This module neither retries nor queues calls: a call is answered or fails within its deadline, and openraft decides
+//! This crate neither retries nor queues calls: a call is answered or fails within its deadline, and openraft decides
 //! what to do next.
 
 mod address;
@@ -44,8 +44,7 @@ mod throttle;
 pub use address::AddressError;
 pub use calls::{RaftCalls, ReadIndexRefused, RegisterOutcome};
 pub use commands::{Committed, Execute, Executed, LeaderHint, Stored, Unavailable};
-pub use describe::NodeDescription;
-pub(crate) use describe::Probed;
+pub use describe::{NodeDescription, Probed};
 pub use digest::{Sample, StateDigest};
 pub use error::PeerError;
 pub use factory::{NetworkFactory, PeerNetwork};

@@ -5,13 +5,13 @@
 //! the sender; a retry does not help. `misdirected`: the message has reached a wrong node; this says nothing about the
 //! sender, which treats the node that it wanted to call as unreachable.
 
+use millstream_node_types::{LeaderId, NodeId};
 use millstream_proto::internal::v1 as pb;
 use tokio::time::Instant;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
 use super::error::PeerError;
-use crate::types::{LeaderId, NodeId};
 
 /// The metadata key of a refusal.
 const MARKER: &str = "millstream-identity";

@@ -5,10 +5,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use millstream_node_types::TypeConfig;
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::{Instant, Sleep};
-
-use crate::types::TypeConfig;
 
 /// How long the announcement of a commit waits for the next entries.
 pub(super) const COMMIT_DELAY: Duration = Duration::from_millis(1);

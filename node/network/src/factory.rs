@@ -4,6 +4,9 @@ use std::future::Future;
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
+use millstream_node_types::wire::{log_id_to_pb, vote_to_pb};
+use millstream_node_types::{NodeId, PeerNode, TypeConfig, Vote};
+use millstream_node_world::RpcKind;
 use millstream_proto::internal::v1 as pb;
 use openraft::alias::SnapshotOf;
 use openraft::base::{BoxFuture, BoxStream};
@@ -23,9 +26,6 @@ use super::peers::{Peers, Target, Transfer};
 use super::replication::replicate;
 use super::send_snapshot::send_snapshot;
 use super::snapshot::SnapshotSource;
-use crate::types::wire::{log_id_to_pb, vote_to_pb};
-use crate::types::{NodeId, PeerNode, TypeConfig, Vote};
-use crate::world::RpcKind;
 
 type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 type Answers<'s> = BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>;

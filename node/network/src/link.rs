@@ -8,6 +8,7 @@ use futures::future::MapOk;
 use http::{HeaderName, Request, Response};
 use http_body_util::BodyExt;
 use hyper_util::rt::TokioIo;
+use millstream_node_world::World;
 use millstream_proto::internal::v1::raft_service_client::RaftServiceClient;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -17,7 +18,6 @@ use tonic::transport::{self, Endpoint, Uri};
 use super::confirm::IdleStream;
 use super::error::PeerError;
 use super::options::NetworkOptions;
-use crate::world::World;
 
 /// HTTP/2 frame size: 256 KiB. With the default of 16 KiB a large batch of entries would be split into a hundred frames.
 pub(super) const FRAME_BYTES: u32 = 256 << 10;

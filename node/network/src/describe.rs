@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use millstream_node_types::NodeId;
+use millstream_node_world::RpcKind;
 use millstream_proto::admin::v1::HealthFacts;
 use millstream_proto::internal::v1 as pb;
 use tokio::time::Instant;
@@ -9,8 +11,6 @@ use tokio::time::Instant;
 use super::link::Lane;
 use super::peers::Target;
 use super::{PeerError, Peers};
-use crate::types::NodeId;
-use crate::world::RpcKind;
 
 /// What a node reports about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl NodeDescription {
 
 /// The result of [`Peers::probe`].
 #[derive(Debug)]
-pub(crate) enum Probed {
+pub enum Probed {
     /// The facts of the node, and then any that it passes on. Nodes up to version 0.4.0 have none.
     Answered(Vec<HealthFacts>),
     /// There was no answer in time, but the connection works: the node has answered other calls on it meanwhile.
@@ -63,7 +63,7 @@ impl Peers {
     }
 
     /// Asks node `to` for its facts about health, on the connection that forwarded commands take.
-    pub(crate) async fn probe(&self, to: NodeId, address: &str, deadline: Duration) -> Probed {
+    pub async fn probe(&self, to: NodeId, address: &str, deadline: Duration) -> Probed {
         let target = Target { id: to, address: address.to_owned() };
         let Ok(link) = self.link(&target, Lane::Commands) else { return Probed::NotConnected };
         let began = Instant::now();
