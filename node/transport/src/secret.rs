@@ -11,11 +11,10 @@
 
 use std::io;
 
+use millstream_node_config::Secret;
+use millstream_node_world::{BoxedIo, Random};
 use ring::hmac;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
-use crate::config::Secret;
-use crate::world::{BoxedIo, Random};
 
 const GREETING: &[u8; 8] = b"MSPEER1\n";
 const NONCE_BYTES: usize = 32;
@@ -79,8 +78,9 @@ pub(super) async fn connect(mut io: BoxedIo, secret: &Secret, random: &dyn Rando
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests {
+    use millstream_node_world::OsRandom;
+
     use super::*;
-    use crate::world::OsRandom;
 
     async fn greet(client: &str, server: &str) -> (io::Result<BoxedIo>, io::Result<BoxedIo>) {
         let (near, far) = tokio::io::duplex(1_000);

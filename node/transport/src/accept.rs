@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt};
+use millstream_node_world::{BoxedIo, Incoming};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::HANDSHAKE_TIME_MAX;
-use crate::world::{BoxedIo, Incoming};
 
 /// From this number on, each new handshake ends the oldest if that is slow: silent clients must not keep others out.
 const HANDSHAKES_MAX: usize = 1_000;

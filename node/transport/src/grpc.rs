@@ -14,14 +14,13 @@ use http::{HeaderValue, Method, Request, Response, StatusCode};
 use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use millstream_node_world::{BoxedIo, Connection, Incoming, spawn};
 use millstream_proto::Yielding;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::server::NamedService;
-
-use crate::world::{BoxedIo, Connection, Incoming, spawn};
 
 /// Calls of a connection that may be cancelled before the server has seen them, for example while it stalls. One more closes the
 /// connection. hyper's default is 20; a client may have this many calls in progress, and all of them may time out.

@@ -1,12 +1,12 @@
 //! Encrypted and authenticated connections, below gRPC and RESP.
 //!
 //! [`SecureNet`] is a network whose connections are encrypted by [`tls`], and whose ends prove by [`secret`] that they know the
-//! secret of the cluster. The modules above see plain connections. [`grpc`] and [`http1`] turn connections into calls.
+//! secret of the cluster. The crates above see plain connections. [`grpc`] and [`http1`] turn connections into calls.
 
 mod accept;
 mod close_notify;
 pub mod grpc;
-pub(crate) mod http1;
+pub mod http1;
 mod secret;
 mod tls;
 mod validity;
@@ -14,21 +14,20 @@ mod validity;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::Secret;
-use crate::world::{Connect, Incoming, Listen, Net, Random};
-pub(crate) use tls::Protocol;
-pub use tls::{Role, Tls, TlsError};
+use millstream_node_config::Secret;
+use millstream_node_world::{Connect, Incoming, Listen, Net, Random};
+pub use tls::{Protocol, Role, Tls, TlsError};
 
 /// How long the other end may take to prove who it is.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// A network with handshakes on top of another one.
-pub(crate) struct SecureNet {
-    pub(crate) net: Arc<dyn Net>,
-    pub(crate) random: Arc<dyn Random>,
-    pub(crate) tls: Option<Arc<Tls>>,
-    pub(crate) secret: Option<Arc<Secret>>,
-    pub(crate) protocol: Protocol,
+pub struct SecureNet {
+    pub net: Arc<dyn Net>,
+    pub random: Arc<dyn Random>,
+    pub tls: Option<Arc<Tls>>,
+    pub secret: Option<Arc<Secret>>,
+    pub protocol: Protocol,
 }
 
 impl Net for SecureNet {

@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_node_config::{ClientCertificates, TlsFiles};
+use millstream_node_metrics::Metrics;
+use millstream_node_world::{BoxedIo, Clock, Fs, World, spawn};
 use parking_lot::{Mutex, RwLock};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
@@ -20,9 +23,6 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::close_notify::CloseNotify;
 use super::validity::{Validity, date};
-use crate::config::{ClientCertificates, TlsFiles};
-use crate::metrics::Metrics;
-use crate::world::{BoxedIo, Clock, Fs, World, spawn};
 
 /// How often the files are compared with the certificates in use.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
@@ -54,7 +54,7 @@ pub enum Role {
 
 /// What a port speaks within TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Protocol {
+pub enum Protocol {
     Grpc,
     /// It has no name in ALPN, so the port ignores what clients offer, as Redis does.
     Resp,
@@ -149,18 +149,18 @@ impl Tls {
     }
 
     /// Messages that say when the certificates in use expire.
-    pub(crate) fn notes(&self) -> Vec<String> {
+    pub fn notes(&self) -> Vec<String> {
         let note = |expiry: Expiry<'_>| format!("{} expires at {}", expiry.path.display(), date(expiry.not_after));
         self.current().expiries(&self.files).map(note).collect()
     }
 
     /// When the first of the certificates in use expires, in seconds since the Unix epoch.
-    pub(crate) fn first_expiry(&self) -> Option<u64> {
+    pub fn first_expiry(&self) -> Option<u64> {
         self.current().expiries(&self.files).map(|expiry| expiry.not_after).min()
     }
 
     /// Warnings about the certificates in use that need the attention of the operator.
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    pub fn warnings(&self) -> Vec<String> {
         let (current, now) = (self.current(), self.now());
         let expiring = current.expiries(&self.files).filter(|expiry| expiry.not_after < now + WARNING_PERIOD.as_secs());
         let expiring = expiring.map(|Expiry { path, not_after, .. }| {
@@ -176,7 +176,7 @@ impl Tls {
 
     /// Reads the files again, and reports the expiry of the certificates in use, until `stop` is set. Files that are not valid
     /// are reported once and ignored.
-    pub(crate) fn follow_files(self: &Arc<Self>, metrics: Option<Arc<Metrics>>, mut stop: watch::Receiver<bool>) {
+    pub fn follow_files(self: &Arc<Self>, metrics: Option<Arc<Metrics>>, mut stop: watch::Receiver<bool>) {
         let tls = self.clone();
         let port = if self.role == Role::Peers { "peers" } else { "clients" };
         spawn(async move {

@@ -9,17 +9,16 @@ use hyper::body::{Body, Incoming as RequestBody};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use millstream_node_world::{Incoming, spawn};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
-
-use crate::world::{Incoming, spawn};
 
 /// How long a client may take to send the head of its next request.
 const HEAD_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Answers requests until `stop` is set. Each request has the address of its client as an extension, if that is known.
 /// Connections beyond `connections_max` are closed.
-pub(crate) fn serve<F, B>(
+pub fn serve<F, B>(
     answer: impl Fn(Request<RequestBody>) -> F + Clone + Send + 'static,
     connections_max: usize,
     mut incoming: Incoming,
