@@ -1,7 +1,6 @@
 //! The Millstream server. The map and its floors are in `ARCHITECTURE.md`.
 
 pub mod api;
-pub mod archive;
 mod console;
 mod http;
 pub mod offline;
@@ -18,3 +17,4 @@ pub use millstream_node_metrics as metrics;
 pub use millstream_node_storage as storage;
 pub use millstream_node_network as network;
 pub use millstream_node_transport as transport;
+pub use millstream_node_archive as archive;

@@ -17,45 +17,45 @@ const EMPTIED: &str = "emptied";
 
 /// A leader in one term, at the time of one write.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Writer {
+pub struct Writer {
     /// A random number, because a copy of the cluster has the same node ids and terms.
-    pub(crate) id: u64,
+    pub id: u64,
     /// Its address for clients, for messages.
-    pub(crate) address: String,
+    pub address: String,
     /// The cluster's time, in milliseconds since the Unix epoch.
-    pub(crate) unix_ms: u64,
+    pub unix_ms: u64,
 }
 
 /// The sign of life of the leader that writes to the archive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Heartbeat {
-    pub(crate) writer: Writer,
+pub struct Heartbeat {
+    pub writer: Writer,
     /// The id of the last other writer whose heartbeat this one has replaced.
-    pub(crate) replaces: Option<u64>,
+    pub replaces: Option<u64>,
     /// The writer uploads nothing yet, because the one before it may still be running.
-    pub(crate) is_waiting: bool,
+    pub is_waiting: bool,
     /// The writer has nothing to upload. Otherwise a log object or a heartbeat follows within seconds.
-    pub(crate) is_idle: bool,
+    pub is_idle: bool,
     /// The archive has lacked applied entries for too long.
-    pub(crate) is_behind: bool,
+    pub is_behind: bool,
     /// The last index in the archive.
-    pub(crate) log_index: u64,
+    pub log_index: u64,
     /// If this is set, a heartbeat follows the next log object, so a reader needs no listing. It has the names and sizes of the writer's
     /// last log objects, in order.
-    pub(crate) newest: Option<Vec<(LogName, u64)>>,
-    pub(crate) uptime: Uptime,
+    pub newest: Option<Vec<(LogName, u64)>>,
+    pub uptime: Uptime,
 }
 
 /// What a node says about itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct NodeObject {
+pub struct NodeObject {
     /// Its `--archive-window`, in milliseconds.
-    pub(crate) window_ms: u64,
+    pub window_ms: u64,
 }
 
 /// An object in the folder of the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum NodeName {
+pub enum NodeName {
     /// The node with this id has written to the archive.
     Node(u64),
     /// A node has not found what it had written to this location. Only an operator deletes this object.
@@ -84,17 +84,17 @@ impl Name for NodeName {
 
 impl Archive {
     /// `None` if there is no readable one. Version 0.4.0 writes none.
-    pub(crate) async fn heartbeat(&self) -> Result<Option<Heartbeat>, ArchiveError> {
+    pub async fn heartbeat(&self) -> Result<Option<Heartbeat>, ArchiveError> {
         self.get_json(Folder::Status, HEARTBEAT).await
     }
 
-    pub(crate) async fn put_heartbeat(&self, heartbeat: &Heartbeat) -> Result<(), ArchiveError> {
+    pub async fn put_heartbeat(&self, heartbeat: &Heartbeat) -> Result<(), ArchiveError> {
         self.put_json(Folder::Status, HEARTBEAT, heartbeat).await
     }
 
     /// Another cluster at this location that was restored after this one began, and whose heartbeat is later than the Unix time `since_ms`.
     /// `log_index` is an index of this cluster: the log of a restored cluster begins above those of all earlier ones.
-    pub(crate) async fn newer_cluster(&self, log_index: u64, since_ms: u64) -> Result<Option<String>, ArchiveError> {
+    pub async fn newer_cluster(&self, log_index: u64, since_ms: u64) -> Result<Option<String>, ArchiveError> {
         for other in self.others().await? {
             if other.heartbeat().await?.is_some_and(|it| log_index < it.log_index && since_ms < it.writer.unix_ms) {
                 return Ok(Some(other.cluster_id().to_owned()));
@@ -104,29 +104,29 @@ impl Archive {
     }
 
     /// The leader of a second cluster with this id. It does not upload, but may need the objects.
-    pub(crate) async fn conflict(&self) -> Result<Option<Writer>, ArchiveError> {
+    pub async fn conflict(&self) -> Result<Option<Writer>, ArchiveError> {
         self.get_json(Folder::Status, CONFLICT).await
     }
 
-    pub(crate) async fn put_conflict(&self, writer: &Writer) -> Result<(), ArchiveError> {
+    pub async fn put_conflict(&self, writer: &Writer) -> Result<(), ArchiveError> {
         self.put_json(Folder::Status, CONFLICT, writer).await
     }
 
     /// This is a write, because the store may not permit deletions.
-    pub(crate) async fn end_conflict(&self) -> Result<(), ArchiveError> {
+    pub async fn end_conflict(&self) -> Result<(), ArchiveError> {
         self.put_json(Folder::Status, CONFLICT, &()).await
     }
 
-    pub(crate) async fn nodes(&self) -> Result<BTreeSet<NodeName>, ArchiveError> {
+    pub async fn nodes(&self) -> Result<BTreeSet<NodeName>, ArchiveError> {
         Ok(self.list(Folder::Nodes, 0, usize::MAX).await?.into_iter().map(|(name, _)| name).collect())
     }
 
     /// `None` also for a node of version 0.4.0, whose object has only its id.
-    pub(crate) async fn node(&self, id: u64) -> Result<Option<NodeObject>, ArchiveError> {
+    pub async fn node(&self, id: u64) -> Result<Option<NodeObject>, ArchiveError> {
         self.get_json(Folder::Nodes, NodeName::Node(id)).await
     }
 
-    pub(crate) async fn put_node(&self, name: NodeName, node: NodeObject) -> Result<(), ArchiveError> {
+    pub async fn put_node(&self, name: NodeName, node: NodeObject) -> Result<(), ArchiveError> {
         self.put_json(Folder::Nodes, name, &node).await
     }
 

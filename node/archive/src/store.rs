@@ -29,7 +29,7 @@ impl Archive {
     }
 
     /// The same archive, whose reads are repeated after temporary failures.
-    pub(crate) fn with_retries(self, retries: millstream_objects::Retries) -> Self {
+    pub fn with_retries(self, retries: millstream_objects::Retries) -> Self {
         Self { store: retries.around(self.store), ..self }
     }
 
@@ -41,14 +41,14 @@ impl Archive {
     }
 
     /// The archives of the other clusters at the same location.
-    pub(crate) async fn others(&self) -> Result<Vec<Self>, ArchiveError> {
+    pub async fn others(&self) -> Result<Vec<Self>, ArchiveError> {
         let mut all = Self::all(&self.store).await?;
         all.retain(|other| other.cluster_id != self.cluster_id);
         Ok(all)
     }
 
     /// Makes this archive one of [`Archive::all`], unless it is.
-    pub(crate) async fn register(&self) -> Result<(), ArchiveError> {
+    pub async fn register(&self) -> Result<(), ArchiveError> {
         if Self::all(&self.store).await?.iter().all(|known| known.cluster_id != self.cluster_id) {
             let content = format!("{}\n", self.cluster_id);
             self.store.put(&format!("{CLUSTERS}/{}", self.cluster_id), content.into()).await?;
@@ -57,7 +57,7 @@ impl Archive {
     }
 
     /// Returns true if a listing costs as much as its folder has objects.
-    pub(crate) fn reads_whole_folder(&self) -> bool {
+    pub fn reads_whole_folder(&self) -> bool {
         self.store.reads_whole_folder()
     }
 
@@ -70,15 +70,15 @@ impl Archive {
         self.store.location()
     }
 
-    pub(crate) fn path(&self, folder: Folder, name: impl Display) -> String {
+    pub fn path(&self, folder: Folder, name: impl Display) -> String {
         format!("{}/{}/{name}", self.cluster_id, folder.name())
     }
 
-    pub(crate) async fn put(&self, folder: Folder, name: impl Display, bytes: Bytes) -> Result<(), ArchiveError> {
+    pub async fn put(&self, folder: Folder, name: impl Display, bytes: Bytes) -> Result<(), ArchiveError> {
         Ok(self.store.put(&self.path(folder, name), bytes).await?)
     }
 
-    pub(crate) async fn get(&self, folder: Folder, name: impl Display) -> Result<Sealed, ArchiveError> {
+    pub async fn get(&self, folder: Folder, name: impl Display) -> Result<Sealed, ArchiveError> {
         let path = self.path(folder, name);
         Ok(Sealed { bytes: self.store.get(&path, None).await?, path })
     }
@@ -93,12 +93,7 @@ impl Archive {
 
     /// The names and sizes of the objects whose first number is at least `from`, in order. There are no further ones if these are
     /// fewer than `limit`.
-    pub(crate) async fn list<N: Name>(
-        &self,
-        folder: Folder,
-        from: u64,
-        limit: usize,
-    ) -> Result<Vec<(N, u64)>, ArchiveError> {
+    pub async fn list<N: Name>(&self, folder: Folder, from: u64, limit: usize) -> Result<Vec<(N, u64)>, ArchiveError> {
         let folder = format!("{}/{}", self.cluster_id, folder.name());
         let mut after = format!("{from:020}");
         let mut found = Vec::new();
@@ -115,7 +110,7 @@ impl Archive {
     }
 
     /// Deletes objects in any order.
-    pub(crate) async fn delete(&self, folder: Folder, names: &[impl Display]) -> Result<(), ArchiveError> {
+    pub async fn delete(&self, folder: Folder, names: &[impl Display]) -> Result<(), ArchiveError> {
         let paths: Vec<_> = names.iter().map(|name| self.path(folder, name)).collect();
         let deletions = futures::stream::iter(paths).map(|path| async move { self.store.delete(&path).await });
         Ok(deletions.buffered(CONCURRENT_DELETIONS).try_collect().await?)

@@ -10,7 +10,7 @@ const PAUSES_MAX: usize = 32;
 
 /// When the archive had a leader. All times are milliseconds of the state's clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Uptime {
+pub struct Uptime {
     /// Nothing is known about later times.
     clock_ms: u64,
     /// The start and the end of each period that does not count, the oldest first.
@@ -19,12 +19,12 @@ pub(crate) struct Uptime {
 
 impl Uptime {
     /// All time up to `clock_ms` counts.
-    pub(crate) fn until(clock_ms: u64) -> Self {
+    pub fn until(clock_ms: u64) -> Self {
         Self { clock_ms, pauses: Vec::new() }
     }
 
     /// Continues up to `now_ms`. A step of more than `step_ms_max` is a pause.
-    pub(crate) fn advance(&mut self, now_ms: u64, step_ms_max: u64) {
+    pub fn advance(&mut self, now_ms: u64, step_ms_max: u64) {
         // The clock returns if no command was committed while it was ahead.
         self.pauses.retain_mut(|(start, end)| {
             *end = now_ms.min(*end);
@@ -43,7 +43,7 @@ impl Uptime {
     }
 
     /// The time after which the archive had a leader for `window_ms`.
-    pub(crate) fn window_start_ms(&self, window_ms: u64) -> u64 {
+    pub fn window_start_ms(&self, window_ms: u64) -> u64 {
         self.pauses.iter().rev().fold(self.clock_ms.saturating_sub(window_ms), |first, &(start, end)| {
             if first < end { first.saturating_sub(end.saturating_sub(start)) } else { first }
         })

@@ -22,11 +22,11 @@ impl Name for SegmentId {
 
 /// Says that no state from `log_index` on has a record of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Tombstone {
-    pub(crate) segment: SegmentId,
-    pub(crate) log_index: u64,
+pub struct Tombstone {
+    pub segment: SegmentId,
+    pub log_index: u64,
     /// When that was found, by the state's clock.
-    pub(crate) clock_ms: u64,
+    pub clock_ms: u64,
 }
 
 impl fmt::Display for Tombstone {
@@ -42,13 +42,13 @@ impl Name for Tombstone {
     }
 }
 
-pub(crate) fn encode_segment(id: SegmentId, blocks: &[Block]) -> Bytes {
+pub fn encode_segment(id: SegmentId, blocks: &[Block]) -> Bytes {
     let mut content = Vec::with_capacity(blocks.iter().map(Block::heap_bytes).sum());
     blocks.iter().for_each(|block| push_item(&mut content, &block.encode()));
     seal(&id.to_string(), &content)
 }
 
-pub(crate) fn decode_segment(object: &Sealed) -> Result<Arc<[Block]>, ArchiveError> {
+pub fn decode_segment(object: &Sealed) -> Result<Arc<[Block]>, ArchiveError> {
     // Copies, so that one entry in a reply does not keep the whole segment in memory.
     let blocks = object.items()?.into_iter().map(|item| Block::decode(Bytes::copy_from_slice(&item)));
     blocks.collect::<Result<_, _>>().map_err(|error| ArchiveError::damaged(&object.path, error))
@@ -56,7 +56,7 @@ pub(crate) fn decode_segment(object: &Sealed) -> Result<Arc<[Block]>, ArchiveErr
 
 /// Downloads a segment from the cluster's own archive, or else from that of any cluster at the same location or in `sources`. A
 /// restored cluster needs those until it has copied the segments.
-pub(crate) async fn find_segment(
+pub async fn find_segment(
     own: Option<&Archive>,
     sources: &[Arc<dyn ObjectStore>],
     id: SegmentId,
@@ -89,12 +89,12 @@ pub(crate) async fn find_segment(
 
 impl Archive {
     /// Downloads a segment, and returns true if it exists and matches its checksum.
-    pub(crate) async fn has_intact_segment(&self, id: SegmentId) -> Result<bool, ArchiveError> {
+    pub async fn has_intact_segment(&self, id: SegmentId) -> Result<bool, ArchiveError> {
         Ok(self.find(Folder::Segments, id).await?.is_some_and(|object| object.verified().is_ok()))
     }
 
     /// Uploads a segment, and reads it back.
-    pub(crate) async fn put_segment(&self, id: SegmentId, bytes: Bytes) -> Result<(), ArchiveError> {
+    pub async fn put_segment(&self, id: SegmentId, bytes: Bytes) -> Result<(), ArchiveError> {
         self.put(Folder::Segments, id, bytes.clone()).await?;
         let stored = self.get(Folder::Segments, id).await?;
         match stored.bytes == bytes || millstream_streams::mutant!(SegmentNotReadBack) {
@@ -103,7 +103,7 @@ impl Archive {
         }
     }
 
-    pub(crate) async fn segments(&self) -> Result<BTreeSet<SegmentId>, ArchiveError> {
+    pub async fn segments(&self) -> Result<BTreeSet<SegmentId>, ArchiveError> {
         Ok(self.list(Folder::Segments, 0, usize::MAX).await?.into_iter().map(|(id, _)| id).collect())
     }
 }

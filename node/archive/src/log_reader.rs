@@ -2,13 +2,13 @@
 
 use std::collections::VecDeque;
 
+use millstream_node_world::spawn;
 use tokio::task::JoinHandle;
 
 use super::error::ArchiveError;
 use super::format::Sealed;
 use super::names::{Folder, LogName};
 use super::store::Archive;
-use crate::world::spawn;
 
 /// Names in one listing.
 const LISTED_MAX: usize = 10_000;
@@ -22,7 +22,7 @@ struct Requested {
     response: JoinHandle<Result<Sealed, ArchiveError>>,
 }
 
-pub(crate) struct LogReader {
+pub struct LogReader {
     archive: Archive,
     /// The first index that no requested object has.
     next: u64,
@@ -34,18 +34,18 @@ pub(crate) struct LogReader {
 
 impl LogReader {
     /// Reads the entries after `index`.
-    pub(crate) fn after(archive: Archive, index: u64) -> Self {
+    pub fn after(archive: Archive, index: u64) -> Self {
         Self { archive, next: index + 1, listed: VecDeque::new(), requested: VecDeque::new(), lists_again: true }
     }
 
     /// Reads the entries after `index` from these objects, which are ordered by name. It lists the log only if they have a gap.
-    pub(crate) fn of(archive: Archive, index: u64, objects: Vec<(LogName, u64)>) -> Self {
+    pub fn of(archive: Archive, index: u64, objects: Vec<(LogName, u64)>) -> Self {
         Self { listed: objects.into(), lists_again: false, ..Self::after(archive, index) }
     }
 
     /// The object with the next entry, which may also have earlier ones. `None`: the log ends for now. A gap is
     /// [`ArchiveError::Damaged`]. The reader must not be used after an error.
-    pub(crate) async fn next(&mut self) -> Result<Option<(LogName, Sealed)>, ArchiveError> {
+    pub async fn next(&mut self) -> Result<Option<(LogName, Sealed)>, ArchiveError> {
         // A listing can miss an object that is created meanwhile, so only a second one proves a gap.
         let mut listings = 0;
         loop {
@@ -63,7 +63,7 @@ impl LogReader {
     }
 
     /// The error for the entries that are missing between the end of the read ones and `index`.
-    pub(crate) fn gap_before(&self, index: u64) -> ArchiveError {
+    pub fn gap_before(&self, index: u64) -> ArchiveError {
         let folder = self.archive.path(Folder::Log, "");
         ArchiveError::Damaged(format!("the log entries {} to {} are missing in {folder}", self.next, index - 1))
     }

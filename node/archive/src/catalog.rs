@@ -13,15 +13,15 @@ use super::store::Archive;
 /// A copy of the state.
 #[derive(Debug, Clone)]
 pub struct Base {
-    pub(crate) id: BaseId,
+    pub id: BaseId,
     /// The parts that exist, in their order.
-    pub(crate) parts: Vec<PartName>,
-    pub(crate) bytes: u64,
+    pub parts: Vec<PartName>,
+    pub bytes: u64,
 }
 
 impl Base {
     /// The first part that is missing before the last existing one.
-    pub(crate) fn missing_part(&self) -> Option<PartName> {
+    pub fn missing_part(&self) -> Option<PartName> {
         let number = (0..).zip(&self.parts).find(|(number, part)| *number != part.number)?.0;
         Some(PartName { base: self.id, number, is_last: false })
     }
@@ -29,25 +29,25 @@ impl Base {
 
 /// All bases, the oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Bases {
-    pub(crate) complete: Vec<Base>,
+pub struct Bases {
+    pub complete: Vec<Base>,
     /// They were complete, and have lost a part.
-    pub(crate) damaged: Vec<Base>,
+    pub damaged: Vec<Base>,
     /// They lack their last part, so their upload is in progress or was given up.
-    pub(crate) unfinished: Vec<Base>,
+    pub unfinished: Vec<Base>,
 }
 
 /// The parts of the log that the archive has.
 #[derive(Debug, Default)]
-pub(crate) struct Coverage {
+pub struct Coverage {
     /// The first index and the end of each range without a gap, in order.
     ranges: Vec<(u64, Point)>,
-    pub(crate) bytes: u64,
+    pub bytes: u64,
 }
 
 impl Coverage {
     /// `objects` are ordered by name.
-    pub(crate) fn of(objects: &[(LogName, u64)]) -> Self {
+    pub fn of(objects: &[(LogName, u64)]) -> Self {
         let mut coverage = Self::default();
         for (name, bytes) in objects {
             let mut first = name.first;
@@ -61,7 +61,7 @@ impl Coverage {
     }
 
     /// The last point that a replay from `start` reaches.
-    pub(crate) fn reach(&self, start: Point) -> Point {
+    pub fn reach(&self, start: Point) -> Point {
         let continues = |(first, end): &&(u64, Point)| (*first..=end.log_index).contains(&(start.log_index + 1));
         self.ranges.iter().find(continues).map_or(start, |(_, end)| *end)
     }
@@ -120,7 +120,7 @@ impl Archive {
         }))
     }
 
-    pub(crate) async fn bases(&self) -> Result<Bases, ArchiveError> {
+    pub async fn bases(&self) -> Result<Bases, ArchiveError> {
         let listed = self.list::<PartName>(Folder::Base, 0, usize::MAX).await?;
         let mut bases = Bases::default();
         for parts in listed.chunk_by(|(a, _), (b, _)| a.base == b.base) {
@@ -137,12 +137,12 @@ impl Archive {
     }
 
     /// The objects with log entries after `index`.
-    pub(crate) async fn log_after(&self, index: u64) -> Result<Vec<(LogName, u64)>, ArchiveError> {
+    pub async fn log_after(&self, index: u64) -> Result<Vec<(LogName, u64)>, ArchiveError> {
         self.list(Folder::Log, index + 1, usize::MAX).await
     }
 
     /// The latest point that can be restored; `None` without a base.
-    pub(crate) async fn end(&self) -> Result<Option<Point>, ArchiveError> {
+    pub async fn end(&self) -> Result<Option<Point>, ArchiveError> {
         let Some(start) = self.bases().await?.complete.last().map(|base| base.id.point) else { return Ok(None) };
         Ok(Some(Coverage::of(&self.log_after(start.log_index).await?).reach(start)))
     }

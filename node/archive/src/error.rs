@@ -22,16 +22,16 @@ pub enum ArchiveError {
 }
 
 impl ArchiveError {
-    pub(crate) fn damaged(path: &str, problem: impl std::fmt::Display) -> Self {
+    pub fn damaged(path: &str, problem: impl std::fmt::Display) -> Self {
         Self::Damaged(format!("the object {path} is damaged: {problem}"))
     }
 
-    pub(crate) fn local(error: impl ToString) -> Self {
+    pub fn local(error: impl ToString) -> Self {
         Self::Local(error.to_string())
     }
 
     /// Adds to the description of damage how far a restore gets.
-    pub(crate) fn after(self, latest: Point) -> Self {
+    pub fn after(self, latest: Point) -> Self {
         match self {
             Self::Damaged(text) => {
                 Self::Damaged(format!("{text}; before that, the latest point that can be restored is {latest}"))

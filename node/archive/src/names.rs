@@ -8,7 +8,7 @@ use super::point::Point;
 
 /// The kinds of objects of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Folder {
+pub enum Folder {
     Log,
     Base,
     Audit,
@@ -33,7 +33,7 @@ impl Folder {
 }
 
 /// A name that can be listed.
-pub(crate) trait Name: fmt::Display + Sized {
+pub trait Name: fmt::Display + Sized {
     /// Returns `None` if these are not the numbers of such a name.
     fn from_numbers(numbers: &[u64]) -> Option<Self>;
 
@@ -46,13 +46,13 @@ pub(crate) trait Name: fmt::Display + Sized {
 
 /// An object with the log entries from `first` to `last`, or with audit records about them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct LogName {
-    pub(crate) last: u64,
-    pub(crate) first: u64,
+pub struct LogName {
+    pub last: u64,
+    pub first: u64,
     /// The time of its last command, in milliseconds since the Unix epoch.
-    pub(crate) unix_ms: u64,
+    pub unix_ms: u64,
     /// Of the content, so that an object never replaces a different one.
-    pub(crate) checksum: u32,
+    pub checksum: u32,
 }
 
 impl LogName {
@@ -60,7 +60,7 @@ impl LogName {
         Point { log_index: self.last, unix_ms: self.unix_ms }
     }
 
-    pub(crate) fn contains(&self, index: u64) -> bool {
+    pub fn contains(&self, index: u64) -> bool {
         (self.first..=self.last).contains(&index)
     }
 }
@@ -80,23 +80,23 @@ impl Name for LogName {
 
 /// One upload of a base.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct BaseId {
+pub struct BaseId {
     /// The state that it contains.
-    pub(crate) point: Point,
+    pub point: Point,
     /// When the upload began, by the state's clock. Unlike Unix time, that does not jump when the wall clocks are set.
-    pub(crate) clock_ms: u64,
+    pub clock_ms: u64,
     /// The term of the leader that uploads it.
-    pub(crate) term: u64,
+    pub term: u64,
 }
 
 /// An object with some rows of a base.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct PartName {
-    pub(crate) base: BaseId,
+pub struct PartName {
+    pub base: BaseId,
     /// Counts from 0.
-    pub(crate) number: u64,
+    pub number: u64,
     /// The last part is uploaded when all others are stored.
-    pub(crate) is_last: bool,
+    pub is_last: bool,
 }
 
 impl fmt::Display for PartName {

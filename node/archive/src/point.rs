@@ -35,7 +35,7 @@ pub enum Until {
 
 impl Until {
     /// Returns true if the replay includes the entry of this point.
-    pub(crate) fn includes(self, point: Point) -> bool {
+    pub fn includes(self, point: Point) -> bool {
         match self {
             Until::End => true,
             Until::Index(index) => point.log_index <= index,

@@ -22,7 +22,7 @@ fn checksum(name: &str, compressed: &[u8]) -> [u8; 4] {
 }
 
 /// The bytes of the object with this name and content.
-pub(crate) fn seal(name: &str, content: &[u8]) -> Bytes {
+pub fn seal(name: &str, content: &[u8]) -> Bytes {
     // One allocation, because each further one of this size costs page faults and a copy.
     let mut object = vec![0; HEADER_BYTES + lz4_flex::block::get_maximum_output_size(content.len())];
     let compressed = lz4_flex::block::compress_into(content, &mut object[HEADER_BYTES..]);
@@ -34,9 +34,9 @@ pub(crate) fn seal(name: &str, content: &[u8]) -> Bytes {
 }
 
 /// An object as the store has returned it.
-pub(crate) struct Sealed {
-    pub(crate) path: String,
-    pub(crate) bytes: Bytes,
+pub struct Sealed {
+    pub path: String,
+    pub bytes: Bytes,
 }
 
 impl Sealed {
@@ -67,13 +67,13 @@ impl Sealed {
 }
 
 /// Appends an item of less than 4 GiB to the content of an object.
-pub(crate) fn push_item(content: &mut Vec<u8>, item: &[u8]) {
+pub fn push_item(content: &mut Vec<u8>, item: &[u8]) {
     content.extend_from_slice(&(item.len() as u32).to_le_bytes());
     content.extend_from_slice(item);
 }
 
 /// The keys and values in a part of a base.
-pub(crate) fn decode_rows(object: &Sealed) -> Result<Vec<(Vec<u8>, Bytes)>, ArchiveError> {
+pub fn decode_rows(object: &Sealed) -> Result<Vec<(Vec<u8>, Bytes)>, ArchiveError> {
     let items = object.items()?;
     let (rows, []) = items.as_chunks() else { return Err(ArchiveError::damaged(&object.path, "a row has no value")) };
     Ok(rows.iter().map(|[key, value]| (key.to_vec(), value.clone())).collect())
@@ -81,12 +81,12 @@ pub(crate) fn decode_rows(object: &Sealed) -> Result<Vec<(Vec<u8>, Bytes)>, Arch
 
 /// Consecutive entries of the log, at least one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct LogObject {
-    pub(crate) first: u64,
+pub struct LogObject {
+    pub first: u64,
     /// Empty for an entry that has no effect on the state.
-    pub(crate) proposals: Vec<Bytes>,
+    pub proposals: Vec<Bytes>,
     /// Of the state after the last entry. A leader that catches up knows it only for its newest object.
-    pub(crate) digest: Option<u128>,
+    pub digest: Option<u128>,
 }
 
 impl LogObject {
@@ -95,12 +95,12 @@ impl LogObject {
     }
 
     /// The entries from an index on, with their indexes.
-    pub(crate) fn entries_from(&self, index: u64) -> impl Iterator<Item = (u64, &Bytes)> {
+    pub fn entries_from(&self, index: u64) -> impl Iterator<Item = (u64, &Bytes)> {
         (self.first..).zip(&self.proposals).skip(index.saturating_sub(self.first) as usize)
     }
 
     /// `unix_ms` is the time of the last command.
-    pub(crate) fn encode(&self, unix_ms: u64) -> (LogName, Bytes) {
+    pub fn encode(&self, unix_ms: u64) -> (LogName, Bytes) {
         let mut content = Vec::with_capacity(20 + self.proposals.iter().map(|it| 4 + it.len()).sum::<usize>());
         push_item(&mut content, self.digest.map(u128::to_le_bytes).as_slice().as_flattened());
         self.proposals.iter().for_each(|proposal| push_item(&mut content, proposal));
@@ -108,7 +108,7 @@ impl LogObject {
         (name, seal(&name.to_string(), &content))
     }
 
-    pub(crate) fn decode(name: LogName, object: &Sealed) -> Result<Self, ArchiveError> {
+    pub fn decode(name: LogName, object: &Sealed) -> Result<Self, ArchiveError> {
         let mut items = object.items()?.into_iter();
         let digest = items.next().and_then(|digest| digest[..].try_into().ok()).map(u128::from_le_bytes);
         if items.len() as u64 != name.last - name.first + 1 {
