@@ -1,0 +1,179 @@
+//! What a standby knows about the cluster that it follows: whether that is alive, and whether it has new log objects.
+//!
+//! Both come from its [`Heartbeat`]. Reading that costs S3's users a twelfth of a listing, and a directory need not be read.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use millstream_node_archive::{Archive, ArchiveError, Heartbeat, LogName};
+use millstream_streams::mutant;
+use millstream_units::duration;
+use tokio::time::Instant;
+
+use super::progress::Subject;
+use crate::subsystems::Subsystems;
+
+/// A source that is not idle gives a sign of life within this many intervals of the archive.
+const BUSY_SILENCE_INTERVALS: u32 = 30;
+/// The time between two searches for a successor, in intervals.
+const SEARCH_INTERVALS: u32 = 20;
+
+/// What a standby must do to get the new entries.
+pub(super) enum Next {
+    /// Read these objects, which may be none.
+    Read(Vec<(LogName, u64)>),
+    List,
+}
+
+pub(super) struct Source<'a> {
+    shared: &'a Subsystems,
+    heartbeat: Option<Heartbeat>,
+    /// When the last sign of life was found, and how old it was then.
+    alive: (Instant, Duration),
+    /// When a listing has last shown that this node has all entries. `None`: the next look must list.
+    listed: Option<Instant>,
+    searched: Option<Instant>,
+    /// This process has had all of the archive, so further entries are new.
+    has_caught_up: bool,
+}
+
+impl<'a> Source<'a> {
+    pub(super) fn new(shared: &'a Subsystems) -> Self {
+        let alive = (Instant::now(), Duration::ZERO);
+        Self { shared, heartbeat: None, alive, listed: None, searched: None, has_caught_up: false }
+    }
+
+    /// Reads the heartbeat, for a standby that has the entries up to `applied`.
+    pub(super) async fn look(&mut self, archive: &Archive, applied: u64) -> Result<Next, ArchiveError> {
+        let Some(heartbeat) = archive.heartbeat().await? else { return Ok(Next::List) };
+        match &self.heartbeat {
+            Some(before) if *before == heartbeat => {}
+            Some(_) => self.alive = (Instant::now(), Duration::ZERO),
+            // A restart must not make an abandoned archive look alive. A wrong clock misleads only until the next heartbeat.
+            None => {
+                let age_ms = self.shared.world.clock.wall_ms().saturating_sub(heartbeat.writer.unix_ms);
+                self.alive = (Instant::now(), Duration::from_millis(age_ms));
+            }
+        }
+        let unread = heartbeat.newest.clone().and_then(|mut objects| {
+            objects.retain(|(name, _)| applied < name.last);
+            let end = objects
+                .iter()
+                .try_fold(applied, |end, (name, _)| name.contains(end.checked_add(1)?).then_some(name.last))?;
+            (heartbeat.log_index <= end && end < u64::MAX).then_some(objects)
+        });
+        self.heartbeat = Some(heartbeat);
+        // A leader can fail between a log object and its heartbeat.
+        let options = &self.shared.config.archive;
+        let pause = if self.silence().is_some() { SEARCH_INTERVALS * options.interval } else { options.check_interval };
+        Ok(unread.filter(|_| self.listed.is_some_and(|at| at.elapsed() < pause)).map_or(Next::List, Next::Read))
+    }
+
+    /// Notes that this node has applied a log object.
+    pub(super) fn note_entries(&mut self) {
+        if self.has_caught_up {
+            self.alive = (Instant::now(), Duration::ZERO);
+        }
+    }
+
+    /// Notes that a listing had no entries after `applied`. Fails if the heartbeat before it has named some.
+    pub(super) fn note_listed(&mut self, archive: &Archive, applied: u64) -> Result<(), ArchiveError> {
+        if self.heartbeat.as_ref().is_some_and(|heartbeat| applied < heartbeat.log_index) {
+            return Err(ArchiveError::Damaged(format!("{} lacks the log after index {applied}", archive.location())));
+        }
+        (self.listed, self.has_caught_up) = (Some(Instant::now()), true);
+        Ok(())
+    }
+
+    /// Lets the next look list the log, whatever the heartbeat says.
+    pub(super) fn require_listing(&mut self) {
+        self.listed = None;
+    }
+
+    /// The pause before the next look. It is long if the source is silent, which can last for weeks.
+    pub(super) fn pause(&self) -> Duration {
+        let interval = self.shared.config.archive.interval;
+        if self.silence().is_some() { 2 * interval } else { interval / 2 }
+    }
+
+    /// The time since the last sign of life, if that is too long.
+    fn silence(&self) -> Option<Duration> {
+        let options = &self.shared.config.archive;
+        let limit = match &self.heartbeat {
+            // The first heartbeat that this node reads may be a minute old also if the source is busy.
+            Some(heartbeat) if !heartbeat.is_idle && self.alive.1.is_zero() => {
+                BUSY_SILENCE_INTERVALS * options.interval
+            }
+            _ => options.silence_max(),
+        };
+        Some(self.alive.0.elapsed() + self.alive.1).filter(|silence| limit < *silence && !mutant!(SilentSourceIgnored))
+    }
+
+    /// Reports why the archive may lack what clients have written.
+    pub(super) async fn report(&mut self, archive: &Archive) {
+        let (progress, location) = (&self.shared.archive, archive.location());
+        let problem = match (self.silence(), &self.heartbeat) {
+            (Some(silence), heartbeat) => Some(format!(
+                "the cluster that this standby follows has given no sign of life at {location} for {}: it is down, was restored, or \
+                 has another --archive{}",
+                duration::spaced(silence.as_millis() as u64),
+                if heartbeat.is_none() { "; or it is idle and still runs version 0.4.0" } else { "" }
+            )),
+            (None, Some(Heartbeat { is_behind: true, .. })) => {
+                Some("the cluster that this standby follows cannot archive its newest entries".to_owned())
+            }
+            (None, _) => None,
+        };
+        progress.report(Subject::Source, problem);
+        // If the store fails, the standby reports that it cannot follow.
+        if self.searched.is_none_or(|at| SEARCH_INTERVALS * self.shared.config.archive.interval <= at.elapsed())
+            && let Ok(problem) = self.find_successor(archive).await
+        {
+            self.searched = Some(Instant::now());
+            progress.report(Subject::Successor, problem);
+        }
+    }
+
+    /// Describes a cluster at the same location that clients may be using instead of the source.
+    async fn find_successor(&self, archive: &Archive) -> Result<Option<String>, ArchiveError> {
+        let location = archive.location();
+        let (applied, state_ms) = {
+            let machine = self.shared.machine();
+            (machine.applied_index(), machine.state.unix_ms())
+        };
+        let (index, unix_ms) = self.heartbeat.as_ref().map_or((0, state_ms), |it| (it.log_index, it.writer.unix_ms));
+        let since_ms = unix_ms.saturating_sub(self.shared.config.archive.silence_max().as_millis() as u64);
+        if let Some(id) = archive.newer_cluster(applied.max(index), since_ms).await? {
+            return Ok(Some(format!(
+                "the newer cluster {id} has written to {location}, and this standby does not follow it; if it is the successor, start \
+                 the standby with an empty data directory and --source-cluster {id}"
+            )));
+        }
+        Ok(archive.conflict().await?.and(self.heartbeat.as_ref()).map(|Heartbeat { writer, .. }| {
+            format!("two copies of the cluster use {location}, and this standby follows the one at {}", writer.address)
+        }))
+    }
+}
+
+/// Runs on a released standby that has kept its flag, until the future is dropped. If the first site has taken over again, the operator
+/// may believe that this node follows it.
+pub(super) async fn watch_former_source(shared: &Subsystems, cluster_id: &str) -> Infallible {
+    let options = &shared.config.archive;
+    let Some(store) = &options.source else { return std::future::pending().await };
+    let archive = Archive::new(store.clone(), cluster_id);
+    loop {
+        let applied = *shared.applied.borrow();
+        let since_ms = shared.world.clock.wall_ms().saturating_sub(options.silence_max().as_millis() as u64);
+        // That location may have been lost with its site.
+        let newer = archive.newer_cluster(applied, since_ms).await.ok().flatten();
+        let problem = newer.map(|id| {
+            format!(
+                "this node was released, and does not follow the newer cluster {id} at {}, so both accept writes; a standby needs an \
+                 empty data directory",
+                archive.location()
+            )
+        });
+        shared.archive.report(Subject::Successor, problem);
+        tokio::time::sleep(options.heartbeat_interval()).await;
+    }
+}

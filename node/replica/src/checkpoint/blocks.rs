@@ -1,0 +1,329 @@
+//! Blocks in the state store, with a cache that is bounded in bytes. A block that does not verify is never served, and
+//! stops this node.
+
+use std::io;
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use lru::LruCache;
+use millstream_node_storage::{StateStore, StoreError};
+use millstream_streams::{Block, BlockError, BlockKey, Blocks, FrozenBody};
+use parking_lot::{Mutex, MutexGuard, RwLock};
+
+use super::rows;
+use crate::integrity::failure::NodeFailure;
+
+/// Bytes of cached blocks: 64 MiB, some 5,000 blocks.
+const CACHE_BYTES_MAX: usize = 64 << 20;
+
+/// Memory that a cached block takes beside its entries.
+const BLOCK_OVERHEAD_BYTES: usize = 192;
+
+/// Blocks that are put into the cache at a time: readers wait for its lock meanwhile.
+const KEEP_CHUNK: usize = 64;
+
+/// A checkpoint with more bodies than this has changed many streams.
+const MANY_BODIES: usize = 4_096;
+
+/// The new entries of a body are small below this size.
+const SMALL_BODY_BYTES: usize = 4 << 10;
+
+/// The state store as the core sees it. The store behind it is replaced when a snapshot is installed.
+pub(crate) struct StoredBlocks {
+    store: RwLock<Arc<dyn StateStore>>,
+    cache: Mutex<Cache>,
+    /// Stops this node if a block does not verify.
+    failure: Weak<NodeFailure>,
+}
+
+/// A store that is no longer used, and the blocks that were read from it.
+pub(crate) struct Replaced {
+    _store: Arc<dyn StateStore>,
+    _cache: Cache,
+}
+
+struct Cache {
+    blocks: LruCache<BlockKey, CachedBlock>,
+    bytes: usize,
+}
+
+struct CachedBlock {
+    block: Arc<Block>,
+    /// A reader has used it since a checkpoint last added entries to it.
+    was_read: bool,
+}
+
+impl CachedBlock {
+    fn bytes(&self) -> usize {
+        self.block.heap_bytes() + BLOCK_OVERHEAD_BYTES
+    }
+}
+
+impl Cache {
+    fn new() -> Self {
+        // Bounded in bytes, not in number.
+        Self { blocks: LruCache::unbounded(), bytes: 0 }
+    }
+
+    fn insert(&mut self, key: BlockKey, block: Arc<Block>, was_read: bool) {
+        let cached = CachedBlock { block, was_read };
+        self.bytes += cached.bytes();
+        if let Some((_, replaced)) = self.blocks.push(key, cached) {
+            self.bytes -= replaced.bytes();
+        }
+        while self.bytes > CACHE_BYTES_MAX {
+            let Some((_, evicted)) = self.blocks.pop_lru() else { break };
+            self.bytes -= evicted.bytes();
+        }
+    }
+
+    fn get(&mut self, key: BlockKey, entries: u32) -> Option<Arc<Block>> {
+        let cached = self.blocks.get_mut(&key)?;
+        cached.was_read = true;
+        cached.block.cut(entries)
+    }
+}
+
+impl StoredBlocks {
+    pub(crate) fn new(store: Arc<dyn StateStore>) -> Self {
+        Self { store: RwLock::new(store), cache: Mutex::new(Cache::new()), failure: Weak::new() }
+    }
+
+    /// Reports damage, which stops the node. Without this, reads only fail.
+    pub(crate) fn reporting_to(self, failure: Weak<NodeFailure>) -> Self {
+        Self { failure, ..self }
+    }
+
+    /// The current store.
+    pub(crate) fn store(&self) -> Arc<dyn StateStore> {
+        self.store.read().clone()
+    }
+
+    /// Replaces the store by that of an installed snapshot. Drop the old one where blocking is allowed: its last user
+    /// closes it and removes its files.
+    pub(crate) fn replace(&self, store: Arc<dyn StateStore>) -> Replaced {
+        let before = std::mem::replace(&mut *self.store.write(), store);
+        let cache = std::mem::replace(&mut *self.cache(), Cache::new());
+        Replaced { _store: before, _cache: cache }
+    }
+
+    /// Caches entries that a checkpoint has just stored, so that the newest stay in memory. Skips a block whose first
+    /// entries are not cached. Of many bodies, it skips the small ones that have no readers: they would displace all
+    /// other blocks.
+    pub(crate) fn keep(&self, bodies: &[FrozenBody]) {
+        let is_many = MANY_BODIES < bodies.len();
+        for chunk in bodies.chunks(KEEP_CHUNK) {
+            let mut cache = self.cache();
+            for body in chunk {
+                let cached = cache.blocks.peek(&body.key).filter(|_| 0 < body.held_from);
+                let is_small = body.entries.heap_bytes() < SMALL_BODY_BYTES;
+                if is_many && is_small && !cached.is_some_and(|cached| cached.was_read) {
+                    continue;
+                }
+                let whole = match body.held_from {
+                    0 => Some(body.entries.clone()),
+                    from => cached.and_then(|cached| join(&*cached.block.cut(from)?, from, &body.entries)),
+                };
+                if let Some(whole) = whole {
+                    cache.insert(body.key, whole, false);
+                }
+            }
+        }
+    }
+
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock()
+    }
+
+    /// Reads the rows of a body up to that number of entries.
+    fn read(&self, key: BlockKey, entries: u32) -> Result<Block, BlockError> {
+        let read = read_body(&*self.store(), key, entries);
+        if let (Err(error), Some(failure)) = (&read, self.failure.upgrade()) {
+            failure.store_failed(error);
+        }
+        read.map_err(|error| BlockError::Corrupt { key, problem: error.to_string() })?
+            .ok_or(BlockError::Missing { key })
+    }
+}
+
+/// Reads the rows of a body up to that number of entries, without a cache. `None`: there is no such body.
+pub(crate) fn read_body(store: &dyn StateStore, key: BlockKey, entries: u32) -> Result<Option<Block>, StoreError> {
+    walk_body(store, key, entries, |_, _| Ok(()))
+}
+
+/// Reads the body of a block and passes each row to `each`. An error of `each` ends the read.
+pub(crate) fn walk_body(
+    store: &dyn StateStore,
+    key: BlockKey,
+    entries: u32,
+    mut each: impl FnMut(&[u8], &Bytes) -> io::Result<()>,
+) -> Result<Option<Block>, StoreError> {
+    let damaged = |problem: String| StoreError::Corrupt { what: format!("block {key:?}: {problem}") };
+    let first_key = rows::core_key(&key.row_key());
+    let Some(row) = store.get(&first_key)? else { return Ok(None) };
+    each(&first_key, &row)?;
+    let mut block = Block::decode(row).map_err(|error| damaged(error.to_string()))?;
+    let length = |block: &Block| block.len() as u32;
+    if entries <= length(&block) {
+        return Ok(Some(block));
+    }
+    let (from, to) = key.parts_from(length(&block));
+    let joined = (|| {
+        for row in store.scan(&rows::core_key(&from), &rows::core_key(&to)) {
+            let (stored_key, row) = row?;
+            let part = rows::from_core_key(&stored_key).and_then(|key| key.body_part());
+            let (_, position) = part.ok_or_else(|| damaged("one of its parts has a malformed key".to_owned()))?;
+            each(&stored_key, &row)?;
+            let part = Block::decode(row).map_err(|error| damaged(error.to_string()))?;
+            block.append_part(position, &part).map_err(|error| damaged(error.to_string()))?;
+            if entries <= length(&block) {
+                block.seal();
+                return Ok(());
+            }
+        }
+        Err(damaged(format!("{} entries instead of {entries}", length(&block))))
+    })();
+    match joined {
+        Ok(()) => Ok(Some(block)),
+        // The body may have been deleted meanwhile: its first row is deleted first.
+        Err(_) if store.get(&first_key)?.is_none() => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Joins the first entries of a block and those that follow from a position on.
+fn join(first: &Block, position: u32, rest: &Block) -> Option<Arc<Block>> {
+    let mut whole = first.clone();
+    whole.append_part(position, rest).ok()?;
+    whole.seal();
+    Some(Arc::new(whole))
+}
+
+/// Reads blocks for a [`Probe`](millstream_node_world::Probe): without the cache, and without stopping the node if one is
+/// damaged.
+pub(crate) struct Uncached<'a>(pub(crate) &'a StoredBlocks);
+
+impl Blocks for Uncached<'_> {
+    fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
+        let corrupt = |problem: String| BlockError::Corrupt { key, problem };
+        let read = read_body(&*self.0.store(), key, entries).map_err(|error| corrupt(error.to_string()))?;
+        let cut = Arc::new(read.ok_or(BlockError::Missing { key })?).cut(entries);
+        cut.ok_or_else(|| corrupt(format!("less than {entries} entries")))
+    }
+}
+
+/// The blocks that can be read without waiting for the disk. The others are missing.
+pub(crate) struct Cached<'a>(pub(crate) &'a StoredBlocks);
+
+impl Blocks for Cached<'_> {
+    fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
+        self.0.cache().get(key, entries).ok_or(BlockError::Missing { key })
+    }
+}
+
+/// Reads blocks that are needed only once, without putting them into the cache.
+pub(crate) struct Bypass<'a>(pub(crate) &'a StoredBlocks);
+
+impl Blocks for Bypass<'_> {
+    fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
+        let read = |_| Arc::new(self.0.read(key, entries)?).cut(entries).ok_or(BlockError::Missing { key });
+        Cached(self.0).get(key, entries).or_else(read)
+    }
+}
+
+impl Blocks for StoredBlocks {
+    fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
+        if let Ok(block) = Cached(self).get(key, entries) {
+            return Ok(block);
+        }
+        let block = Arc::new(self.read(key, entries)?);
+        self.cache().insert(key, block.clone(), true);
+        block.cut(entries).ok_or_else(|| BlockError::Corrupt { key, problem: format!("less than {entries} entries") })
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+mod tests {
+    use millstream_streams::{EntryId, RangeQuery};
+
+    use super::*;
+    use crate::testing::{StoredState, stream};
+
+    /// A block of 90 entries in three parts, and its keys.
+    fn parted() -> (StoredState, BlockKey) {
+        let mut fixture = StoredState::new();
+        let mut key = None;
+        for _ in 0..3 {
+            fixture.append("orders", 30);
+            key = fixture.write(false).first().map(|body| body.key);
+        }
+        (fixture, key.unwrap())
+    }
+
+    fn remove(fixture: &StoredState, key: &millstream_streams::RowKey) {
+        fixture.store().commit(vec![(rows::core_key(key), None)]).unwrap();
+    }
+
+    #[test]
+    fn a_body_in_parts_is_read_as_far_as_it_is_wanted() {
+        let (fixture, key) = parted();
+        for entries in [1, 30, 31, 60, 90, 10] {
+            assert_eq!(fixture.blocks.get(key, entries).unwrap().len(), entries as usize);
+            let cold = StoredBlocks::new(fixture.store());
+            assert_eq!(cold.get(key, entries).unwrap().len(), entries as usize);
+        }
+        let cold = StoredBlocks::new(fixture.store());
+        assert!(matches!(cold.get(key, 91), Err(BlockError::Corrupt { .. })));
+        // A cached block with fewer entries is read again.
+        cold.get(key, 20).unwrap();
+        assert_eq!(cold.get(key, 80).unwrap().len(), 80);
+    }
+
+    #[test]
+    fn a_part_that_is_missing_is_damage_and_a_body_that_is_gone_is_missing() {
+        let (fixture, key) = parted();
+        let (second, _) = key.parts_from(30);
+        remove(&fixture, &second);
+        let cold = StoredBlocks::new(fixture.store());
+        assert!(matches!(cold.get(key, 90), Err(BlockError::Corrupt { .. })));
+        assert!(cold.get(key, 30).is_ok(), "these entries are there");
+        remove(&fixture, &key.row_key());
+        let cold = StoredBlocks::new(fixture.store());
+        assert!(matches!(cold.get(key, 90), Err(BlockError::Missing { .. })));
+    }
+
+    #[test]
+    fn of_many_small_bodies_only_those_with_readers_are_cached() {
+        let mut fixture = StoredState::new();
+        let mut checkpoint = || {
+            (0..=MANY_BODIES).for_each(|n| fixture.append(&format!("order-{n}"), 1));
+            let bodies = fixture.write(false);
+            fixture.blocks.keep(&bodies);
+            fixture.blocks.get(bodies[0].key, 1).unwrap();
+            [0, 1].map(|n| fixture.blocks.cache().blocks.peek(&bodies[n].key).map(|cached| cached.block.len()))
+        };
+        assert_eq!(checkpoint(), [Some(1), None]);
+        assert_eq!(checkpoint(), [Some(2), None]);
+    }
+
+    #[test]
+    fn the_tail_of_a_hot_stream_is_read_from_memory() {
+        let mut fixture = StoredState::new();
+        for round in 0..4 {
+            fixture.append("orders", 30);
+            let bodies = fixture.write(false);
+            fixture.blocks.keep(&bodies);
+            // Without its rows a block can come only from the cache.
+            bodies.iter().for_each(|body| {
+                remove(&fixture, &body.key.row_key());
+                let (from, _) = body.key.parts_from(1);
+                remove(&fixture, &from);
+            });
+            let (start, end) = (EntryId::MIN, EntryId::MAX);
+            let query = RangeQuery { stream: stream("orders"), start, end, reverse: true, count: 40 };
+            let page = fixture.state.range(&query).run(&fixture.blocks, usize::MAX).unwrap();
+            assert_eq!(page.entries.len(), 40.min(30 * (round + 1)));
+        }
+    }
+}

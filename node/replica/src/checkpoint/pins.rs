@@ -1,0 +1,150 @@
+//! Coordinates the tasks that read the whole state store with those that write to it.
+//!
+//! A snapshot is copied from the newest checkpoint, so the next checkpoint waits until that is done. Readers do not
+//! wait for one another, and wait for a writer only while it writes.
+//!
+//! Most of a snapshot are block bodies. They are immutable, so checkpoints continue while they are copied. It is enough
+//! that none is deleted meanwhile: a task that copies bodies pins them.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+#[derive(Default)]
+pub(crate) struct Pins {
+    state: Mutex<PinState>,
+    changed: Notify,
+}
+
+#[derive(Default)]
+struct PinState {
+    readers: usize,
+    writing: bool,
+    /// Number of [`HeldBodies`].
+    holders: usize,
+}
+
+/// The store does not change while this lives.
+pub(crate) struct Pin(Arc<Pins>);
+
+/// No block body is deleted from the store while this lives.
+pub(crate) struct HeldBodies(Arc<Pins>);
+
+/// The right to write: no task reads the store as a whole while this lives.
+pub(crate) struct WriteTurn(Arc<Pins>);
+
+impl Pins {
+    /// Waits until there is no writer.
+    pub(crate) async fn pin(self: &Arc<Self>) -> Pin {
+        self.wait_for(|state| {
+            let free = !state.writing;
+            state.readers += usize::from(free);
+            free
+        })
+        .await;
+        Pin(self.clone())
+    }
+
+    /// Waits until there is no reader and no writer.
+    pub(crate) async fn write(self: &Arc<Self>) -> WriteTurn {
+        self.wait_for(|state| {
+            let free = !state.writing && state.readers == 0;
+            state.writing |= free;
+            free
+        })
+        .await;
+        WriteTurn(self.clone())
+    }
+
+    /// Keeps every block body in the store. Call it while holding a pin: a checkpoint has then deleted obsolete bodies
+    /// before, or will see that they are held.
+    pub(crate) fn hold_bodies(self: &Arc<Self>) -> HeldBodies {
+        let mut state = self.state.lock();
+        assert!(0 < state.readers, "bodies can be held only while the store is pinned");
+        state.holders += 1;
+        HeldBodies(self.clone())
+    }
+
+    /// Whether block bodies must stay. Check this during a [`WriteTurn`] before deleting any: no task can pin the store,
+    /// and then hold its bodies, in between.
+    pub(crate) fn bodies_held(&self) -> bool {
+        0 < self.state.lock().holders
+    }
+
+    async fn wait_for(&self, mut enter: impl FnMut(&mut PinState) -> bool) {
+        loop {
+            // Registered before the check, so that a change in between is not missed.
+            let changed = self.changed.notified();
+            tokio::pin!(changed);
+            changed.as_mut().enable();
+            if enter(&mut self.state.lock()) {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    fn leave(&self, exit: impl FnOnce(&mut PinState)) {
+        let mut state = self.state.lock();
+        assert!(!state.writing || state.readers == 0, "the store is written while it is pinned");
+        exit(&mut state);
+        drop(state);
+        self.changed.notify_waiters();
+    }
+}
+
+impl Drop for Pin {
+    fn drop(&mut self) {
+        self.0.leave(|state| state.readers -= 1);
+    }
+}
+
+impl Drop for HeldBodies {
+    fn drop(&mut self) {
+        self.0.leave(|state| state.holders -= 1);
+    }
+}
+
+impl Drop for WriteTurn {
+    fn drop(&mut self) {
+        self.0.leave(|state| state.writing = false);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_writer_waits_for_readers_and_readers_for_a_writer() {
+        let pins = Arc::new(Pins::default());
+        let (one, two) = (pins.pin().await, pins.pin().await);
+        let mut write = Box::pin(pins.write());
+        assert!(write.as_mut().now_or_never().is_none());
+        drop(one);
+        assert!(write.as_mut().now_or_never().is_none());
+        drop(two);
+        let turn = write.await;
+        let mut pin = Box::pin(pins.pin());
+        assert!(pin.as_mut().now_or_never().is_none());
+        drop(turn);
+        pin.await;
+    }
+
+    #[tokio::test]
+    async fn pinned_bodies_are_kept_while_checkpoints_continue() {
+        let pins = Arc::new(Pins::default());
+        assert!(!pins.bodies_held());
+        let pin = pins.pin().await;
+        let (one, two) = (pins.hold_bodies(), pins.hold_bodies());
+        drop(pin);
+        let _turn = pins.write().await;
+        drop(one);
+        assert!(pins.bodies_held());
+        drop(two);
+        assert!(!pins.bodies_held());
+    }
+}

@@ -1,0 +1,456 @@
+//! Checkpoints: the changed rows of the state, written to the store in one synced batch.
+//!
+//! A checkpoint must never be ahead of the durable log: after a crash the log would lack entries that the state has
+//! applied. So the changes are frozen at some log id, then the log is flushed up to there, then the batch is written.
+//! Only freezing holds up apply, for a moment at a time; the rows are encoded on a thread that may block.
+//!
+//! The size of the encoded rows decides whether the disk has space for a checkpoint, and no estimate does. Rows that do not fit
+//! stay [`Unwritten`].
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use millstream_node_config::Engine;
+use millstream_node_storage::{Batch, StoreError};
+use millstream_node_types::{LogId, NodeId, SnapshotMeta};
+use millstream_node_world::spawn;
+use millstream_streams::rows::Garbage;
+use millstream_streams::{FrozenBody, FrozenRows, RowKey, State};
+use tokio::sync::Notify;
+
+use super::backpressure::Backpressure;
+use super::blocks::Uncached;
+use super::pins::Pins;
+use super::rows;
+use super::unwritten::Unwritten;
+use crate::disk::space::{self, FreeSpace};
+use crate::shared::{Machine, Shared};
+
+/// Obsolete bodies that are listed in one row of garbage.
+const BODIES_PER_ROW: usize = 4_096;
+/// A checkpoint leaves free space for the log: one segment or 1/8 of the reserve, whichever is smaller.
+const LOG_SHARE: u64 = 8;
+/// Streams that are frozen under one hold of the state's lock.
+const FREEZE_CHUNK: usize = 128;
+/// Bodies that leave memory under one hold of the state's lock.
+const THAW_CHUNK: usize = 128;
+
+/// The limit of changed state, and of the bodies that a commit deletes, for a sled store without packs. sled keeps all pages of
+/// such a commit in memory.
+const UNPACKED_SLED_LIMITS: (u64, usize) = (24 << 20, 250);
+/// Free disk space that a step of a migration may need: its packs, and two segments of sled.
+const MIGRATION_BYTES: u64 = 32 << 20;
+
+/// Writes checkpoints, and coordinates the tasks that write to the state store.
+pub(crate) struct Checkpoints {
+    pub(super) shared: Arc<Shared>,
+    free_space: Arc<FreeSpace>,
+    pub(crate) backpressure: Backpressure,
+    /// Wakes the schedule when a checkpoint is due by the bytes of changed state.
+    pub(super) due: Notify,
+    deletions_max: AtomicUsize,
+    /// The log index of the last command that was written in parts.
+    large_index: AtomicU64,
+    pub(crate) pins: Arc<Pins>,
+    /// Held by the task that changes the store (a checkpoint, an installed snapshot, garbage collection), from reading the
+    /// state until the state knows that its rows are stored. Taken before a [`WriteTurn`](super::pins::WriteTurn),
+    /// never after.
+    pub(crate) writer: Arc<tokio::sync::Mutex<()>>,
+    /// The rows for which the disk had no space. Used only while `writer` is held.
+    unwritten: parking_lot::Mutex<Option<Unwritten>>,
+}
+
+impl Checkpoints {
+    pub(crate) fn new(shared: Arc<Shared>, free_space: Arc<FreeSpace>) -> Arc<Self> {
+        let (mut bytes_max, mut deletions_max) = configured_limits(&shared);
+        if shared.config.engine == Engine::Sled && shared.blocks.store().needs_migration() {
+            bytes_max = bytes_max.min(UNPACKED_SLED_LIMITS.0);
+            deletions_max = deletions_max.min(UNPACKED_SLED_LIMITS.1);
+        }
+        let backpressure = Backpressure::new(bytes_max);
+        let deletions_max = AtomicUsize::new(deletions_max);
+        let due = Notify::new();
+        let large_index = AtomicU64::new(0);
+        let pins = Arc::default();
+        let writer = Arc::default();
+        let unwritten = parking_lot::Mutex::default();
+        Arc::new(Self { shared, free_space, backpressure, due, deletions_max, large_index, pins, writer, unwritten })
+    }
+
+    /// Lifts the lower limits of a store without packs.
+    pub(super) fn use_full_limits(&self) {
+        let (bytes_max, deletions_max) = configured_limits(&self.shared);
+        self.backpressure.set_bytes_max(bytes_max);
+        self.deletions_max.store(deletions_max, Ordering::Release);
+    }
+
+    /// The number of bodies that one commit may delete.
+    pub(super) fn deletions_max(&self) -> usize {
+        self.deletions_max.load(Ordering::Acquire)
+    }
+
+    /// A checkpoint is due from this many bytes of changed state on. That is before backpressure begins: it would never end
+    /// otherwise.
+    pub(super) fn dirty_bytes_due(&self) -> u64 {
+        dirty_bytes_due(self.shared.config.checkpoint.dirty_bytes, self.backpressure.bytes_max(), self.shared.node_id())
+    }
+
+    /// Notes a command that may exceed the limit of changed state by itself.
+    pub(crate) fn note_large_command(&self, index: u64) {
+        self.large_index.store(index, Ordering::Relaxed);
+    }
+
+    /// Returns true if the store does not have such a command yet. Backpressure is then no sign of an overload.
+    pub(crate) fn lacks_large_command(&self) -> bool {
+        self.shared.checkpoint_index() < self.large_index.load(Ordering::Relaxed)
+    }
+
+    /// Records the bytes of changes in the state. Call it while the state is locked.
+    pub(crate) fn set_dirty(&self, state: &State) {
+        let bytes = state.dirty_bytes();
+        self.backpressure.set_dirty(bytes);
+        self.free_space.set_dirty(state.checkpoint_bytes());
+        if self.dirty_bytes_due() <= bytes + state.flushed_bytes() {
+            self.due.notify_one();
+        }
+    }
+
+    /// Writes a checkpoint of everything that is applied now. Returns false if none was written: because nothing is
+    /// new, the store is corrupt, or the disk has no space for it. After an error the node ends.
+    pub(crate) async fn write(self: &Arc<Self>) -> io::Result<bool> {
+        let checkpoints = self.clone();
+        // In a task of its own, since the caller may be cancelled: what is taken from the state is nowhere else until
+        // it is stored.
+        match spawn(async move { checkpoints.write_whole().await }).await {
+            Ok(written) => written,
+            Err(error) if error.is_panic() => Err(io::Error::other("a checkpoint panicked")),
+            // The runtime of this node shuts down.
+            Err(_) => std::future::pending().await,
+        }
+    }
+
+    async fn write_whole(&self) -> io::Result<bool> {
+        let shared = &self.shared;
+        let _writer = self.writer.lock().await;
+        if shared.failure.is_corrupt() {
+            shared.world.probe.mark("checkpoint_refused");
+            return Ok(false);
+        }
+        match self.store_if_it_fits().await {
+            Ok(is_written) => Ok(is_written),
+            Err(error @ StoreError::Corrupt { .. }) => {
+                // No further checkpoint is written, and the next start rebuilds the state.
+                shared.failure.store_failed(&error);
+                Ok(false)
+            }
+            Err(error) => {
+                // The next checkpoint would lack what this one took from the state.
+                shared.world.abort.abort(&format!("a checkpoint could not be written: {error}"));
+                Err(io::Error::other(error))
+            }
+        }
+    }
+
+    /// Takes the changes from the state, and stores them together with those that had no space before.
+    async fn store_if_it_fits(&self) -> Result<bool, StoreError> {
+        assert!(self.writer.try_lock().is_err(), "a checkpoint needs the lock of the writer");
+        let Some(unwritten) = self.take_changes().await? else {
+            self.note_stored();
+            return Ok(false);
+        };
+        self.free_space.set_frozen(unwritten.bytes);
+        if !self.is_ready_to_store(unwritten.bytes).await? {
+            self.shared.world.probe.mark("checkpoint_refused");
+            if self.shared.config.log.reserve_bytes != 0 {
+                self.wait_for_space(unwritten.bytes);
+            }
+            self.backpressure.set_frozen(unwritten.bytes);
+            *self.unwritten.lock() = Some(unwritten);
+            return Ok(false);
+        }
+        self.store(&unwritten.meta, unwritten.frozen).await?;
+        Ok(true)
+    }
+
+    /// Waits until the log is durable, unless the disk has no space for rows of this size. Returns whether it has.
+    async fn is_ready_to_store(&self, bytes: u64) -> io::Result<bool> {
+        if !self.has_space(bytes) {
+            return Ok(false);
+        }
+        if !millstream_streams::mutant!(CheckpointAheadOfLog) {
+            self.shared.log.barrier().await?;
+        }
+        // The log may have taken the space meanwhile.
+        Ok(self.has_space(bytes))
+    }
+
+    /// Makes this node refuse new data, and lets deletions pass the backpressure: only they can end the wait.
+    fn wait_for_space(&self, bytes: u64) {
+        if self.free_space.set_store_waits(true) {
+            tracing::warn!(
+                free = self.free_bytes(),
+                bytes,
+                "writes to the state store wait for free disk space: delete the newest data, or enlarge the disk"
+            );
+        }
+        self.backpressure.set_waits_for_disk(!millstream_streams::mutant!(DeletionsWaitForCheckpoint));
+    }
+
+    /// Notes that the store has all that checkpoints have taken from the state.
+    fn note_stored(&self) {
+        self.free_space.stored(&self.shared);
+        self.backpressure.stored();
+    }
+
+    /// Whether there are rows for which the disk had no space.
+    pub(super) fn has_unwritten_rows(&self) -> bool {
+        self.unwritten.lock().is_some()
+    }
+
+    /// Whether the disk has space for a commit with rows of this size, and for what the log writes meanwhile. Also called when
+    /// the disk is full: only a checkpoint allows the log to be purged and deleted data to leave the store.
+    pub(super) fn has_space(&self, bytes: u64) -> bool {
+        let shared = &self.shared;
+        let log = &shared.config.log;
+        if log.reserve_bytes == 0 {
+            return !self.free_space.is_full();
+        }
+        let for_rows = space::needed_for(bytes);
+        let needed = for_rows + space::rewritten_bytes(shared) + log.segment_bytes.min(log.reserve_bytes / LOG_SHARE);
+        let free = self.free_bytes();
+        // The rows are written to unused parts of the store's files first.
+        needed <= free || needed - for_rows.min(space::reusable_bytes_now(shared)) <= free
+    }
+
+    /// If the free space is unknown, the write itself shows it.
+    fn free_bytes(&self) -> u64 {
+        self.shared.world.fs.free_bytes(&self.shared.data_dir.state_path()).unwrap_or(u64::MAX)
+    }
+
+    /// Whether the disk has space for a step of a migration, beside the reserve.
+    pub(super) fn has_space_to_migrate(&self) -> bool {
+        let reserve_bytes = self.shared.config.log.reserve_bytes;
+        let free = self.free_bytes();
+        !self.free_space.is_short() && reserve_bytes.saturating_add(MIGRATION_BYTES.min(reserve_bytes)) <= free
+    }
+
+    /// Begins to take the changes after `taken` from the state. `None`: there are none.
+    fn begin(&self, machine: &mut Machine, taken: Option<LogId>) -> Option<SnapshotMeta> {
+        let shared = &self.shared;
+        if machine.last_complete == taken {
+            return None;
+        }
+        self.backpressure.frozen(machine.state.dirty_bytes());
+        self.free_space.frozen(machine.state.checkpoint_bytes());
+        shared.world.probe.checkpoint(machine.complete_index(), &machine.state, &Uncached(&shared.blocks));
+        machine.state.begin_freeze();
+        Some(SnapshotMeta { last_log_id: machine.last_complete, last_membership: machine.membership.clone() })
+    }
+
+    /// All rows that the store does not have yet. `None`: it covers everything that is applied.
+    async fn take_changes(&self) -> io::Result<Option<Unwritten>> {
+        let shared = &self.shared;
+        let covered = shared.checkpoint().and_then(|meta| meta.last_log_id);
+        // An installed snapshot has replaced the state from which older rows came.
+        let earlier = self.unwritten.lock().take().filter(|earlier| earlier.after == covered);
+        let taken = earlier.as_ref().map_or(covered, |earlier| earlier.meta.last_log_id);
+        let Some(meta) = shared.change_state(|machine| self.begin(machine, taken)).await else { return Ok(earlier) };
+        let frozen = loop {
+            // Commands are applied in between.
+            tokio::task::yield_now().await;
+            let taken = shared.change_state(|machine| machine.state.continue_freeze(FREEZE_CHUNK)).await;
+            if let Some(frozen) = taken {
+                break frozen;
+            }
+        };
+        let encode = move || match earlier.filter(|_| !millstream_streams::mutant!(UnwrittenRowsLost)) {
+            Some(earlier) => Ok(earlier.followed_by(meta, frozen.into_rows())),
+            None => Ok(Unwritten::new(covered, meta, frozen.into_rows())),
+        };
+        shared.world.blocking(encode).await.map(Some)
+    }
+
+    async fn store(&self, meta: &SnapshotMeta, FrozenRows { mut rows, bodies }: FrozenRows) -> Result<(), StoreError> {
+        let shared = &self.shared;
+        let index = meta.last_log_id.map_or(0, |id| id.index);
+        debug_assert!(index <= shared.machine().applied_index(), "checkpoint {index} is ahead of the state");
+        debug_assert!(index <= shared.log.last_index(), "checkpoint {index} is ahead of the log");
+        if millstream_streams::mutant!(CheckpointLosesRow) && !rows.is_empty() {
+            rows.remove(index as usize % rows.len());
+        }
+        if meta.last_log_id.is_some_and(|id| id.index % 2 == 1) && millstream_streams::mutant!(CheckpointNotStored) {
+            shared.set_checkpoint(meta.clone());
+            self.note_stored();
+            return Ok(());
+        }
+        {
+            let _turn = self.pins.write().await;
+            let store = shared.blocks.store();
+            let held = self.pins.bodies_held();
+            if held {
+                shared.world.probe.mark("bodies_held");
+            }
+            let covers = meta.clone();
+            let deletions_max = self.deletions_max();
+            shared.world.blocking(move || Ok(store.commit(batch(rows, &covers, deletions_max, held)))).await??;
+        }
+
+        shared.set_checkpoint(meta.clone());
+        let blocks = shared.blocks.clone();
+        let kept = bodies.clone();
+        shared
+            .world
+            .blocking(move || {
+                blocks.keep(&kept);
+                Ok(())
+            })
+            .await?;
+        thaw(shared, bodies).await?;
+        self.note_stored();
+        shared.world.probe.mark("checkpoint_written");
+        tracing::debug!(index, "checkpoint written");
+        Ok(())
+    }
+}
+
+/// The limit of changed state, and of the bodies that a commit deletes.
+fn configured_limits(shared: &Shared) -> (u64, usize) {
+    let options = &shared.config.checkpoint;
+    (options.dirty_bytes_max.max(options.dirty_bytes).max(1), options.deletions_max)
+}
+
+/// See [`Checkpoints::dirty_bytes_due`].
+fn dirty_bytes_due(dirty_bytes: u64, bytes_max: u64, node_id: NodeId) -> u64 {
+    staggered(dirty_bytes, node_id).min(bytes_max / 2)
+}
+
+/// A limit scaled by the node's factor, 0.75 to 1.25. The factors of neighbouring ids are far apart: they follow
+/// multiples of the golden ratio.
+pub(super) fn staggered(bound: u64, node_id: NodeId) -> u64 {
+    let permille = 750 + (node_id.wrapping_mul(618) % 1_000) / 2;
+    (u128::from(bound) * u128::from(permille) / 1_000).min(u128::from(u64::MAX)) as u64
+}
+
+/// The batch of a checkpoint. Obsolete bodies are deleted in it unless they are held or more than `deletions_max`: then
+/// they are listed in rows of garbage, for garbage collection.
+pub(crate) fn batch(
+    rows: Vec<(RowKey, Option<Bytes>)>,
+    covers: &SnapshotMeta,
+    deletions_max: usize,
+    held: bool,
+) -> Batch {
+    let is_obsolete_body = |key: &RowKey, row: &Option<Bytes>| row.is_none() && key.is_body();
+    let defers = held || deletions_max < rows.iter().filter(|(key, row)| is_obsolete_body(key, row)).count();
+    let mut batch = Batch::with_capacity(rows.len() + 1);
+    // First, so that the batch is sorted.
+    let coverage = rows::encode_coverage(covers.last_log_id.as_ref(), &covers.last_membership);
+    batch.push((rows::COVERAGE.to_vec(), Some(coverage)));
+    let mut obsolete = Vec::new();
+    for (key, row) in rows {
+        if defers && is_obsolete_body(&key, &row) {
+            obsolete.push(key);
+        } else {
+            batch.push((rows::core_key(&key), row));
+        }
+    }
+    // No other checkpoint uses these numbers.
+    let first = covers.last_log_id.map_or(0, |id| id.index) << 16;
+    for (keys, n) in obsolete.chunks(BODIES_PER_ROW.min(deletions_max.max(1))).zip(0..) {
+        let (key, row) = Garbage::bodies(first | n, keys);
+        batch.push((rows::core_key(&key), Some(row)));
+    }
+    batch
+}
+
+/// Lets stored bodies leave memory, a few at a time, and frees them on a thread that may block.
+async fn thaw(shared: &Arc<Shared>, bodies: Vec<FrozenBody>) -> io::Result<()> {
+    let mut freed = Vec::new();
+    for chunk in bodies.chunks(THAW_CHUNK) {
+        freed.append(&mut shared.change_state(|machine| machine.state.thaw(chunk)).await);
+        tokio::task::yield_now().await;
+    }
+    shared
+        .world
+        .blocking(move || {
+            drop((freed, bodies));
+            Ok(())
+        })
+        .await
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+mod tests {
+    use millstream_streams::{BlockKey, EntryId, RangeQuery};
+
+    use super::super::blocks::StoredBlocks;
+    use super::*;
+    use crate::snapshot::install::restore_state;
+    use crate::testing::{SingleNode, stream};
+
+    fn body(n: u64) -> (RowKey, Option<Bytes>) {
+        (BlockKey { stream: 1, first: EntryId::new(n, 0), version: n }.row_key(), None)
+    }
+
+    /// Counts the bodies that the batch deletes, and those that it lists as garbage.
+    fn deletions(batch: &Batch) -> (usize, usize) {
+        let keys: Vec<_> = batch.iter().filter_map(|(key, row)| Some((rows::from_core_key(key)?, row))).collect();
+        let listed = |(key, row): &(RowKey, &Option<Bytes>)| match Garbage::read(key, row.as_ref()?).unwrap()? {
+            Garbage::Rows(rows) => Some(rows.len()),
+            Garbage::Ranges(_) => None,
+        };
+        let deleted = keys.iter().filter(|(key, row)| key.is_body() && row.is_none()).count();
+        (deleted, keys.iter().filter_map(listed).sum())
+    }
+
+    #[tokio::test]
+    async fn a_checkpoint_continues_when_its_caller_is_cancelled() {
+        let node = SingleNode::start().await;
+        let shared = node.shared();
+        for polls in 1..=4 {
+            node.append("orders", 10).await;
+            let applied = shared.machine().applied_index();
+            let mut writing = Box::pin(shared.checkpoints.write());
+            for _ in 0..polls {
+                assert!(futures::poll!(writing.as_mut()).is_pending());
+                tokio::task::yield_now().await;
+            }
+            drop(writing);
+            let covered = || shared.checkpoint().and_then(|meta| meta.last_log_id).map(|id| id.index);
+            node.until(|_| Some(applied) <= covered()).await;
+        }
+        // Later checkpoints lack nothing, and what was taken from the state is stored.
+        node.append("orders", 10).await;
+        assert!(shared.checkpoints.write().await.unwrap());
+        let restored = restore_state(&*shared.blocks.store()).unwrap();
+        assert_eq!(restored.digest(), shared.machine().state.digest());
+        let cold = StoredBlocks::new(shared.blocks.store());
+        let (start, end) = (EntryId::MIN, EntryId::MAX);
+        let query = RangeQuery { stream: stream("orders"), start, end, reverse: false, count: 1_000 };
+        assert_eq!(restored.range(&query).run(&cold, usize::MAX).unwrap().entries.len(), 50);
+        assert_eq!(node.aborts.reasons(), [""; 0]);
+        node.stop().await;
+    }
+
+    #[test]
+    fn a_checkpoint_is_due_before_backpressure_begins() {
+        for bytes_max in [1_000, 1_100, 4_000] {
+            for node_id in 1..=10 {
+                let due = dirty_bytes_due(1_000, bytes_max, node_id);
+                assert!(0 < due && due <= bytes_max / 2, "node {node_id}: {due} of {bytes_max}");
+            }
+        }
+    }
+
+    #[test]
+    fn pinned_bodies_are_listed_and_not_deleted() {
+        let covers = SnapshotMeta::default();
+        let few: Vec<_> = (1..=10).map(body).collect();
+        assert_eq!(deletions(&batch(few.clone(), &covers, 10, false)), (10, 0));
+        assert_eq!(deletions(&batch(few, &covers, 10, true)), (0, 10));
+        let many: Vec<_> = (0..20_001).map(body).collect();
+        assert_eq!(deletions(&batch(many, &covers, 20_000, false)), (0, 20_001));
+    }
+}

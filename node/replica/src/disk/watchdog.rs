@@ -1,0 +1,58 @@
+//! Detects a disk that hangs. openraft's heartbeats do not need the leader's own disk, so a leader whose fsync does not
+//! return would remain the leader without committing what needs it. Such a leader hands over, a follower stops
+//! answering heartbeats, and a node whose disk hangs for long aborts.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use millstream_node_world::spawn;
+
+use crate::handle::Replica;
+use crate::leader::transfer;
+use crate::outcome::Leadership;
+
+/// Time between two checks.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The disk counts as hanging when no fsync has returned for this long. Stalls of 0.8 s were seen on healthy disks.
+const HANGS_AFTER: Duration = Duration::from_secs(5);
+/// Any node aborts after this long.
+const STOP_AFTER: Duration = Duration::from_secs(60);
+
+/// Watches the log's flusher while the replica runs.
+pub(crate) fn watch_disk(replica: &Replica) {
+    let replica = replica.clone();
+    let mut ready = replica.inner.ready.subscribe();
+    spawn(async move {
+        let mut durable = 0;
+        let mut stalled = Duration::ZERO;
+        loop {
+            tokio::select! {
+                biased;
+                stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
+                () = tokio::time::sleep(INTERVAL) => {}
+            }
+            let log = &replica.inner.shared.log;
+            let now = log.durable_index();
+            let is_full = log.waits_for_disk_space();
+            // openraft may be waiting for its vote to be saved. Its ticks would then fill the queue that it needs to
+            // continue. A leader does not wait, and needs them for its heartbeats.
+            let leads = matches!(replica.leadership(), Leadership::Leader { .. });
+            let ticks = !is_full || leads || millstream_streams::mutant!(TicksWhileDiskIsFull);
+            replica.inner.raft.runtime_config().tick(ticks);
+            // A full disk does not hang: the log continues when there is free space.
+            let waiting = now < log.last_index() && !is_full;
+            stalled = if waiting && now == durable { stalled + INTERVAL } else { Duration::ZERO };
+            durable = now;
+            if STOP_AFTER <= stalled {
+                replica.inner.shared.world.abort.abort("the disk has not finished a write for a minute");
+                return;
+            }
+            let hangs = HANGS_AFTER <= stalled;
+            replica.inner.shared.disk_hangs.store(hangs, Ordering::Relaxed);
+            if hangs {
+                tracing::warn!(seconds = stalled.as_secs(), "a write to the disk does not complete");
+                transfer::hand_over(&replica).await;
+            }
+        }
+    });
+}

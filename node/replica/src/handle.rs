@@ -1,0 +1,104 @@
+//! The handle of a replica, with which the services above propose commands and read the state.
+//!
+//! Each subsystem adds its own methods, for example in `write/propose.rs` and `read/state.rs`.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use millstream_node_config::Config;
+use millstream_node_metrics::Recorded;
+use millstream_node_network::Peers;
+use millstream_node_watch::Watch;
+use tokio::sync::{RwLock, Semaphore, watch};
+
+use super::hold::HoldKind;
+use super::leader::leadership::View;
+use super::read::barrier::ReadIndex;
+use super::state_machine::Raft;
+use super::subsystems::Subsystems;
+use super::write::proposer::Proposer;
+
+/// A replica. Cheap to clone.
+#[derive(Clone)]
+pub struct Replica {
+    pub(super) inner: Arc<Inner>,
+}
+
+pub(super) struct Inner {
+    pub(super) shared: Arc<Subsystems>,
+    pub(super) raft: Raft,
+    pub(super) peers: Arc<Peers>,
+    /// Held while this node starts the state's clock or proposes a step of the time.
+    pub(super) time_change: tokio::sync::Mutex<()>,
+    pub(super) proposer: Proposer,
+    /// Each proposal holds it for reading until it is applied. See [`Replica::stop_proposals`].
+    pub(super) turns: RwLock<()>,
+    /// The same for blocking pops, which do not take `turns`.
+    pub(super) pop_turns: RwLock<()>,
+    /// See [`Replica::propose_before_waiters`].
+    pub(super) serves_waiters: AtomicBool,
+    pub(super) read_index: ReadIndex,
+    /// One permit for each query that reads from the store.
+    pub(super) disk_reads: Arc<Semaphore>,
+    pub(super) view: watch::Receiver<View>,
+    /// Held while this node changes the membership or transfers leadership.
+    pub(super) membership: tokio::sync::Mutex<()>,
+    /// Becomes false when the node begins to stop.
+    pub(super) ready: watch::Sender<bool>,
+}
+
+impl Replica {
+    /// Reports an event to the [`Probe`](millstream_node_world::Probe) of this node.
+    pub fn mark(&self, name: &'static str) {
+        self.inner.shared.world.probe.mark(name);
+    }
+
+    /// Where readers wait for changes of the state.
+    pub fn watch(&self) -> &Arc<Watch> {
+        &self.inner.shared.watch
+    }
+
+    /// The configuration of this node.
+    pub fn config(&self) -> &Config {
+        &self.inner.shared.config
+    }
+
+    /// Resolves when this node learns that it was removed from its cluster.
+    pub async fn removed(&self) {
+        self.inner.shared.removal.learn().await;
+    }
+
+    /// Free disk space when last checked, in bytes.
+    pub fn free_bytes(&self) -> u64 {
+        self.inner.shared.free_space.free_bytes()
+    }
+
+    /// How long the syncs of the log took.
+    pub fn sync_times(&self) -> Recorded {
+        self.inner.shared.log.sync_times()
+    }
+
+    /// Whether the replica takes calls: false once it begins to stop.
+    pub fn is_ready(&self) -> bool {
+        *self.inner.ready.borrow()
+    }
+
+    /// Why this node accepts no writes; `None` if it does.
+    pub fn hold(&self) -> Option<HoldKind> {
+        self.inner.shared.hold.kind()
+    }
+
+    pub fn random(&self) -> u64 {
+        self.inner.shared.world.random.next_u64()
+    }
+
+    /// Resolves when this node must stop, with the reason for the operator.
+    pub async fn failed(&self) -> String {
+        let mut reason = self.inner.shared.failure.reason();
+        match reason.wait_for(Option::is_some).await {
+            Ok(reason) => reason.clone().unwrap_or_default(),
+            // Cannot happen while `self` lives.
+            Err(_) => std::future::pending().await,
+        }
+    }
+}

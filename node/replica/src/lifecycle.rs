@@ -1,0 +1,279 @@
+//! Starts and stops a replica.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_node_config::Config;
+use millstream_node_network::{NetworkFactory, NetworkOptions, PeerContext, Peers, RaftCalls};
+use millstream_node_storage::{DataDir, LogStore};
+use millstream_node_watch::Watch;
+use millstream_node_world::{StateAccess, World};
+use openraft::SnapshotPolicy;
+use tokio::sync::{Semaphore, watch};
+
+use super::archive::segments::{offload, repair};
+use super::archive::{standby, tasks};
+use super::calls::Calls;
+use super::checkpoint::blocks::Uncached;
+use super::checkpoint::{gc, migrate, schedule};
+use super::disk::{compact, pressure, watchdog};
+use super::handle::{Inner, Replica};
+use super::hold::{self, HoldKind};
+use super::integrity::recover::{self, Recovered};
+use super::integrity::{compare, scrub};
+use super::leader::leadership::watch_leadership;
+use super::leader::{loss, transfer, unreachable};
+use super::locations::Locations;
+use super::membership::bootstrap;
+use super::membership::identity::Identity;
+use super::membership::join;
+use super::membership::{formation, other_clusters, removed};
+use super::probes;
+use super::read::barrier::ReadIndex;
+use super::shared::{Parts, Shared};
+use super::snapshot::send;
+use super::start_error::StartError;
+use super::state_machine::{Raft, StateMachine};
+use super::subsystems::Subsystems;
+use super::time::steps;
+use super::write::proposer::Proposer;
+use super::write::timers;
+
+/// How long an orderly stop may take: 60 s.
+const SHUTDOWN_MAX: Duration = Duration::from_secs(60);
+
+/// How long a stopping leader waits for the archive. After a start, its first upload takes 4 s.
+const FLUSH_MAX: Duration = Duration::from_secs(5);
+/// Queries that may read from the store at once. Each takes a thread, and memory for its answer.
+const DISK_READS_MAX: usize = 8;
+
+/// What a replica is started with.
+pub struct ReplicaParts {
+    pub world: World,
+    pub config: Config,
+    /// Locked by this process.
+    pub data_dir: DataDir,
+    /// Recovered.
+    pub log: LogStore,
+    /// Where readers wait for changes of the state.
+    pub watch: Arc<Watch>,
+}
+
+impl Replica {
+    /// Restores the state from the newest checkpoint, replays the log and joins the group.
+    pub async fn start(parts: ReplicaParts) -> Result<Self, StartError> {
+        let ReplicaParts { world, config, data_dir, log, watch } = parts;
+        send::prepare_spool(&world, &data_dir.spool_path()).map_err(StartError::Spool)?;
+        let recovered = recover::recover(&world, &config, &data_dir, &log).await?;
+        let Recovered { state_dir, store, machine, checkpoint } = recovered;
+        let is_empty = checkpoint.is_none() && log.vote().is_none();
+        let hold =
+            hold_at_start(&world, &config, &data_dir, is_empty).map_err(|error| StartError::Store(error.into()))?;
+        if hold != Some(HoldKind::Standby) {
+            check_standby_flag(&world, &config, &data_dir, machine.state.is_restored())?;
+        }
+        let options = NetworkOptions::default();
+        let raft_config = Arc::new(raft_config(&config)?);
+
+        let checkpoint_index = checkpoint.as_ref().and_then(|meta| meta.last_log_id);
+        let data = Shared::new(Parts {
+            world: world.clone(),
+            config,
+            data_dir,
+            log: log.clone(),
+            state_dir,
+            store,
+            machine,
+            checkpoint,
+            hold,
+            watch,
+        });
+        let shared = Subsystems::new(data);
+        if checkpoint_index.is_some() {
+            let machine = shared.machine();
+            world.probe.restored(machine.applied_index(), &machine.state, &Uncached(&shared.blocks));
+        }
+        let backpressure = &shared.checkpoints.backpressure;
+        shared.free_space.check(&shared);
+        let context: Arc<dyn PeerContext> = Arc::new(Identity(shared.clone()));
+        let peers = Peers::new(world, context, options);
+        let network = NetworkFactory(peers.clone());
+        // openraft applies the log here, and no checkpoints are written yet: with backpressure it could wait forever.
+        let suspended = backpressure.suspend();
+        let raft = Raft::new(shared.node_id(), raft_config, network, log, StateMachine::new(shared.clone()))
+            .await
+            .map_err(|fatal| StartError::Raft(fatal.to_string()))?;
+        drop(suspended);
+
+        let (ready, is_ready) = watch::channel(true);
+        let view = watch_leadership(&shared, &raft, is_ready);
+        let read_index = ReadIndex::start(shared.clone(), raft.clone(), peers.clone());
+        let proposer = Proposer::start(raft.clone(), shared.config.limits.call_time_max);
+        let disk_reads = Arc::new(Semaphore::new(DISK_READS_MAX));
+        let membership = tokio::sync::Mutex::default();
+        let time_change = tokio::sync::Mutex::default();
+        let inner = Inner {
+            shared,
+            raft,
+            peers,
+            time_change,
+            proposer,
+            turns: tokio::sync::RwLock::default(),
+            pop_turns: tokio::sync::RwLock::default(),
+            serves_waiters: false.into(),
+            read_index,
+            disk_reads,
+            view,
+            membership,
+            ready,
+        };
+        let replica = Self { inner: Arc::new(inner) };
+        if replica.inner.shared.hold.is_standby() {
+            standby::follow_archive(&replica);
+        } else {
+            formation::form_cluster(&replica).await?;
+            replica.start_member_tasks();
+        }
+        replica.start_tasks();
+        Ok(replica)
+    }
+
+    /// Starts the tasks of a member of a cluster, which a standby is not.
+    fn start_member_tasks(&self) {
+        bootstrap::register(self);
+        join::join_cluster(self);
+        bootstrap::create_administrator(self);
+        bootstrap::maintain_membership(self);
+        transfer::watch_transfers(self);
+        loss::watch_leader(self);
+        probes::probe_members(self);
+        unreachable::hand_over_when_unreachable(self);
+        removed::detect_removal(self);
+        other_clusters::detect_other_clusters(self);
+        steps::follow_wall_clocks(self);
+        timers::fire_timers(self);
+        compare::compare_replicas(self);
+        migrate::migrate_store(self);
+        tasks::run_archive(self);
+        offload::offload_segments(self);
+    }
+
+    /// Starts the tasks that look after the data of this node.
+    fn start_tasks(&self) {
+        let Inner { shared, raft, ready, .. } = &*self.inner;
+        let access: Arc<dyn StateAccess> = shared.data.clone();
+        shared.world.probe.started(Arc::downgrade(&access));
+        bootstrap::abort_with_raft(self);
+        schedule::schedule_checkpoints(self);
+        watchdog::watch_disk(self);
+        pressure::watch_space(shared, raft, ready.subscribe());
+        compact::compact_when_short(shared, ready.subscribe());
+        bootstrap::stop_serving_on_failure(self);
+        repair::watch_unreadable(self);
+        scrub::start_scrub(&shared.data, &shared.scrub, ready.subscribe());
+        gc::collect_garbage(&shared.checkpoints, ready.subscribe());
+    }
+
+    /// The calls that other nodes may make to this one.
+    pub fn calls(&self) -> Arc<dyn RaftCalls> {
+        Arc::new(Calls(self.clone()))
+    }
+
+    /// Checks the sender and the receiver of messages between nodes.
+    pub fn peer_context(&self) -> Arc<dyn PeerContext> {
+        Arc::new(Identity(self.inner.shared.clone()))
+    }
+
+    /// Takes no new calls, hands leadership to a follower that has the whole log, writes a checkpoint and stops. Gives
+    /// up after 60 s: a log that waits for free disk space may wait forever.
+    pub async fn shutdown(&self) -> io::Result<()> {
+        let gave_up = |_| Err(io::Error::other("it takes too long; nothing that was acknowledged is lost"));
+        tokio::time::timeout(SHUTDOWN_MAX, self.stop()).await.unwrap_or_else(gave_up)
+    }
+
+    async fn stop(&self) -> io::Result<()> {
+        let Inner { shared, raft, ready, .. } = &*self.inner;
+        if shared.hold.kind().is_none() && self.archive().is_some() && self.leads_for().is_some() {
+            // No other node may be left to upload the last second.
+            self.flush_archive(FLUSH_MAX).await;
+        }
+        ready.send_replace(false);
+        shared.checkpoints.backpressure.end();
+        transfer::hand_over(self).await;
+        if let Err(error) = raft.shutdown().await {
+            tracing::warn!(%error, "Raft did not stop cleanly");
+        }
+        shared.checkpoints.write().await.map(drop)
+    }
+}
+
+/// Reads the hold of the data directory. Only an empty node becomes a standby, so that a released one can keep its flags.
+fn hold_at_start(world: &World, config: &Config, data_dir: &DataDir, is_empty: bool) -> io::Result<Option<HoldKind>> {
+    if is_empty && config.archive.source.is_some() {
+        hold::store(world, data_dir, Some(HoldKind::Standby))?;
+    }
+    let kind = hold::load(world, data_dir)?;
+    if let Some(kind) = kind {
+        tracing::warn!(hold = kind.name(), "this node accepts no writes until `millstream cluster release`");
+    }
+    Ok(kind)
+}
+
+/// Refuses `--standby-of` for a node with its own data, unless the node was that standby. Otherwise a site that should follow its
+/// successor would accept writes on outdated data.
+fn check_standby_flag(world: &World, config: &Config, data_dir: &DataDir, is_restored: bool) -> Result<(), StartError> {
+    let Some(source) = &config.archive.source else { return Ok(()) };
+    let locations = Locations::load(world, data_dir).map_err(|error| StartError::Store(error.into()))?;
+    // A standby that version 0.4.0 has released looks like any restored node.
+    if locations.map_or(is_restored, |it| it.standby_of.as_deref() == Some(source.location())) {
+        tracing::warn!("this node does not follow the archive of --standby-of, because it was released");
+        return Ok(());
+    }
+    Err(StartError::Config(format!(
+        "{} has the data of a cluster, and never was a standby of {}: give the standby an empty --data-dir, or remove --standby-of \
+         to run that cluster",
+        config.data_dir.display(),
+        source.location()
+    )))
+}
+
+/// Whether openraft accepts the times of the configuration.
+pub fn check_times(config: &Config) -> Result<(), StartError> {
+    raft_config(config).map(drop)
+}
+
+/// openraft's configuration. ARCHITECTURE.md has the reasons for settings that differ from the defaults.
+///
+/// `api_batch_linger_ms` stays at its default: a delay of 1 ms cuts the rate of a single client to a fifth.
+fn raft_config(config: &Config) -> Result<openraft::Config, StartError> {
+    let times = &config.raft;
+    if times.leader_timeout_ms.is_some_and(|timeout| timeout < 2 * times.heartbeat_ms) {
+        let problem = "the leader timeout is shorter than two heartbeats: raise --leader-timeout-ms";
+        return Err(StartError::Config(problem.to_owned()));
+    }
+    openraft::Config {
+        cluster_name: "millstream".into(),
+        heartbeat_interval: times.heartbeat_ms,
+        election_timeout_min: times.election_ms_min,
+        election_timeout_max: times.election_ms_max,
+        enable_pre_vote: Some(true),
+        quorum_loss_probe_interval: Some(2 * times.election_ms_max),
+        enable_leader_restore: Some(false),
+        max_payload_entries: 2_048,
+        max_append_entries: Some(4_096),
+        // If this queue is full, a follower that waits for a checkpoint accepts no more entries.
+        state_machine_channel_size: Some(1 << 18),
+        snapshot_policy: SnapshotPolicy::Never,
+        // `checkpoint::schedule` purges the log by bytes. A follower gets a snapshot only if the log lacks entries that
+        // it needs.
+        max_in_snapshot_log_to_keep: u64::MAX,
+        replication_lag_threshold: u64::MAX,
+        install_snapshot_timeout: 30_000,
+        ..openraft::Config::default()
+    }
+    .validate()
+    .map_err(|error| {
+        StartError::Config(format!("{error}: check the heartbeat and election times of the configuration"))
+    })
+}

@@ -1,0 +1,94 @@
+//! Forms a new cluster at the first start.
+//!
+//! The initial member with the lowest id does this, and the others wait for it. A node cannot tell its first start from
+//! a start after the loss of its disk, so it first asks the other initial members. It forms the cluster only if none of
+//! them belongs to one. If some do not answer, a majority must be empty for [`SILENT_MEMBERS_WAIT`], because a cluster
+//! must be able to start without a minority of its members. The remaining risk is that exactly those members have the
+//! data; [`super::other_clusters`] reports that when they return.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use millstream_node_types::{NodeId, PeerNode};
+use millstream_node_world::spawn;
+use tokio::time::Instant;
+
+use crate::handle::Replica;
+use crate::leader::leadership::initial_members;
+use crate::start_error::StartError;
+
+/// How long a majority of empty nodes waits for the other initial members.
+const SILENT_MEMBERS_WAIT: Duration = Duration::from_secs(5);
+/// Time between two rounds of questions.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// Forms the cluster if this node is responsible for that: at once if it is the only member, otherwise in a task.
+pub(crate) async fn form_cluster(replica: &Replica) -> Result<(), StartError> {
+    let shared = &replica.inner.shared;
+    let members = initial_members(&shared.config);
+    if replica.inner.raft.is_initialized().await.map_err(|fatal| StartError::Raft(fatal.to_string()))? {
+        return Ok(());
+    }
+    if members.is_empty() || shared.config.joins() {
+        tracing::info!(peer_address = shared.config.peer_advertise, "waiting to be added to a cluster");
+        return Ok(());
+    }
+    if members.keys().next() != Some(&shared.node_id()) {
+        return Ok(());
+    }
+    if members.len() == 1 || millstream_streams::mutant!(FormsWithoutAsking) {
+        return initialize(replica, members).await;
+    }
+    let replica = replica.clone();
+    spawn(async move {
+        if may_form(&replica, &members).await
+            && let Err(error) = initialize(&replica, members).await
+        {
+            // Another node has sent its log or asked for a vote since the last check, or this node stops.
+            tracing::warn!(%error, "no cluster was formed");
+        }
+    });
+    Ok(())
+}
+
+async fn initialize(replica: &Replica, members: BTreeMap<NodeId, PeerNode>) -> Result<(), StartError> {
+    tracing::info!(members = members.len(), "forming a new cluster");
+    replica.inner.raft.initialize(members).await.map_err(|error| StartError::Raft(error.to_string()))?;
+    replica.mark("cluster_formed");
+    Ok(())
+}
+
+/// Asks the other initial members until it is decided whether this node forms a cluster.
+async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bool {
+    let raft = &replica.inner.raft;
+    let peers = &replica.inner.peers;
+    let others: Vec<_> = members.iter().filter(|(id, _)| **id != replica.inner.shared.node_id()).collect();
+    tracing::info!("asking the other initial members whether they belong to a cluster");
+    let mut majority_since = None;
+    while replica.is_ready() && raft.is_initialized().await.is_ok_and(|initialized| !initialized) {
+        let ask = async |(id, node): &(&NodeId, &PeerNode)| (**id, peers.has_cluster(**id, &node.peer_address).await);
+        let answers = join_all(others.iter().map(ask)).await;
+        if let Some((member, _)) = answers.iter().find(|(_, answer)| *answer == Ok(true)) {
+            tracing::error!(
+                member,
+                "an initial member already belongs to a cluster, so this node forms none; keep the data directory of \
+                 that member, and see \"Recovery from a lost majority\" in docs/operations/backup.md"
+            );
+            replica.mark("existing_cluster_found");
+            return false;
+        }
+        let silent: Vec<_> = answers.iter().filter(|(_, answer)| answer.is_err()).map(|(id, _)| *id).collect();
+        if silent.is_empty() {
+            return true;
+        }
+        if members.len() <= 2 * silent.len() {
+            majority_since = None;
+        } else if SILENT_MEMBERS_WAIT <= majority_since.get_or_insert_with(Instant::now).elapsed() {
+            tracing::warn!(?silent, "some initial members do not answer; assuming that they have no data");
+            return true;
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+    false
+}

@@ -1,0 +1,80 @@
+//! The problems of the cluster, from the facts of this node and those that its [probes](super::probes) have collected.
+
+use std::time::Duration;
+
+use millstream_health::{Kind, LAG_MAX, Problem};
+use millstream_proto::admin::v1::{HealthFacts, Member};
+
+use super::handle::Replica;
+use super::hold::HoldKind;
+use super::status::{MemberStatus, Status};
+
+/// How long a probe waits for the state. Without any wait, the facts of a node under steady load would often be outdated.
+const LOCK_WAIT_MAX: Duration = Duration::from_millis(5);
+
+impl Replica {
+    /// The problems that `millstream cluster health` reports. Those of other members arrive within about a second.
+    pub fn problems(&self) -> Vec<Problem> {
+        millstream_health::problems(&self.health_facts(&self.status()), LAG_MAX)
+    }
+
+    /// The problems of the archive, whichever member has found them.
+    pub fn archive_problems(&self) -> Vec<String> {
+        self.problems().into_iter().filter(|problem| problem.kind == Kind::Archive).map(|it| it.text).collect()
+    }
+
+    /// The facts of this node, which has this status, followed by those of the other members.
+    pub fn health_facts(&self, status: &Status) -> Vec<HealthFacts> {
+        let mut others = self.inner.shared.contact.reach.facts(status.leader_id);
+        others.remove(&status.node_id);
+        std::iter::once(self.own_facts(status)).chain(others.into_values()).collect()
+    }
+
+    /// Repeats the last answer while a long command holds the state, because a waiting thread of the runtime sends no heartbeats.
+    pub(super) fn answer_probe(&self) -> Vec<HealthFacts> {
+        let shared = &self.inner.shared;
+        if shared.stays_locked_for(LOCK_WAIT_MAX) {
+            return shared.contact.last_answer.lock().clone();
+        }
+        let status = self.status();
+        let facts = match status.leader_id == Some(status.node_id) {
+            true => self.health_facts(&status),
+            false => vec![self.own_facts(&status)],
+        };
+        shared.contact.last_answer.lock().clone_from(&facts);
+        facts
+    }
+
+    pub(super) fn own_facts(&self, status: &Status) -> HealthFacts {
+        let reach = &self.inner.shared.contact.reach;
+        let ids = || status.members.iter().map(|member| member.node_id);
+        let member = |member: &MemberStatus| Member {
+            node_id: member.node_id,
+            voter: member.voter,
+            matched_index: member.matched_index,
+            answers: status.leader_id.map(|_| member.answers.unwrap_or(member.is_connected)),
+            ..Member::default()
+        };
+        let mut facts = HealthFacts::default();
+        facts.node_id = status.node_id;
+        facts.leader_id = status.leader_id.unwrap_or(0);
+        facts.term = status.term;
+        facts.last_log_index = status.last_log_index;
+        facts.applied_index = status.applied_index;
+        facts.state_digest = format!("{:032x}", status.state_digest);
+        facts.members = status.members.iter().map(member).collect();
+        facts.nodes_without_room.clone_from(&status.nodes_without_room);
+        facts.states_disputed = status.comparison.disputed.clone().unwrap_or_default();
+        facts.removed = status.removed;
+        facts.members_of_other_clusters.clone_from(&status.members_of_other_clusters);
+        facts.clock_offset_ms = status.clock_offset_ms;
+        facts.cluster_time_offset_ms = status.cluster_time_offset_ms;
+        facts.archive_problems = status.archive.as_ref().map(|archive| archive.problems.clone()).unwrap_or_default();
+        // A standby is meant to stay one.
+        facts.held = status.hold.is_some_and(|hold| hold != HoldKind::Standby);
+        facts.reached_members = ids().filter(|id| reach.is_reached(*id)).collect();
+        facts.unreachable_members = ids().filter(|id| reach.is_unreachable(*id)).collect();
+        facts.flags = self.config().common_flags(self.users().anonymous(false).is_ok());
+        facts
+    }
+}

@@ -1,0 +1,89 @@
+//! Gives the services access to the state: after a read barrier, or with stored blocks.
+
+use std::io;
+use std::time::Duration;
+
+use millstream_node_config::Config;
+use millstream_streams::{BlockKey, Blocks, State};
+
+use super::barrier;
+use crate::checkpoint::blocks::Cached;
+use crate::handle::Replica;
+use crate::integrity::scrub;
+use crate::outcome::{Freshness, Leadership, Unavailable};
+
+impl Replica {
+    /// Waits until this node's state is as fresh as asked.
+    pub async fn read_barrier(&self, freshness: Freshness) -> Result<(), Unavailable> {
+        if !self.is_ready() {
+            return Err(Unavailable::NotReady);
+        }
+        self.inner.shared.note_read();
+        let index = match freshness {
+            Freshness::Local { min_applied_index } => min_applied_index,
+            // A standby has no newer state to wait for, but an empty one is not the state of the cluster.
+            Freshness::Linearizable if self.inner.shared.hold.is_standby() => match *self.inner.shared.applied.borrow()
+            {
+                0 => return Err(Unavailable::NotReady),
+                applied => applied,
+            },
+            Freshness::Linearizable if millstream_streams::mutant!(StaleReads) => 0,
+            Freshness::Linearizable => self.inner.read_index.get().await?,
+        };
+        let Config { raft, limits, .. } = &self.inner.shared.config;
+        let timeout = match (freshness, self.leadership()) {
+            // This follower may no longer get new entries, and another node can serve the read.
+            (Freshness::Linearizable, Leadership::Follower { .. }) => Duration::from_millis(2 * raft.election_ms_max),
+            _ => limits.call_time_max,
+        };
+        barrier::applied_at_least(&self.inner.shared, index, timeout).await
+    }
+
+    /// Reads the state under its lock. Keep it short: apply waits.
+    pub fn with_state<R>(&self, f: impl FnOnce(&State) -> R) -> R {
+        f(&self.inner.shared.machine().state)
+    }
+
+    /// The stored blocks that are in memory.
+    pub fn cached_blocks(&self) -> impl Blocks {
+        Cached(&self.inner.shared.blocks)
+    }
+
+    /// Runs `read` with all stored blocks, on a thread that may wait for the disk. Fails if it panics.
+    pub(crate) async fn with_blocks<R: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Replica, &dyn Blocks) -> R + Send + 'static,
+    ) -> io::Result<R> {
+        let replica = self.clone();
+        let permit = self.inner.disk_reads.clone().acquire_owned().await;
+        let job = move || {
+            let _permit = permit;
+            Ok(read(&replica, &*replica.inner.shared.blocks))
+        };
+        self.inner.shared.world.blocking(job).await
+    }
+
+    /// Reports a block that the state names and the store repeatedly did not have. Stops this node if the store is
+    /// corrupt. Reads some rows.
+    pub fn lost_block(&self, key: BlockKey) {
+        scrub::check_body(&self.inner.shared, key);
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+mod tests {
+    use super::*;
+    use crate::testing::SingleNode;
+
+    #[tokio::test]
+    async fn a_node_has_readers_for_a_while_after_a_read() {
+        let node = SingleNode::start().await;
+        node.append("orders", 1).await;
+        node.until(|_| !node.shared().has_readers()).await;
+        node.replica.read_barrier(Freshness::Local { min_applied_index: 0 }).await.unwrap();
+        assert!(node.shared().has_readers());
+        node.until(|_| !node.shared().has_readers()).await;
+        node.stop().await;
+    }
+}

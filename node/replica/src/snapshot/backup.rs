@@ -1,0 +1,316 @@
+//! Backups: copies the newest checkpoint to a file, and creates the first node of a new cluster from such a file.
+//!
+//! A backup has the format of a snapshot. A restore replaces the cluster id and the membership, and drops the records
+//! of the old cluster's nodes and its sessions. The log continues at [a greater index](super::restored_index) than the old
+//! cluster has reached, so the new cluster repeats no number that clients of the old one may hold.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use millstream_node_archive::ArchiveError;
+use millstream_node_config::Engine;
+use millstream_node_network::SnapshotBytes;
+use millstream_node_storage::{
+    Batch, DataDir, DataDirError, Restoring, SnapshotFile, StateDir, StateStore, StoreError, Wal, WalError, WalOptions,
+};
+use millstream_node_types::{LogId, Membership, PeerNode, SnapshotMeta, StoredMembership, Vote};
+use millstream_node_world::World;
+use millstream_streams::limits::DATABASES;
+use millstream_streams::rows::NewCluster;
+use millstream_streams::{Overdue, SegmentId};
+use openraft::storage::RaftLogStorage;
+use tokio::sync::OwnedMutexGuard;
+
+use super::install::{fill, restore_state, why_not_restored};
+use super::restored_index::restored_index;
+use super::send;
+use crate::checkpoint::rows;
+use crate::handle::Replica;
+use crate::hold::{self, HoldKind};
+use crate::locations::Locations;
+use crate::outcome::{Freshness, Unavailable};
+
+/// A backup, which can be read while this lives.
+pub struct Backup {
+    pub cluster_id: Arc<str>,
+    /// The backup contains the effects of exactly the commands up to this log index.
+    pub log_index: u64,
+    /// It may name segments, whose entries it does not contain.
+    pub needs_segments: bool,
+    world: World,
+    bytes: Arc<dyn SnapshotBytes>,
+    /// Excludes other backups.
+    _alone: OwnedMutexGuard<()>,
+}
+
+impl Backup {
+    /// In bytes.
+    pub fn length(&self) -> u64 {
+        self.bytes.len()
+    }
+
+    /// Reads `length` bytes from `offset` on.
+    pub async fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
+        let bytes = self.bytes.clone();
+        self.world
+            .blocking(move || {
+                let mut data = vec![0; length];
+                bytes.read_at(offset, &mut data)?;
+                Ok(data.into())
+            })
+            .await
+    }
+}
+
+/// Why there is no backup.
+#[derive(Debug)]
+pub enum BackupError {
+    /// This node cannot determine which commands were acknowledged, or another backup is being made.
+    Unavailable(Unavailable),
+    /// The copy cannot be made on this node.
+    Io(io::Error),
+}
+
+impl Replica {
+    /// Makes a backup that covers everything acknowledged before the call. Fails as overloaded while another backup
+    /// lives.
+    pub async fn backup(&self) -> Result<Backup, BackupError> {
+        let alone = self.inner.shared.outgoing.begin_backup();
+        let alone = alone.ok_or(BackupError::Unavailable(Unavailable::Overloaded { limit: 1 }))?;
+        self.read_barrier(Freshness::Linearizable).await.map_err(BackupError::Unavailable)?;
+        let shared = &self.inner.shared;
+        // Also before the copy, because the last segment can get or lose its record meanwhile.
+        let has_segments = || self.with_state(|state| state.segments().next().is_some());
+        let had_segments = has_segments();
+        let copy = shared.outgoing.copy_applied(shared).await.map_err(BackupError::Io)?;
+        let cluster_id = shared.identities().cluster_id.clone();
+        let log_index = copy.index();
+        let bytes = Arc::from(copy.bytes());
+        Ok(Backup {
+            cluster_id,
+            log_index,
+            needs_segments: had_segments || has_segments(),
+            world: shared.world.clone(),
+            bytes,
+            _alone: alone,
+        })
+    }
+}
+
+/// How to create a node from a backup or an archive.
+#[derive(Debug, Clone)]
+pub struct Restore {
+    /// The data directory of the node: absent or empty. An empty one is not replaced, since it may be a mount point.
+    pub data_dir: PathBuf,
+    /// The node's id in the new cluster.
+    pub node_id: u64,
+    /// Where other nodes will reach it: host:port.
+    pub peer_advertise: String,
+    pub engine: Engine,
+    /// Size of the first segment of the node's log, in bytes.
+    pub segment_bytes: u64,
+    /// Whether the new cluster gets the users of the old one.
+    pub with_users: bool,
+    /// The node accepts no writes, and its clock stands still, until it is released.
+    pub is_held: bool,
+}
+
+impl Restore {
+    /// The storage engine of the node that made the backup `file`. `None` for a backup of a version before 0.4.0. Blocks on
+    /// files.
+    pub fn engine_of(world: &World, file: &Path) -> Result<Option<Engine>, RestoreError> {
+        let backup = |problem: String| RestoreError::Backup { path: file.to_owned(), problem };
+        // The coverage row has the smallest key.
+        let first = SnapshotFile::open(world, file).and_then(|mut rows| rows.next().transpose());
+        match first.map_err(|error| backup(error.to_string()))? {
+            Some((key, coverage)) if key == rows::COVERAGE => rows::engine_in_coverage(&coverage).map_err(backup),
+            _ => Ok(None),
+        }
+    }
+}
+
+/// The result of a restore.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Restored {
+    /// The new cluster's id.
+    pub cluster_id: String,
+    /// The log index of the backup.
+    pub log_index: u64,
+    /// The log of the new cluster begins after this index.
+    pub restored_at: u64,
+    /// The time of the last command, in milliseconds since the Unix epoch.
+    pub unix_ms: u64,
+    /// The number of streams and other keys.
+    pub keys: u64,
+    /// The segments with old entries, which are still in the archive of the old cluster.
+    pub segments: u64,
+    /// Their ids.
+    pub segment_ids: Vec<SegmentId>,
+    /// What the node deletes or appends as soon as its clock runs.
+    pub overdue: Overdue,
+    /// For an archive: how often the digest was found equal to that of the old cluster.
+    pub digests_compared: u64,
+    /// For an archive: why newer bases were not used.
+    pub damaged_bases: Vec<String>,
+}
+
+/// Why a backup was not restored. Each message says what to do.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// The backup cannot be read, or is damaged.
+    #[error(
+        "{path} cannot be restored: {problem}; copy it once more from where it was made, or take another backup",
+        path = path.display()
+    )]
+    Backup { path: PathBuf, problem: String },
+    #[error(transparent)]
+    Archive(#[from] ArchiveError),
+    /// The data directory is not empty.
+    #[error("{} is not empty: give the node an empty directory, or remove that one", path.display())]
+    NotEmpty { path: PathBuf },
+    /// The data directory cannot be created.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// The log cannot be created.
+    #[error("the log of the new node cannot be created: {0}")]
+    Wal(#[from] WalError),
+    /// The state cannot be written.
+    #[error(
+        "the state of the new node cannot be written: {0}; check that the disk works, is writable and has free space, \
+         and restore again"
+    )]
+    Store(#[from] StoreError),
+    #[error(
+        "{what}: {source}; check that the disk works, is writable and has free space, and restore again",
+        what = path.display()
+    )]
+    Io { path: PathBuf, source: io::Error },
+}
+
+/// Creates the data directory of the first node of a new cluster from a backup. It is built elsewhere and renamed at
+/// the end, so a crash never leaves an incomplete node.
+pub async fn restore(world: &World, file: &Path, restore: &Restore) -> Result<Restored, RestoreError> {
+    let backup = |problem: io::Error| RestoreError::Backup { path: file.to_owned(), problem: problem.to_string() };
+    let target = &restore.data_dir;
+    let not_empty = || RestoreError::NotEmpty { path: target.clone() };
+    if !Restoring::is_possible(world, target)? {
+        return Err(not_empty());
+    }
+    // Reads the whole file first, so that nothing is created from a damaged backup.
+    let covered = verify(world, file).map_err(backup)?;
+    let (Some(backup_log_id), last_membership) =
+        rows::decode_coverage(&covered).map_err(io::Error::other).map_err(backup)?
+    else {
+        return Err(backup(io::Error::other("its cluster has no log entry")));
+    };
+
+    let restoring = Restoring::begin(world, target)?.ok_or_else(not_empty)?;
+    let restored = {
+        let data_dir = DataDir::open(world, restoring.path(), restore.node_id)?;
+        let (state_dir, store) = StateDir::open(world, &data_dir.state_path(), restore.engine)?;
+        // This node is the only member of a new cluster. An empty store needs one step.
+        state_dir.allow_packs()?;
+        store.migrate()?;
+        let meta = SnapshotMeta { last_log_id: Some(backup_log_id), last_membership };
+        fill(world, &*store, &meta, file).map_err(StoreError::Io)?;
+        begin_cluster(world, &data_dir, &*store, restore, backup_log_id.index).await?
+    };
+    restoring.finish()?;
+    Ok(restored)
+}
+
+/// Turns the state in `store`, which is that of another cluster at `log_index`, into that of a new cluster with one node. Replaces
+/// the log. It can be repeated after a crash.
+pub(crate) async fn begin_cluster(
+    world: &World,
+    data_dir: &DataDir,
+    store: &dyn StateStore,
+    restore: &Restore,
+    log_index: u64,
+) -> Result<Restored, RestoreError> {
+    let corrupt = |what| StoreError::Corrupt { what };
+    let covered = send::coverage(store).map_err(StoreError::Io)?.last_log_id;
+    let covered = covered.ok_or_else(|| corrupt("it covers no log entry".to_owned()))?;
+    let cluster_id = format!("{:016x}{:016x}", world.random.next_u64(), world.random.next_u64());
+    let restored_at = restored_index(log_index.max(covered.index), world.clock.wall_ms(), world.random.next_u64());
+    let last_log_id = LogId { index: restored_at, ..covered };
+    data_dir.replace_cluster_id(&cluster_id)?;
+    seed_log(world, data_dir, restore.segment_bytes, last_log_id).await?;
+
+    let node = PeerNode { peer_address: restore.peer_advertise.clone() };
+    let membership = Membership::from(std::collections::BTreeMap::from([(restore.node_id, node)]));
+    let coverage = rows::encode_coverage(Some(&last_log_id), &StoredMembership::new(Some(last_log_id), membership));
+    convert_rows(store, NewCluster::new(&cluster_id, restored_at, restore.with_users), coverage)?;
+    let state = restore_state(store).map_err(|error| corrupt(why_not_restored(error)))?;
+    // A released standby has written its own.
+    if Locations::load(world, data_dir).map_err(StoreError::Io)?.is_none() {
+        Locations::default().store(world, data_dir).map_err(StoreError::Io)?;
+    }
+    hold::store(world, data_dir, restore.is_held.then_some(HoldKind::Held)).map_err(StoreError::Io)?;
+    Ok(Restored {
+        cluster_id,
+        log_index,
+        unix_ms: state.unix_ms(),
+        restored_at,
+        keys: (0..DATABASES).map(|db| state.key_count(db) as u64).sum(),
+        segments: state.segments().count() as u64,
+        segment_ids: state.segments().map(|segment| segment.id).collect(),
+        overdue: state.overdue(world.clock.wall_ms()),
+        digests_compared: 0,
+        damaged_bases: Vec::new(),
+    })
+}
+
+/// Reads the whole backup, and returns its coverage row.
+fn verify(world: &World, path: &Path) -> io::Result<Bytes> {
+    let mut coverage = None;
+    for row in SnapshotFile::open(world, path)? {
+        let (key, value) = row?;
+        if key == rows::COVERAGE {
+            coverage = Some(value);
+        }
+    }
+    coverage.ok_or_else(|| io::Error::other("it has no coverage row"))
+}
+
+/// Creates a log that is purged up to `last_log_id`. It has a vote of that term, so that the next leader's term is
+/// greater than those of the entries before.
+async fn seed_log(
+    world: &World,
+    data_dir: &DataDir,
+    segment_bytes: u64,
+    last_log_id: LogId,
+) -> Result<(), RestoreError> {
+    let wal_path = data_dir.wal_path();
+    let io = |source| RestoreError::Io { path: wal_path.clone(), source };
+    if world.fs.exists(&wal_path).map_err(io)? {
+        world.fs.remove_dir_all(&wal_path).map_err(io)?;
+    }
+    let wal = Wal::open(world, &wal_path, WalOptions { segment_bytes, ..WalOptions::default() })?;
+    let mut log = wal.group(0);
+    let leader_id = last_log_id.committed_leader_id();
+    log.save_vote(&Vote::new(leader_id.term, leader_id.node_id)).await.map_err(io)?;
+    log.purge(last_log_id).await.map_err(io)?;
+    log.barrier().await.map_err(io)?;
+    wal.close().await;
+    Ok(())
+}
+
+/// Changes the rows that belong to the old cluster, in one commit.
+fn convert_rows(store: &dyn StateStore, mut new_cluster: NewCluster, coverage: Bytes) -> Result<(), StoreError> {
+    let mut batch: Batch = vec![(rows::COVERAGE.to_vec(), Some(coverage))];
+    let (start, end) = rows::index_range();
+    for row in store.scan(&start, &end) {
+        let (key, value) = row?;
+        let Some(core_key) = rows::from_core_key(&key) else { continue };
+        let converted = new_cluster.convert(&core_key, value.clone());
+        let converted = converted.map_err(|error| StoreError::Corrupt { what: error.to_string() })?;
+        if converted != Some(value) {
+            batch.push((key, converted));
+        }
+    }
+    batch.extend(new_cluster.finish().map(|(key, value)| (rows::core_key(&key), Some(value))));
+    store.commit(batch)
+}

@@ -1,0 +1,129 @@
+//! Handling a snapshot that the leader offers.
+//!
+//! First its bytes are received ([`super::receive`]). Then a new generation of the store is built and verified beside
+//! the current one, which continues to serve. Only then openraft gets the snapshot, and merely replaces one generation
+//! by the other ([`super::install`]).
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use millstream_node_network::{Reception, SnapshotOffer, SnapshotSink};
+use millstream_node_storage::NextGeneration;
+use millstream_node_types::{SnapshotMeta, Vote};
+use millstream_node_world::spawn;
+use millstream_streams::State;
+use openraft::storage::Snapshot;
+use tokio::sync::watch;
+
+use super::install::{ReadySnapshot, SnapshotData, build_generation};
+use super::receive::{Current, Phase, Place, Sink};
+use crate::handle::Replica;
+use crate::state_machine::Raft;
+use crate::subsystems::Subsystems;
+
+/// Decides whether the bytes of an offered snapshot are needed.
+pub(crate) fn receive(shared: &Subsystems, offer: &SnapshotOffer) -> Result<Reception, String> {
+    let index = offer.meta.last_log_id.map_or(0, |id| id.index);
+    if index <= shared.machine().applied_index() {
+        // The sender did not get the answer that it was installed. Its vote is returned unchecked: if this node has
+        // seen a later one, it rejects the sender's next append.
+        return Ok(Reception::InHand(std::future::ready(Ok(offer.vote)).boxed()));
+    }
+    match &*shared.incoming.current() {
+        Some(Current { id, phase: Phase::Installing(done) }) if *id == offer.id => {
+            return Ok(Reception::InHand(installed(done.clone())));
+        }
+        Some(Current { phase: Phase::Installing(_), .. }) => return Err("another snapshot is being installed".into()),
+        _ => {}
+    }
+    let sink = shared.incoming.sink(&Place::of(shared), offer.id, offer.length).map_err(|error| error.to_string())?;
+    Ok(Reception::Wanted(sink))
+}
+
+fn installed(mut done: watch::Receiver<Option<Result<Vote, String>>>) -> BoxFuture<'static, Result<Vote, String>> {
+    async move {
+        match done.wait_for(Option::is_some).await {
+            Ok(result) => result.clone().unwrap_or_else(|| Err("the installation did not finish".into())),
+            Err(_) => Err("the installation did not finish".into()),
+        }
+    }
+    .boxed()
+}
+
+/// Installs a snapshot that was received completely. Continues even if the future is dropped.
+pub(crate) fn install(
+    replica: &Replica,
+    offer: SnapshotOffer,
+    sink: Box<dyn SnapshotSink>,
+) -> BoxFuture<'static, Result<Vote, String>> {
+    let Ok(sink) = sink.into_any().downcast::<Sink>() else {
+        return std::future::ready(Err("not a snapshot that was received here".into())).boxed();
+    };
+    let shared = replica.inner.shared.clone();
+    let (finished, done) = watch::channel(None);
+    {
+        let mut current = shared.incoming.current();
+        match &*current {
+            Some(Current { id, phase: Phase::Receiving(partial) })
+                if *id == offer.id && Arc::ptr_eq(partial, &sink.partial) => {}
+            _ => return std::future::ready(Err("another attempt has taken over".into())).boxed(),
+        }
+        *current = Some(Current { id: offer.id, phase: Phase::Installing(done.clone()) });
+    }
+    let raft = replica.inner.raft.clone();
+    spawn(async move {
+        let id = offer.id;
+        let result = build_and_install(&shared, &raft, offer, *sink).await;
+        if let Err(problem) = &result {
+            tracing::warn!(problem, "a received snapshot was not installed");
+        }
+        let mut current = shared.incoming.current();
+        if current.as_ref().is_some_and(|current| current.id == id) {
+            *current = None;
+        }
+        drop(current);
+        finished.send_replace(Some(result));
+    });
+    installed(done)
+}
+
+async fn build_and_install(
+    shared: &Arc<Subsystems>,
+    raft: &Raft,
+    offer: SnapshotOffer,
+    sink: Sink,
+) -> Result<Vote, String> {
+    let SnapshotOffer { meta, vote, .. } = offer;
+    let started = tokio::time::Instant::now();
+    let job = shared.clone();
+    let expected = meta.clone();
+    let built = shared.world.blocking(move || build_generation(&job, &expected, &sink.path())).await;
+    let built = built.map_err(|error| error.to_string())?;
+    tracing::info!(
+        index = meta.last_log_id.map_or(0, |id| id.index),
+        built_ms = started.elapsed().as_millis(),
+        "installing a snapshot"
+    );
+    install_built(shared, raft, vote, meta, built).await
+}
+
+/// Passes a prepared generation and its state to openraft.
+pub(crate) async fn install_built(
+    shared: &Subsystems,
+    raft: &Raft,
+    vote: Vote,
+    meta: SnapshotMeta,
+    (next, state): (NextGeneration, State),
+) -> Result<Vote, String> {
+    // These locks are taken here, so that openraft's worker waits neither for a checkpoint nor for a copy. While they
+    // are held no checkpoint is written, so apply must not wait for one.
+    let checkpoints = &shared.checkpoints;
+    let _suspended = checkpoints.backpressure.suspend();
+    let writer = checkpoints.writer.clone().lock_owned().await;
+    let turn = checkpoints.pins.write().await;
+    let ready = ReadySnapshot { next, state, _writer: writer, _turn: turn };
+    let snapshot = Snapshot { meta, snapshot: Box::new(ready) as SnapshotData };
+    let response = raft.install_full_snapshot(vote, snapshot).await.map_err(|error| error.to_string())?;
+    Ok(response.vote)
+}

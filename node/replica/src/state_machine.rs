@@ -1,0 +1,274 @@
+//! The state machine as openraft sees it: applies the log, and uses checkpoints as snapshots.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt};
+use millstream_node_types::{LogEntry, LogId, LogPayload, SnapshotMeta, StoredMembership, TypeConfig};
+use millstream_node_world::spawn;
+use millstream_streams::{Applied, ApplyError, Change, Parts, Reply};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{OptionalSend, RaftSnapshotBuilder};
+use tokio::time::Instant;
+
+use super::checkpoint::blocks::Cached;
+use super::integrity::digests;
+use super::prepare::Prepared;
+use super::shared::Machine;
+use super::snapshot::install::{self, CheckpointSnapshot, SnapshotData};
+use super::snapshot::send;
+use super::subsystems::Subsystems;
+
+/// Entries applied under one hold of the state's lock: queries wait for at most this many.
+const APPLY_CHUNK: usize = 128;
+/// The lock is released sooner if the entries have taken this long, and other tasks get their turn.
+const APPLY_TIME: Duration = Duration::from_millis(5);
+
+/// Entries that are ready to be applied, in their order.
+type Entries = std::vec::IntoIter<(EntryResponder<TypeConfig>, Prepared)>;
+
+/// This cluster's Raft.
+pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
+
+pub(crate) struct StateMachine {
+    shared: Arc<Subsystems>,
+    /// The parts of the large command at the end of the applied log.
+    parts: Parts,
+}
+
+impl StateMachine {
+    pub(crate) fn new(shared: Arc<Subsystems>) -> Self {
+        Self { shared, parts: Parts::default() }
+    }
+
+    /// Loads the blocks that the commands need on another thread, because connections and heartbeats need this one.
+    async fn read_ahead(&self, entries: &[Prepared]) {
+        let proposals = || {
+            entries.iter().filter_map(|entry| match entry {
+                Prepared::Command(_, decoded) => Some(decoded.proposal()),
+                _ => None,
+            })
+        };
+        let now_ms = proposals().map(|proposal| proposal.at_ms).max().unwrap_or_default();
+        let ahead = self.shared.machine().state.read_ahead(proposals().map(|proposal| &proposal.command), now_ms);
+        let bytes_max = self.shared.config.limits.response_bytes_max;
+        if ahead.run(&Cached(&self.shared.blocks), bytes_max).is_ok() {
+            return;
+        }
+        self.shared.world.probe.mark("blocks_read_ahead");
+        let blocks = self.shared.blocks.clone();
+        // A command that needs a block reports it if it cannot be read.
+        let _ = Box::pin(self.shared.world.blocking(move || Ok(ahead.run(&*blocks, bytes_max)))).await;
+    }
+
+    /// Applies one entry. With `serve`, a client of this node waits for the result.
+    fn apply_entry(
+        &self,
+        machine: &mut Machine,
+        entry: LogEntry,
+        prepared: Prepared,
+        serve: bool,
+    ) -> Result<Option<Applied>, ApplyError> {
+        let index = entry.log_id.index;
+        let term = entry.log_id.leader_id.term;
+        debug_assert!(
+            machine.last_applied.is_none_or(|last| last.index + 1 == index),
+            "entry {index} is applied after entry {}",
+            machine.applied_index()
+        );
+        let probe = &*self.shared.world.probe;
+        if !matches!(prepared, Prepared::Part) || millstream_streams::mutant!(CheckpointWithinParts) {
+            machine.last_complete = Some(entry.log_id);
+        }
+        let applied = match prepared {
+            Prepared::Command(proposal, decoded) => {
+                let applied = machine.state.apply_decoded(index, decoded, &*self.shared.blocks, serve)?;
+                probe.applied(index, term, &proposal, Some(&applied.outcome), applied.repeated);
+                Some(applied)
+            }
+            Prepared::Applied(proposal, done) => {
+                let (clone, applied) = *done;
+                let previous = machine.state.replace(clone);
+                // Freeing what the command has replaced can take as long as the command.
+                spawn(self.shared.world.spawn.blocking(Box::new(move || drop(previous))));
+                probe.applied(index, term, &proposal, Some(&applied.outcome), applied.repeated);
+                Some(applied)
+            }
+            Prepared::Failed(error) => return Err(error),
+            Prepared::Nothing | Prepared::Part => {
+                probe.applied(index, term, &[], None, false);
+                None
+            }
+        };
+        let payload = if let LogPayload::Normal(proposal) = &entry.payload { &proposal.0[..] } else { &[] };
+        probe.applied_payload(index, term, payload);
+        if let LogPayload::Membership(membership) = entry.payload {
+            machine.membership = StoredMembership::new(Some(entry.log_id), membership);
+        }
+        machine.last_applied = Some(entry.log_id);
+        if index.is_multiple_of(digests::STEP) {
+            self.shared.digests.record_state(&self.shared.data, machine);
+        }
+        Ok(applied)
+    }
+
+    /// The positions of the entries that must be applied on another thread, as far as the state before them tells.
+    fn heavy_positions(&self, entries: &[Prepared]) -> Vec<usize> {
+        let state = &self.shared.machine().state;
+        (0..).zip(entries).filter(|(_, entry)| entry.is_heavy(&self.shared, state)).map(|(at, _)| at).collect()
+    }
+
+    /// Applies entries on this thread, and lets other tasks run in between.
+    async fn apply_here(&self, entries: Vec<(EntryResponder<TypeConfig>, Prepared)>) -> io::Result<()> {
+        let mut entries = entries.into_iter();
+        while 0 < entries.len() {
+            self.apply_and_answer(&mut entries)?;
+            if 0 < entries.len() {
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies the first entries under one hold of the state's lock, wakes waiting readers, and answers the clients.
+    fn apply_and_answer(&self, entries: &mut Entries) -> io::Result<()> {
+        let end = Instant::now() + APPLY_TIME;
+        let mut answers = Vec::with_capacity(entries.len());
+        let mut changes: Vec<Change> = Vec::new();
+        let mut identities_changed = false;
+        let applied_index = {
+            let mut machine = self.shared.machine_mut();
+            for ((entry, responder), prepared) in entries {
+                let mut applied = self
+                    .apply_entry(&mut machine, entry, prepared, responder.is_some())
+                    .inspect_err(|error| self.shared.failure.apply_failed(error))
+                    .map_err(|error| io::Error::other(format!("an entry could not be applied: {error}")))?;
+                if let Some(applied) = &mut applied {
+                    changes.append(&mut applied.changes);
+                    identities_changed |= changes_identities(applied);
+                }
+                if let Some(responder) = responder {
+                    answers.push((responder, applied));
+                }
+                if end <= Instant::now() {
+                    break;
+                }
+            }
+            self.shared.refresh_settings(&machine.state);
+            self.shared.checkpoints.set_dirty(&machine.state);
+            let first_ms = machine.state.timers().next().map(|(deadline_ms, _)| deadline_ms);
+            self.shared.first_deadline_ms.send_if_modified(|known| std::mem::replace(known, first_ms) != first_ms);
+            machine.applied_index()
+        };
+        if identities_changed {
+            self.shared.refresh_identities();
+        }
+        // Waiting readers are woken before producers get their answers: once a producer knows that its entry is
+        // appended, the readers are being served.
+        self.shared.watch.notify(&changes);
+        self.shared.applied.send_replace(applied_index);
+        if let [first, .., last] = &mut answers[..]
+            && millstream_streams::mutant!(AnswersExchanged)
+        {
+            std::mem::swap(&mut first.1, &mut last.1);
+        }
+        for (responder, applied) in answers {
+            responder.send(applied);
+        }
+        Ok(())
+    }
+}
+
+/// Whether a command changed the cluster's id or the records of its nodes.
+fn changes_identities(applied: &Applied) -> bool {
+    matches!(
+        applied.outcome,
+        Ok(Reply::ClusterCreated(_) | Reply::NodeRegistered(_) | Reply::RedisAddressRegistered(_))
+    )
+}
+
+impl RaftStateMachine<TypeConfig> for StateMachine {
+    type SnapshotData = SnapshotData;
+    type SnapshotBuilder = CheckpointBuilder;
+
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
+        let machine = self.shared.machine();
+        Ok((machine.last_applied, machine.membership.clone()))
+    }
+
+    async fn apply<Strm>(&mut self, entries: Strm) -> io::Result<()>
+    where
+        Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
+    {
+        let mut chunks = entries.ready_chunks(APPLY_CHUNK);
+        let mut is_first = true;
+        while let Some(chunk) = chunks.next().await {
+            if !std::mem::take(&mut is_first) {
+                // Heartbeats and answers must not wait for a long backlog.
+                tokio::task::yield_now().await;
+            }
+            // The proposals of this node have passed the throttle, and their clients wait.
+            let has_proposals = chunk.iter().flatten().any(|(_, responder)| responder.is_some());
+            if !has_proposals && self.shared.checkpoints.backpressure.is_full() {
+                self.shared.world.probe.mark("back_pressure");
+                let waiting = self.shared.checkpoints.backpressure.wait();
+                match self.shared.checkpoints.lacks_large_command() {
+                    true => Box::pin(self.shared.busy.during(waiting)).await,
+                    false => waiting.await,
+                }
+            }
+            let chunk = chunk.into_iter().collect::<io::Result<Vec<_>>>()?;
+            let mut prepared = Vec::with_capacity(chunk.len());
+            for (entry, _) in &chunk {
+                prepared.push(Prepared::new(&self.shared, &mut self.parts, entry).await?);
+            }
+            self.read_ahead(&prepared).await;
+            let mut light = Vec::with_capacity(chunk.len());
+            let heavy = self.heavy_positions(&prepared);
+            for (at, ((entry, responder), prepared)) in chunk.into_iter().zip(prepared).enumerate() {
+                if !heavy.contains(&at) {
+                    light.push(((entry, responder), prepared));
+                    continue;
+                }
+                self.apply_here(std::mem::take(&mut light)).await?;
+                let _changes = self.shared.state_changes.lock().await;
+                let applying = prepared.applied_to_clone(&self.shared, entry.log_id.index, responder.is_some());
+                let applied = Box::pin(applying).await?;
+                self.apply_here(vec![((entry, responder), applied)]).await?;
+            }
+            self.apply_here(light).await?;
+        }
+        Ok(())
+    }
+
+    async fn try_create_snapshot_builder(&mut self, _force: bool) -> Option<Self::SnapshotBuilder> {
+        Some(CheckpointBuilder(self.shared.clone()))
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
+        CheckpointBuilder(self.shared.clone())
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> io::Result<()> {
+        install::install(&self.shared, &self.shared.digests, meta, snapshot).await?;
+        self.shared.checkpoints.set_dirty(&self.shared.machine().state);
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<CheckpointSnapshot>> {
+        Ok(send::newest(&self.shared.data, &self.shared.outgoing))
+    }
+}
+
+/// Builds nothing: the newest synced checkpoint *is* the snapshot.
+pub(crate) struct CheckpointBuilder(Arc<Subsystems>);
+
+impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
+    type SnapshotData = SnapshotData;
+
+    async fn build_snapshot(&mut self) -> io::Result<CheckpointSnapshot> {
+        send::built(&self.0.data, &self.0.outgoing)
+            .ok_or_else(|| io::Error::other("no checkpoint has been written yet"))
+    }
+}

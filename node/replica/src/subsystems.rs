@@ -1,0 +1,85 @@
+//! The subsystems of a replica that openraft's state machine and network need, so that they exist before openraft
+//! starts.
+//!
+//! Each subsystem owns its state. The files of the subsystems do not import this one; tasks that need several of them
+//! do.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use millstream_node_network::StateDigest;
+
+use super::archive::progress::Progress;
+use super::archive::segments::cache::SegmentCache;
+use super::checkpoint::write::Checkpoints;
+use super::disk::space::FreeSpace;
+use super::integrity::digests::Digests;
+use super::integrity::scrub::Scrub;
+use super::leader::busy::Busy;
+use super::leader::contact::{Contact, OtherClusters, Removal};
+use super::membership::feature_levels::FeatureLevels;
+use super::shared::Shared;
+use super::snapshot::receive::Incoming;
+use super::snapshot::send::Outgoing;
+use super::write::admission::Admission;
+
+pub(crate) struct Subsystems {
+    pub(crate) data: Arc<Shared>,
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) checkpoints: Arc<Checkpoints>,
+    pub(crate) free_space: Arc<FreeSpace>,
+    /// No sync of the log has returned for several seconds.
+    pub(crate) disk_hangs: AtomicBool,
+    pub(crate) outgoing: Arc<Outgoing>,
+    pub(crate) incoming: Incoming,
+    pub(crate) busy: Busy,
+    pub(crate) contact: Contact,
+    pub(crate) removal: Removal,
+    pub(crate) other_clusters: OtherClusters,
+    pub(crate) feature_levels: FeatureLevels,
+    pub(crate) digests: Arc<Digests>,
+    pub(crate) scrub: Arc<Scrub>,
+    pub(crate) archive: Progress,
+    pub(crate) segments: Arc<SegmentCache>,
+}
+
+impl Subsystems {
+    pub(crate) fn new(data: Arc<Shared>) -> Arc<Self> {
+        let admission = Arc::new(Admission::new(&data.config.limits));
+        let free_space = Arc::new(FreeSpace::new(data.config.log.reserve_bytes));
+        let checkpoints = Checkpoints::new(data.clone(), free_space.clone());
+        Arc::new(Self {
+            outgoing: Arc::new(Outgoing::new(checkpoints.clone())),
+            segments: Arc::new(SegmentCache::new(data.config.archive.cache_bytes)),
+            data,
+            admission,
+            checkpoints,
+            free_space,
+            disk_hangs: AtomicBool::new(false),
+            incoming: Incoming::default(),
+            busy: Busy::default(),
+            contact: Contact::default(),
+            removal: Removal::default(),
+            other_clusters: OtherClusters::default(),
+            feature_levels: FeatureLevels::default(),
+            digests: Arc::default(),
+            scrub: Arc::default(),
+            archive: Progress::default(),
+        })
+    }
+
+    /// Compares this replica's digests with those of a majority of the voters: see [`Digests::check`].
+    pub(crate) fn check_digests(&self, agreed: &[StateDigest]) {
+        self.digests.check(&self.data.failure, agreed);
+    }
+}
+
+/// All subsystems work on the shared data.
+impl Deref for Subsystems {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.data
+    }
+}

@@ -1,0 +1,89 @@
+//! Fires the timers of the state: the leader sleeps until the first deadline, and proposes a command for the timers that are due.
+//!
+//! An idle cluster without deadlines writes nothing to the log. A new leader continues from the timers of its own state.
+
+use std::time::Duration;
+
+use millstream_node_world::spawn;
+use millstream_streams::levels::WITH_TIMERS;
+use millstream_streams::limits::TIMERS_MAX;
+use millstream_streams::{Command, EnforceRetention, FireTimers, Timer};
+use tokio::time::Instant;
+
+use crate::handle::Replica;
+use crate::outcome::{Leadership, Unavailable};
+
+/// The longest sleep before a deadline, because the state's clock may not run yet. It is also the pause after a failure.
+const SLEEP_MAX: Duration = Duration::from_secs(1);
+
+/// Fires timers while the replica runs and leads.
+pub(crate) fn fire_timers(replica: &Replica) {
+    let replica = replica.clone();
+    let mut ready = replica.inner.ready.subscribe();
+    let mut first_deadline = replica.inner.shared.first_deadline_ms.subscribe();
+    spawn(async move {
+        let mut appends_wait_until = Instant::now();
+        loop {
+            let leadership_changed = replica.leadership_changed();
+            first_deadline.mark_unchanged();
+            let sleep = fire_due(&replica, &mut appends_wait_until).await;
+            tokio::select! {
+                biased;
+                stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
+                () = leadership_changed => {}
+                _ = first_deadline.changed(), if matches!(replica.leadership(), Leadership::Leader { .. }) => {}
+                () = tokio::time::sleep(sleep.unwrap_or_default()), if sleep.is_some() => {}
+            }
+        }
+    });
+}
+
+/// Proposes one command if timers are due. Returns how long to sleep; `None`: until the timers or the leader change.
+///
+/// While disks are full, timers that append are left out until `appends_wait_until`, so that they do not delay the others.
+async fn fire_due(replica: &Replica, appends_wait_until: &mut Instant) -> Option<Duration> {
+    let Leadership::Leader { .. } = replica.leadership() else { return None };
+    let may_append = *appends_wait_until <= Instant::now();
+    let may_fire = |(_, timer): &(u64, &Timer)| may_append || !timer.appends();
+    let first_ms = replica.with_state(|state| state.timers().find(may_fire).map(|(deadline_ms, _)| deadline_ms));
+    let Some(first_ms) = first_ms else { return (!may_append).then_some(SLEEP_MAX) };
+    let now_ms = replica.stamp_ms();
+    if now_ms < first_ms {
+        return Some(Duration::from_millis(first_ms - now_ms).min(SLEEP_MAX));
+    }
+    let timers: Vec<Timer> = replica.with_state(|state| {
+        let due =
+            state.timers().take_while(|(deadline_ms, _)| *deadline_ms <= now_ms).filter(may_fire).take(TIMERS_MAX);
+        due.map(|(_, timer)| timer.clone()).collect()
+    });
+    let appends = timers.iter().any(Timer::appends);
+    let command =
+        if WITH_TIMERS <= replica.feature_level() { FireTimers { timers }.into() } else { retention_only(&timers) };
+    // The list is empty if the timers are gone meanwhile, or if none of them is that of a stream.
+    if command.check().is_err() {
+        return Some(SLEEP_MAX);
+    }
+    replica.mark("retention_due");
+    match replica.propose(None, command).await {
+        Ok(committed) if committed.outcome.is_ok() => Some(Duration::ZERO),
+        Err(Unavailable::DiskFull { .. }) if appends => {
+            *appends_wait_until = Instant::now() + SLEEP_MAX;
+            Some(Duration::ZERO)
+        }
+        failed => {
+            tracing::debug!(?failed, "timers are delayed");
+            Some(SLEEP_MAX)
+        }
+    }
+}
+
+/// The command that every version can apply. Sessions then expire when the next one is opened.
+fn retention_only(timers: &[Timer]) -> Command {
+    let stream = |timer: &Timer| match timer {
+        Timer::Key(key) => Some(key.clone()),
+        Timer::Sessions | Timer::Values | Timer::Retries { .. } | Timer::DeadLetters { .. } | Timer::Schedule(_) => {
+            None
+        }
+    };
+    EnforceRetention { streams: timers.iter().filter_map(stream).collect() }.into()
+}

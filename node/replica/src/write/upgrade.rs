@@ -1,0 +1,46 @@
+//! Switches the state to the newest [`Rules`] that all members support.
+//!
+//! The leader does that before the first command that may depend on them. So a cluster that has only streams without policies keeps the
+//! rules of 0.3.0.
+
+use millstream_streams::{ClusterLimits, Command, Rules, WriteValues};
+
+use crate::handle::Replica;
+use crate::outcome::{Leadership, Unavailable};
+
+impl Replica {
+    /// The limits of the cluster, as of the last applied command.
+    pub fn cluster_limits(&self) -> ClusterLimits {
+        self.inner.shared.limits().unwrap_or(ClusterLimits::DEFAULT)
+    }
+
+    /// Returns true if this node must call [`upgrade`](Self::upgrade) before it executes a command.
+    pub fn needs_upgrade(&self, command: &Command) -> bool {
+        let shared = &self.inner.shared;
+        let rules = shared.rules();
+        let may_depend = match rules {
+            Rules::NEWEST => false,
+            Rules::V0_3 => command.depends_on_rules_of_0_4() || shared.has_policies() && command.needs_permission(),
+            _ => command.needs_permission() && !matches!(command, Command::Query(_)),
+        };
+        may_depend
+            && matches!(self.leadership(), Leadership::Leader { .. })
+            && rules < Rules::supported_at(self.feature_level())
+    }
+
+    /// After an error, the command that needs the upgrade must not be proposed.
+    pub async fn upgrade(&self) -> Result<(), Unavailable> {
+        let _turn = self.stop_proposals(async {}).await;
+        let supported = Rules::supported_at(self.feature_level());
+        if supported <= self.inner.shared.rules() {
+            return Ok(());
+        }
+        let upgrade = WriteValues::switch_to(supported).into();
+        match self.propose_now(None, &upgrade, self.users_changed_at(), None, || {}).await {
+            // After a refusal, the command follows the earlier rules, and the next one tries again.
+            Ok(_) | Err(Unavailable::DiskFull { .. }) => Ok(()),
+            Err(Unavailable::CommitUnknown(_) | Unavailable::Stopped) => Err(Unavailable::NoLeader),
+            Err(unavailable) => Err(unavailable),
+        }
+    }
+}
