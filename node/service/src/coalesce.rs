@@ -1,0 +1,114 @@
+//! Small writes that Redis clients send at the same time share a log entry, like those of one pipeline.
+//!
+//! They need one request id, one call to the leader and one pass through openraft. Each client gets the outcome that its command
+//! would have had alone. No command waits for a timer or for a commit here.
+//!
+//! gRPC calls share commits but no entries. Their receipts contain the log index, and a guard with that index must fail after
+//! any later change of the stream.
+
+use futures::FutureExt;
+use futures::future::join_all;
+use millstream_node_access::Caller;
+use millstream_node_replica::{Committed, Leadership, SMALL_BYTES_MAX, Unavailable};
+use millstream_node_world::spawn;
+use millstream_streams::{Availability, Command, GroupRead, GroupReadFrom, ReadGroup};
+use tokio::sync::oneshot;
+
+use super::coalesce_queue::Queued;
+use super::{Error, Result, Service};
+
+/// A group read of more entries gains nothing from a shared log entry.
+const READ_COUNT_MAX: u32 = 100;
+
+impl Service {
+    /// Returns true if a group read should be [coalesced](Self::execute_coalesced) like a write, because it is small and will
+    /// probably deliver entries. Other reads avoid the log if they find nothing. `may_wait`: it must not overtake waiting clients,
+    /// which only the leader knows.
+    pub fn coalesces_read(&self, read: &ReadGroup, may_wait: bool) -> bool {
+        let [GroupRead { stream, from: GroupReadFrom::New }] = &read.streams[..] else { return false };
+        if READ_COUNT_MAX < read.count {
+            return false;
+        }
+        let is_leader = || matches!(self.replica.leadership(), Leadership::Leader { .. });
+        if may_wait && (!is_leader() || self.replica.watch().awaits_entries(stream, &read.group)) {
+            return false;
+        }
+        // With a policy, a read can need several commands.
+        let availability = self.replica.with_state(|state| state.availability(stream, &read.group, &read.consumer));
+        availability == Ok(Availability::Entries { has_policy: false })
+    }
+
+    /// [`execute`](Self::execute) without a request id, perhaps in one log entry with the commands of other callers.
+    pub async fn execute_coalesced(&self, caller: &Caller, command: &Command) -> Result<Committed> {
+        let measured = self.measure(command.name());
+        let audited = self.begin_audit(caller, std::slice::from_ref(command));
+        let result = self.coalesce(caller, command).await;
+        audited.end(&result);
+        measured.end(result)
+    }
+
+    async fn coalesce(&self, caller: &Caller, command: &Command) -> Result<Committed> {
+        // Boxed, so that the future of a command that shares an entry stays small.
+        let alone = || self.execute_alone(caller, command).boxed();
+        let Some(bytes) = bytes_in_shared_entry(command) else { return alone().await };
+        let in_progress = self.coalesce_queue.begin();
+        if in_progress.is_alone {
+            return alone().await;
+        }
+        let (result, outcome) = oneshot::channel();
+        if self.coalesce_queue.push(Queued { caller: caller.clone(), command: command.clone(), bytes, result }) {
+            // In a task, because the other commands must continue if this caller is cancelled.
+            spawn(self.clone().execute_queued());
+        }
+        outcome.await.unwrap_or(Err(Unavailable::Stopped.into()))
+    }
+
+    async fn execute_queued(self) {
+        // Lets the other connections add their commands to the queue first.
+        tokio::task::yield_now().await;
+        join_all(self.coalesce_queue.take().into_iter().map(|entry| self.execute_entry(entry).boxed())).await;
+    }
+
+    /// Executes the commands of one log entry, and sends each caller its result.
+    async fn execute_entry(&self, entry: Vec<Queued<Result<Committed>>>) {
+        let Some(caller) = entry.first().map(|first| first.caller.clone()) else { return };
+        let (commands, mut senders): (Vec<_>, Vec<_>) =
+            entry.into_iter().map(|queued| (queued.command, queued.result)).unzip();
+        if millstream_streams::mutant!(BatchedAnswersExchanged) {
+            senders.reverse();
+        }
+        let mut senders = senders.into_iter();
+        let results = self.execute_first(&caller, &commands).await;
+        let rest = commands.iter().skip(results.len());
+        // Each result is sent at once, because a large one counts as memory of its client only from then on. Sending fails if the
+        // caller was cancelled.
+        for (result, sender) in results.into_iter().zip(&mut senders) {
+            let _ = sender.send(result);
+        }
+        let caller = &caller;
+        let execute = |(command, sender): (_, oneshot::Sender<_>)| {
+            self.execute_alone(caller, command).map(|result| drop(sender.send(result))).boxed()
+        };
+        join_all(rest.zip(senders).map(execute)).await;
+    }
+
+    /// Returns the results of the first commands. The others have had no effect.
+    async fn execute_first(&self, caller: &Caller, commands: &[Command]) -> Vec<Result<Committed>> {
+        if commands.len() < 2 {
+            return Vec::new();
+        }
+        self.replica.mark("commands_batched");
+        match self.execute_together(caller, commands.to_vec()).await {
+            Ok(applied) => applied.into_iter().map(|it| Ok(Committed { outcome: Ok(it.outcome?), ..it })).collect(),
+            // The cause may concern only some of the commands.
+            Err(Error::Denied(_) | Error::Refused(_)) => Vec::new(),
+            Err(error) => vec![Err(error); commands.len()],
+        }
+    }
+}
+
+/// `None` if the command must have an entry of its own.
+fn bytes_in_shared_entry(command: &Command) -> Option<usize> {
+    let bytes = command.check().is_ok().then(|| command.byte_len_in_batch());
+    bytes.filter(|bytes| *bytes <= SMALL_BYTES_MAX / 2)
+}

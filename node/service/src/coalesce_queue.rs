@@ -1,0 +1,87 @@
+//! The commands that wait to share a log entry, and their division into entries.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use millstream_node_access::Caller;
+use millstream_node_replica::SMALL_BYTES_MAX;
+use millstream_streams::{Command, Growth};
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::oneshot;
+
+/// How many of the most recent entries to search for one with compatible commands.
+const SEARCHED_ENTRIES_MAX: usize = 16;
+
+/// `R` is the result of a command.
+pub(super) struct CoalesceQueue<R> {
+    /// The number of [`InProgress`] guards that exist.
+    in_progress: AtomicUsize,
+    queued: Mutex<Vec<Queued<R>>>,
+}
+
+pub(super) struct Queued<R> {
+    pub(super) caller: Caller,
+    pub(super) command: Command,
+    /// What the command adds to the size of a shared entry.
+    pub(super) bytes: usize,
+    pub(super) result: oneshot::Sender<R>,
+}
+
+/// Counts a command that could share an entry, until it is dropped.
+pub(super) struct InProgress<'a> {
+    count: &'a AtomicUsize,
+    /// True if no other command was in progress when this one began.
+    pub(super) is_alone: bool,
+}
+
+impl Drop for InProgress<'_> {
+    fn drop(&mut self) {
+        self.count.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl<R> CoalesceQueue<R> {
+    pub(super) fn new() -> Self {
+        Self { in_progress: AtomicUsize::new(0), queued: Mutex::default() }
+    }
+
+    pub(super) fn begin(&self) -> InProgress<'_> {
+        InProgress { count: &self.in_progress, is_alone: self.in_progress.fetch_add(1, Ordering::Relaxed) == 0 }
+    }
+
+    /// Returns whether the queue was empty. Then the caller must arrange a call of [`take`](Self::take).
+    pub(super) fn push(&self, command: Queued<R>) -> bool {
+        let mut queued = self.queued();
+        queued.push(command);
+        queued.len() == 1
+    }
+
+    /// Takes all commands, divided into log entries. Each entry stays small, because admission lets small commands pass
+    /// large ones under overload.
+    pub(super) fn take(&self) -> Vec<Vec<Queued<R>>> {
+        let queued = std::mem::take(&mut *self.queued());
+        let mut entries: Vec<(usize, Vec<Queued<R>>)> = Vec::new();
+        for next in queued {
+            let is_alike = |entry: &[Queued<R>]| entry.first().is_some_and(|first| first.kind() == next.kind());
+            match entries.iter_mut().rev().take(SEARCHED_ENTRIES_MAX).find(|(_, entry)| is_alike(entry)) {
+                Some((bytes, entry)) if *bytes + next.bytes <= SMALL_BYTES_MAX => {
+                    *bytes += next.bytes;
+                    entry.push(next);
+                }
+                _ => entries.push((next.bytes, vec![next])),
+            }
+        }
+        entries.into_iter().map(|(_, entry)| entry).collect()
+    }
+
+    fn queued(&self) -> MutexGuard<'_, Vec<Queued<R>>> {
+        self.queued.lock()
+    }
+}
+
+impl<R> Queued<R> {
+    /// What the commands of an entry must have in common: an entry has one permission, and a full disk refuses all of
+    /// its commands.
+    fn kind(&self) -> (Growth, u64, bool, &str) {
+        (self.command.growth(), self.caller.users_at, self.caller.is_anonymous, self.caller.name())
+    }
+}

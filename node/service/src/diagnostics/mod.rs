@@ -1,0 +1,30 @@
+//! Answers the questions of an operator. Nothing here writes to the log, and the caller passes a read barrier first.
+//!
+//! - [`explain`] collects the facts about an entry or a group; [`entry`] and [`group`] turn them into an [`Explanation`].
+//! - [`report`] compares the groups of all streams, and [`report_cache`] limits how often it examines very many.
+//! - [`trend`] remembers earlier lags. [`browse`] reads for the console, and [`nodes`] asks the members about themselves.
+//! - [`examine`] passes over a range of entries, and [`count_letters`] uses it to update the [`letter_counts`].
+//! - [`warnings`] says what endangers the cluster.
+
+mod browse;
+mod count_letters;
+mod entry;
+mod examine;
+mod explain;
+mod explanation;
+mod group;
+mod letter_counts;
+mod nodes;
+mod report;
+mod report_cache;
+mod trend;
+mod warnings;
+pub mod words;
+
+pub use examine::{Amount, Examined};
+pub use explanation::Explanation;
+pub(super) use letter_counts::LetterCounts;
+pub use nodes::{ClusterView, NodeView};
+pub use report_cache::Report;
+pub(super) use report_cache::ReportCache;
+pub(super) use trend::Trends;

@@ -1,0 +1,97 @@
+//! Reports on the groups of all streams that a user may read.
+
+use std::sync::Arc;
+
+use millstream_node_access::Caller;
+use millstream_streams::redis::table;
+use millstream_streams::{GroupHealth, GroupReport, ReportCursor, ReportPage, ReportQuery, StreamName};
+
+use super::count_letters;
+use super::report_cache::{Report, Request};
+use crate::{Result, Service};
+
+/// The work under the lock of the state at a time. It takes about a millisecond.
+const STEP_WORK: u64 = 4_000;
+/// The work for one page by name.
+const PAGE_WORK: u64 = 10 * STEP_WORK;
+
+impl Service {
+    /// Returns the `count` worst groups, the worst first. A report on very many streams may be some seconds old.
+    pub async fn report(&self, caller: &Caller, prefix: Option<&StreamName>, count: usize) -> Result<Arc<Report>> {
+        caller.check(const { table::named("xinfo|groups") }, [].into_iter())?;
+        let user = (!caller.is_unrestricted()).then(|| (caller.name().to_owned(), caller.users_at));
+        let request = Request { user, prefix: prefix.cloned(), count };
+        Ok(self.reports.get(request, self.compute_report(caller, prefix, count)).await)
+    }
+
+    async fn compute_report(&self, caller: &Caller, prefix: Option<&StreamName>, count: usize) -> Report {
+        let mut report = Report { time_ms: self.now_ms(), ..Report::default() };
+        let mut after = None;
+        let deadline = count_letters::deadline();
+        loop {
+            let mut page = self.report_step(caller, prefix, after.as_ref(), usize::MAX);
+            self.count_dead_letters(&mut page.groups, deadline).await;
+            let totals = &mut report.totals;
+            totals.streams += page.streams;
+            totals.entries_added = totals.entries_added.saturating_add(page.entries_added);
+            totals.groups += page.groups.len() as u64;
+            for group in &page.groups {
+                totals.unhealthy_groups += u64::from(group.health != GroupHealth::Ok);
+                totals.lag = totals.lag.saturating_add(group.lag);
+                totals.pending += group.pending;
+                totals.dead_letters += group.dead_letters;
+            }
+            report.work += page.work;
+            let last = report.groups.last().filter(|_| report.groups.len() == count).map(GroupReport::rank);
+            let is_worse = |group: &GroupReport| last.as_ref().is_none_or(|last| group.rank() < *last);
+            report.groups.extend(page.groups.into_iter().filter(is_worse));
+            report.groups.sort_by_key(GroupReport::rank);
+            report.groups.truncate(count);
+            after = page.next;
+            if after.is_none() {
+                return report;
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Returns at most `count` groups in the order of their names, and the cursor with which to continue.
+    pub async fn report_by_name(
+        &self,
+        caller: &Caller,
+        prefix: Option<&StreamName>,
+        mut after: Option<ReportCursor>,
+        count: usize,
+    ) -> Result<(Vec<GroupReport>, Option<ReportCursor>)> {
+        caller.check(const { table::named("xinfo|groups") }, [].into_iter())?;
+        let mut groups = Vec::new();
+        let mut work = 0;
+        let deadline = count_letters::deadline();
+        loop {
+            let mut page = self.report_step(caller, prefix, after.as_ref(), count - groups.len());
+            self.count_dead_letters(&mut page.groups, deadline).await;
+            groups.extend(page.groups);
+            work += page.work;
+            after = page.next;
+            // A cursor must not reveal the name of a stream that the user may not read.
+            let may_end = |(stream, _): &ReportCursor| PAGE_WORK <= work && caller.may_read(stream.as_bytes());
+            if count <= groups.len() || after.as_ref().is_none_or(may_end) {
+                return Ok((groups, after));
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    fn report_step(
+        &self,
+        caller: &Caller,
+        prefix: Option<&StreamName>,
+        after: Option<&ReportCursor>,
+        groups_max: usize,
+    ) -> ReportPage {
+        let is_wanted = &|stream: &StreamName| caller.may_read(stream.as_bytes());
+        let query = ReportQuery { prefix, is_wanted, after, groups_max, work_max: STEP_WORK };
+        let now_ms = self.now_ms();
+        self.replica.with_state(|state| state.report(query, now_ms))
+    }
+}

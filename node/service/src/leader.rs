@@ -1,0 +1,130 @@
+//! Execution on this node as the leader, for its own clients and for those of followers.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use millstream_node_network::{
+    ChangeOutcome, CommandCalls, Committed, Execute, Executed, MemberChange, MembershipError, NodeDescription, Stored,
+};
+use millstream_node_replica::{Freshness, Leadership, Unavailable};
+use millstream_node_types::NodeId;
+use millstream_streams::{Command, Query, RequestId};
+use tokio::time::Instant;
+
+use super::{Answered, Error, Result, Service};
+
+/// Executes the commands that followers send.
+pub struct LeaderCalls(pub Service);
+
+#[async_trait::async_trait]
+impl CommandCalls for LeaderCalls {
+    async fn execute(&self, from: NodeId, call: Execute<'_>, on_blocked: &(dyn Fn() + Sync)) -> Executed {
+        if let Err(refusal) = call.command.check() {
+            return Ok(Some(Committed::refused(refusal)));
+        }
+        let permits = self.0.replica.watch().permits();
+        let permit = (!call.wait.is_zero()).then(|| permits.acquire_for(from, call.command.keys()));
+        let executing = pin!(self.0.execute_here(Some(from), call, on_blocked));
+        match permit {
+            None => self.0.replica.wait_for_follower(executing).await,
+            Some(Ok(_permit)) => executing.await,
+            Some(Err(full)) => to_executed(Err(full.into())),
+        }
+    }
+
+    async fn change_members(
+        &self,
+        change: MemberChange,
+        users_at: u64,
+    ) -> std::result::Result<ChangeOutcome, MembershipError> {
+        self.0.change_members_here(&change, users_at).await
+    }
+
+    fn stored(&self, log_index: u64) -> Option<Stored> {
+        self.0.replica.stored_here(log_index)
+    }
+
+    fn describe(&self) -> NodeDescription {
+        self.0.describe()
+    }
+}
+
+impl Service {
+    /// Executes a command that has been checked, if this node leads. `from` is the follower that has the client, if any. Calls
+    /// `on_blocked` when a group read or a pop begins to wait.
+    pub(super) async fn execute_here(
+        &self,
+        from: Option<NodeId>,
+        call: Execute<'_>,
+        on_blocked: &(dyn Fn() + Sync),
+    ) -> Executed {
+        let Execute { request, command, users_at, wait, queue_timeout, is_first_attempt } = call;
+        if self.replica.needs_upgrade(command) {
+            Box::pin(self.replica.upgrade()).await?;
+        }
+        let presence = || self.presence(from.filter(|_| !wait.is_zero()));
+        let executed = match command {
+            // Boxed, as the future of every command would otherwise be as large as these.
+            Command::ReadGroup(read) => {
+                Box::pin(self.read_group_here(request, read, users_at, Instant::now() + wait, presence(), on_blocked))
+                    .await
+            }
+            Command::Query(query) => Box::pin(self.query_as_leader(query)).await.map(Some),
+            Command::WriteValues(write) if let Some((kind, keys)) = write.awaited() => {
+                let deadline = Instant::now() + wait;
+                Box::pin(self.pop_here(request, (command, kind, keys), users_at, deadline, presence(), on_blocked))
+                    .await
+            }
+            _ => match self.let_waiters_go_first(command, is_first_attempt).await {
+                Err(error) => Err(error),
+                Ok(()) if command.has_scripts() => Box::pin(self.run_scripts(call)).await.map(Some),
+                Ok(()) if self.may_take_from_waiters(command) => {
+                    Box::pin(self.propose_after_waiters(call)).await.map(Some)
+                }
+                Ok(()) => self.propose(request, command, users_at, queue_timeout).await.map(Some),
+            },
+        };
+        to_executed(executed)
+    }
+
+    /// Proposes a command that has been checked and waits until it is applied.
+    pub(super) async fn propose(
+        &self,
+        request: Option<RequestId>,
+        command: &Command,
+        users_at: u64,
+        queue_timeout: Option<Duration>,
+    ) -> Result<Committed> {
+        let mut committed = self.replica.propose_within(request, command, users_at, queue_timeout).await?;
+        if let Ok(reply) = &mut committed.outcome {
+            self.update_reply(command, reply);
+        }
+        Ok(committed)
+    }
+
+    /// Answers a query of a follower from the state of the leader, without the log.
+    async fn query_as_leader(&self, query: &Query) -> Result<Committed> {
+        self.barrier(Freshness::Linearizable).await?;
+        match self.replica.leadership() {
+            Leadership::Leader { .. } => {}
+            Leadership::Follower { leader } => return Err(Unavailable::NotLeader(leader).into()),
+            Leadership::NoLeader => return Err(Unavailable::NoLeader.into()),
+        }
+        let Answered { answer, entries } = self.answer(query, self.limits.response_bytes_max).await?;
+        let entries = entries.into_iter().map(Some).collect();
+        Ok(Committed { log_index: 0, term: 0, outcome: Ok(answer.into()), entries })
+    }
+}
+
+fn to_executed(result: Result<Option<Committed>>) -> Executed {
+    match result {
+        Ok(committed) => Ok(committed),
+        Err(Error::Refused(refusal)) => Ok(Some(Committed::refused(refusal))),
+        Err(Error::Unavailable(unavailable)) => Err(unavailable),
+        // Permissions are checked by the node that has the client.
+        Err(Error::Denied(denied)) => Err(Unavailable::CommitUnknown(denied.to_string())),
+        Err(Error::Storage(error)) => Err(Unavailable::CommitUnknown(error.to_string())),
+        Err(Error::Archive(error)) => Err(Unavailable::CommitUnknown(error.to_string())),
+        Err(Error::Internal(problem)) => Err(Unavailable::CommitUnknown(problem.into())),
+    }
+}

@@ -1,0 +1,323 @@
+//! Commands and queries of clients, for the gRPC API and the RESP server alike.
+//!
+//! - [`Service::execute`] and [`Service::read_group`] run a command on the leader, wherever that is ([`routing`]). The request
+//!   id of the client, or for clients of Redis one from a session of this node ([`sessions`]), makes it safe to send the
+//!   command again after a lost answer or a change of leaders.
+//! - [`Service::query`], [`Service::scan`] and [`Service::read`] answer from the state of this node, after a read barrier.
+//! - [`leader`] executes commands that followers send, and [`read_group`] is its part for group reads: a read that finds
+//!   nothing is not written to the log.
+//! - [`pop`] does the same for blocking pops, and [`scripts`] runs scripts on the leader.
+//! - [`presence`] checks that a follower still runs before one of its waiting clients is served.
+//! - [`pipeline`] executes independent commands as one log entry, and [`coalesce`] collects those of concurrent Redis
+//!   clients.
+//! - [`users`] authenticates callers and changes the users.
+//! - [`membership`] changes the members, on the leader or through it.
+//! - [`audit`] records destructive and administrative commands. [`archive`] and [`recover`] read the archive.
+//! - [`measure`] counts the calls.
+//! - [`consumer_times`] keeps the times of group reads that found nothing.
+//! - [`diagnostics`] explains entries and groups, and reads for the console. [`login`] keeps the users of browsers.
+
+mod archive;
+mod audit;
+mod audit_log;
+mod audit_rules;
+mod coalesce;
+mod coalesce_queue;
+mod consumer_times;
+mod diagnostics;
+mod leader;
+mod limit_refusals;
+mod login;
+mod measure;
+mod membership;
+mod offload;
+mod pipeline;
+mod pop;
+mod presence;
+mod query;
+mod questions;
+mod read;
+mod read_group;
+mod recover;
+mod redis_address;
+mod routing;
+mod script_queue;
+mod scripts;
+mod sessions;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+mod tests;
+mod users;
+mod waiters_first;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use audit_log::Action;
+use coalesce_queue::CoalesceQueue;
+pub use diagnostics::{Amount, ClusterView, Examined, Explanation, NodeView, Report, words};
+use diagnostics::{LetterCounts, ReportCache, Trends};
+pub use leader::LeaderCalls;
+use limit_refusals::LimitWarnings;
+pub use login::Login;
+pub use measure::operations;
+use millstream_node_access::Access;
+pub use millstream_node_access::{Caller, Denied, Origin};
+use millstream_node_archive::ArchiveError;
+use millstream_node_config::{Limits, RaftTimes};
+use millstream_node_metrics::Metrics;
+pub use millstream_node_replica::Unavailable;
+use millstream_node_replica::{Committed, Freshness, LeaderHint, Leadership, Replica};
+use millstream_node_transport::Tls;
+use millstream_node_watch::Full;
+use millstream_streams::{BlockError, ClusterLimit, Refusal};
+pub use query::Answered;
+use questions::Followers;
+pub use recover::Recovery;
+use script_queue::Scripts;
+pub use scripts::SCRIPTS_DISABLED;
+use sessions::Sessions;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use self::audit_log::AuditLog;
+
+/// Pause before a read barrier is tried again.
+const BARRIER_PAUSE: Duration = Duration::from_millis(50);
+/// Most elections end within this time after a follower has suspected its leader.
+const ELECTION_WAIT: Duration = Duration::from_millis(250);
+
+/// Why a command or query failed.
+#[derive(Debug, Clone)]
+pub enum Error {
+    /// The state machine refused it.
+    Refused(Refusal),
+    /// The caller has no permission for it, or not any more. It had no effect.
+    Denied(Denied),
+    /// The cluster cannot execute it now, or its outcome is unknown.
+    Unavailable(Unavailable),
+    /// The state store cannot be read.
+    Storage(BlockError),
+    /// The archive cannot be read, or lacks what is needed.
+    Archive(ArchiveError),
+    /// A fault of the program.
+    Internal(&'static str),
+}
+
+pub type Result<T> = std::result::Result<T, Error>;
+
+impl From<Refusal> for Error {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<Denied> for Error {
+    fn from(denied: Denied) -> Self {
+        Self::Denied(denied)
+    }
+}
+
+impl From<Unavailable> for Error {
+    fn from(unavailable: Unavailable) -> Self {
+        Self::Unavailable(unavailable)
+    }
+}
+
+impl From<BlockError> for Error {
+    fn from(error: BlockError) -> Self {
+        Self::Storage(error)
+    }
+}
+
+impl From<ArchiveError> for Error {
+    fn from(error: ArchiveError) -> Self {
+        Self::Archive(error)
+    }
+}
+
+impl From<Full> for Error {
+    fn from(full: Full) -> Self {
+        match full {
+            Full::Node { limit } => Unavailable::Overloaded { limit }.into(),
+            Full::Keys { limit } => {
+                Refusal::LimitExceeded { field: "the number of keys of a blocking call".into(), limit }.into()
+            }
+        }
+    }
+}
+
+/// How long the service waits for a leader.
+#[derive(Debug, Clone, Copy)]
+struct Timeouts {
+    /// While no leader accepts a command or confirms a read. 0: the first failure is returned.
+    leader: Duration,
+    /// For the answer to a command, beyond its own wait.
+    answer: Duration,
+    /// While the outcome of a command is unknown and no leader answers.
+    outcome: Duration,
+    /// While a blocked read has no leader. Longer than an election usually takes.
+    blocked: Duration,
+}
+
+/// Executes commands and queries. Cheap to clone; clones share their sessions.
+#[derive(Clone)]
+pub struct Service {
+    pub replica: Replica,
+    pub limits: Limits,
+    pub access: Arc<Access>,
+    /// `None` without `--http-listen`.
+    pub metrics: Option<Arc<Metrics>>,
+    timeouts: Timeouts,
+    /// For commands without a request id. `None`: such a command is sent only once, so its outcome may remain unknown.
+    sessions: Option<Sessions>,
+    coalesce_queue: Arc<CoalesceQueue<Result<Committed>>>,
+    /// One permit for each command that waits for another node.
+    remote_calls: Arc<Semaphore>,
+    followers: Arc<Followers>,
+    scripts: Arc<Scripts<Result<Committed>>>,
+    limit_warnings: Arc<LimitWarnings>,
+    reports: Arc<ReportCache>,
+    trends: Arc<Trends>,
+    letter_counts: Arc<LetterCounts>,
+    audit_log: Arc<AuditLog>,
+    /// Held while this node replays the archive, which takes as much memory as its own state.
+    replaying: Arc<tokio::sync::Mutex<()>>,
+    /// Held while this node sends a segment through the log, so that other commands wait behind at most one.
+    loading: Arc<tokio::sync::Mutex<()>>,
+    /// The TLS settings of the ports.
+    certificates: Arc<[Arc<Tls>]>,
+}
+
+impl Service {
+    /// For clients that send request ids and repeat calls, perhaps at another node.
+    ///
+    /// If the outcome of a numbered command is unknown, the service looks for the next leader for as long as an election usually
+    /// takes. After that another node may know more, and the client can ask it. A node that is cut off does not wait that long.
+    pub fn new(replica: Replica, limits: Limits, raft: &RaftTimes, access: Access) -> Self {
+        let remote_calls = Arc::new(Semaphore::new(remote_calls_max(&limits).min(Semaphore::MAX_PERMITS)));
+        let outcome = Duration::from_millis(3 * raft.election_ms_max);
+        let blocked = replica.config().resp.wait.max(outcome);
+        let timeouts = Timeouts { leader: Duration::ZERO, answer: limits.call_time_max, outcome, blocked };
+        Self {
+            audit_log: Arc::new(AuditLog::new(replica.config().archive.store.is_some())),
+            replaying: Arc::default(),
+            loading: Arc::default(),
+            replica,
+            limits,
+            access: Arc::new(access),
+            metrics: None,
+            timeouts,
+            sessions: None,
+            coalesce_queue: Arc::new(CoalesceQueue::new()),
+            remote_calls,
+            followers: Arc::default(),
+            scripts: Arc::new(Scripts::new()),
+            limit_warnings: Arc::default(),
+            reports: Arc::default(),
+            trends: Arc::new(Trends::new()),
+            letter_counts: Arc::new(LetterCounts::new()),
+            certificates: Arc::new([]),
+        }
+    }
+
+    /// Reports the expiry of these certificates from now on.
+    pub fn with_certificates(self, certificates: Arc<[Arc<Tls>]>) -> Self {
+        Self { certificates, ..self }
+    }
+
+    /// Logs and counts that a client of this node was refused at a limit, with the error `text`.
+    pub fn note_refusal(&self, limit: ClusterLimit, user: &str, text: &str) {
+        self.limit_warnings.note(self.metrics.as_deref(), limit, user, text);
+    }
+
+    /// Counts calls from now on.
+    pub fn with_metrics(self, metrics: Option<Arc<Metrics>>) -> Self {
+        Self { metrics, ..self }
+    }
+
+    /// For clients that do neither: the service numbers their commands, and repeats them until `timeout`.
+    pub fn with_sessions(self, timeout: Duration) -> Self {
+        let timeouts = Timeouts { leader: timeout, answer: timeout, outcome: timeout, blocked: timeout };
+        Self { timeouts, sessions: Some(Sessions::default()), ..self }
+    }
+
+    /// For streaming calls and the console, whose commands have no request ids. They wait for a leader as long as a blocked read does.
+    pub fn for_streaming_calls(self) -> Self {
+        let timeout = self.timeouts.blocked;
+        self.with_sessions(timeout)
+    }
+
+    /// The leader, if it is another node.
+    pub fn remote_leader(&self) -> Option<LeaderHint> {
+        match self.replica.leadership() {
+            Leadership::Follower { leader } => Some(leader),
+            Leadership::Leader { .. } | Leadership::NoLeader => None,
+        }
+    }
+
+    /// Waits until the state of this node is as fresh as asked.
+    pub async fn barrier(&self, freshness: Freshness) -> Result<()> {
+        self.barrier_within(freshness, self.timeouts.leader).await
+    }
+
+    /// Waits until this node has applied a committed entry, as long as it would wait for a leader.
+    pub async fn applied(&self, index: u64) -> Result<()> {
+        let applied = self.replica.read_barrier(Freshness::Local { min_applied_index: index });
+        let mut applied = std::pin::pin!(applied);
+        loop {
+            match tokio::time::timeout(self.timeouts.leader, &mut applied).await {
+                Ok(result) => return Ok(result?),
+                Err(_) if self.is_behind_for_heavy_command(self.timeouts.leader) => {}
+                Err(_) => return Err(Unavailable::NotReady.into()),
+            }
+        }
+    }
+
+    /// Whether the clients repeat their calls at another node, so that a node that is cut off should end them. Most Redis clients
+    /// stay with a node that answers with an error, so their commands wait for their whole timeout.
+    fn clients_fail_over(&self) -> bool {
+        self.sessions.is_none()
+    }
+
+    /// How long every command waits for a leader. A client that is refused during an election would pause for longer than that takes.
+    fn election_wait(&self) -> Duration {
+        let is_cut_off = self.replica.time_without_leader().is_some_and(|time| ELECTION_WAIT < time);
+        if is_cut_off { Duration::ZERO } else { ELECTION_WAIT }
+    }
+
+    /// Returns true if a caller that waits at all, for `timeout`, must wait longer, because this node applies a heavy command.
+    fn is_behind_for_heavy_command(&self, timeout: Duration) -> bool {
+        !timeout.is_zero() && self.replica.is_busy()
+    }
+
+    /// Waits until the state of this node is as fresh as asked, and at most `timeout` for a leader.
+    async fn barrier_within(&self, freshness: Freshness, timeout: Duration) -> Result<()> {
+        if self.sessions.is_some() && millstream_streams::mutant!(RespReadsAlone) {
+            return Ok(());
+        }
+        let end = Instant::now() + timeout;
+        loop {
+            let leadership_changed = self.replica.leadership_changed();
+            let unavailable = match self.replica.read_barrier(freshness).await {
+                Ok(()) => return Ok(()),
+                // The node is shutting down. A read has no outcome that could be unknown.
+                Err(_) if !self.replica.is_ready() => return Err(Unavailable::NotReady.into()),
+                Err(unavailable) => unavailable,
+            };
+            let pause = Instant::now() + BARRIER_PAUSE;
+            if end <= pause && !(unavailable == Unavailable::NotReady && self.is_behind_for_heavy_command(timeout)) {
+                return Err(unavailable.into());
+            }
+            tokio::select! {
+                () = leadership_changed => {}
+                () = tokio::time::sleep_until(pause) => {}
+            }
+        }
+    }
+}
+
+/// As many as the leader would accept from its own clients.
+fn remote_calls_max(limits: &Limits) -> usize {
+    limits.proposals_max + limits.waiters_max
+}

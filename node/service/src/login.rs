@@ -1,0 +1,48 @@
+//! A login that lasts for several connections, as that of a browser does.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use millstream_node_access::{self as access, Caller, Denied, RefusedIn};
+use millstream_node_replica::Freshness;
+use millstream_streams::PasswordHash;
+
+use super::Service;
+
+/// A user whose password was right.
+#[derive(Debug, Clone)]
+pub struct Login {
+    caller: Caller,
+    password: PasswordHash,
+}
+
+impl Service {
+    /// Checks a password that came from `address`, and reports a refusal.
+    pub async fn begin_login(&self, address: Option<IpAddr>, user: &str, password: &[u8]) -> Result<Login, Denied> {
+        let caller =
+            self.log_in(address, user, password).await.inspect_err(|denied| self.report_denied(user, denied))?;
+        Ok(Login { caller, password: access::hash(password) })
+    }
+
+    /// Returns the caller with its current permissions. A login ends when its user is deleted or disabled, or loses the password.
+    pub fn caller_of(&self, login: &Login) -> Result<Caller, Denied> {
+        let caller = login.caller.current(&self.replica.users())?;
+        let user = &caller.account.user;
+        let is_valid = if user.no_password {
+            login.caller.account.user.no_password
+        } else {
+            user.passwords.contains(&login.password)
+        };
+        if is_valid { Ok(caller) } else { Err(Denied::NotAuthenticated) }
+    }
+
+    /// Adds a refusal in the console to ACL LOG and to the metrics.
+    pub fn report_denied(&self, user: &str, denied: &Denied) {
+        self.access.log.add(denied, user, "console", RefusedIn::Request, String::new());
+    }
+
+    /// Returns true if the state of this node has caught up with all acknowledged commands within `timeout`.
+    pub async fn catch_up(&self, timeout: Duration) -> bool {
+        matches!(tokio::time::timeout(timeout, self.replica.read_barrier(Freshness::Linearizable)).await, Ok(Ok(())))
+    }
+}

@@ -1,0 +1,100 @@
+//! Sets how much of a stream stays local, and loads the segments that commands need.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use millstream_node_archive::ArchiveError;
+use millstream_node_replica::{Freshness, SEGMENT_WAIT};
+use millstream_streams::redis::table;
+use millstream_streams::{Command, EntryId, Key, LocalLimits, Offload, OffloadInfo, Refusal, SegmentRef};
+
+use super::archive::check_readable;
+use super::audit_log::{Action, Effect};
+use super::{Caller, Error, Result, Service, Unavailable};
+
+/// The segments that one command may need. They must all be local at the same time.
+const SEGMENTS_MAX: usize = 16;
+/// After this many refusals, the client must repeat the command.
+const REFUSALS_MAX: u64 = 64;
+/// While the disk is short of space, each load waits this long, so that evictions keep up with a replay. A refusal would stop
+/// consumers earlier than producers.
+const SHORT_OF_SPACE_PAUSE: Duration = Duration::from_millis(500);
+
+/// The segments for which one command was refused.
+#[derive(Default)]
+pub(super) struct Needed {
+    /// By the stream's incarnation and the first entry.
+    segments: BTreeSet<(u64, EntryId)>,
+    refusals: u64,
+}
+
+impl Needed {
+    /// Fails if the command should not be tried again. `waits`: it is a blocking read whose time has not ended.
+    pub(super) fn add(&mut self, segment: SegmentRef, command: &Command, waits: bool) -> Result<()> {
+        let is_new = self.segments.insert((segment.stream, segment.first));
+        // A group with a filter may pass any number of segments until it finds an entry.
+        self.refusals += u64::from(!(is_new && waits));
+        // Other consumers move the group on, so its segments are not needed together.
+        let reads_group = command.operations().any(|operation| matches!(operation, Command::ReadGroup(_)));
+        if SEGMENTS_MAX < self.segments.len() && !reads_group {
+            let problem = format!("the command needs old entries from more than {SEGMENTS_MAX} segments; divide it");
+            return Err(ArchiveError::Invalid(problem).into());
+        }
+        if REFUSALS_MAX < self.refusals { Err(Unavailable::Overloaded { limit: REFUSALS_MAX }.into()) } else { Ok(()) }
+    }
+}
+
+impl Service {
+    /// Replaces the limits of a stream if there are new ones, and returns where its entries are.
+    pub async fn configure_offload(
+        &self,
+        caller: &Caller,
+        stream: &Key,
+        limits: Option<LocalLimits>,
+    ) -> Result<OffloadInfo> {
+        check_readable(caller, stream)?;
+        if let Some(limits) = limits {
+            caller.check(const { table::named("xcfgset") }, [stream.as_bytes()].into_iter())?;
+            let detail = if limits == LocalLimits::default() { "off" } else { self.archive().map(|_| "on")? };
+            let committed = self.execute_for_node(&Offload::Configure(stream.clone(), limits).into()).await?;
+            let action = Action { key: Some(stream.clone()), ..Action::administrative("offload", detail) };
+            self.audit_as(caller.name(), caller.origin, action, Effect::Done(Some(committed.log_index)));
+        }
+        self.barrier(Freshness::Linearizable).await?;
+        Ok(self.offload_info(stream).ok_or_else(|| Refusal::StreamNotFound { stream: stream.clone() })?)
+    }
+
+    /// Where the entries of a stream are, in the state as it is.
+    pub fn offload_info(&self, stream: &Key) -> Option<OffloadInfo> {
+        self.replica.with_state(|state| state.offload_info(stream))
+    }
+
+    /// Sends a segment to all nodes, for a command that was refused without it. The command should then be repeated. No error
+    /// is a refusal or an unknown outcome, because the client would take that for the outcome of its command.
+    pub(super) fn load_segment(&self, segment: SegmentRef) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            // Before the lock, so that a slow download delays no other segment.
+            self.replica.segment(segment, self.replica.with_state(|state| state.next_segment(segment))).await?;
+            let turn = tokio::time::timeout(SEGMENT_WAIT, self.loading.lock()).await;
+            let _turn = turn.map_err(|_| Unavailable::Overloaded { limit: 1 })?;
+            // All consumers of a group reach a segment at the same time.
+            self.barrier(Freshness::Linearizable).await?;
+            if !self.replica.with_state(|state| state.is_offloaded(segment)) {
+                return Ok(());
+            }
+            if !self.replica.has_room_for_segment().await {
+                tokio::time::sleep(SHORT_OF_SPACE_PAUSE).await;
+            }
+            let load = Offload::load(segment, &self.replica.segment(segment, None).await?);
+            self.replica.mark("offload_loaded");
+            match self.execute_for_node(&load.into()).await {
+                Ok(_) | Err(Error::Refused(Refusal::Outdated) | Error::Unavailable(Unavailable::CommitUnknown(_))) => {
+                    Ok(())
+                }
+                Err(Error::Refused(refusal)) => Err(ArchiveError::Invalid(refusal.to_string()).into()),
+                Err(error) => Err(error),
+            }
+        })
+    }
+}

@@ -1,0 +1,105 @@
+//! Executes independent commands of Redis clients as one log entry, in a form that all members can apply.
+
+use millstream_node_access::Caller;
+use millstream_node_replica::{Committed, Unavailable};
+use millstream_streams::{Batch, BatchMode, Batched, Command, Pipeline, Pipelined, Query, References, Refusal, Reply};
+
+use super::{Error, Result, Service};
+
+impl Service {
+    /// Executes the first commands, at least one, in one log entry; each has the outcome that it would have had alone. The
+    /// caller must execute the others again. If the entry as a whole is refused, the commands may still succeed one by one.
+    pub async fn execute_pipeline(&self, caller: &Caller, commands: Vec<Command>) -> Result<Vec<Committed>> {
+        let measured = self.measure_pipeline(&commands);
+        let audited = self.begin_audit(caller, &commands);
+        let result = self.execute_together(caller, commands).await;
+        audited.end_all(result.as_deref());
+        measured.end(&result);
+        result
+    }
+
+    /// Executes commands like [`Service::execute_pipeline`], but does not count the call.
+    pub(super) async fn execute_together(&self, caller: &Caller, mut commands: Vec<Command>) -> Result<Vec<Committed>> {
+        // Every version can apply a batch, so it is preferred where it has the same effect.
+        let independent = commands.iter().take_while(|command| is_independent(command)).count();
+        if independent < commands.len() {
+            let first = commands.iter().take(independent).cloned().collect();
+            match self.execute_split(caller, Pipeline { requests: commands }.into()).await {
+                Err(Error::Refused(refusal)) if refusal.is_unsupported() && 1 < independent => commands = first,
+                result => return result.inspect(|_| self.replica.mark("pipeline_applied")),
+            }
+        }
+        let batch = Batch { operations: commands, guards: Vec::new(), mode: BatchMode::ContinueOnError };
+        self.execute_split(caller, batch.into()).await
+    }
+
+    /// Executes one command without a request id, and without counting the call.
+    pub async fn execute_alone(&self, caller: &Caller, command: &Command) -> Result<Committed> {
+        match (self.execute_permitted(None, caller, command).await, command) {
+            (Err(Error::Refused(refusal)), Command::Batch(batch)) if refusal.is_unsupported() => {
+                Box::pin(self.execute_permitted(None, caller, &without_lengths(batch.clone()))).await
+            }
+            (result, _) => result,
+        }
+    }
+
+    /// Executes a pipeline or a batch, and returns the outcome of each of its commands with their entries.
+    async fn execute_split(&self, caller: &Caller, all: Command) -> Result<Vec<Committed>> {
+        let executed = self.execute_permitted(None, caller, &all).await;
+        let Committed { log_index, term, outcome, entries } = executed.map_err(unknown_if_applied)?;
+        let reply = outcome.map_err(|refusal| unknown_if_applied(Error::Refused(refusal)))?;
+        let ((Command::Pipeline(Pipeline { requests: commands }), Reply::Pipelined(Pipelined { results }))
+        | (Command::Batch(Batch { operations: commands, .. }), Reply::Batched(Batched { results }))) = (all, reply)
+        else {
+            return Err(Error::Internal("the reply does not fit the command"));
+        };
+        let mut entries = entries.into_iter();
+        let committed = commands.iter().zip(results).map(|(command, outcome)| {
+            let count = outcome.as_ref().map_or(0, |reply| command.payloads(reply));
+            Committed { log_index, term, outcome, entries: entries.by_ref().take(count).collect() }
+        });
+        Ok(committed.collect())
+    }
+}
+
+/// Whether a command uses none of the limits that the operations of a batch share.
+fn is_independent(command: &Command) -> bool {
+    match command {
+        Command::Append(append) => append.trim.is_none_or(|trim| trim.references == References::Keep),
+        Command::Ack(_) => true,
+        _ => false,
+    }
+}
+
+/// The batch with the query that earlier versions use for the length of a stream.
+fn without_lengths(mut batch: Batch) -> Command {
+    for operation in &mut batch.operations {
+        if let Command::Query(Query::Length(stream)) = operation {
+            *operation = Query::Stream(stream.clone()).into();
+        }
+    }
+    batch.into()
+}
+
+/// Callers repeat the commands of a refused entry one by one. If only its reply was lost, that would apply them twice. The entry may
+/// have ended early, so it is unknown which of them were applied.
+fn unknown_if_applied(error: Error) -> Error {
+    match error {
+        Error::Refused(Refusal::ReplyNotKept) => {
+            Error::Unavailable(Unavailable::CommitUnknown("the reply was lost, and was too large to keep".into()))
+        }
+        error => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_reply_is_no_refusal() {
+        let convert = |refusal| unknown_if_applied(Error::Refused(refusal));
+        assert!(matches!(convert(Refusal::ReplyNotKept), Error::Unavailable(Unavailable::CommitUnknown(_))));
+        assert!(matches!(convert(Refusal::Outdated), Error::Refused(Refusal::Outdated)));
+    }
+}

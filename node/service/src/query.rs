@@ -1,0 +1,137 @@
+//! Queries, answered from the state of this node.
+
+use std::ops::ControlFlow;
+
+use millstream_node_replica::{Freshness, Replica};
+use millstream_streams::commands::values::ValueRead;
+use millstream_streams::limits::COUNT_MAX;
+use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, QueryPlan, RangeQuery};
+
+use super::{Error, Result, Service};
+
+/// Entries that a scan reads at a time.
+const PAGE_ENTRIES: u32 = 1_000;
+/// How often a query is planned again because its blocks were rewritten meanwhile.
+const PLANS_MAX: usize = 16;
+
+/// An answer, and the entries that it names, in its order.
+#[derive(Debug)]
+pub struct Answered {
+    pub answer: Answer,
+    pub entries: Vec<Entry>,
+}
+
+impl Service {
+    /// Answers a query. The answer has at most `bytes_max` bytes of entries and as many of other rows, but at least one entry
+    /// if there is any.
+    pub async fn query(&self, query: &Query, freshness: Freshness, bytes_max: usize) -> Result<Answered> {
+        let measured = self.measure(query.name());
+        let answered = async {
+            self.barrier(freshness).await?;
+            self.answer(query, bytes_max).await
+        };
+        measured.end(answered.await)
+    }
+
+    /// Answers a query after the caller has passed a read barrier.
+    pub async fn answer(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
+        let mut answered = self.look_up(query, bytes_max).await?;
+        self.update_idle_times(query, &mut answered.answer).await;
+        Ok(answered)
+    }
+
+    /// Answers from the state as it is. Another thread reads large values and the blocks that are not in memory, because writes and
+    /// heartbeats need this one.
+    pub(super) async fn look_up(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
+        match self.look_up_quickly(query, bytes_max) {
+            Some(answered) => answered,
+            None => Box::pin(self.look_up_slowly(query, bytes_max)).await,
+        }
+    }
+
+    /// Answers from the state as it is, unless that needs another thread.
+    pub fn look_up_quickly(&self, query: &Query, bytes_max: usize) -> Option<Result<Answered>> {
+        let answered = match plan(&self.replica, query, bytes_max) {
+            Ok(plan) if plan.is_heavy() => return None,
+            Ok(plan) => run(plan, &self.replica.cached_blocks(), bytes_max),
+            Err(error) => Err(error),
+        };
+        Some(answered).filter(|answered| {
+            !matches!(answered, Err(Error::Storage(BlockError::Missing { .. } | BlockError::Offloaded(_))))
+        })
+    }
+
+    /// Answers from the state as it is, on another thread. Downloads the segments that the query needs.
+    pub async fn look_up_slowly(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
+        let query = query.clone();
+        self.replica
+            .with_segments(move |replica, blocks, segments| {
+                run_stored(replica, &segments.with(blocks), &query, bytes_max)
+            })
+            .await?
+    }
+
+    /// Passes all entries of a range to `take`, at most `count` if that is given, without the limits of a single query, until
+    /// `take` breaks. The range is read page by page, so an entry that is appended or deleted meanwhile may be included or not.
+    pub async fn scan<B>(
+        &self,
+        mut query: RangeQuery,
+        count: Option<u64>,
+        mut take: impl FnMut(&[Entry]) -> ControlFlow<B>,
+    ) -> Result<ControlFlow<B>> {
+        let mut left = count.unwrap_or(u64::MAX);
+        loop {
+            query.count = u32::try_from(left).unwrap_or(u32::MAX).min(PAGE_ENTRIES.min(COUNT_MAX));
+            let page = self.look_up(&Query::Range(query.clone()), self.limits.response_bytes_max).await?;
+            let Answered { answer: Answer::Entries { more, .. }, entries } = page else {
+                return Err(Error::Internal("the answer does not fit the query"));
+            };
+            if let ControlFlow::Break(reason) = take(&entries) {
+                return Ok(ControlFlow::Break(reason));
+            }
+            left = left.saturating_sub(entries.len() as u64);
+            let last = entries.last().filter(|_| more && 0 < left).map(|entry| entry.id);
+            let next = last.and_then(|last| if query.reverse { last.prev() } else { last.next() });
+            let Some(next) = next else { return Ok(ControlFlow::Continue(())) };
+            if query.reverse {
+                query.end = next
+            } else {
+                query.start = next
+            }
+            // A long scan must not keep other tasks of this thread waiting.
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+/// Only the plan needs the lock of the state: a read from disk must not delay the log.
+fn plan(replica: &Replica, query: &Query, bytes_max: usize) -> Result<QueryPlan> {
+    // The clock takes longer to read than a length or a string.
+    let needs_time = match query {
+        Query::Values(read) => matches!(read.operation, ValueRead::Key(_)),
+        query => !matches!(query, Query::Length(_)),
+    };
+    let now_ms = if needs_time { replica.now_ms() } else { 0 };
+    Ok(replica.with_state(|state| state.plan_query(query, now_ms, bytes_max as u64))?)
+}
+
+fn run(mut plan: QueryPlan, blocks: &dyn Blocks, bytes_max: usize) -> Result<Answered> {
+    plan.read_values()?;
+    let (answer, entries) = plan.run(blocks, bytes_max as u64)?;
+    Ok(Answered { answer, entries })
+}
+
+/// Runs a query until none of its blocks was rewritten meanwhile.
+fn run_stored(replica: &Replica, blocks: &dyn Blocks, query: &Query, bytes_max: usize) -> Result<Answered> {
+    let mut missing = None;
+    for _ in 0..PLANS_MAX {
+        match run(plan(replica, query, bytes_max)?, blocks, bytes_max) {
+            Err(Error::Storage(BlockError::Missing { key })) => missing = Some(key),
+            answered => return answered,
+        }
+    }
+    if let Some(key) = missing {
+        replica.lost_block(key);
+    }
+    Err(Error::Internal("the state names a block that the store does not have"))
+}

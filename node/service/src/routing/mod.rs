@@ -1,0 +1,112 @@
+//! Leader routing: sends each command to the leader, which executes it once.
+//!
+//! A command with a request id is sent again under the same id after a lost answer or a change of leaders, until its
+//! outcome is known. The outcome stays unknown only if no leader can be reached for longer than
+//! [`Timeouts::outcome`](super::Timeouts), or if the node of a gRPC client is cut off.
+//! A command without an id is not sent again once it may have been proposed.
+//!
+//! `route` chooses the request id, if necessary from a session that it [borrows](borrow). [`retries`] then sends the
+//! command under that id. Group reads and blocking pops pass through [`waiting`] between these two steps.
+
+mod borrow;
+mod retries;
+mod waiting;
+
+use std::ops::ControlFlow;
+use std::pin::Pin;
+
+use borrow::ends_session;
+use millstream_node_access::Caller;
+use millstream_node_network::Committed;
+use millstream_streams::{Command, Delivered, Delivery, Refusal, Reply, RequestId};
+use retries::Routed;
+use tokio::time::Instant;
+use waiting::Wait;
+
+use super::{Error, Result, Service};
+
+const NO_OUTCOME: Error = Error::Internal("a command without an outcome");
+
+impl Service {
+    /// Executes a command on the leader, for a caller that may do this as far as this node knows. The outcome is a
+    /// reply; a refusal is an error.
+    pub async fn execute(&self, request: Option<RequestId>, caller: &Caller, command: &Command) -> Result<Committed> {
+        let measured = self.measure(command.name());
+        let audited = self.begin_audit(caller, std::slice::from_ref(command));
+        let result = self.execute_permitted(request, caller, command).await;
+        audited.end(&result);
+        if let Err(Error::Refused(refusal @ Refusal::LimitReached { limit, .. })) = &result {
+            self.note_refusal(*limit, caller.name(), &refusal.to_string());
+        }
+        measured.end(result)
+    }
+
+    /// Executes a command like [`Service::execute`], but does not count it in the metrics.
+    pub(super) async fn execute_permitted(
+        &self,
+        request: Option<RequestId>,
+        caller: &Caller,
+        command: &Command,
+    ) -> Result<Committed> {
+        let mut never = std::future::pending();
+        let wait = match command {
+            Command::ReadGroup(_) => Some(Wait::new(Instant::now(), Pin::new(&mut never), &|| {})),
+            _ => None,
+        };
+        match (self.route(request, caller, command, wait).await?, command) {
+            (Some(committed), _) => Ok(committed),
+            // A group read that finds nothing has no log entry.
+            (None, Command::ReadGroup(read)) => {
+                let nothing = Delivered { streams: vec![Delivery::default(); read.streams.len()], more: false };
+                Ok(Committed { log_index: 0, term: 0, outcome: Ok(Reply::Delivered(nothing)), entries: Vec::new() })
+            }
+            (None, _) => Err(NO_OUTCOME),
+        }
+    }
+
+    /// Executes a command of this node that needs no permission. It has no request id, so its outcome may remain
+    /// unknown.
+    pub async fn execute_for_node(&self, command: &Command) -> Result<Committed> {
+        command.check()?;
+        self.send_with_retries(&mut Routed::new(None, command, 0), Instant::now()).await?.ok_or(NO_OUTCOME)
+    }
+
+    /// Gives a command a request id if it has none, and executes it. If the users have changed or a borrowed session
+    /// has ended, the command had no effect, and starts again. Only group reads and pops have a `wait`.
+    async fn route(
+        &self,
+        request: Option<RequestId>,
+        caller: &Caller,
+        command: &Command,
+        mut wait: Option<Wait<'_, impl Future<Output = ()>>>,
+    ) -> Result<Option<Committed>> {
+        command.check()?;
+        let mut users_at = caller.users_at;
+        loop {
+            let session = self.borrow_session(request).await?;
+            let request = session.as_ref().map(|session| session.request).or(request);
+            // Here and below, rare branches are boxed. The future of every command would otherwise be as large as
+            // theirs.
+            let result = match &mut wait {
+                None => self.send_with_retries(&mut Routed::new(request, command, users_at), Instant::now()).await,
+                Some(wait) => {
+                    let read = Routed { on_blocked: wait.on_blocked, ..Routed::new(request, command, users_at) };
+                    match Box::pin(self.wait_for_entries(read, wait, session.is_some())).await {
+                        ControlFlow::Break(result) => result,
+                        ControlFlow::Continue(()) => continue,
+                    }
+                }
+            };
+            match (result, session) {
+                // A change of the users depends on what they were, so the caller repeats it.
+                (Err(Error::Refused(Refusal::UsersChanged { changed_at })), _)
+                    if !matches!(command, Command::ChangeUsers(_)) =>
+                {
+                    users_at = Box::pin(self.renewed(caller, changed_at, command)).await?.users_at;
+                }
+                (Err(Error::Refused(refusal)), Some(session)) if ends_session(&refusal) => session.discard(),
+                (result, _) => return result,
+            }
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! The requests with scripts that wait for a round, and the interpreter that runs them.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use millstream_scripts::Interpreter;
+use millstream_streams::{Command, RequestId};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+/// Returns the text of INFO for its arguments; `None` once the server for Redis clients has stopped.
+pub(crate) type Info = Box<dyn Fn(&[Bytes]) -> Option<String> + Send + Sync>;
+
+/// `R` is the result of a request.
+pub(super) struct Scripts<R> {
+    pub(super) queue: Mutex<Queue<R>>,
+    pub(super) interpreter: Mutex<Interpreter>,
+    /// Empty on a node that serves no Redis clients.
+    pub(super) info: OnceLock<Info>,
+}
+
+pub(super) struct Queue<R> {
+    pub(super) waiting: VecDeque<Waiting<R>>,
+    /// A task runs rounds until the queue is empty.
+    pub(super) is_served: bool,
+}
+
+pub(super) struct Waiting<R> {
+    pub(super) request: Arc<ScriptRequest>,
+    pub(super) result: oneshot::Sender<R>,
+}
+
+/// A command with scripts.
+pub(super) struct ScriptRequest {
+    pub(super) id: Option<RequestId>,
+    pub(super) command: Command,
+    /// See [`Proposal::users_at`](millstream_streams::Proposal::users_at).
+    pub(super) users_at: u64,
+    /// See [`Execute::is_first_attempt`](millstream_node_network::Execute::is_first_attempt).
+    pub(super) is_first_attempt: bool,
+}
+
+impl<R> Scripts<R> {
+    pub(super) fn new() -> Self {
+        let queue = Mutex::new(Queue { waiting: VecDeque::new(), is_served: false });
+        Self { queue, interpreter: Mutex::default(), info: OnceLock::new() }
+    }
+
+    /// Drops the requests of cancelled callers, and returns true if the task that runs rounds must continue. After
+    /// false that task must stop, because the next request starts a new one.
+    pub(super) fn continue_or_stop(&self) -> bool {
+        let mut queue = self.queue.lock();
+        queue.waiting.retain(|waiting| !waiting.result.is_closed());
+        queue.is_served = !queue.waiting.is_empty();
+        queue.is_served
+    }
+}

@@ -1,0 +1,158 @@
+//! Executes the requests of one round in a trial. The state machine executes them, and calls the interpreter here for their scripts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use millstream_node_replica::Sandbox;
+use millstream_scripts::{Abort, CallFlags, Host, Interpreter};
+use millstream_streams::redis::Version;
+use millstream_streams::{
+    Blob, BlockError, Calls, Change, ClusterLimit, Effects, Refusal, RunScript, Scripts, Stopped, Trial, Tried,
+};
+
+use super::host::{Node, ScriptHost};
+use super::stopwatch::Stopwatch;
+use crate::script_queue::ScriptRequest;
+
+/// A round starts no further request after this time, or with this many effects or bytes. Other commands wait for it.
+const ROUND_TIME: Duration = Duration::from_millis(10);
+const ROUND_EFFECTS: usize = 4_096;
+const ROUND_BYTES: usize = 1 << 20;
+
+/// The error for a script on a node with `--no-scripts`.
+pub const SCRIPTS_DISABLED: &str = "ERR scripts are disabled by --no-scripts";
+
+pub(super) struct Round<'a> {
+    sandbox: &'a Sandbox<'a>,
+    interpreter: &'a mut Interpreter,
+    node: Node<'a>,
+    /// By the monotonic clock.
+    began: Duration,
+    /// Measures the current script, or all scripts of the current transaction.
+    stopwatch: Stopwatch<'a>,
+    /// See [`ScriptHost::write_overhead_bytes`].
+    write_overhead_bytes: usize,
+    /// The bytes of the results so far.
+    result_bytes: usize,
+    /// The number of changes that are known to concern no waiting client.
+    changes_checked: usize,
+}
+
+impl<'a> Round<'a> {
+    pub(super) fn new(sandbox: &'a Sandbox<'a>, interpreter: &'a mut Interpreter, node: Node<'a>) -> Self {
+        let began = sandbox.clock().monotonic();
+        let stopwatch = Stopwatch::start(sandbox.clock(), node.limits.script_time_max);
+        Round {
+            sandbox,
+            interpreter,
+            node,
+            began,
+            stopwatch,
+            write_overhead_bytes: 0,
+            result_bytes: 0,
+            changes_checked: 0,
+        }
+    }
+
+    /// Returns the results of the first requests, at least one.
+    pub(super) fn execute(
+        mut self,
+        trial: &mut Trial,
+        requests: &[Arc<ScriptRequest>],
+    ) -> Result<Vec<Tried>, BlockError> {
+        let mut results = Vec::new();
+        for request in requests {
+            // A retry can arrive beside its first attempt. The next round finds the recorded outcome.
+            let is_repeated = request.id.is_some_and(|id| trial.has_session(id));
+            if !results.is_empty() && (is_repeated || self.is_full(trial.effects(), trial.changes())) {
+                break;
+            }
+            let tried = self.request(trial, request)?;
+            self.result_bytes += tried.entries.iter().flatten().map(|entry| entry.fields.packed_len()).sum::<usize>();
+            results.push(tried);
+        }
+        Ok(results)
+    }
+
+    fn request(&mut self, trial: &mut Trial, request: &ScriptRequest) -> Result<Tried, BlockError> {
+        let ScriptRequest { id, command, users_at, .. } = request;
+        // A retry must have the same fingerprint under a leader of an earlier version.
+        let older = command.has_transaction_mode().then(|| command.clone().without_transaction_mode());
+        let id = id.map(|id| (id, older.as_ref().unwrap_or(command).fingerprint()));
+        if let Some((id, fingerprint)) = id
+            && let Some(known) = self.sandbox.known(id, fingerprint, command)?
+        {
+            return Ok(known);
+        }
+        let changed_at = self.sandbox.users.changed_at;
+        if changed_at != *users_at {
+            return Ok(Tried { outcome: Err(Refusal::UsersChanged { changed_at }), entries: Vec::new() });
+        }
+        let actions = self.node.actions.borrow().len();
+        let tried = trial.run(command, self.sandbox.blocks(), self)?;
+        if matches!(tried.outcome, Err(Refusal::Offloaded(_))) {
+            // The request was undone, and comes again with the same id.
+            self.node.actions.borrow_mut().truncate(actions);
+            return Ok(tried);
+        }
+        if let Some((id, fingerprint)) = id
+            && !millstream_streams::mutant!(ScriptOutcomeNotRecorded)
+        {
+            self.result_bytes += trial.record(id, fingerprint, &tried.outcome);
+        }
+        Ok(tried)
+    }
+}
+
+impl Scripts for Round<'_> {
+    fn run(&mut self, script: &RunScript, calls: &mut Calls<'_, '_>) -> Result<Blob, Stopped> {
+        let aborted = |text: &str| Stopped::Aborted(text.to_owned());
+        let account = self.sandbox.users.get(&script.user).ok_or_else(|| aborted("NOAUTH Authentication required."))?;
+        if !self.node.limits.allows_scripts && !script.is_call() {
+            return Err(aborted(SCRIPTS_DISABLED));
+        }
+        if !calls.follows_script() {
+            let time_max = match calls.state().limits().get(ClusterLimit::ScriptTime) {
+                0 => self.node.limits.script_time_max,
+                ms => Duration::from_millis(ms),
+            };
+            self.stopwatch = Stopwatch::start(self.sandbox.clock(), time_max);
+            self.write_overhead_bytes = 0;
+        }
+        let request: Vec<_> = script.request.iter().map(Bytes::from).collect();
+        let actions = self.node.actions.borrow().len();
+        let mut host = ScriptHost::new(calls, self.sandbox, &mut self.stopwatch, account, self.node, script.db);
+        host.write_overhead_bytes = self.write_overhead_bytes;
+        let executed = match script.is_call() {
+            true => host
+                .call(&request, CallFlags::default())
+                .and_then(|reply| host.check_reply(reply.bytes()).map(|()| reply)),
+            false => self.interpreter.execute(&request, &mut host),
+        };
+        self.write_overhead_bytes = host.write_overhead_bytes;
+        host.finish().map_err(Stopped::Failed)?;
+        if executed.is_err() {
+            self.node.actions.borrow_mut().truncate(actions);
+        }
+        let reply = executed.map_err(|Abort(text)| Stopped::Aborted(text))?;
+        let mut encoded = BytesMut::with_capacity(reply.bytes());
+        reply.encode(if script.is_resp3 { Version::Three } else { Version::Two }, &mut encoded);
+        drop(reply);
+        self.result_bytes += encoded.len();
+        Ok((&encoded[..]).into())
+    }
+
+    /// A round also ends with a new element for a waiting client, which must get it before the next request.
+    fn is_full(&mut self, effects: &Effects, changes: &[Change]) -> bool {
+        let is_awaited =
+            |change: &Change| matches!(change, Change::Filled { key, .. } if self.sandbox.watch().awaits_elements(key));
+        if changes.iter().skip(self.changes_checked).any(is_awaited) {
+            return true;
+        }
+        self.changes_checked = changes.len();
+        ROUND_EFFECTS <= effects.len()
+            || ROUND_BYTES <= effects.bytes().max(self.result_bytes)
+            || self.began + ROUND_TIME <= self.sandbox.clock().monotonic()
+    }
+}

@@ -1,0 +1,158 @@
+//! The service on a single node.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::join_all;
+use millstream_node_access::{Access, Caller, Users};
+use millstream_node_config::{Config, Engine, Limits, RaftTimes};
+use millstream_node_replica::{Committed, Freshness, Replica, ReplicaParts};
+use millstream_node_storage::{DataDir, Wal, WalOptions};
+use millstream_node_watch::Watch;
+use millstream_node_world::World;
+use millstream_streams::{
+    Ack, Append, ChangeUsers, Command, EntryId, Fields, GroupName, NewId, Query, Refusal, Reply, StreamName,
+};
+use tempfile::TempDir;
+
+use super::{Error, Result, Service};
+
+/// A node without listeners that is a cluster of its own.
+struct SingleNode {
+    replica: Replica,
+    wal: Wal,
+    directory: TempDir,
+}
+
+impl SingleNode {
+    async fn stop(self) -> TempDir {
+        self.replica.shutdown().await.unwrap();
+        self.wal.close().await;
+        self.directory
+    }
+}
+
+async fn start() -> (SingleNode, Service, Caller) {
+    start_in(tempfile::tempdir().unwrap()).await
+}
+
+async fn start_in(directory: TempDir) -> (SingleNode, Service, Caller) {
+    let world = World::real();
+    let config = Config { data_dir: directory.path().join("data"), engine: Engine::Memory, ..Config::single_node() };
+    let data_dir = DataDir::open(&world, &config.data_dir, config.node_id).unwrap();
+    let wal = Wal::open(&world, &data_dir.wal_path(), WalOptions::default()).unwrap();
+    let parts = ReplicaParts { world, config, data_dir, log: wal.group(0), watch: Watch::new(10) };
+    let replica = Replica::start(parts).await.unwrap();
+    let service = Service::new(replica.clone(), Limits::default(), &RaftTimes::default(), Access::new(false))
+        .with_sessions(Duration::from_secs(30));
+    service.barrier(Freshness::Linearizable).await.unwrap();
+    let registered = async {
+        while replica.status().members.iter().all(|member| member.client_address.is_empty()) {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), registered).await.unwrap();
+    let caller = service.anonymous().unwrap();
+    (SingleNode { replica, wal, directory }, service, caller)
+}
+
+fn stream(name: &str) -> StreamName {
+    StreamName::new(name).unwrap()
+}
+
+fn append(name: &str, ms: u64, bytes: usize) -> Command {
+    let (id, fields) = (NewId::Explicit(EntryId::new(ms, 0)), Fields::from_pairs([("", vec![b'x'; bytes])]).unwrap());
+    Append { stream: stream(name), id, fields, no_create: false, trim: None, idempotency: None, defaults: None }.into()
+}
+
+/// Executes commands at the same time, while another one is in progress.
+async fn together(service: &Service, calls: &[(&Caller, Command)]) -> Vec<Result<Committed>> {
+    let _other = service.coalesce_queue.begin();
+    join_all(calls.iter().map(|(caller, command)| service.execute_coalesced(caller, command))).await
+}
+
+fn id(result: &Result<Committed>) -> u64 {
+    let Ok(Committed { outcome: Ok(Reply::Appended(appended)), .. }) = result else { panic!("{result:?}") };
+    appended.id.ms
+}
+
+fn log_entries(results: &[Result<Committed>]) -> usize {
+    results.iter().flatten().map(|committed| committed.log_index).collect::<BTreeSet<_>>().len()
+}
+
+async fn set_user(service: &Service, name: &str, rules: &str) -> Caller {
+    let rules: Vec<_> = rules.split(' ').map(str::to_owned).collect();
+    let change = |users: &Users| Ok(ChangeUsers { set: vec![users.changed(name, &rules).unwrap()], delete: vec![] });
+    service.change_users::<Error>(&service.anonymous().unwrap(), change).await.unwrap();
+    service.authenticate(None, name, b"").unwrap()
+}
+
+#[tokio::test]
+async fn commands_share_an_entry_and_keep_their_outcomes() {
+    let (node, service, caller) = start().await;
+    let results = together(&service, &[5, 4, 6].map(|ms| (&caller, append("s", ms, 10)))).await;
+    assert_eq!((id(&results[0]), id(&results[2]), log_entries(&results)), (5, 6, 1));
+    assert!(matches!(results[1], Err(Error::Refused(Refusal::IdNotGreater { .. }))));
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_shared_entry_is_small_and_has_one_user_and_one_kind_of_command() {
+    let (node, service, _) = start().await;
+    let ada = set_user(&service, "ada", "on nopass ~* +@all").await;
+    let default = service.anonymous().unwrap();
+    let sizes = ["a", "b", "c", "d", "e"].map(|name| (&ada, append(name, 1, 1_500)));
+    assert_eq!(log_entries(&together(&service, &sizes).await), 3);
+
+    let ack = Command::from(Ack { stream: stream("a"), group: GroupName::new("g").unwrap(), ids: vec![EntryId::MAX] });
+    let kinds = [2, 3].map(|ms| [(&ada, append("a", ms, 1)), (&default, append("b", ms, 1)), (&ada, ack.clone())]);
+    let results = together(&service, kinds.as_flattened()).await;
+    assert!(results.iter().all(Result::is_ok));
+    assert_eq!(log_entries(&results), 3);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_lost_permission_refuses_only_the_commands_that_need_it() {
+    let (node, service, _) = start().await;
+    let ada = set_user(&service, "ada", "on nopass ~* +@all").await;
+    set_user(&service, "ada", "resetkeys ~kept").await;
+    let results = together(&service, &[(&ada, append("lost", 1, 1)), (&ada, append("kept", 2, 1))]).await;
+    assert!(matches!(results[0], Err(Error::Denied(_))));
+    assert_eq!(id(&results[1]), 2);
+    assert_eq!(node.replica.with_state(|state| state.last_change_index(&stream("lost"))), None);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_cancelled_caller_does_not_affect_the_others() {
+    let (node, service, caller) = start().await;
+    assert!(together(&service, &[(&caller, append("s", 1, 1))]).now_or_never().is_none());
+    assert_eq!(id(&together(&service, &[(&caller, append("s", 2, 1))]).await[0]), 2);
+    node.stop().await;
+}
+
+#[test]
+fn only_a_query_that_needs_the_store_waits_for_another_thread() {
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_all().build().unwrap();
+    runtime.block_on(async {
+        let (node, service, caller) = start().await;
+        service.execute(None, &caller, &append("s", 7, 1)).await.unwrap();
+        // After a restart, the entry is only in the store.
+        drop(service);
+        let (node, service, caller) = start_in(node.stop().await).await;
+        let (release, held) = std::sync::mpsc::channel::<()>();
+        tokio::task::spawn_blocking(move || held.recv());
+
+        let query = Query::Stream(stream("s"));
+        let mut cold = service.look_up(&query, usize::MAX).boxed();
+        assert!(futures::poll!(&mut cold).is_pending());
+        assert_eq!(id(&service.execute(None, &caller, &append("other", 1, 1)).await), 1);
+        drop(release);
+        let entries = cold.await.unwrap().entries;
+        assert_eq!(entries[0].id, EntryId::new(7, 0));
+        assert_eq!(service.look_up(&query, usize::MAX).now_or_never().unwrap().unwrap().entries, entries);
+        node.stop().await;
+    });
+}
