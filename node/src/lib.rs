@@ -1,6 +1,5 @@
 //! The Millstream server. The map and its floors are in `ARCHITECTURE.md`.
 
-pub mod api;
 mod console;
 mod http;
 pub mod offline;
@@ -18,3 +17,4 @@ pub use millstream_node_transport as transport;
 pub use millstream_node_archive as archive;
 pub use millstream_node_replica as replica;
 pub use millstream_node_service as service;
+pub use millstream_node_api as api;

@@ -7,13 +7,12 @@
 
 use std::time::Duration;
 
+use millstream_node_replica::{Replica, Unhealthy};
+use millstream_node_world::spawn;
 use millstream_proto::admin::v1::cluster_service_server as cluster;
 use tonic_health::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::server::{HealthReporter, health_reporter};
-
-use crate::replica::{Replica, Unhealthy};
-use crate::world::spawn;
 
 /// The name of the health service itself.
 pub(super) const SERVICE_NAME: &str = tonic_health::pb::health_server::SERVICE_NAME;

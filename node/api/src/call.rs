@@ -6,6 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use millstream_node_access::Caller;
+use millstream_node_config::Limits;
+use millstream_node_replica::Freshness;
+use millstream_node_service::{Answered, Service};
 use millstream_proto::v1 as pb;
 use millstream_streams::{Command, Query, Refusal, Reply, State};
 use prost::Message;
@@ -17,10 +21,6 @@ use super::credentials;
 use super::errors::{ApiError, Result};
 use super::parse;
 use super::response::{self, Payloads};
-use crate::access::Caller;
-use crate::config::Limits;
-use crate::replica::Freshness;
-use crate::service::{Answered, Service};
 
 /// How long a call waits until this node knows its session.
 const SESSION_WAIT: Duration = Duration::from_secs(1);
@@ -76,9 +76,9 @@ macro_rules! write_call {
         type Response = $response;
         const NAME: &'static str = $name;
 
-        fn take_envelope(&mut self) -> $crate::api::call::Envelope {
+        fn take_envelope(&mut self) -> $crate::call::Envelope {
             let request = self.request.take();
-            $crate::api::call::Envelope { request, $($wait: self.$wait.take(),)? ..Default::default() }
+            $crate::call::Envelope { request, $($wait: self.$wait.take(),)? ..Default::default() }
         }
 
         fn complete(
@@ -98,9 +98,9 @@ macro_rules! query_call {
         type Response = $response;
         const NAME: &'static str = $name;
 
-        fn take_envelope(&mut self) -> $crate::api::call::Envelope {
+        fn take_envelope(&mut self) -> $crate::call::Envelope {
             let options = self.options.take();
-            $crate::api::call::Envelope { options, $($wait: self.$wait.take(),)? ..Default::default() }
+            $crate::call::Envelope { options, $($wait: self.$wait.take(),)? ..Default::default() }
         }
 
         fn complete(

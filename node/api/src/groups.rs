@@ -1,6 +1,8 @@
 //! `millstream.v1.ConsumerGroupService`.
 
 use bytes::Bytes;
+use millstream_node_access::Caller;
+use millstream_node_config::Limits;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::GROUP_READ_STREAMS_MAX;
 use millstream_streams::{
@@ -21,8 +23,6 @@ use super::parse::{
     unknown_value, unset,
 };
 use super::response::{self, Payloads, bare_entry, removals};
-use crate::access::Caller;
-use crate::config::Limits;
 
 pub(super) const RPCS: Rpcs = &[
     ("CreateGroup", call::<pb::CreateGroupRequest>),

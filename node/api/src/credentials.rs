@@ -6,13 +6,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::header::AUTHORIZATION;
 use http::{HeaderValue, Request};
+use millstream_node_access::{Caller, Denied, RefusedIn};
+use millstream_node_service::Service;
+use millstream_node_world::Connection;
 use millstream_streams::redis::{CommandSpec, table};
 use tonic::Status;
 
 use super::errors::ApiError;
-use crate::access::{Caller, Denied, RefusedIn};
-use crate::service::Service;
-use crate::world::Connection;
 
 /// RPCs that need no permission beyond a valid user: a session alone changes nothing.
 const FOR_EVERY_USER: [&str; 2] =

@@ -1,6 +1,9 @@
 //! `millstream.v1.BatchService`: several commands and queries as one log entry (MULTI, EXEC, WATCH).
 
 use bytes::Bytes;
+use millstream_node_access::Caller;
+use millstream_node_config::Limits;
+use millstream_node_service::Error;
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::batch_operation::Operation;
 use millstream_proto::v1::batch_result::Result as Kind;
@@ -13,9 +16,6 @@ use super::codec::decode;
 use super::errors::{ApiError, Result};
 use super::parse::{self, must_be_true, stream_in, unknown_value, unset};
 use super::response::{self, Payloads};
-use crate::access::Caller;
-use crate::config::Limits;
-use crate::service::Error;
 
 pub(super) const RPCS: Rpcs = &[("Batch", |api, caller, request| Box::pin(api.execute_batch(caller, request)))];
 

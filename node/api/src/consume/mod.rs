@@ -13,6 +13,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::ready;
+use millstream_node_access::Caller;
+use millstream_node_replica::{Committed, Freshness, Unavailable};
+use millstream_node_service::Service;
+use millstream_node_transport::grpc::Handler;
+use millstream_node_world::spawn;
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::consume_request::Message as Received;
 use millstream_proto::v1::consume_response::Message as Sent;
@@ -36,11 +41,6 @@ use super::errors::{ApiError, Result, explain_unreadable_message};
 use super::parse::{self, DELIVERY_DEFAULT, must_be_true, unset};
 use super::response::{self, Payloads};
 use super::{credentials, delivery};
-use crate::access::Caller;
-use crate::replica::{Committed, Freshness, Unavailable};
-use crate::service::Service;
-use crate::transport::grpc::Handler;
-use crate::world::spawn;
 
 pub(super) const PATH: &str = "/millstream.v1.DeliveryService/Consume";
 
@@ -104,7 +104,7 @@ async fn consume(
         tokio::select! {
             biased;
             _ = stopping.wait_for(|stop| *stop) => Err(Unavailable::NotReady.into()),
-            () = credentials::deleted(&api.service, &caller) => Err(crate::access::Denied::NotAuthenticated.into()),
+            () = credentials::deleted(&api.service, &caller) => Err(millstream_node_access::Denied::NotAuthenticated.into()),
             () = responses.closed() => Ok(()),
         }
     });

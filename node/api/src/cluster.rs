@@ -9,6 +9,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use millstream_node_access::Caller;
+use millstream_node_network::{MemberChange, MembersChanged, VOTERS_WAIT_MAX};
+use millstream_node_replica::{self as replica, Replica, Role};
+use millstream_node_service::{Action, Service};
+use millstream_node_transport::grpc::Handler;
+use millstream_node_world::spawn;
 use millstream_proto::admin::v1 as pb;
 use millstream_proto::admin::v1::backup_response::Part;
 use prost::Message;
@@ -21,12 +27,6 @@ use super::call::{Api, Encoded, RpcResult, Rpcs};
 use super::codec::{BytesCodec, decode};
 use super::errors::ApiError;
 use super::parse;
-use crate::access::Caller;
-use crate::network::{MemberChange, MembersChanged, VOTERS_WAIT_MAX};
-use crate::replica::{self, Replica, Role};
-use crate::service::{Action, Service};
-use crate::transport::grpc::Handler;
-use crate::world::spawn;
 
 /// Bytes of a backup in one message.
 const BACKUP_CHUNK_BYTES: u64 = 512 << 10;

@@ -1,5 +1,6 @@
 //! `millstream.admin.v1.UserService`.
 
+use millstream_node_access::{self as access, Users};
 use millstream_proto::admin::v1 as pb;
 use millstream_proto::admin::v1::user_service_server::UserService;
 use millstream_streams::redis::table;
@@ -9,7 +10,6 @@ use tonic::{Request, Response};
 use super::call::{Api, RpcResult};
 use super::credentials;
 use super::errors::ApiError;
-use crate::access::{self, Users};
 
 #[tonic::async_trait]
 impl UserService for Api {

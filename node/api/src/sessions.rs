@@ -1,6 +1,7 @@
 //! `millstream.v1.SessionService`.
 
 use bytes::Bytes;
+use millstream_node_access::Caller;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::SESSION_IDLE_MS_MAX;
 use millstream_streams::{CloseSession, OpenSession, Reply};
@@ -9,7 +10,6 @@ use prost::Message;
 use super::call::{Api, Encoded, RpcResult, Rpcs};
 use super::codec::decode;
 use super::errors::ApiError;
-use crate::access::Caller;
 
 pub(super) const RPCS: Rpcs = &[
     ("OpenSession", |api, caller, request| Box::pin(api.open(caller, request))),

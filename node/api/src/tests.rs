@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use millstream_node_config::Limits;
+use millstream_node_replica::Freshness;
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::ErrorReason::{InvalidArgument, LimitExceeded};
 use millstream_streams::{Command, DeliveryTime, EntryId, NackMode, NewId, Query, References};
@@ -15,8 +17,6 @@ use super::errors::{ApiError, Result};
 use super::groups::{delivery_time, group_reads};
 use super::parse::*;
 use super::streams::stream_reads;
-use crate::config::Limits;
-use crate::replica::Freshness;
 
 type Case = (&'static str, Option<ApiError>, Option<(pb::ErrorReason, &'static str)>);
 

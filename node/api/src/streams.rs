@@ -1,6 +1,8 @@
 //! `millstream.v1.StreamService`.
 
 use bytes::Bytes;
+use millstream_node_access::{self as access, Caller};
+use millstream_node_config::Limits;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::{NAME_BYTES_MAX, READ_STREAMS_MAX};
 use millstream_streams::redis::table;
@@ -22,8 +24,6 @@ use super::parse::{
     new_id, page_token, producer, range_end, range_start, references, required, stream, stream_in, trim_policy, unset,
 };
 use super::response::{self, Payloads, removals};
-use crate::access::{self, Caller};
-use crate::config::Limits;
 
 /// What a stream counts for in a list, in bytes, beside its name.
 const ROW_BYTES: usize = 64;

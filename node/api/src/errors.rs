@@ -5,17 +5,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use millstream_node_access::Denied;
+use millstream_node_archive::ArchiveError;
+use millstream_node_replica::{BackupError, LeaderHint, MembershipError, Unavailable};
+use millstream_node_service::Error;
 use millstream_proto::reasons;
 use millstream_proto::v1::{ErrorReason, OperationError};
 use millstream_streams::limits::PRODUCER_BYTES_MAX;
 use millstream_streams::{BlockError, LastIdBound, NameError, Refusal};
 use prost::Message;
 use tonic::{Code, Status};
-
-use crate::access::Denied;
-use crate::archive::ArchiveError;
-use crate::replica::{BackupError, LeaderHint, MembershipError, Unavailable};
-use crate::service::Error;
 
 /// Longer messages are cut: many clients accept at most 16 KiB of headers. The metadata have the names in full.
 const MESSAGE_CHARS_MAX: usize = 400;
@@ -412,9 +411,10 @@ pub(crate) fn explain_unreadable(response: &mut http::Response<tonic::body::Body
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests {
-    use super::*;
     use millstream_streams::{EntryId, GroupName, StreamName};
     use tonic_types::StatusExt;
+
+    use super::*;
 
     type Case = (ApiError, &'static str, Code, &'static [(&'static str, &'static str)]);
 

@@ -1,5 +1,6 @@
 //! The unary calls of `millstream.v1.DeliveryService`.
 
+use millstream_node_config::Limits;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::IDS_MAX;
 use millstream_streams::{
@@ -15,7 +16,6 @@ use super::parse::{
 };
 use super::policy;
 use super::response::{self, Payloads};
-use crate::config::Limits;
 
 pub(super) const RPCS: Rpcs = &[
     ("SetPolicy", call::<pb::SetPolicyRequest>),

@@ -14,6 +14,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::ready;
 use http::{HeaderMap, HeaderName, Request, Response};
+use millstream_node_access::{Caller, Origin};
+use millstream_node_replica::{Leadership, Unavailable};
+use millstream_node_transport::grpc::{self, Handler, ResponseFuture};
+use millstream_node_world::Connection;
 use millstream_proto::internal::v1::raft_service_server;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
@@ -24,10 +28,6 @@ use super::call::{Api, Rpc, Rpcs};
 use super::codec::BytesCodec;
 use super::credentials;
 use super::errors::{ApiError, explain_unreadable};
-use crate::access::{Caller, Origin};
-use crate::replica::{Leadership, Unavailable};
-use crate::transport::grpc::{self, Handler, ResponseFuture};
-use crate::world::Connection;
 
 /// On a call that another node has forwarded: the id of that node.
 const FORWARDED: HeaderName = HeaderName::from_static("millstream-forwarded");

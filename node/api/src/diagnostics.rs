@@ -1,6 +1,8 @@
 //! `millstream.v1.DiagnosticsService`.
 
 use bytes::Bytes;
+use millstream_node_access::Caller;
+use millstream_node_replica::Freshness;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::NAME_BYTES_MAX;
 use millstream_streams::redis::table;
@@ -13,8 +15,6 @@ use super::codec::decode;
 use super::errors::{ApiError, Result};
 use super::parse::{self, PAGE_DEFAULT};
 use super::{credentials, response};
-use crate::access::Caller;
-use crate::replica::Freshness;
 
 /// The bytes of a group in a report, besides its names.
 const ROW_BYTES: usize = 128;

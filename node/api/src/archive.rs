@@ -8,6 +8,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
+use millstream_node_archive::{Content, Point, Until, Window};
+use millstream_node_replica::{HistoryEvent, HoldKind, OnProgress, Released, Verification};
+use millstream_node_service::{Caller, Error, Recovery, Service, Unavailable};
+use millstream_node_transport::grpc::Handler;
+use millstream_node_world::spawn;
 use millstream_proto::admin::v1 as pb;
 use millstream_proto::admin::v1::recover_key_request::Before;
 use millstream_streams::limits::DATABASES;
@@ -21,11 +26,6 @@ use super::call::Encoded;
 use super::codec::{BytesCodec, decode};
 use super::credentials;
 use super::errors::{ApiError, Result};
-use crate::archive::{Content, Point, Until, Window};
-use crate::replica::{HistoryEvent, HoldKind, OnProgress, Released, Verification};
-use crate::service::{Caller, Error, Recovery, Service, Unavailable};
-use crate::transport::grpc::Handler;
-use crate::world::spawn;
 
 /// Time between two messages with the progress.
 const INTERVAL: Duration = Duration::from_secs(1);

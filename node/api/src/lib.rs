@@ -33,6 +33,9 @@ mod users;
 
 use std::sync::Arc;
 
+use call::Api;
+use millstream_node_service::Service;
+use millstream_node_transport::grpc::Handler;
 use millstream_proto::admin::v1::user_service_server::UserServiceServer;
 use millstream_proto::admin::v1::{archive_service_server, cluster_service_server};
 use millstream_proto::v1::{
@@ -41,12 +44,8 @@ use millstream_proto::v1::{
 };
 use prost::Message;
 use prost_types::FileDescriptorSet;
-use tokio::sync::watch;
-
-use crate::service::Service;
-use crate::transport::grpc::Handler;
-use call::Api;
 use router::Router;
+use tokio::sync::watch;
 
 /// Bytes of a request beside its entry: 10,000 ids or 16,384 field headers fit easily.
 const REQUEST_OVERHEAD_BYTES: usize = 2 << 20;
@@ -54,7 +53,7 @@ const REQUEST_OVERHEAD_BYTES: usize = 2 << 20;
 const REQUEST_BYTES_MIN: usize = 4 << 20;
 
 /// The services for clients, with health and reflection. Streaming calls of consumers end when `stopping` is set.
-pub(crate) fn handler(service: Service, stopping: watch::Receiver<bool>) -> Result<Handler, String> {
+pub fn handler(service: Service, stopping: watch::Receiver<bool>) -> Result<Handler, String> {
     let request_bytes_max = REQUEST_BYTES_MIN.max(service.limits.entry_bytes_max + REQUEST_OVERHEAD_BYTES);
     let (health, reporter) = health::service();
     let services = public_services()?;

@@ -1,11 +1,11 @@
 //! Parts of responses, from the values of the state machine.
 
 use bytes::Bytes;
+use millstream_node_replica::{Committed, Position};
 use millstream_proto::v1 as pb;
 use millstream_streams::{Entry, EntryId, Fields, Removal};
 
 use super::errors::{ApiError, Result};
-use crate::replica::{Committed, Position};
 
 pub(super) fn id(id: EntryId) -> pb::EntryId {
     pb::EntryId { ms: id.ms, seq: id.seq }

@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use millstream_node_replica::Freshness;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::{COUNT_MAX, FIELDS_MAX, GROUP_READ_STREAMS_MAX, IDS_MAX};
 use millstream_streams::{
@@ -16,7 +17,6 @@ use millstream_streams::{
 };
 
 use super::errors::{ApiError, Result};
-use crate::replica::Freshness;
 
 /// Bytes of a field's name: 64 KiB.
 const FIELD_NAME_BYTES_MAX: usize = 64 << 10;
