@@ -3,7 +3,6 @@
 mod console;
 mod http;
 pub mod offline;
-pub mod resp;
 pub mod server;
 pub use millstream_node_world as world;
 pub use millstream_node_types as types;
@@ -18,3 +17,4 @@ pub use millstream_node_archive as archive;
 pub use millstream_node_replica as replica;
 pub use millstream_node_service as service;
 pub use millstream_node_api as api;
+pub use millstream_node_resp as resp;

@@ -1,0 +1,346 @@
+//! One connection: requests are executed, and replies sent, in the order in which the requests arrive.
+//!
+//! This file has the state of a connection, its start and its end.
+//!
+//! - [`requests`] takes requests from the input, checks the permission, and parses them.
+//! - [`pipeline`] decides which of them share a log entry.
+//! - [`execute`] executes a request; [`writes`] and [`queries`] do the work on the log and on the state of this node.
+//! - [`transactions`]: MULTI and WATCH.
+//! - [`waiting`]: XREAD, XREADGROUP and pops, which may wait.
+//! - [`parts`]: requests that need several commands of the state machine.
+//! - [`subscriptions`] and [`messages`]: pub/sub, with the data in [`subscription_state`].
+//! - [`own_subscribers`]: the numbers of subscribers in cluster mode.
+//! - [`large_replies`]: how a connection waits for memory and for its client.
+//! - [`deliveries`]: which consumer has sent an XNACK.
+//! - [`deadline`]: how long the requests of a pipeline wait for the cluster.
+
+mod deadline;
+mod deliveries;
+mod execute;
+mod large_replies;
+mod messages;
+mod own_subscribers;
+mod parts;
+mod pipeline;
+mod queries;
+mod requests;
+mod subscription_state;
+mod subscriptions;
+mod transactions;
+mod waiting;
+mod writes;
+
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use millstream_node_access::{Caller, Denied};
+use millstream_node_config::{RespMode, RespOptions};
+use millstream_node_replica::Unavailable;
+use millstream_node_service as service;
+use millstream_node_world::BoxedIo;
+use millstream_streams::redis::CommandSpec;
+use millstream_streams::redis::{Resp, Version};
+use millstream_streams::{ClusterLimit, DEFAULT_DB, Guard};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use self::deadline::Deadline;
+use self::deliveries::Deliveries;
+pub(super) use self::messages::to_push;
+use self::subscription_state::{Subscriptions, mailbox_changed};
+use crate::errors;
+use crate::protocol::request::Bounds;
+use crate::protocol::wire::Wire;
+use crate::server::Server;
+use crate::server::clients::{Client, Connected, LARGE_REPLY_BYTES};
+
+/// Memory of an argument beside its bytes.
+const ARGUMENT_BYTES: usize = 32;
+
+/// An error that names a limit is shorter than this.
+const LIMIT_ERROR_BYTES_MAX: usize = 512;
+
+/// Bytes of a request before the client has authenticated, if it must.
+const UNAUTHENTICATED_BYTES_MAX: usize = 64 << 10;
+const UNAUTHENTICATED_ARGUMENTS_MAX: usize = 1_000;
+
+/// How long a client may take to read the last replies and to close a connection that the server ends.
+pub(super) const CLOSE_TIME_MAX: Duration = Duration::from_secs(10);
+/// How long a refused client may take for that. Its connection does not count against the limit.
+pub(super) const REFUSAL_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// Which replies are sent (CLIENT REPLY).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Replies {
+    On,
+    Off,
+    /// All but the next.
+    Skip,
+}
+
+/// A transaction that MULTI has begun.
+#[derive(Debug, Default)]
+pub(crate) struct Multi {
+    pub(crate) queued: Vec<(&'static CommandSpec, Vec<Bytes>)>,
+    pub(crate) bytes: usize,
+    /// A command could not be queued, so EXEC will refuse the transaction.
+    pub(crate) is_broken: bool,
+}
+
+/// A read barrier that has succeeded, or a write that replaces one.
+#[derive(Debug, Clone, Copy)]
+struct Barrier {
+    /// The number of reads from the socket before the barrier began.
+    arrivals: u64,
+    /// The log index of the write, until this node is known to have applied it.
+    unapplied: Option<u64>,
+}
+
+pub(crate) struct Connection {
+    pub(crate) server: Arc<Server>,
+    pub(crate) client: Arc<Client>,
+    _connected: Connected,
+    connected_at: Instant,
+    pub(crate) wire: Wire,
+    pub(crate) version: Version,
+    /// The selected database.
+    pub(crate) db: u8,
+    pub(crate) replies: Replies,
+    pub(crate) multi: Option<Multi>,
+    /// The keys that WATCH names.
+    pub(crate) watched: Vec<Guard>,
+    /// `None` without subscriptions.
+    subscriptions: Option<Box<Subscriptions>>,
+    /// The authenticated user, or the reason why the connection has none.
+    pub(crate) caller: Result<Caller, Denied>,
+    /// The last change of the users that `caller` takes into account.
+    pub(crate) users_at: u64,
+    /// Log index of the last write of this connection, for WAIT.
+    pub(crate) last_write: u64,
+    deliveries: Deliveries,
+    deadline: Deadline,
+    /// The last barrier. Requests that arrived before it need no other one.
+    barrier: Option<Barrier>,
+    /// No command has been executed yet.
+    is_new: bool,
+    pub(crate) closing: bool,
+    /// Approximate bytes held by the current requests and their replies.
+    pub(crate) current_bytes: usize,
+}
+
+/// Serves a connection until it ends.
+pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Receiver<bool>) {
+    let options = &server.options;
+    let connected = server.clients.connect(io.peer(), io.local(), options.connections_max);
+    let mut wire =
+        Wire::new(io, unauthenticated_bounds(options), options.write_time_max, server.statistics.traffic.clone());
+    let Some(connected) = connected else {
+        server.count(&server.statistics.refused_connections);
+        wire.put(&Resp::Error("ERR max number of clients reached".into()), Version::Two);
+        if wire.finish().await.is_ok() {
+            close(wire, REFUSAL_TIME_MAX, &mut stop).await;
+        }
+        return;
+    };
+    let mut connection = Connection {
+        client: connected.client.clone(),
+        _connected: connected,
+        connected_at: Instant::now(),
+        wire,
+        version: Version::Two,
+        db: DEFAULT_DB,
+        replies: Replies::On,
+        multi: None,
+        watched: Vec::new(),
+        subscriptions: None,
+        users_at: server.service.replica.users_changed_at(),
+        caller: server.service.anonymous(),
+        last_write: 0,
+        deliveries: Deliveries::default(),
+        deadline: Deadline::default(),
+        barrier: None,
+        is_new: true,
+        closing: false,
+        current_bytes: 0,
+        server,
+    };
+    connection.publish_user();
+    let _counted = connection.server.service.metrics.as_ref().map(|metrics| metrics.redis_clients.clone());
+    let client = connection.client.clone();
+    let ended = {
+        let mut running = pin!(connection.run());
+        let run = |cx: &mut Context<'_>| match client.is_killed(cx) {
+            // The connection can be closed at any point, because a client that does not read its replies keeps them in
+            // memory.
+            true => Poll::Ready(None),
+            false => running.as_mut().poll(cx).map(Some),
+        };
+        std::future::poll_fn(run).await
+    };
+    match ended {
+        None => {}
+        Some(Ok(())) => {
+            let Connection { wire, _connected: connected, .. } = connection;
+            // It no longer counts as a client.
+            drop(connected);
+            close(wire, CLOSE_TIME_MAX, &mut stop).await;
+        }
+        Some(Err(error)) => tracing::debug!(client = client.id, %error, "the connection of a Redis client failed"),
+    }
+}
+
+/// The limits of the requests of a client that has not authenticated. It shares the memory of the others, and needs little.
+pub(super) fn unauthenticated_bounds(options: &RespOptions) -> Bounds {
+    let arguments_max = UNAUTHENTICATED_ARGUMENTS_MAX.min(options.arguments_max);
+    let bytes_max = UNAUTHENTICATED_BYTES_MAX;
+    Bounds { arguments_max, argument_bytes_max: bytes_max, request_bytes_max: bytes_max }
+}
+
+pub(super) async fn close(wire: Wire, time: Duration, stop: &mut watch::Receiver<bool>) {
+    tokio::select! {
+        // The sender is gone only when the whole node is.
+        _ = stop.wait_for(|stop| *stop) => {}
+        () = wire.close(time) => {}
+    }
+}
+
+impl Connection {
+    async fn run(&mut self) -> io::Result<()> {
+        loop {
+            // Boxed, as the future of an idle connection would otherwise be as large as that of the largest command.
+            Box::pin(self.execute_buffered()).await?;
+            if self.deadline.has_passed() && !self.closing {
+                // The rest of a long pipeline may still be in the socket. It is read before the errors are sent,
+                // because requests that the client sends after the errors get a new deadline.
+                if self.wire.read_some().await? {
+                    continue;
+                }
+                if self.wire.is_between_requests() {
+                    self.deadline = Deadline::default();
+                }
+            }
+            self.deliver_messages().await;
+            self.wire.send_some().await?;
+            self.report_memory();
+            if self.closing || !self.more().await? {
+                self.subscriptions = None;
+                return self.wire.finish().await;
+            }
+            self.report_memory();
+        }
+    }
+
+    /// Waits for more input or a message; false: the client has closed the connection, or the server stops.
+    async fn more(&mut self) -> io::Result<bool> {
+        let clients = self.server.clients.clone();
+        let mailbox = self.mailbox();
+        let mut exchange = pin!(self.wire.exchange(true));
+        let mut message = pin!(mailbox_changed(mailbox.as_deref()));
+        // [`Clients::stop`] wakes this task.
+        std::future::poll_fn(|cx| match clients.is_stopping() {
+            true => Poll::Ready(Ok(false)),
+            false => match exchange.as_mut().poll(cx) {
+                Poll::Pending => message.as_mut().poll(cx).map(|()| Ok(true)),
+                ready => ready,
+            },
+        })
+        .await
+    }
+
+    /// Prepares a wait for the cluster: sends the finished replies, and returns the time for [`Deadline::note`]. Fails if
+    /// the deadline has passed or the connection is broken; the request must not be executed then.
+    async fn begin_wait(&mut self) -> service::Result<Instant> {
+        self.deadline.check()?;
+        if self.wire.has_unsent() && self.wire.send_some().await.is_err() {
+            self.closing = true;
+            return Err(Unavailable::NotReady.into());
+        }
+        Ok(Instant::now())
+    }
+
+    /// Closes the connection after the current request, because the cluster cannot serve a call that waits or subscribes. Clients
+    /// repeat such a call after they have connected again, but not after an error.
+    fn disconnect_unavailable(&mut self, why: &Unavailable) {
+        tracing::debug!(client = self.client.id, ?why, "a client is disconnected, as the cluster is unavailable");
+        self.server.outage.note_disconnection();
+        self.closing = true;
+    }
+
+    /// Returns the error that replaces CLUSTERDOWN, if there is one. Cluster clients need CLUSTERDOWN to look for another node.
+    fn loading_instead_of(&self, reply: &Resp) -> Option<Resp> {
+        let is_replaced = matches!(reply, Resp::Error(text) if text == errors::LEADER_NOT_FOUND)
+            && self.server.options.mode != RespMode::Cluster
+            && self.server.outage.may_have_reconnected(self.connected_at);
+        is_replaced.then(|| Resp::Error(errors::LEADER_STILL_NOT_FOUND.into()))
+    }
+
+    /// Replies, unless CLIENT REPLY says otherwise.
+    fn reply(&mut self, reply: &Resp) {
+        let loading = self.loading_instead_of(reply);
+        let reply = loading.as_ref().unwrap_or(reply);
+        if reply.is_error() {
+            self.count_error(reply);
+        }
+        match self.replies {
+            Replies::On => {
+                self.wire.put(reply, self.version);
+                self.report_memory();
+            }
+            Replies::Off => {}
+            Replies::Skip => self.replies = Replies::On,
+        }
+    }
+
+    /// Counts an error reply, and reports it to the operator if it names a limit of the cluster.
+    fn count_error(&self, reply: &Resp) {
+        self.server.statistics.count_error(reply);
+        let text = match reply {
+            Resp::Error(text) => text.as_bytes(),
+            Resp::Encoded(bytes) => bytes.get(1..).unwrap_or_default(),
+            _ => return,
+        };
+        let text = String::from_utf8_lossy(text.get(..LIMIT_ERROR_BYTES_MAX).unwrap_or(text));
+        if let Some(limit) = ClusterLimit::named_by(&text) {
+            let user = self.caller.as_ref().map_or("", Caller::name);
+            self.server.service.note_refusal(limit, user, text.trim_end());
+        }
+    }
+
+    /// The error for a request or a reply that exceeds a limit of the cluster.
+    fn limit_error(&self, limit: ClusterLimit) -> String {
+        format!("ERR {}", self.server.service.replica.cluster_limits().refusal(limit))
+    }
+
+    /// The current value of a limit of the cluster.
+    fn limit(&self, limit: ClusterLimit) -> usize {
+        usize::try_from(self.server.service.replica.cluster_limits().get(limit)).unwrap_or(usize::MAX)
+    }
+
+    /// Updates the bytes that this connection holds: input and replies that wait, queued commands, current requests.
+    pub(crate) fn report_memory(&self) {
+        if LARGE_REPLY_BYTES <= self.wire.unsent() {
+            self.client.note_sent(self.wire.total_sent());
+        }
+        self.server.clients.hold(&self.client, self.held());
+    }
+
+    pub(crate) fn held(&self) -> usize {
+        self.wire.held() + self.multi.as_ref().map_or(0, |multi| multi.bytes) + self.current_bytes
+    }
+
+    /// Replies after the waiting messages, and sends the replies if they have many bytes.
+    async fn send(&mut self, reply: Resp) -> io::Result<()> {
+        self.deliver_messages().await;
+        self.reply(&reply);
+        // Only its encoding is counted, so only that may stay in memory while the client reads.
+        drop(reply);
+        if self.wire.send_much().await? {
+            Box::pin(self.wait_while_client_reads()).await?;
+        }
+        Ok(())
+    }
+}

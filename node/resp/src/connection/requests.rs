@@ -1,0 +1,195 @@
+//! Takes the requests from the input of a connection, checks their permission, and parses them.
+
+use std::io;
+
+use bytes::Bytes;
+use millstream_node_service::SCRIPTS_DISABLED;
+use millstream_streams::redis::CommandSpec;
+use millstream_streams::redis::arguments::{ErrorReply, is_word};
+use millstream_streams::redis::call::Call;
+use millstream_streams::redis::dispatch;
+use millstream_streams::redis::local::Local;
+use millstream_streams::redis::{Resp, Version};
+use millstream_streams::{ClusterLimit, Command};
+use tokio::time::Instant;
+
+use super::pipeline::{Pipeline, Request, Work};
+use super::{Connection, unauthenticated_bounds};
+use crate::errors;
+use crate::protocol::request::{Bounds, ProtocolError};
+
+/// The bytes that a request may have beside the largest value: its name, its key and its options.
+const OTHER_ARGUMENTS_BYTES: usize = 64 << 10;
+
+/// What remains to be done for a request.
+enum Next {
+    Reply(Resp),
+    Execute(Request),
+    /// This node denies the request, but its copy of the users may be outdated.
+    CheckAgain(Vec<Bytes>),
+}
+
+impl Connection {
+    /// Executes all complete requests in the input, and adds their replies to the output.
+    pub(super) async fn execute_buffered(&mut self) -> io::Result<()> {
+        let mut pipeline = Pipeline::default();
+        let mut again = None;
+        while !self.closing {
+            let next = match again.take() {
+                None => self.wire.next(self.bounds()).inspect(|request| {
+                    if request.is_some() {
+                        self.server.count(&self.server.statistics.requests);
+                    }
+                }),
+                request => Ok(request),
+            };
+            match next {
+                Ok(Some(request)) => match self.begin(request, &pipeline) {
+                    Next::CheckAgain(request) => {
+                        self.finish(&mut pipeline).await?;
+                        self.wire.send_some().await?;
+                        self.update_caller().await;
+                        again = Some(request);
+                    }
+                    Next::Reply(reply) => self.submit_reply(&mut pipeline, reply).await?,
+                    Next::Execute(request) => self.submit(&mut pipeline, request).await?,
+                },
+                Ok(None) if pipeline.has_several() && self.read_rest().await => self.report_memory(),
+                Ok(None) if pipeline.is_empty() => break,
+                // A group read adds input to the buffer while it waits, so the buffer must be checked again afterwards.
+                Ok(None) => self.finish(&mut pipeline).await?,
+                Err(ProtocolError::TooLarge { name }) => {
+                    self.server.count(&self.server.statistics.requests);
+                    let text = self.too_large(&name);
+                    let text = self.reject_request(&[name], text);
+                    self.submit_reply(&mut pipeline, Resp::Error(text)).await?;
+                }
+                Err(error @ ProtocolError::Http) => {
+                    self.server.warn_of_http(&self.client);
+                    // Closed at once, before any line of the request is executed.
+                    return Err(io::Error::new(io::ErrorKind::InvalidData, error));
+                }
+                Err(error) => {
+                    self.finish(&mut pipeline).await?;
+                    self.reply(&Resp::Error(format!("ERR Protocol error: {error}")));
+                    self.closing = true;
+                }
+            }
+        }
+        self.finish(&mut pipeline).await
+    }
+
+    /// Adds input that is in the socket already, so that it can share the commit. Returns whether there was some.
+    async fn read_rest(&mut self) -> bool {
+        // After an error, the requests that have arrived are still executed.
+        !self.server.clients.is_stopping() && self.wire.read_now().await.unwrap_or(false)
+    }
+
+    /// The limits of the next request. It has room for the largest value or entry.
+    pub(super) fn bounds(&self) -> Bounds {
+        let options = &self.server.options;
+        if self.caller.is_err() {
+            return unauthenticated_bounds(options);
+        }
+        let argument_bytes_max = self.limit(ClusterLimit::String).max(self.server.service.limits.entry_bytes_max);
+        let request_bytes_max = argument_bytes_max + OTHER_ARGUMENTS_BYTES;
+        Bounds { arguments_max: options.arguments_max, argument_bytes_max, request_bytes_max }
+    }
+
+    /// The error for a request whose arguments are too large.
+    fn too_large(&self, name: &[u8]) -> String {
+        if let Err(why) = &self.caller {
+            return errors::denied(why);
+        }
+        match is_word(name, "XADD") {
+            true => format!("ERR an entry may have {} bytes at most", self.server.service.limits.entry_bytes_max),
+            false => self.limit_error(ClusterLimit::String),
+        }
+    }
+
+    /// Checks and parses a request. Answers it if that does not depend on the requests before it.
+    fn begin(&mut self, arguments: Vec<Bytes>, pipeline: &Pipeline) -> Next {
+        let found = match dispatch::find(&arguments) {
+            Ok(found) => found,
+            Err(ErrorReply(text)) => return self.reject(dispatch::lookup(&arguments).ok(), &arguments, text),
+        };
+        let names = (found.command, found.subcommand);
+        let began = Instant::now();
+        self.client.with_info(|info| (info.command, info.last_used) = (names, Some(began)));
+        if pipeline.is_empty() {
+            // Requests that share a log entry also share a permission as of one change of the users.
+            self.refresh_caller();
+        }
+        if let Err(why) = self.permit(found, &arguments) {
+            if self.may_be_outdated(&why) {
+                return Next::CheckAgain(arguments);
+            }
+            let text = self.refuse(&why, found, None);
+            return self.reject(Some(found), &arguments, text);
+        }
+        if let Err(ErrorReply(text)) = self.check_subscriber_mode(found) {
+            return self.reject(Some(found), &arguments, text);
+        }
+        if self.multi.is_some() && found.is_queued_by_multi() {
+            return Next::Reply(self.queue(found, arguments));
+        }
+        let is_first = std::mem::take(&mut self.is_new);
+        let work = match self.parse(found, &arguments, self.db) {
+            Err(ErrorReply(text)) => Err(Resp::Error(text)),
+            Ok(Call::Reply(reply)) => Err(reply),
+            // A load balancer checks a node with PING on a new connection. Later, clients use it to check the connection.
+            Ok(Call::Local(Local::Ping)) if is_first && self.server.discovery.is_cut_off() => {
+                Err(Resp::Error("MASTERDOWN this node reaches no leader; use another node".into()))
+            }
+            Ok(Call::Local(Local::Exec)) if self.permits_queued() => self.end_multi().map(Work::Transaction),
+            Ok(Call::Local(local)) => {
+                self.answer_at_once(local, &arguments).map_or(Ok(Work::Call(Call::Local(local))), Err)
+            }
+            Ok(call) => Ok(Work::Call(call)),
+        };
+        match work {
+            Ok(work) => Next::Execute(Request { found, arguments, work }),
+            Err(reply) => {
+                self.server.statistics.count_call(found, began.elapsed(), reply.is_error());
+                Next::Reply(reply)
+            }
+        }
+    }
+
+    /// Refuses a request before its execution. `found` is `None` for an unknown command.
+    fn reject(&mut self, found: Option<&CommandSpec>, request: &[Bytes], error: String) -> Next {
+        if let Some(found) = found {
+            self.server.statistics.count_rejection(found);
+        }
+        Next::Reply(Resp::Error(self.reject_request(request, error)))
+    }
+
+    /// Parses a request with keys in the database `db`.
+    pub(super) fn parse(&self, found: &'static CommandSpec, request: &[Bytes], db: u8) -> Result<Call, ErrorReply> {
+        self.complete(dispatch::parse(found, request, db)?)
+    }
+
+    /// Adds to the commands of a call what they need of this node and this connection.
+    pub(super) fn complete(&self, mut call: Call) -> Result<Call, ErrorReply> {
+        let limits = &self.server.service.limits;
+        call.check_entry_size(limits.entry_bytes_max)?;
+        self.count_own_subscribers(&mut call);
+        let Call::Execute(operation) = &mut call else { return Ok(call) };
+        let settings = self.server.settings.of_streams();
+        for command in &mut operation.commands {
+            settings.copy_into(command);
+            command.set_seed(|| self.server.world.random.next_u64());
+            if let Command::Nack(nack) = command {
+                nack.consumer = self.deliveries.sender(nack);
+            }
+            if let Command::RunScript(run) = command {
+                if !limits.allows_scripts && !run.is_call() {
+                    return Err(ErrorReply(SCRIPTS_DISABLED.to_owned()));
+                }
+                run.user = self.caller.as_ref().map_err(|why| ErrorReply(errors::denied(why)))?.name().to_owned();
+                run.is_resp3 = self.version == Version::Three;
+            }
+        }
+        Ok(call)
+    }
+}

@@ -1,0 +1,94 @@
+//! Executes the commands of a connection on the leader.
+
+use millstream_node_replica::Committed;
+use millstream_node_service::{self as service, Error};
+use millstream_streams::Command;
+use millstream_streams::redis::Resp;
+use millstream_streams::redis::call::{Executed, Operation};
+use tokio::time::Instant;
+
+use super::large_replies::is_large_read;
+use super::{Barrier, Connection};
+use crate::errors;
+
+impl Connection {
+    /// Executes the commands of one request, and returns its reply.
+    pub(super) async fn write_operation(&mut self, operation: Operation) -> Resp {
+        if operation.takes_several() {
+            return Box::pin(self.write_parts(operation, None)).await;
+        }
+        let executed = match &operation.commands[..] {
+            [command] => self.write(command).await,
+            _ => Box::pin(self.write(&operation.to_command())).await,
+        };
+        match executed {
+            Ok(executed) => self.reply_to_write(operation, executed),
+            Err(error) => errors::failed(&error),
+        }
+    }
+
+    /// The reply to a request that was applied as one command.
+    pub(super) fn reply_to_write(&mut self, operation: Operation, executed: Executed) -> Resp {
+        if let [command] = &operation.commands[..] {
+            self.deliveries.note(command, &executed.0);
+        }
+        operation.reply_to_command(executed)
+    }
+
+    /// Executes a command. A refusal is an outcome.
+    pub(crate) async fn write(&mut self, command: &Command) -> service::Result<Executed> {
+        let began = self.begin_write().await?;
+        let arrivals = self.wire.arrivals();
+        let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
+        let mut result = self.server.service.execute_coalesced(caller, command).await;
+        self.deadline.note(&result, began, self.server.options.wait);
+        if self.server.clients.is_crowded() && result.as_ref().is_ok_and(|it| is_large_read(command, it)) {
+            drop(result);
+            result = Box::pin(self.repeat_with_memory(command)).await;
+        }
+        match result {
+            Ok(committed) => {
+                self.end_write(arrivals, committed.log_index);
+                Ok((committed.outcome, committed.entries))
+            }
+            Err(Error::Refused(refusal)) => Ok((Err(refusal), Vec::new())),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Executes a command that had no effect again, when there is memory for its large reply.
+    async fn repeat_with_memory(&mut self, command: &Command) -> service::Result<Committed> {
+        let _turn = self.wait_for_memory().await;
+        let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
+        self.server.service.execute_alone(caller, command).await
+    }
+
+    /// Executes the commands of several requests. See [`Service::execute_pipeline`](service::Service::execute_pipeline).
+    pub(super) async fn write_pipeline(&mut self, commands: Vec<Command>) -> service::Result<Vec<Committed>> {
+        let began = self.begin_write().await?;
+        let arrivals = self.wire.arrivals();
+        let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
+        let result = Box::pin(self.server.service.execute_pipeline(caller, commands)).await;
+        self.deadline.note(&result, began, self.server.options.wait);
+        let applied = result?;
+        if let Some(first) = applied.first() {
+            self.end_write(arrivals, first.log_index);
+        }
+        Ok(applied)
+    }
+
+    /// As [`begin_wait`](Self::begin_wait), for a command. Even a refusal shows the state of the leader, so later reads must
+    /// not rely on an earlier barrier.
+    pub(super) async fn begin_write(&mut self) -> service::Result<Instant> {
+        self.barrier = None;
+        self.begin_wait().await
+    }
+
+    /// Records a write as the read barrier for the input of the first `arrivals` reads from the socket. The write was
+    /// proposed after that input arrived, so it follows all writes that were acknowledged before.
+    fn end_write(&mut self, arrivals: u64, log_index: u64) {
+        self.last_write = self.last_write.max(log_index);
+        self.hold_messages_from(log_index);
+        self.barrier = (0 < log_index).then_some(Barrier { arrivals, unapplied: Some(log_index) });
+    }
+}
