@@ -1,6 +1,5 @@
 //! The Millstream server. The map and its floors are in `ARCHITECTURE.md`.
 
-mod console;
 mod http;
 pub mod offline;
 pub mod server;
@@ -18,3 +17,4 @@ pub use millstream_node_replica as replica;
 pub use millstream_node_service as service;
 pub use millstream_node_api as api;
 pub use millstream_node_resp as resp;
+pub use millstream_node_console as console;

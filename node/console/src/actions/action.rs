@@ -1,0 +1,44 @@
+//! The actions, by the names that they have in addresses.
+
+use crate::failure::{Failure, Result};
+use crate::parameters::Parameters;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Action {
+    Append,
+    Trim,
+    Retention,
+    Run,
+    Cancel,
+    Acknowledge,
+    Release,
+    ReleaseAll,
+    Redrive,
+    Discard,
+    Pause,
+    Resume,
+    Policy,
+    Move,
+}
+
+impl Action {
+    pub(super) fn of(parameters: &Parameters) -> Result<Self> {
+        Ok(match parameters.text("do") {
+            "append" => Self::Append,
+            "trim" => Self::Trim,
+            "retention" => Self::Retention,
+            "run" => Self::Run,
+            "cancel" => Self::Cancel,
+            "acknowledge" => Self::Acknowledge,
+            "release" => Self::Release,
+            "release-all" => Self::ReleaseAll,
+            "redrive" => Self::Redrive,
+            "discard" => Self::Discard,
+            "pause" => Self::Pause,
+            "resume" => Self::Resume,
+            "policy" => Self::Policy,
+            "move" => Self::Move,
+            _ => return Err(Failure::not_found("The console has no such action.")),
+        })
+    }
+}

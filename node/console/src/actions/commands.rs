@@ -1,0 +1,156 @@
+//! Converts the form of an action to its commands.
+
+use millstream_streams::limits::COUNT_MAX;
+use millstream_streams::{
+    Ack, Append, Batch, BatchMode, CancelScheduled, Command, ConfigureStream, ConsumerName, DeleteEntries, EntryId,
+    Fields, GroupPosition, Nack, NackMode, NewId, PauseGroup, Redrive, References, RunScheduled, SetGroupPosition,
+    SetPolicy, StreamName, Trim, TrimPolicy, TrimThreshold, age_ms,
+};
+
+use super::action::Action;
+use super::letters::{Part, Selection};
+use super::{pending, policy, retention};
+use crate::failure::{Failure, Result, if_permitted, sentence};
+use crate::pages::heads::policy_info;
+use crate::parameters::Parameters;
+use crate::visit::Visit;
+use crate::{position, text};
+
+/// What an action executes. It has no command if nothing is left to do.
+#[derive(Default)]
+pub(super) struct Plan {
+    pub(super) commands: Vec<Command>,
+    /// The commands leave out some entries that the user may have meant.
+    pub(super) is_partial: bool,
+}
+
+/// `values` are those of the form's controls.
+pub(super) async fn plan(visit: &Visit, action: Action, values: &Parameters) -> Result<Plan> {
+    let Visit { parameters, form, frame, .. } = visit;
+    let command = match action {
+        Action::Append => append(visit)?.into(),
+        Action::Trim => Trim { stream: parameters.stream()?, policy: trim_policy(values, frame.now_ms)? }.into(),
+        Action::Retention => ConfigureStream {
+            stream: parameters.stream()?,
+            create_stream: false,
+            idempotency_duration_s: None,
+            idempotency_keys_max: None,
+            retention: Some(retention::parse(values, frame.now_ms)?),
+        }
+        .into(),
+        Action::Run => RunScheduled { stream: parameters.stream()?, tickets: parameters.ids()? }.into(),
+        Action::Cancel => CancelScheduled { stream: parameters.stream()?, tickets: parameters.ids()? }.into(),
+        Action::Acknowledge => {
+            let (stream, group) = parameters.stream_and_group()?;
+            Ack { stream, group, ids: vec![parameters.id()?] }.into()
+        }
+        Action::Release => {
+            let owner = pending::entry(visit).await?.and_then(|entry| entry.consumer);
+            release(parameters, vec![parameters.id()?], owner)?
+        }
+        Action::ReleaseAll => {
+            let (ids, is_partial) = pending::of_consumer(visit).await?;
+            if ids.is_empty() {
+                return Ok(Plan::default());
+            }
+            return Ok(Plan { commands: vec![release(parameters, ids, Some(parameters.consumer()?))?], is_partial });
+        }
+        Action::Redrive | Action::Discard => {
+            let last = form.optional_id("last")?.unwrap_or(EntryId::MAX);
+            let Selection { source, parts, examined, .. } = Selection::find(visit, last).await?;
+            let mut commands = Vec::new();
+            for part in parts {
+                commands.push(match action {
+                    Action::Redrive => redrive(parameters, &source, part)?,
+                    _ => DeleteEntries { stream: source.clone(), ids: part.ids, references: References::Keep }.into(),
+                });
+            }
+            return Ok(Plan { commands, is_partial: examined.next.is_some() });
+        }
+        Action::Pause | Action::Resume => {
+            let (stream, group) = parameters.stream_and_group()?;
+            PauseGroup { stream, group, paused: action == Action::Pause }.into()
+        }
+        Action::Policy => {
+            let (stream, group) = parameters.stream_and_group()?;
+            let policy = policy::parse(values, policy_info(visit, &stream, &group).await?.policy)?;
+            SetPolicy { stream, group, policy, update: None }.into()
+        }
+        Action::Move => {
+            let (stream, group) = parameters.stream_and_group()?;
+            let position = match (values.text("to"), values.get("place")) {
+                ("start" | "end", Some(_)) => {
+                    return Err(Failure::invalid("Choose \"A time or an id\", or leave that field empty."));
+                }
+                ("start", None) => GroupPosition::After(EntryId::MIN),
+                ("end", None) => GroupPosition::End,
+                _ => GroupPosition::After(place(visit, &stream)?.prev().unwrap_or(EntryId::MIN)),
+            };
+            SetGroupPosition { stream, group, position, entries_read: None }.into()
+        }
+    };
+    Ok(Plan { commands: vec![command], is_partial: false })
+}
+
+/// A group with a policy releases a retried entry only in the name of its `owner`.
+fn release(parameters: &Parameters, ids: Vec<EntryId>, owner: Option<ConsumerName>) -> Result<Command> {
+    let (stream, group) = parameters.stream_and_group()?;
+    let mode = NackMode::Silent;
+    let skip_released = Some(true);
+    Ok(Nack { stream, group, ids, mode, delivery_count: None, force: false, skip_released, consumer: owner }.into())
+}
+
+/// A redrive takes a range and no ids, so scattered dead letters need one for each range.
+fn redrive(parameters: &Parameters, source: &StreamName, part: Part) -> Result<Command> {
+    let (stream, group) = parameters.stream_and_group()?;
+    let mut operations = Vec::new();
+    for (start, end) in part.ranges {
+        let dead_letter_stream = source.clone();
+        let redrive =
+            Redrive { stream: stream.clone(), group: group.clone(), dead_letter_stream, start, end, count: COUNT_MAX };
+        operations.push(redrive.into());
+    }
+    Ok(Batch { operations, guards: Vec::new(), mode: BatchMode::ContinueOnError }.into())
+}
+
+fn append(Visit { parameters, form, service, .. }: &Visit) -> Result<Append> {
+    let stream = parameters.optional_key("stream")?.or(form.optional_key("stream")?);
+    let stream = stream.ok_or_else(|| Failure::invalid("Enter the name of a stream."))?;
+    let pairs = form.all("name").zip(form.all("value")).filter(|pair| *pair != ("", ""));
+    // Browsers send every line end of a text area as CRLF.
+    let pairs: Vec<_> = pairs.map(|(name, value)| (name, value.replace("\r\n", "\n"))).collect();
+    if pairs.is_empty() || pairs.iter().any(|(name, _)| name.is_empty()) {
+        return Err(Failure::invalid("An entry needs at least one field, and each field needs a name."));
+    }
+    let fields = Fields::from_pairs(pairs.iter().map(|(name, value)| (name, value)));
+    let fields = fields.map_err(|error| Failure::invalid(sentence(error)))?;
+    let bytes_max = service.limits.entry_bytes_max;
+    if bytes_max < fields.byte_len() {
+        return Err(Failure::invalid(format!("An entry can have at most {}.", text::size(bytes_max as u64))));
+    }
+    Ok(Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None, defaults: None })
+}
+
+/// Returns the first id that a group reads after a move.
+fn place(Visit { service, caller, form, frame, .. }: &Visit, stream: &StreamName) -> Result<EntryId> {
+    let id = position::first_id(form.text("place"), frame.now_ms)?;
+    let first = if_permitted(service.stream_for(caller, stream))?.and_then(|(info, _)| info.first);
+    // `10` and `2030-01` are valid ids. They would move a group to the start, which is not what their author means.
+    let is_time = |id: EntryId| age_ms(id, u64::MAX).is_some();
+    if first.is_some_and(is_time) && !is_time(id) {
+        return Err(Failure::invalid(
+            "This is neither a recent time nor an id of this stream. A duration needs a unit, as in 10m.",
+        ));
+    }
+    Ok(id)
+}
+
+fn trim_policy(form: &Parameters, now_ms: u64) -> Result<TrimPolicy> {
+    let threshold = match (form.number("length", "The length")?, form.get("before")) {
+        (Some(length), None) => TrimThreshold::MaxLength(length),
+        (None, Some(before)) => TrimThreshold::MinId(position::first_id(before, now_ms)?),
+        _ => return Err(Failure::invalid("Enter either the entries to keep, or a time before which to delete.")),
+    };
+    let references = if form.text("delete") == "all" { References::Keep } else { References::Acked };
+    Ok(TrimPolicy { threshold, approximate: false, limit: None, references, node_size: None })
+}

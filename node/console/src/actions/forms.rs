@@ -1,0 +1,202 @@
+//! What the form of each action says and asks.
+
+use millstream_streams::StreamName;
+
+use super::action::Action;
+use super::form::{Control, Form, PAIRS_MIN, choice, input};
+use super::{policy, retention};
+use crate::failure::{Failure, Result};
+use crate::pages::heads::policy_info;
+use crate::parameters::Parameters;
+use crate::visit::Visit;
+use crate::{links, text};
+
+const PLACE: &str = "An id, a duration such as 10m, or a date such as 2030-01-31 12:00 in UTC";
+
+pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
+    let parameters = &visit.parameters;
+    Ok(match action {
+        Action::Append => append(parameters.optional_key("stream")?),
+        Action::Trim => Form {
+            title: "Trim this stream?",
+            effect: "This deletes the oldest entries for good. Enter either a length or a time.",
+            controls: trim_controls(),
+            needs_review: true,
+            button: "Delete entries",
+            is_destructive: true,
+            ..of_stream(parameters, "/stream")?
+        },
+        Action::Retention => {
+            let (info, _) = visit.service.stream_for(&visit.caller, &parameters.stream()?)?;
+            Form {
+                title: "Change the retention",
+                effect: "The cluster deletes the oldest entries for good, now and from now on, until all limits hold. \
+                         A limit that is empty does not apply.",
+                controls: retention::controls(&info.config.retention),
+                needs_review: true,
+                button: "Save the retention",
+                is_destructive: true,
+                ..of_stream(parameters, "/stream")?
+            }
+        }
+        Action::Run => Form {
+            title: "Run these scheduled entries now?",
+            effect: "They are appended before they are due, and every group of the stream receives them.",
+            button: "Run now",
+            ..of_scheduled(parameters)?
+        },
+        Action::Cancel => Form {
+            title: "Cancel these scheduled entries?",
+            effect: "They are deleted for good, and are never appended.",
+            button: "Delete entries",
+            is_destructive: true,
+            ..of_scheduled(parameters)?
+        },
+        Action::Acknowledge => Form {
+            title: "Acknowledge this entry?",
+            effect: "The group counts the entry as processed and does not deliver it again, even if no consumer has finished it.",
+            button: "Acknowledge",
+            is_destructive: true,
+            ..of_entry(parameters)?
+        },
+        Action::Release => Form {
+            title: "Release this entry?",
+            effect: "The consumer loses the entry, and the delivery does not count. With a policy, the next reader gets it at \
+                     once; without one, a consumer must claim it. If the first consumer still works on it, it is processed twice.",
+            button: "Release",
+            ..of_entry(parameters)?
+        },
+        Action::ReleaseAll => {
+            let mut form = of_group(parameters, "/group")?;
+            form.subjects.push(("Consumer", text::name(&parameters.consumer()?)));
+            Form {
+                title: "Release all entries of this consumer?",
+                effect: "The consumer loses its entries, and their deliveries do not count. With a policy, the next readers get \
+                         them at once; without one, a consumer must claim them. If the consumer still works, they are processed \
+                         twice.",
+                button: "Release",
+                ..form
+            }
+        }
+        Action::Redrive => Form {
+            title: "Redrive dead letters?",
+            effect: "Each entry leaves the dead-letter stream and is delivered to this group again, with a delivery count of 0. \
+                     Other groups do not get it again.",
+            button: "Redrive",
+            ..of_letters(parameters)?
+        },
+        Action::Discard => Form {
+            title: "Discard dead letters?",
+            effect: "They are deleted from the dead-letter stream for good, and can no longer be redriven.",
+            button: "Discard",
+            is_destructive: true,
+            ..of_letters(parameters)?
+        },
+        Action::Pause => Form {
+            title: "Pause this group?",
+            effect: "The group delivers nothing until it is resumed. Consumers can still finish the entries that they have.",
+            button: "Pause",
+            ..of_group(parameters, "/group")?
+        },
+        Action::Resume => Form {
+            title: "Resume this group?",
+            effect: "The group delivers entries again. An open circuit breaker is closed.",
+            button: "Resume",
+            ..of_group(parameters, "/group")?
+        },
+        Action::Policy => {
+            let (stream, group) = parameters.stream_and_group()?;
+            Form {
+                title: "Change the policy",
+                effect: "This replaces the whole policy. A setting that is empty does not apply.",
+                controls: policy::controls(policy_info(visit, &stream, &group).await?.policy),
+                button: "Save the policy",
+                is_wide: true,
+                ..of_group(parameters, "/group/policy")?
+            }
+        }
+        Action::Move => {
+            let places =
+                &[("place", "A time or an id"), ("start", "The first entry"), ("end", "The end of the stream")];
+            Form {
+                title: "Move this group?",
+                effect: "The group continues with the entry at this place. Moving back delivers entries again, and moving ahead \
+                         skips entries. Pending entries stay pending.",
+                controls: vec![choice("to", "Move to", places), input("place", "Time or id", PLACE, None)],
+                needs_review: true,
+                button: "Move the group",
+                is_destructive: true,
+                ..of_group(parameters, "/group")?
+            }
+        }
+    })
+}
+
+/// `path` is that of the page to return to.
+fn of_stream(parameters: &Parameters, path: &str) -> Result<Form> {
+    let stream = parameters.stream()?;
+    Ok(Form { subjects: vec![("Stream", text::name(&stream))], back: links::stream(path, &stream), ..Form::default() })
+}
+
+fn of_group(parameters: &Parameters, path: &str) -> Result<Form> {
+    let (stream, group) = parameters.stream_and_group()?;
+    let subjects = vec![("Stream", text::name(&stream)), ("Group", text::name(&group))];
+    Ok(Form { subjects, back: links::group(path, &stream, &group), ..Form::default() })
+}
+
+fn of_entry(parameters: &Parameters) -> Result<Form> {
+    let (stream, group) = parameters.stream_and_group()?;
+    let id = parameters.id()?;
+    let mut form = of_group(parameters, "/group")?;
+    form.subjects.push(("Entry", id.to_string()));
+    Ok(Form { back: links::explained(&stream, &group, &id), ..form })
+}
+
+fn of_scheduled(parameters: &Parameters) -> Result<Form> {
+    if parameters.ids()?.is_empty() {
+        return Err(nothing_selected());
+    }
+    of_stream(parameters, "/stream/scheduled")
+}
+
+fn of_letters(parameters: &Parameters) -> Result<Form> {
+    // Without ids the action applies to all dead letters, which an empty selection must not mean.
+    if parameters.get("selected").is_some() && parameters.ids()?.is_empty() {
+        return Err(nothing_selected());
+    }
+    let mut form = of_group(parameters, "/group/dead-letters")?;
+    for (label, name) in [("Reason", "reason"), ("Contains", "text")] {
+        if let Some(value) = parameters.get(name) {
+            form.subjects.push((label, text::line(value.as_bytes(), 300)));
+        }
+    }
+    Ok(form)
+}
+
+fn nothing_selected() -> Failure {
+    Failure::invalid("Nothing is selected. Go back, and select at least one row.")
+}
+
+/// Without a stream in the address, the form asks for one.
+fn append(stream: Option<StreamName>) -> Form {
+    let name = stream.is_none().then(|| input("stream", "Stream", "A missing stream is created", None));
+    Form {
+        title: "Append an entry",
+        subjects: stream.iter().map(|stream| ("Stream", text::name(stream))).collect(),
+        effect: "The entry gets a new id, and every group of the stream receives it.",
+        controls: name.into_iter().chain([Control::Pairs(vec![Default::default(); PAIRS_MIN])]).collect(),
+        button: "Append",
+        back: stream.map_or_else(|| "/streams".to_owned(), |stream| links::stream("/stream", &stream)),
+        ..Form::default()
+    }
+}
+
+fn trim_controls() -> Vec<Control> {
+    let references =
+        &[("acknowledged", "Only entries that all groups have acknowledged"), ("all", "Also unprocessed entries")];
+    vec![
+        input("length", "Entries to keep", "The number of newest entries that stay", None),
+        input("before", "Delete entries before", PLACE, None),
+        choice("delete", "Delete", references),
+    ]
+}

@@ -1,0 +1,103 @@
+//! The console for browsers. It uses only [`millstream_node_service`].
+//!
+//! The node renders each page as HTML, and every page works without scripts. A small script requests the page again every
+//! two seconds and applies the differences; it also draws the charts. GET requests change nothing.
+//!
+//! - [`guard`] refuses requests for other hosts and from other sites, and adds the security headers.
+//! - [`visit`] finds the user of a request among the [`sessions`], and turns a page or a [`failure`] into a response.
+//! - [`pages`] has a file for each page, and [`actions`] has the forms that change something. Their HTML is in `templates/`.
+//! - [`parameters`], [`filters`] and [`position`] parse what users send.
+//! - [`links`], [`text`], [`json`], [`reason`] and [`retention`] produce what they see, and [`download`] what they save.
+
+mod actions;
+mod assets;
+mod download;
+mod failure;
+mod filters;
+mod frame;
+mod guard;
+mod json;
+mod links;
+mod pages;
+mod parameters;
+mod position;
+mod reason;
+mod retention;
+mod sessions;
+mod text;
+mod visit;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::DefaultBodyLimit;
+use axum::response::Response;
+use axum::routing::get;
+use futures::future::BoxFuture;
+use guard::Guard;
+use http::Request;
+use millstream_node_service::Service;
+use pages::{
+    cluster, dead_letters, entries, entry, group, groups, key, keys, login, overview, policy, scheduled, streams,
+};
+use sessions::Sessions;
+use tower::ServiceExt;
+use visit::{Console, page};
+
+/// Further connections are closed. A browser opens up to six.
+pub const CONNECTIONS_MAX: usize = 500;
+/// The size of a form, such as that for a new entry. Percent-encoding can triple the size of a text.
+const FORM_BYTES_MAX: usize = 4 << 20;
+/// Anybody can send a login, so it has a lower limit.
+const LOGIN_BYTES_MAX: usize = 16 << 10;
+
+pub struct Options {
+    /// The host names under which browsers may reach the console, besides IP addresses.
+    pub hosts: Vec<String>,
+    pub has_tls: bool,
+}
+
+/// Returns the function that answers a request. `service` must have sessions, so that actions survive a change of leaders.
+pub fn handler(
+    service: Service,
+    options: Options,
+) -> impl Fn(Request<hyper::body::Incoming>) -> BoxFuture<'static, Response> + Clone + Send + 'static {
+    let console = Arc::new(Console { service, sessions: Sessions::new(options.has_tls) });
+    let router = Router::new()
+        .route("/", get(page(|visit| Box::pin(overview::show(visit)))))
+        .route("/cluster", get(page(|visit| Box::pin(cluster::show(visit)))))
+        .route("/streams", get(page(|visit| Box::pin(streams::show(visit)))))
+        .route("/stream", get(page(|visit| Box::pin(entries::show(visit)))))
+        .route("/stream/download", get(page(|visit| Box::pin(download::entries(visit)))))
+        .route("/stream/entry", get(page(|visit| Box::pin(entry::show(visit)))))
+        .route("/stream/groups", get(page(|visit| Box::pin(groups::show(visit)))))
+        .route("/stream/scheduled", get(page(|visit| Box::pin(scheduled::show(visit)))))
+        .route("/group", get(page(|visit| Box::pin(group::show(visit)))))
+        .route("/group/policy", get(page(|visit| Box::pin(policy::show(visit)))))
+        .route("/group/dead-letters", get(page(|visit| Box::pin(dead_letters::show(visit)))))
+        .route("/group/dead-letters/download", get(page(|visit| Box::pin(download::dead_letters(visit)))))
+        .route("/keys", get(page(|visit| Box::pin(keys::show(visit)))))
+        .route("/key", get(page(|visit| Box::pin(key::show(visit)))))
+        .route(
+            "/action",
+            get(page(|visit| Box::pin(actions::confirm(visit)))).post(page(|it| Box::pin(actions::execute(it)))),
+        )
+        .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
+        .route("/login", get(login::show).post(login::log_in).layer(DefaultBodyLimit::max(LOGIN_BYTES_MAX)))
+        .route("/logout", axum::routing::post(login::log_out))
+        .route("/assets/{name}", get(assets::serve))
+        .fallback(page(|_| Box::pin(async { Err(failure::Failure::not_found("The console has no such page.")) })))
+        .with_state(console);
+    let guard = Arc::new(Guard::new(options.hosts));
+    move |request| {
+        let (router, guard) = (router.clone(), guard.clone());
+        Box::pin(async move {
+            let Ok(response) = match guard.refusal(&request) {
+                Some(refusal) => Ok(refusal),
+                None => router.oneshot(request.map(Body::new)).await,
+            };
+            guard::with_security_headers(response)
+        })
+    }
+}

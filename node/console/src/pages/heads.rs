@@ -1,0 +1,115 @@
+//! What all pages of a stream show at their top, and all pages of a group.
+
+use millstream_streams::redis::{CommandSpec, table};
+use millstream_streams::{
+    Answer, GroupHealth, GroupName, GroupReport, OffloadInfo, PolicyInfo, Query, StreamInfo, StreamName,
+};
+
+use crate::failure::{Failure, Result, if_permitted};
+use crate::visit::Visit;
+use crate::{links, retention};
+
+pub(super) struct StreamHead {
+    pub(super) name: StreamName,
+    /// The counters, and the number of scheduled entries. `None` if the user may not see them.
+    pub(super) info: Option<(StreamInfo, u64)>,
+    /// `None` unless old entries move to the object store, or are still there.
+    pub(super) offload: Option<OffloadInfo>,
+    pub(super) may_append: bool,
+    pub(super) may_trim: bool,
+    pub(super) may_configure: bool,
+}
+
+impl StreamHead {
+    pub(super) fn read(visit: &Visit) -> Result<Self> {
+        let name = visit.parameters.stream()?;
+        Ok(Self {
+            info: if_permitted(visit.service.stream_for(&visit.caller, &name))?,
+            offload: visit.service.offload_info(&name).filter(|it| 0 < it.segments || it.limits != Default::default()),
+            may_append: may(visit, const { table::named("xadd") }, &name),
+            may_trim: may(visit, const { table::named("xtrim") }, &name),
+            may_configure: may(visit, const { table::named("xcfgset") }, &name),
+            name,
+        })
+    }
+
+    pub(super) fn retention(&self) -> Option<String> {
+        self.info.as_ref().map(|(info, _)| retention::describe(&info.config.retention))
+    }
+
+    pub(super) fn link(&self, path: &str) -> String {
+        links::stream(path, &self.name)
+    }
+
+    pub(super) fn form_value(&self) -> String {
+        links::form_value(self.name.db(), self.name.as_str(), self.name.as_bytes())
+    }
+}
+
+pub(super) struct GroupHead {
+    pub(super) report: GroupReport,
+    pub(super) may_pause: bool,
+    pub(super) may_resume: bool,
+    pub(super) may_move: bool,
+}
+
+impl GroupHead {
+    pub(super) async fn read(visit: &Visit) -> Result<Self> {
+        let (stream, group) = visit.parameters.stream_and_group()?;
+        let report = visit.service.group_for(&visit.caller, &stream, &group).await?;
+        // Resuming also closes a circuit breaker.
+        let is_stopped = report.health == GroupHealth::Paused;
+        Ok(Self {
+            may_pause: !report.is_paused && may(visit, const { table::named("xgroup|pause") }, &stream),
+            may_resume: is_stopped && may(visit, const { table::named("xgroup|resume") }, &stream),
+            may_move: may(visit, const { table::named("xgroup|setid") }, &stream),
+            report,
+        })
+    }
+
+    pub(super) fn link(&self, path: &str) -> String {
+        links::group(path, &self.report.stream, &self.report.group)
+    }
+
+    /// The names of the stream and of the group, as the values of form fields.
+    pub(super) fn form_values(&self) -> (String, String) {
+        let GroupReport { stream, group, .. } = &self.report;
+        (
+            links::form_value(stream.db(), stream.as_str(), stream.as_bytes()),
+            links::form_value(0, group.as_str(), group.as_bytes()),
+        )
+    }
+}
+
+pub(crate) async fn policy_info(visit: &Visit, stream: &StreamName, group: &GroupName) -> Result<PolicyInfo> {
+    let query = Query::Policy { stream: stream.clone(), group: group.clone() };
+    match visit.service.answer_for(&visit.caller, &query).await?.answer {
+        Answer::Policy(info) => Ok(*info),
+        _ => Err(Failure::mismatched()),
+    }
+}
+
+/// The dead-letter stream of the group that the address names.
+pub(crate) async fn dead_letter_stream(visit: &Visit) -> Result<StreamName> {
+    let (stream, group) = visit.parameters.stream_and_group()?;
+    let letters = policy_info(visit, &stream, &group).await?.policy.and_then(|policy| policy.dead_letter_stream);
+    letters.ok_or_else(|| Failure::invalid("The group has no dead-letter stream."))
+}
+
+/// Decides whether a page offers an action. The action checks the permission itself.
+pub(super) fn may(visit: &Visit, action: &CommandSpec, stream: &StreamName) -> bool {
+    visit.caller.check(action, [stream.as_bytes()].into_iter()).is_ok()
+}
+
+/// The class in the style sheet and the label of a group's condition.
+pub(super) fn badge(report: &GroupReport) -> (&'static str, &'static str) {
+    match report.health {
+        GroupHealth::Ok => ("good", "OK"),
+        GroupHealth::DeadLetters => ("warn", "Dead letters"),
+        GroupHealth::Behind => ("warn", "Behind"),
+        GroupHealth::Paused if report.is_paused => ("info", "Paused"),
+        GroupHealth::Paused => ("warn", "Circuit open"),
+        GroupHealth::Stuck if report.is_skipping => ("bad", "Skipping"),
+        GroupHealth::Stuck => ("bad", "Stuck"),
+    }
+}
