@@ -1,7 +1,6 @@
 //! The Millstream server. The map and its floors are in `ARCHITECTURE.md`.
 
 mod http;
-pub mod offline;
 pub mod server;
 pub use millstream_node_world as world;
 pub use millstream_node_types as types;
@@ -18,3 +17,4 @@ pub use millstream_node_service as service;
 pub use millstream_node_api as api;
 pub use millstream_node_resp as resp;
 pub use millstream_node_console as console;
+pub use millstream_node_offline as offline;

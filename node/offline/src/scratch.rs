@@ -4,10 +4,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use millstream_node_config::Engine;
+use millstream_node_storage::{Scratch, StateDir, StateStore, StoreError};
+use millstream_node_world::{OpenMode, World};
+
 use super::error::ToolError;
-use crate::config::Engine;
-use crate::storage::{Scratch, StateDir, StateStore, StoreError};
-use crate::world::{OpenMode, World};
 
 /// Bytes of one copy step: 1 MiB.
 const CHUNK_BYTES: usize = 1 << 20;

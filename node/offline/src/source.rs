@@ -4,10 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use millstream_node_archive::{Archive, ArchiveError};
+use millstream_node_replica::OnProgress;
 use millstream_objects::{Encryption, ObjectStore, Retries, S3Options};
-
-use crate::archive::{Archive, ArchiveError};
-use crate::replica::OnProgress;
 
 /// The heading of these flags in the help text.
 pub const ARCHIVE_HEADING: &str = "Archive";

@@ -1,6 +1,6 @@
 //! Errors of the offline tools.
 
-use crate::storage::DataDirError;
+use millstream_node_storage::DataDirError;
 
 /// Why a tool has failed. Each message says what to do.
 #[derive(Debug, thiserror::Error)]

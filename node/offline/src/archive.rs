@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use millstream_node_archive::{Archive, ArchiveError, Folder, Point, Window, decode_segment};
+use millstream_node_config::Engine;
+use millstream_node_replica::{self as replica, OnProgress, Replayer, Restore, RestoreError, Verification};
+use millstream_node_storage::{Scratch, StoreError};
+use millstream_node_world::World;
 use millstream_streams::SegmentId;
 use serde_json::{Value, json};
 
 use super::source::StoreArguments;
-use crate::archive::{Archive, ArchiveError, Folder, Point, Window, decode_segment};
-use crate::config::Engine;
-use crate::replica::{self, OnProgress, Replayer, Restore, RestoreError, Verification};
-use crate::storage::{Scratch, StoreError};
-use crate::world::World;
 
 #[derive(Debug, Subcommand)]
 pub enum ArchiveTool {

@@ -7,6 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
+use millstream_node_archive::ArchiveError;
+use millstream_node_replica::OnProgress;
+use millstream_node_world::World;
 use parking_lot::Mutex;
 
 use super::archive::{ArchiveTool, run as run_archive};
@@ -16,9 +19,6 @@ use super::error::ToolError;
 use super::restore::{RestoreArguments, restore as run_restore};
 use super::source::StoreArguments;
 use super::verify::{Checked, Report, verify as run_verify};
-use crate::archive::ArchiveError;
-use crate::replica::OnProgress;
-use crate::world::World;
 
 /// Exit code: everything was checked and nothing is damaged.
 const EXIT_OK: u8 = 0;

@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
+use millstream_node_replica::inspect;
+use millstream_node_storage::wal::{self, Content, GroupSummary};
+use millstream_node_storage::{Inspected, SnapshotFile, StoreError, WalError, store};
+use millstream_node_types::{LogId, LogPayload};
+use millstream_node_world::World;
 use millstream_streams::{Part, Parts};
 use serde::Serialize;
 
 use super::error::ToolError;
 use super::scratch::{OpenedState, StoredState};
-use crate::replica::inspect;
-use crate::storage::wal::{self, Content, GroupSummary};
-use crate::storage::{Inspected, SnapshotFile, StoreError, WalError, store};
-use crate::types::{LogId, LogPayload};
-use crate::world::World;
 
 /// The only Raft group so far.
 const GROUP: u32 = 0;

@@ -4,14 +4,14 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use millstream_escape::bytes_as_text;
+use millstream_node_archive::{ArchiveError, Until};
+use millstream_node_config::{Engine, LogOptions};
+use millstream_node_replica::{self as replica, OnProgress, Restore, RestoreError, Restored};
+use millstream_node_world::World;
 use millstream_streams::Overdue;
 use millstream_units::time::{self, Zone};
 
 use super::source::StoreArguments;
-use crate::archive::{ArchiveError, Until};
-use crate::config::{Engine, LogOptions};
-use crate::replica::{self, OnProgress, Restore, RestoreError, Restored};
-use crate::world::World;
 
 #[derive(Debug, Args)]
 pub struct RestoreArguments {

@@ -4,13 +4,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use millstream_node_replica::{Replayed, replay_to_file};
+use millstream_node_storage::{Inspected, StoreError, Wal, WalError, WalOptions};
+use millstream_node_world::World;
 use time::OffsetDateTime;
 
 use super::error::ToolError;
 use super::scratch::{self, StoredState};
-use crate::replica::{Replayed, replay_to_file};
-use crate::storage::{Inspected, StoreError, Wal, WalError, WalOptions};
-use crate::world::World;
 
 /// Size of the segments that the copy of the log prepares when it is opened: 1 MiB. Nothing is appended to them.
 const SEGMENT_BYTES: u64 = 1 << 20;

@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
+use millstream_node_replica::inspect;
+use millstream_node_storage::wal::{self, Content, DumpedFrame};
+use millstream_node_storage::{Identity, Inspected, StoreError};
+use millstream_node_types::{LogId, LogPayload, Vote};
+use millstream_node_world::World;
 use serde_json::{Value, json};
 
 use super::error::ToolError;
 use super::scratch::StoredState;
-use crate::replica::inspect;
-use crate::storage::wal::{self, Content, DumpedFrame};
-use crate::storage::{Identity, Inspected, StoreError};
-use crate::types::{LogId, LogPayload, Vote};
-use crate::world::World;
 
 /// The part of a data directory to print.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
