@@ -7,27 +7,26 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join};
 use hyper::server::conn::http2::Builder;
 use hyper_util::rt::TokioExecutor;
+use millstream_node_access::Access;
+use millstream_node_config::{self as config, ClientCertificates, Config, Security};
+use millstream_node_metrics::{Counted, Metrics, Traces};
+use millstream_node_network::{NetworkOptions, raft_service, server_builder};
+use millstream_node_replica::{self as replica, Replica, ReplicaParts};
+use millstream_node_resp::Subscribers;
+use millstream_node_service::{LeaderCalls, Service, operations};
+use millstream_node_storage::{self as storage, DataDir, DataDirError, Wal, WalError, WalOptions};
+use millstream_node_transport::{Protocol, Role, SecureNet, Tls, TlsError, grpc, http1};
+use millstream_node_watch::Watch;
+use millstream_node_world::{Incoming, Net, World, spawn};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-
-use crate::access::Access;
-use crate::config::{self, ClientCertificates, Config, Security};
-use crate::metrics::{Counted, Metrics, Traces};
-use crate::network::{NetworkOptions, raft_service, server_builder};
-use crate::replica::{self, Replica, ReplicaParts};
-use crate::resp::Subscribers;
-use crate::service::{LeaderCalls, Service, operations};
-use crate::storage::{self, DataDir, DataDirError, Wal, WalError, WalOptions};
-use crate::transport::{Protocol, Role, SecureNet, Tls, TlsError, grpc, http1};
-use crate::watch::Watch;
-use crate::world::{Incoming, Net, World, spawn};
 
 /// HTTP/2 keepalive: a connection without data is pinged after this time, and closed after the same time without an
 /// answer. This detects peers that have lost power.
 const KEEPALIVE: Duration = Duration::from_secs(10);
 /// HTTP/2 flow control windows: 4 MiB, so that a batch of large entries need not wait for window updates.
 const WINDOW_BYTES: u32 = 4 << 20;
-/// Concurrent calls on one connection. [`Limits`](crate::config::Limits) bounds them; this limit must not be reached
+/// Concurrent calls on one connection. [`Limits`](millstream_node_config::Limits) bounds them; this limit must not be reached
 /// before.
 const STREAMS_MAX: u32 = 16_384;
 /// Timeout for calls in progress when the node stops.
@@ -217,22 +216,31 @@ impl Server {
         });
         let commands = Arc::new(LeaderCalls(service.clone()));
         let raft = raft_service(world.clone(), replica.calls(), commands, replica.peer_context(), options.clone());
-        let console_options = crate::console::Options { hosts: config.console_hosts(), has_tls: client_tls.is_some() };
+        let console_options =
+            millstream_node_console::Options { hosts: config.console_hosts(), has_tls: client_tls.is_some() };
         let sender = config.traces.map(|options| {
             crate::http::send_traces(service.clone(), world.clone(), options.collector, stopping.clone())
         });
         let clients_stopping = until_removed(&replica, stopping.clone());
         let resp = resp.map(|incoming| {
             let service = service.clone().with_sessions(resp_options.wait);
-            crate::resp::serve(service, world, resp_options, keepalive, incoming, sentinel, clients_stopping.clone())
+            millstream_node_resp::serve(
+                service,
+                world,
+                resp_options,
+                keepalive,
+                incoming,
+                sentinel,
+                clients_stopping.clone(),
+            )
         });
         let (resp_listener, subscribers) = resp.unzip();
         let http_listener = http.map(|incoming| crate::http::serve(service.clone(), incoming, stopping.clone()));
         let console_listener = console.map(|incoming| {
-            let answer = crate::console::handler(service.clone().for_streaming_calls(), console_options);
-            http1::serve(answer, crate::console::CONNECTIONS_MAX, incoming, clients_stopping.clone())
+            let answer = millstream_node_console::handler(service.clone().for_streaming_calls(), console_options);
+            http1::serve(answer, millstream_node_console::CONNECTIONS_MAX, incoming, clients_stopping.clone())
         });
-        let api = crate::api::handler(service, clients_stopping.clone()).map_err(StartError::Services)?;
+        let api = millstream_node_api::handler(service, clients_stopping.clone()).map_err(StartError::Services)?;
         let mut listeners = vec![
             grpc::serve(server_builder(&options), grpc::handler(raft), peers, stopping),
             grpc::serve(client_builder(), api, clients, clients_stopping),

@@ -12,14 +12,12 @@ use bytes::Bytes;
 use http::header::{ACCEPT, ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
+use millstream_node_service::Service;
+use millstream_node_transport::http1;
+use millstream_node_world::Incoming;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-
 pub(crate) use traces::send_traces;
-
-use crate::service::Service;
-use crate::transport::http1;
-use crate::world::Incoming;
 
 /// Further connections are closed.
 const CONNECTIONS_MAX: usize = 100;

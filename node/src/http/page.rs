@@ -3,18 +3,17 @@
 use std::sync::atomic::Ordering;
 
 use millstream_health::Kind;
+use millstream_node_access::Access;
+use millstream_node_metrics::Metrics;
+use millstream_node_replica::{Leadership, Role, Status};
+use millstream_node_service::{Answered, Service};
+use millstream_node_watch::Channels;
+use millstream_node_world::MARKS;
+use millstream_streams::ClusterLimit;
 use millstream_streams::limits::DATABASES;
 use millstream_streams::{Answer, EntryId, OffloadInfo, PendingQuery, PolicyCounters, PolicyInfo, Query, StreamName};
 
-use millstream_streams::ClusterLimit;
-
 use super::text::{Family, Value};
-use crate::access::Access;
-use crate::metrics::Metrics;
-use crate::replica::{Leadership, Role, Status};
-use crate::service::{Answered, Service};
-use crate::watch::Channels;
-use crate::world::MARKS;
 
 /// Streams with metrics of their own, and groups: Prometheus keeps a time series for each.
 const STREAMS_MAX: usize = 1_000;
@@ -111,7 +110,8 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
         Family::counter("log_bytes", "Bytes written to the log").count(log.bytes),
         Family::histogram("log_sync_seconds", "Duration of the syncs of the log").record(service.replica.sync_times()),
         Family::gauge("disk_free_bytes", "Free space for data").value(service.replica.free_bytes() as f64),
-        Family::gauge("memory_bytes", "Resident memory of the process").value(crate::metrics::resident_bytes() as f64),
+        Family::gauge("memory_bytes", "Resident memory of the process")
+            .value(millstream_node_metrics::resident_bytes() as f64),
         Family::counter("scrubs", "Complete checks of all stored data for damage").count(status.scrub.rounds),
         Family::gauge(
             "states_differ",

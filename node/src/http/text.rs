@@ -2,12 +2,11 @@
 
 use std::fmt;
 
+use millstream_node_metrics::Recorded;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
-
-use crate::metrics::Recorded;
 
 const PREFIX: &str = "millstream";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";

@@ -11,14 +11,13 @@ use http::{Request, StatusCode, header};
 use http_body_util::Full;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use millstream_node_metrics::{TracedEntry, Traces};
+use millstream_node_service::Service;
+use millstream_node_world::{World, spawn};
 use ring::digest;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-
-use crate::metrics::{TracedEntry, Traces};
-use crate::service::Service;
-use crate::world::{World, spawn};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(10);
