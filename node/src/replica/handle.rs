@@ -11,12 +11,14 @@ use super::hold::HoldKind;
 use super::leader::leadership::View;
 use super::read::barrier::ReadIndex;
 use super::state_machine::Raft;
+use super::stopping::until_stopping;
 use super::subsystems::Subsystems;
 use super::write::proposer::Proposer;
 use crate::config::Config;
 use crate::metrics::Recorded;
 use crate::network::Peers;
 use crate::watch::Watch;
+use crate::world::spawn;
 
 /// A replica. Cheap to clone.
 #[derive(Clone)]
@@ -81,6 +83,11 @@ impl Replica {
     /// Whether the replica takes calls: false once it begins to stop.
     pub fn is_ready(&self) -> bool {
         *self.inner.ready.borrow()
+    }
+
+    /// Runs a task in the background, see [`until_stopping`].
+    pub(super) fn spawn_until_stopping<F: Future<Output = ()> + Send + 'static>(&self, task: impl FnOnce(Self) -> F) {
+        spawn(until_stopping(self.inner.ready.subscribe(), task(self.clone())));
     }
 
     /// Why this node accepts no writes; `None` if it does.

@@ -35,6 +35,7 @@ mod snapshot;
 mod start_error;
 mod state_machine;
 mod status;
+mod stopping;
 mod subsystems;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::handle::{Inner, Replica};
 use super::outcome::Leadership;
+use super::stopping::until_stopping;
 use crate::network::Probed;
 use crate::types::NodeId;
 use crate::world::spawn;
@@ -23,12 +24,10 @@ const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 /// Probes the other members until this node stops or is removed.
 pub(super) fn probe_members(replica: &Replica) {
     let replica = replica.clone();
-    let mut ready = replica.inner.ready.subscribe();
     spawn(async move {
         tokio::select! {
             biased;
-            () = async { drop(ready.wait_for(|ready| !ready).await) } => {}
-            () = replica.removed() => {}
+            () = until_stopping(replica.inner.ready.subscribe(), replica.removed()) => {}
             () = follow_membership(&replica) => {}
         }
         replica.inner.shared.contact.reach.retain(|_| false);

@@ -25,7 +25,7 @@ use crate::replica::snapshot::backup::{Restore, RestoreError, begin_cluster};
 use crate::replica::snapshot::incoming;
 use crate::storage::{DataDir, StateDir, StoreError};
 use crate::types::{LogEntry, LogId, LogPayload, Proposal, SnapshotMeta, StoredMembership, Vote};
-use crate::world::{World, spawn};
+use crate::world::World;
 
 /// A release waits this long for the next part of the archive, which may have been lost with the cluster.
 const CATCH_UP_TIME: Duration = Duration::from_secs(10);
@@ -52,33 +52,24 @@ fn log_id(index: u64) -> LogId {
 }
 
 pub(crate) fn follow_archive(replica: &Replica) {
-    let replica = replica.clone();
-    spawn(async move {
+    replica.spawn_until_stopping(|replica| async move {
         let shared = &replica.inner.shared;
         shared.archive.restart_lag(Instant::now());
-        let mut ready = replica.inner.ready.subscribe();
-        let follow = async {
-            let mut source = Source::new(shared);
-            loop {
-                let began = Instant::now();
-                let result = catch_up(&replica, &mut source).await;
-                shared.archive.report_result(Subject::Standby, "the standby cannot follow the archive", &result);
-                if result.is_ok() {
-                    shared.archive.restart_lag(began);
-                }
-                if let Some(archive) = replica.archive() {
-                    source.report(&archive).await;
-                }
-                let is_asked = tokio::time::timeout(source.pause(), shared.archive.list_now.notified()).await.is_ok();
-                if is_asked || result.is_err() {
-                    source.require_listing();
-                }
+        let mut source = Source::new(shared);
+        loop {
+            let began = Instant::now();
+            let result = catch_up(&replica, &mut source).await;
+            shared.archive.report_result(Subject::Standby, "the standby cannot follow the archive", &result);
+            if result.is_ok() {
+                shared.archive.restart_lag(began);
             }
-        };
-        tokio::select! {
-            biased;
-            stopping = ready.wait_for(|ready| !ready) => drop(stopping),
-            () = follow => {}
+            if let Some(archive) = replica.archive() {
+                source.report(&archive).await;
+            }
+            let is_asked = tokio::time::timeout(source.pause(), shared.archive.list_now.notified()).await.is_ok();
+            if is_asked || result.is_err() {
+                source.require_listing();
+            }
         }
     });
 }

@@ -20,6 +20,7 @@ use tokio::sync::watch;
 
 use crate::replica::checkpoint::{blocks, rows};
 use crate::replica::shared::Shared;
+use crate::replica::stopping::until_stopping;
 use crate::storage::{ScrubCursor, Scrubbed, StateStore, StoreError};
 use crate::world::spawn;
 
@@ -59,34 +60,25 @@ impl Scrub {
 }
 
 /// Scrubs while the replica runs, unless the configured rate is 0.
-pub(crate) fn start_scrub(shared: &Arc<Shared>, progress: &Arc<Scrub>, mut ready: watch::Receiver<bool>) {
+pub(crate) fn start_scrub(shared: &Arc<Shared>, progress: &Arc<Scrub>, ready: watch::Receiver<bool>) {
     let rate = shared.config.checks.scrub_bytes_per_second;
     if rate == 0 {
         return;
     }
     let shared = shared.clone();
     let progress = progress.clone();
-    spawn(async move {
-        let stopping = async { drop(ready.wait_for(|ready| !ready).await) };
-        let rounds = async {
-            loop {
-                if !store(&shared, &progress, rate).await || !log(&shared, &progress, rate).await {
-                    return;
-                }
-                let now = shared.world.clock.wall_ms();
-                progress.note(|status| {
-                    *status =
-                        ScrubStatus { rounds: status.rounds + 1, last_round_ms: Some(now), ..ScrubStatus::default() };
-                });
-                tokio::time::sleep(PAUSE).await;
+    spawn(until_stopping(ready, async move {
+        loop {
+            if !store(&shared, &progress, rate).await || !log(&shared, &progress, rate).await {
+                return;
             }
-        };
-        tokio::select! {
-            biased;
-            () = stopping => {}
-            () = rounds => {}
+            let now = shared.world.clock.wall_ms();
+            progress.note(|status| {
+                *status = ScrubStatus { rounds: status.rounds + 1, last_round_ms: Some(now), ..ScrubStatus::default() };
+            });
+            tokio::time::sleep(PAUSE).await;
         }
-    });
+    }));
 }
 
 /// Waits until reading `bytes` does not exceed the rate.

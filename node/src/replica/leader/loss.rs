@@ -14,24 +14,16 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::leadership::peer_address;
 use crate::replica::handle::{Inner, Replica};
 use crate::types::Vote;
-use crate::world::spawn;
 
 /// The time between two requests for pre-votes. The first ones fail if another follower notices the failure later.
 const ROUND: Duration = Duration::from_millis(20);
 
 /// Watches the leader while the replica runs.
 pub(crate) fn watch_leader(replica: &Replica) {
-    let replica = replica.clone();
-    let mut ready = replica.inner.ready.subscribe();
-    spawn(async move {
+    replica.spawn_until_stopping(|replica| async move {
         let inner = &*replica.inner;
         // Separate, because a connection to a silent leader takes long to fail.
-        let watching = async { tokio::join!(watch_connection(inner), watch_silence(inner)) };
-        tokio::select! {
-            biased;
-            stopping = ready.wait_for(|ready| !ready) => drop(stopping),
-            _ = watching => {}
-        }
+        tokio::join!(watch_connection(inner), watch_silence(inner));
     });
 }
 

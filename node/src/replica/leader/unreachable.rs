@@ -14,7 +14,6 @@ use tokio::time::{Instant, sleep};
 use crate::replica::handle::Replica;
 use crate::replica::status::{MemberStatus, Status};
 use crate::types::NodeId;
-use crate::world::spawn;
 
 /// Time between two checks.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -26,15 +25,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(3_600);
 
 /// Watches the reports of the members while the replica runs.
 pub(crate) fn hand_over_when_unreachable(replica: &Replica) {
-    let replica = replica.clone();
-    let mut ready = replica.inner.ready.subscribe();
-    spawn(async move {
-        tokio::select! {
-            biased;
-            stopping = ready.wait_for(|ready| !ready) => drop(stopping),
-            () = watch_reports(&replica) => {}
-        }
-    });
+    replica.spawn_until_stopping(|replica| async move { watch_reports(&replica).await });
 }
 
 async fn watch_reports(replica: &Replica) {

@@ -10,7 +10,6 @@ use crate::archive::{Archive, ArchiveError, Folder};
 use crate::replica::archive::progress::Subject;
 use crate::replica::archive::sharing::require_shared;
 use crate::replica::handle::Replica;
-use crate::world::spawn;
 
 /// Tasks that run at the same time.
 const CONCURRENT_TASKS: usize = 4;
@@ -28,15 +27,7 @@ pub(crate) fn offload_segments(replica: &Replica) {
     if options.store.is_none() && options.segment_sources().is_empty() {
         return;
     }
-    let replica = replica.clone();
-    let mut ready = replica.inner.ready.subscribe();
-    spawn(async move {
-        tokio::select! {
-            biased;
-            stopping = ready.wait_for(|ready| !ready) => drop(stopping),
-            () = run(&replica) => {}
-        }
-    });
+    replica.spawn_until_stopping(|replica| async move { run(&replica).await });
 }
 
 async fn run(replica: &Replica) {

@@ -6,7 +6,6 @@ use millstream_streams::{BlockError, SegmentId, SegmentPlan, SegmentRef};
 use crate::archive::{Archive, ArchiveError, decode_segment, encode_segment, find_segment};
 use crate::replica::checkpoint::blocks::Bypass;
 use crate::replica::handle::Replica;
-use crate::world::spawn;
 
 /// The time between two attempts to read a segment that was missing or damaged, in intervals of the archive.
 const RETRY_INTERVALS: u32 = 10;
@@ -74,25 +73,16 @@ pub(crate) fn watch_unreadable(replica: &Replica) {
     if options.store.is_none() && options.segment_sources().is_empty() {
         return;
     }
-    let replica = replica.clone();
-    let mut ready = replica.inner.ready.subscribe();
-    spawn(async move {
+    replica.spawn_until_stopping(|replica| async move {
         let unreadable = &replica.inner.shared.archive.unreadable;
         let first = || unreadable.lock().first().map(|(segment, _)| *segment);
-        let watch = async {
-            loop {
-                tokio::time::sleep(RETRY_INTERVALS * replica.config().archive.interval).await;
-                while let Some(segment) = first()
-                    && is_repaired(&replica, segment).await
-                {
-                    unreadable.lock().retain(|(other, _)| *other != segment);
-                }
+        loop {
+            tokio::time::sleep(RETRY_INTERVALS * replica.config().archive.interval).await;
+            while let Some(segment) = first()
+                && is_repaired(&replica, segment).await
+            {
+                unreadable.lock().retain(|(other, _)| *other != segment);
             }
-        };
-        tokio::select! {
-            biased;
-            stopping = ready.wait_for(|ready| !ready) => drop(stopping),
-            () = watch => {}
         }
     });
 }
