@@ -9,12 +9,14 @@ use millstream_node_config::Config;
 use millstream_node_metrics::Recorded;
 use millstream_node_network::Peers;
 use millstream_node_watch::Watch;
+use millstream_node_world::spawn;
 use tokio::sync::{RwLock, Semaphore, watch};
 
 use super::hold::HoldKind;
 use super::leader::leadership::View;
 use super::read::barrier::ReadIndex;
 use super::state_machine::Raft;
+use super::stopping::until_stopping;
 use super::subsystems::Subsystems;
 use super::write::proposer::Proposer;
 
@@ -81,6 +83,11 @@ impl Replica {
     /// Whether the replica takes calls: false once it begins to stop.
     pub fn is_ready(&self) -> bool {
         *self.inner.ready.borrow()
+    }
+
+    /// Runs a task in the background, see [`until_stopping`].
+    pub(super) fn spawn_until_stopping<F: Future<Output = ()> + Send + 'static>(&self, task: impl FnOnce(Self) -> F) {
+        spawn(until_stopping(self.inner.ready.subscribe(), task(self.clone())));
     }
 
     /// Why this node accepts no writes; `None` if it does.

@@ -13,7 +13,7 @@ use millstream_node_archive::{Archive, ArchiveError, Base, Folder, LogName, LogO
 use millstream_node_config::Config;
 use millstream_node_storage::{DataDir, StateDir, StoreError};
 use millstream_node_types::{LogEntry, LogId, LogPayload, Proposal, SnapshotMeta, StoredMembership, Vote};
-use millstream_node_world::{World, spawn};
+use millstream_node_world::World;
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::Instant;
 
@@ -52,33 +52,24 @@ fn log_id(index: u64) -> LogId {
 }
 
 pub(crate) fn follow_archive(replica: &Replica) {
-    let replica = replica.clone();
-    spawn(async move {
+    replica.spawn_until_stopping(|replica| async move {
         let shared = &replica.inner.shared;
         shared.archive.restart_lag(Instant::now());
-        let mut ready = replica.inner.ready.subscribe();
-        let follow = async {
-            let mut source = Source::new(shared);
-            loop {
-                let began = Instant::now();
-                let result = catch_up(&replica, &mut source).await;
-                shared.archive.report_result(Subject::Standby, "the standby cannot follow the archive", &result);
-                if result.is_ok() {
-                    shared.archive.restart_lag(began);
-                }
-                if let Some(archive) = replica.archive() {
-                    source.report(&archive).await;
-                }
-                let is_asked = tokio::time::timeout(source.pause(), shared.archive.list_now.notified()).await.is_ok();
-                if is_asked || result.is_err() {
-                    source.require_listing();
-                }
+        let mut source = Source::new(shared);
+        loop {
+            let began = Instant::now();
+            let result = catch_up(&replica, &mut source).await;
+            shared.archive.report_result(Subject::Standby, "the standby cannot follow the archive", &result);
+            if result.is_ok() {
+                shared.archive.restart_lag(began);
             }
-        };
-        tokio::select! {
-            biased;
-            stopping = ready.wait_for(|ready| !ready) => drop(stopping),
-            () = follow => {}
+            if let Some(archive) = replica.archive() {
+                source.report(&archive).await;
+            }
+            let is_asked = tokio::time::timeout(source.pause(), shared.archive.list_now.notified()).await.is_ok();
+            if is_asked || result.is_err() {
+                source.require_listing();
+            }
         }
     });
 }

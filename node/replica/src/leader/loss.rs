@@ -9,7 +9,6 @@
 use std::time::Duration;
 
 use millstream_node_types::Vote;
-use millstream_node_world::spawn;
 use openraft::raft::TransferLeaderRequest;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -21,17 +20,10 @@ const ROUND: Duration = Duration::from_millis(20);
 
 /// Watches the leader while the replica runs.
 pub(crate) fn watch_leader(replica: &Replica) {
-    let replica = replica.clone();
-    let mut ready = replica.inner.ready.subscribe();
-    spawn(async move {
+    replica.spawn_until_stopping(|replica| async move {
         let inner = &*replica.inner;
         // Separate, because a connection to a silent leader takes long to fail.
-        let watching = async { tokio::join!(watch_connection(inner), watch_silence(inner)) };
-        tokio::select! {
-            biased;
-            stopping = ready.wait_for(|ready| !ready) => drop(stopping),
-            _ = watching => {}
-        }
+        tokio::join!(watch_connection(inner), watch_silence(inner));
     });
 }
 

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures::{FutureExt, StreamExt, TryFutureExt};
 use millstream_node_archive::{Archive, ArchiveError, Folder};
-use millstream_node_world::spawn;
 use millstream_streams::{Offload, OffloadOptions, OffloadTask, Refusal, SegmentId, SegmentPlan, SegmentRef, mutant};
 
 use super::repair::{encode_local, verify_or_upload};
@@ -28,15 +27,7 @@ pub(crate) fn offload_segments(replica: &Replica) {
     if options.store.is_none() && options.segment_sources().is_empty() {
         return;
     }
-    let replica = replica.clone();
-    let mut ready = replica.inner.ready.subscribe();
-    spawn(async move {
-        tokio::select! {
-            biased;
-            stopping = ready.wait_for(|ready| !ready) => drop(stopping),
-            () = run(&replica) => {}
-        }
-    });
+    replica.spawn_until_stopping(|replica| async move { run(&replica).await });
 }
 
 async fn run(replica: &Replica) {
