@@ -14,8 +14,8 @@
 //! callgrind_annotate callgrind.out.*
 //! ```
 //!
-//! Only the user-space instructions of one thread count, so waits, system calls and cache misses do not; `apply_rate`
-//! and the benchmarks in `deploy/bench` measure times. The workloads use the C library's allocator, because what
+//! Only the user-space instructions of one thread count, so waits, system calls and cache misses do not; the
+//! benchmarks in `deploy/bench` measure times. The workloads use the C library's allocator, because what
 //! mimalloc does depends on the time. The expected counts are for x86-64 with AVX2; another compiler may need an
 //! update.
 
