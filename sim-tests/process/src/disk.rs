@@ -156,18 +156,6 @@ fn sync(directory: &Path) -> io::Result<()> {
     if unsafe { libc::syncfs(file.as_raw_fd()) } == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Removes mounts below `path` that a killed run has left.
-pub(crate) fn unmount_below(path: &Path) -> io::Result<()> {
-    let mounts = std::fs::read_to_string("/proc/self/mounts")?;
-    // The newest first, since one may lie on another.
-    for directory in mounts.lines().rev().filter_map(|line| line.split(' ').nth(1)).map(Path::new) {
-        if directory.starts_with(path) {
-            unmount(directory).map_err(io::Error::other)?;
-        }
-    }
-    Ok(())
-}
-
 fn unmount(directory: &Path) -> Outcome<()> {
     let mut attempts = 0;
     loop {

@@ -2,11 +2,11 @@
 //!
 //! This covers what the simulation cannot: the behaviour of this kernel and file system, and the use of memory, disk
 //! and time. Only the random choices repeat with the seed. [`node`] runs processes, and [`disk`] provides file systems
-//! whose power can be cut. The binaries `power`, `bounds` and `hosts` use them.
+//! whose power can be cut. The binaries `bounds` and `hosts` use them.
 //!
 //! Processes and mounts are removed when their values are dropped, also after a panic and, through
-//! [`until_interrupted`], on Ctrl-C. If the program itself is killed, the kernel kills the nodes and the next run
-//! removes the mounts.
+//! [`until_interrupted`], on Ctrl-C. If the program itself is killed, the kernel kills the nodes and removes the
+//! mounts with the namespace of `hosts`. The next run removes the files.
 
 use std::future::Future;
 use std::io;
@@ -73,7 +73,6 @@ fn remove_left_overs(parent: &Path, name: &str) -> io::Result<()> {
         let Some(pid) = left else { continue };
         let pid: u32 = pid;
         if pid != std::process::id() && !Path::new(&format!("/proc/{pid}")).exists() {
-            disk::unmount_below(&entry.path())?;
             std::fs::remove_dir_all(entry.path())?;
         }
     }

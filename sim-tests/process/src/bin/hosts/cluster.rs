@@ -46,6 +46,8 @@ struct Host {
 
 pub(crate) struct Cluster {
     pub(crate) network: Network,
+    /// Contains the disks and the logs.
+    directory: PathBuf,
     /// By number, from 1. One of them is a spare without a node.
     hosts: BTreeMap<usize, Host>,
     /// Hosts whose nodes are members.
@@ -55,9 +57,9 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Creates hosts for the nodes and a spare one, and starts the nodes. Without a library for it, the clocks
+    /// Creates hosts for the nodes and a spare one, but starts no node. Without a library for it, the clocks
     /// cannot be moved.
-    pub(crate) fn start(directory: &Path, program: &Path, faketime: Option<&Path>) -> Outcome<Self> {
+    pub(crate) fn create(directory: &Path, program: &Path, engine: &str, faketime: Option<&Path>) -> Outcome<Self> {
         let network = Network::create(NODES + 1)?;
         let members: Vec<_> = (1..=NODES).map(|host| (host as u64, address(host))).collect();
         let mut hosts = BTreeMap::new();
@@ -75,15 +77,14 @@ impl Cluster {
                 address: address(number),
                 data_dir: volume.path().join(format!("node-{number}")),
                 members: members.clone(),
-                engine: "sled".to_owned(),
+                engine: engine.to_owned(),
                 arguments: Vec::new(),
                 log: directory.join(format!("host-{number}.log")),
             };
             hosts.insert(number, Host { node: None, spec, volume, clock });
         }
-        let mut cluster = Self { network, hosts, members: (1..=NODES).collect(), last_id: NODES as u64 };
-        (1..=NODES).try_for_each(|host| cluster.run(host))?;
-        Ok(cluster)
+        let directory = directory.to_owned();
+        Ok(Self { network, directory, hosts, members: (1..=NODES).collect(), last_id: NODES as u64 })
     }
 
     /// Client endpoints of all hosts, also of the spare one.
@@ -114,10 +115,15 @@ impl Cluster {
 
     /// Starts the node of a host, if it does not run.
     pub(crate) fn run(&mut self, number: usize) -> Outcome<()> {
+        self.run_with(number, &ARGUMENTS)
+    }
+
+    /// Like [`Self::run`], with other arguments in place of [`ARGUMENTS`].
+    pub(crate) fn run_with(&mut self, number: usize, arguments: &[&str]) -> Outcome<()> {
         let host = self.host(number)?;
         if host.node.is_none() {
             let mut spec = host.spec.clone();
-            spec.arguments.extend(ARGUMENTS.map(str::to_owned));
+            spec.arguments.extend(arguments.iter().map(ToString::to_string));
             host.node = Some(spec.start()?);
         }
         Ok(())
@@ -149,13 +155,19 @@ impl Cluster {
         Ok(())
     }
 
-    /// Cuts the power of these hosts at the same time. Their disks can be used again afterwards.
-    pub(crate) fn cut_power(&mut self, hosts: &[usize]) -> Outcome<()> {
+    /// Cuts the power of these hosts and kills the node of `killed`, all at the same time. The disks can be used again
+    /// afterwards.
+    pub(crate) fn cut_power(&mut self, hosts: &[usize], killed: Option<usize>) -> Outcome<()> {
         let switches = hosts.iter().map(|host| Ok(self.hosts[host].volume.switch()?));
         let switches = switches.collect::<Outcome<Vec<PowerSwitch>>>()?;
         PowerSwitch::cut(&switches)?;
+        for host in hosts.iter().chain(&killed) {
+            if let Some(node) = &mut self.host(*host)?.node {
+                node.strike()?;
+            }
+        }
         drop(switches);
-        hosts.iter().try_for_each(|host| self.kill(*host))?;
+        hosts.iter().chain(&killed).try_for_each(|host| self.kill(*host))?;
         for host in hosts {
             let volume = &mut self.host(*host)?.volume;
             volume.unmount()?;
@@ -251,11 +263,26 @@ impl Cluster {
         .await
     }
 
-    /// Copies the content of all disks to `directory`.
-    pub(crate) fn keep_disks(&mut self, directory: &Path) -> Outcome<()> {
-        for (number, host) in &mut self.hosts {
-            host.node = None;
-            host.volume.copy_to(&directory.join(format!("disk-{number}.ext4")))?;
+    /// The last lines of the log of each running node.
+    pub(crate) fn logs(&self) -> Vec<String> {
+        let nodes = self.hosts.values().filter_map(|host| host.node.as_ref());
+        nodes.map(|node| format!("node {}:\n{}", node.spec().id, node.log_tail())).collect()
+    }
+
+    /// Copies logs and history to `folder`. With `disks`, it also kills the nodes and copies their disks.
+    pub(crate) fn keep(&mut self, folder: &Path, disks: bool) -> Outcome<()> {
+        std::fs::create_dir_all(folder)?;
+        for file in std::fs::read_dir(&self.directory)? {
+            let path = file?.path();
+            if let Some(name) = path.file_name().filter(|_| path.extension().is_some_and(|end| end == "log")) {
+                std::fs::copy(&path, folder.join(name))?;
+            }
+        }
+        if disks {
+            for (number, host) in &mut self.hosts {
+                host.node = None;
+                host.volume.copy_to(&folder.join(format!("disk-{number}.ext4")))?;
+            }
         }
         Ok(())
     }

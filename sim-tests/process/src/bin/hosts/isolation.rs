@@ -6,7 +6,7 @@
 use std::io;
 use std::process::Command;
 
-use millstream_process_tests::{Outcome, disk};
+use millstream_process_tests::{Outcome, disk, until_interrupted};
 
 /// Programs that this one starts, and the Debian package of each.
 const TOOLS: [(&str, &str); 3] = [("ip", "iproute2"), ("nft", "nftables"), ("nsenter", "util-linux")];
@@ -29,9 +29,15 @@ fn is_installed(tool: &str) -> bool {
     Command::new(tool).arg("--version").output().is_ok()
 }
 
+/// Runs `work` in new namespaces. Each cluster needs its own, because the names of its interfaces are fixed.
+pub(crate) fn isolated<T>(work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
+    enter()?;
+    tokio::runtime::Runtime::new()?.block_on(until_interrupted(work))
+}
+
 /// Moves this process into new namespaces. Must be called before other threads start, since it affects only threads
 /// that the calling one starts later.
-pub(crate) fn enter() -> Outcome<()> {
+fn enter() -> Outcome<()> {
     // SAFETY: a plain system call.
     if unsafe { libc::unshare(libc::CLONE_NEWNET | libc::CLONE_NEWNS) } != 0 {
         return Err(io::Error::last_os_error().into());

@@ -8,6 +8,8 @@
 //! With `--upgrade-from`, all nodes start with an older program, and the new one replaces it node by node: in one run the
 //! leader first, in a second one the leader last.
 //!
+//! `hosts power` only cuts the power, with clients that write much more and a comparison after each cut: see [`power`].
+//!
 //! The program needs root. Without it, or without one of the tools, it exits with code 77, which means skipped.
 
 mod clock;
@@ -17,22 +19,25 @@ mod isolation;
 mod nemesis;
 mod network;
 mod outages;
+mod power;
 mod run;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::{Parser, ValueEnum};
-use millstream_process_tests::{Outcome, skipped, until_interrupted};
+use clap::{Parser, Subcommand, ValueEnum};
+use millstream_process_tests::{Outcome, skipped};
 
 use crate::fault::Kind;
 
 /// Cause faults between the nodes of a real cluster, and check what its clients saw
 #[derive(Parser)]
-#[command(name = "hosts", version)]
+#[command(name = "hosts", version, args_conflicts_with_subcommands = true)]
 struct Cli {
+    #[command(subcommand)]
+    mode: Option<Mode>,
     /// Seed of the faults and of the commands of the clients
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, global = true, default_value_t = 1)]
     seed: u64,
     /// Minutes with faults of a run; start and checks take about one more
     #[arg(long, default_value_t = 5.0)]
@@ -41,7 +46,7 @@ struct Cli {
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
     faults: Vec<Kind>,
     /// Path of the server [default: millstream-node beside this program]
-    #[arg(long, value_name = "PROGRAM")]
+    #[arg(long, global = true, value_name = "PROGRAM")]
     node: Option<PathBuf>,
     /// Path of an older server, which is upgraded in two runs: the leader first, and the leader last
     #[arg(long, value_name = "PROGRAM")]
@@ -50,11 +55,16 @@ struct Cli {
     #[arg(long, value_name = "TURN", requires = "upgrade_from")]
     upgrade_leader: Option<Turn>,
     /// Directory for the disks
-    #[arg(long, value_name = "DIRECTORY", default_value_os_t = std::env::temp_dir())]
+    #[arg(long, global = true, value_name = "DIRECTORY", default_value_os_t = std::env::temp_dir())]
     dir: PathBuf,
     /// Keep logs, history and disks in this directory, also after a success
-    #[arg(long, value_name = "DIRECTORY")]
+    #[arg(long, global = true, value_name = "DIRECTORY")]
     keep: Option<PathBuf>,
+}
+
+#[derive(Subcommand)]
+enum Mode {
+    Power(power::Options),
 }
 
 /// The place of the leader in the order of an upgrade.
@@ -73,7 +83,7 @@ fn main() -> ExitCode {
         cli.faults = Kind::value_variants().to_vec();
     }
     let faketime = clock::library();
-    let skips_clocks = faketime.is_none() && cli.faults.contains(&Kind::Clock);
+    let skips_clocks = cli.mode.is_none() && faketime.is_none() && cli.faults.contains(&Kind::Clock);
     if skips_clocks {
         cli.faults.retain(|kind| *kind != Kind::Clock);
     }
@@ -92,15 +102,16 @@ fn main() -> ExitCode {
 
 /// Returns whether everything passed.
 fn start(cli: &Cli, faketime: Option<&Path>) -> Outcome<bool> {
+    if let Some(Mode::Power(options)) = &cli.mode {
+        return power::run(cli, options);
+    }
     let runs = match cli.upgrade_leader {
         None if cli.upgrade_from.is_some() => vec![Some(Turn::First), Some(Turn::Last)],
         turn => vec![turn],
     };
     let mut passed = true;
     for turn in runs {
-        isolation::enter()?;
-        let runtime = tokio::runtime::Runtime::new()?;
-        passed &= runtime.block_on(until_interrupted(run::run(cli, turn, faketime)))?;
+        passed &= isolation::isolated(run::run(cli, turn, faketime))?;
     }
     Ok(passed)
 }

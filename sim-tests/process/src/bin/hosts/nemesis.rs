@@ -82,7 +82,7 @@ pub(crate) async fn strike(cluster: &mut Cluster, fault: Fault) -> Outcome<Struc
             format!("host {host}")
         }
         Kind::Power => {
-            cluster.cut_power(&[host])?;
+            cluster.cut_power(&[host], None)?;
             sleep(lasts).await;
             cluster.run(host)?;
             format!("host {host}")
@@ -128,7 +128,7 @@ pub(crate) async fn strike(cluster: &mut Cluster, fault: Fault) -> Outcome<Struc
 /// Cuts the power of all hosts at the same time, and starts all nodes again.
 pub(crate) fn blackout(cluster: &mut Cluster) -> Outcome<()> {
     let hosts = cluster.members();
-    cluster.cut_power(&hosts)?;
+    cluster.cut_power(&hosts, None)?;
     hosts.iter().try_for_each(|host| cluster.run(*host))
 }
 

@@ -1,6 +1,6 @@
 //! A run from the start of the nodes to the verdict.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -49,7 +49,8 @@ pub(crate) async fn run(cli: &Cli, turn: Option<Turn>, faketime: Option<&Path>) 
     let scratch = Scratch::create(&cli.dir, "millstream-hosts")?;
     let time = Time::real();
     let trace = Trace::new(time.clone(), Some(&scratch.path().join(HISTORY)))?;
-    let cluster = Cluster::start(scratch.path(), &first, faketime)?;
+    let mut cluster = Cluster::create(scratch.path(), &first, "sled", faketime)?;
+    cluster.members().into_iter().try_for_each(|host| cluster.run(host))?;
     let history = History::new(trace.clone());
     let workload =
         Workload::new(Arc::new(TcpNet), cluster.endpoints(), load(), cli.seed, history.clone(), Marks::default());
@@ -73,7 +74,7 @@ pub(crate) async fn run(cli: &Cli, turn: Option<Turn>, faketime: Option<&Path>) 
     let seed = cli.seed;
     let folder = cli.keep.clone().unwrap_or_else(|| cli.dir.join(format!("millstream-hosts-failed-{seed}")));
     if !passed || cli.keep.is_some() {
-        run.keep(scratch.path(), &folder, cli.keep.is_some())?;
+        run.cluster.keep(&folder, cli.keep.is_some())?;
         println!("logs and history are in {}", folder.display());
     }
     Ok(passed)
@@ -234,17 +235,5 @@ impl Run {
             println!("seed {} passed", cli.seed);
         }
         problems.is_empty()
-    }
-
-    /// Copies logs and history, and the disks if asked for, to `folder`.
-    fn keep(&mut self, from: &Path, folder: &Path, disks: bool) -> Outcome<()> {
-        std::fs::create_dir_all(folder)?;
-        for file in std::fs::read_dir(from)? {
-            let path: PathBuf = file?.path();
-            if let Some(name) = path.file_name().filter(|_| path.extension().is_some_and(|end| end == "log")) {
-                std::fs::copy(&path, folder.join(name))?;
-            }
-        }
-        if disks { self.cluster.keep_disks(folder) } else { Ok(()) }
     }
 }

@@ -9,7 +9,7 @@ use millstream_process_tests::Outcome;
 use millstream_sim_tests::entropy::Rng;
 use tokio::sync::watch;
 
-use crate::model::{CONSUMERS, Content, Length, Model, Op, Response, fields, pending, recognise};
+use super::model::{CONSUMERS, Content, Length, Model, Op, Response, fields, pending, recognise};
 
 const GROUP: &str = "workers";
 /// Length to which each stream is trimmed. Entries of small streams are replaced all the time; large streams have

@@ -1,62 +1,49 @@
-//! `power`: cuts the power of real nodes under load, and checks that all acknowledged data is present.
+//! `hosts power`: cuts the power of real nodes under load, and checks that all acknowledged data is present.
 //!
 //! Three nodes run on one ext4 file system each. Clients append, trim, read as consumers, acknowledge, release, claim
 //! and delete. Each client has its own stream, so it knows the expected content exactly ([`model`]). The program cuts
-//! the power of one node, of two or of all ([`cluster`]), often while a checkpoint is being written, mounts the file
+//! the power of one node, of two or of all, often while a checkpoint is being written, mounts the file
 //! systems again, starts the nodes and compares everything. In half of the rounds it first compares with two of the
 //! three nodes, since any two must have all acknowledged data. Then all three run, and each is asked for its local
 //! state. The next cut continues with the same data. After a failure, the next cluster starts empty.
 //!
-//! Mounting needs root. Without it, the program exits with code 77, which means skipped. With `--resume`, each cut is
-//! a line in a file, and a later run continues the count.
+//! The clients of the simulation cannot replace these: they write too little for checkpoints of many megabytes, and their
+//! history is checked only at the end.
 
 mod actor;
-mod cluster;
 mod model;
 
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use clap::Parser;
+use clap::Args;
 use millstream_client::Freshness;
-use millstream_process_tests::disk::missing;
-use millstream_process_tests::node::{agreed, client, leader, program};
-use millstream_process_tests::{Outcome, skipped, until_interrupted};
+use millstream_process_tests::disk::changed_last;
+use millstream_process_tests::node::{agreed, client, program};
+use millstream_process_tests::{Outcome, Scratch};
 use millstream_sim_tests::entropy::Rng;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::actor::{Actor, Tally, Verified};
-use crate::cluster::Cluster;
+use self::actor::{Actor, Tally, Verified};
+use crate::Cli;
+use crate::cluster::{Cluster, RECOVERY};
+use crate::isolation::isolated;
 
 /// Cut the power of real nodes, and check that all acknowledged data is present
-#[derive(Parser)]
-#[command(name = "power", version)]
-struct Cli {
+#[derive(Args)]
+pub(crate) struct Options {
     /// Number of cuts, including those in the resumed file
     #[arg(long, default_value_t = 10)]
     cuts: u64,
     /// Engine of the state store
     #[arg(long, default_value = "sled")]
     engine: String,
-    /// Seed of the victims, the times and the commands of the clients
-    #[arg(long, default_value_t = 1)]
-    seed: u64,
     /// Append a line for each cut to this file, and count the lines that it has
     #[arg(long, value_name = "FILE")]
     resume: Option<PathBuf>,
-    /// Path of the server [default: millstream-node beside this program]
-    #[arg(long, value_name = "PROGRAM")]
-    node: Option<PathBuf>,
-    /// Directory for the disks
-    #[arg(long, value_name = "DIRECTORY", default_value_os_t = std::env::temp_dir())]
-    dir: PathBuf,
-    /// Copy disks and logs of failed clusters to this directory
-    #[arg(long, value_name = "DIRECTORY")]
-    keep: Option<PathBuf>,
     /// Cut only one, a majority or all
     #[arg(long)]
     only: Option<Kind>,
@@ -81,11 +68,11 @@ struct Line {
     engine: String,
     kind: Kind,
     /// Ids of the nodes that lost power.
-    nodes: Vec<u64>,
+    nodes: Vec<usize>,
     /// Whether one of them was writing a checkpoint.
     checkpoint: bool,
     /// Id of the node that started only after the others had been verified; 0: none.
-    away: u64,
+    away: usize,
     /// Commands acknowledged since the previous cut.
     commands: u64,
     /// Entries acknowledged since the previous cut.
@@ -105,57 +92,48 @@ struct Line {
 }
 
 const ACTORS: usize = 4;
-/// Covers elections and replay on a slow machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// Keeps almost no log behind a checkpoint, so that the log cannot restore what a checkpoint loses. Segments are small,
+/// so that the log is rolled and purged all the time.
+const ARGUMENTS: [&str; 4] = ["--log-entries-kept", "20", "--log-segment-bytes", "2097152"];
+/// Commands between checkpoints: from small checkpoints at the node's polling interval (250 ms) to large ones.
+const CHECKPOINT_ENTRIES: [&str; 3] = ["50", "500", "3000"];
 
-#[tokio::main]
-async fn main() -> ExitCode {
-    let cli = Cli::parse();
-    if let Some(reason) = missing() {
-        return skipped(&reason);
+/// Returns whether all cuts passed.
+pub(crate) fn run(cli: &Cli, options: &Options) -> Outcome<bool> {
+    let mut lines = options.resume.as_deref().map_or(Ok(Vec::new()), read_lines)?;
+    while (lines.len() as u64) < options.cuts {
+        isolated(cut_until_failure(cli, options, &mut lines))?;
     }
-    match until_interrupted(run(&cli)).await {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::FAILURE,
-        Err(error) => {
-            eprintln!("power: {error}");
-            ExitCode::FAILURE
-        }
-    }
+    Ok(summarize(&lines, &options.engine))
 }
 
-async fn run(cli: &Cli) -> Outcome<bool> {
-    let program = program(cli.node.as_deref())?;
-    let mut lines = cli.resume.as_deref().map_or(Ok(Vec::new()), read_lines)?;
-    let mut results = match &cli.resume {
-        Some(path) => Some(File::options().create(true).append(true).open(path)?),
-        None => None,
-    };
-    while (lines.len() as u64) < cli.cuts {
-        // The number of a cluster's first cut gives the cluster its own seed.
-        let first = lines.len() as u64 + 1;
-        let mut trial = Trial::start(cli, &program, first).await?;
-        loop {
-            let line = trial.cut(cli, lines.len() as u64 + 1).await;
-            println!("{}", describe(&line));
-            if let Some(results) = &mut results {
-                writeln!(results, "{}", serde_json::to_string(&line)?)?;
-            }
-            let is_over = !line.problem.is_empty();
-            lines.push(line);
-            if is_over {
-                if let Some(keep) = &cli.keep {
-                    let path = trial.cluster.keep(&keep.join(format!("cut-{}-seed-{}", lines.len(), cli.seed)))?;
-                    println!("    disks and logs are in {}", path.display());
-                }
-                break;
-            }
-            if cli.cuts <= lines.len() as u64 {
-                break;
-            }
+/// Starts an empty cluster, and adds its cuts to `lines`.
+async fn cut_until_failure(cli: &Cli, options: &Options, lines: &mut Vec<Line>) -> Outcome<()> {
+    let open = |path| File::options().create(true).append(true).open(path);
+    let mut results = options.resume.as_ref().map(open).transpose()?;
+    let scratch = Scratch::create(&cli.dir, "millstream-hosts")?;
+    let cluster = Cluster::create(scratch.path(), &program(cli.node.as_deref())?, &options.engine, None)?;
+    // The number of a cluster's first cut gives the cluster its own seed.
+    let first = lines.len() as u64 + 1;
+    let mut trial = Trial::start(cluster, cli.seed.wrapping_add(first << 32)).await?;
+    for cut in first..=options.cuts {
+        let line = trial.cut(options, cli.seed, cut).await;
+        println!("{}", describe(&line));
+        if let Some(results) = &mut results {
+            writeln!(results, "{}", serde_json::to_string(&line)?)?;
+        }
+        let has_failed = !line.problem.is_empty();
+        lines.push(line);
+        if has_failed {
+            break;
         }
     }
-    Ok(summarize(&lines, &cli.engine))
+    if let Some(keep) = &cli.keep {
+        let folder = keep.join(format!("cut-{}-seed-{}", lines.len(), cli.seed));
+        trial.cluster.keep(&folder, true)?;
+        println!("    disks and logs are in {}", folder.display());
+    }
+    Ok(())
 }
 
 fn read_lines(path: &Path) -> Outcome<Vec<Line>> {
@@ -210,22 +188,43 @@ struct Trial {
 }
 
 impl Trial {
-    async fn start(cli: &Cli, program: &Path, first: u64) -> Outcome<Self> {
-        let mut cluster = Cluster::create(program, &cli.engine, &cli.dir)?;
-        let seed = cli.seed.wrapping_add(first << 32);
-        let mut rng = Rng::stream(seed, "cuts");
-        cluster.start(&[0, 1, 2], &mut rng)?;
-        let endpoints = cluster.endpoints();
-        leader(&endpoints, TIMEOUT).await?;
+    async fn start(cluster: Cluster, seed: u64) -> Outcome<Self> {
+        let endpoints = cluster.member_endpoints();
         let actor = |number| Ok(Actor::new(number, client(&endpoints, Duration::from_secs(20))?, seed));
         let actors = (0..ACTORS).map(actor).collect::<Outcome<Vec<_>>>()?;
-        Ok(Self { cluster, actors, rng })
+        let mut trial = Self { cluster, actors, rng: Rng::stream(seed, "cuts") };
+        trial.start_nodes(trial.cluster.members())?;
+        trial.cluster.leader().await?;
+        Ok(trial)
     }
 
-    async fn cut(&mut self, cli: &Cli, cut: u64) -> Line {
+    /// Starts the nodes of these hosts, with a random checkpoint interval for each.
+    fn start_nodes(&mut self, hosts: impl IntoIterator<Item = usize>) -> Outcome<()> {
+        hosts.into_iter().try_for_each(|host| {
+            let entries = CHECKPOINT_ENTRIES[self.rng.below(CHECKPOINT_ENTRIES.len() as u64) as usize];
+            self.cluster.run_with(host, &[&ARGUMENTS[..], &["--checkpoint-entries", entries]].concat())
+        })
+    }
+
+    /// Returns `true` as soon as a file of the node's state changes, that is, when a checkpoint is being written, and
+    /// `false` after `timeout`.
+    async fn checkpoint_begins(&self, host: usize, timeout: Duration) -> Outcome<bool> {
+        let state = self.cluster.spec(host).data_dir.join("state");
+        let before = changed_last(&state)?;
         let start = Instant::now();
-        let kind = cli.only.unwrap_or_else(|| [Kind::One, Kind::Majority, Kind::All][self.rng.below(3) as usize]);
-        let mut order = [0, 1, 2];
+        while start.elapsed() < timeout {
+            if changed_last(&state)? != before {
+                return Ok(true);
+            }
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        Ok(false)
+    }
+
+    async fn cut(&mut self, options: &Options, seed: u64, cut: u64) -> Line {
+        let start = Instant::now();
+        let kind = options.only.unwrap_or_else(|| [Kind::One, Kind::Majority, Kind::All][self.rng.below(3) as usize]);
+        let mut order = self.cluster.members();
         for at in (1..3).rev() {
             order.swap(at, self.rng.below(at as u64 + 1) as usize);
         }
@@ -241,12 +240,12 @@ impl Trial {
             self.rng.one_in(2).then(|| order[if kind == Kind::Majority { 1 + self.rng.below(2) as usize } else { 2 }]);
         let mut line = Line {
             cut,
-            seed: cli.seed,
-            engine: cli.engine.clone(),
+            seed,
+            engine: options.engine.clone(),
             kind,
-            nodes: victims.iter().map(|at| *at as u64 + 1).collect(),
+            nodes: victims.to_vec(),
             checkpoint: false,
-            away: away.map_or(0, |at| at as u64 + 1),
+            away: away.unwrap_or(0),
             commands: 0,
             appended: 0,
             unknown: 0,
@@ -273,12 +272,11 @@ impl Trial {
         let ms = Duration::from_millis;
         tokio::time::sleep(self.rng.duration(ms(500), ms(2_500))).await;
         if self.rng.below(3) != 0 {
-            line.checkpoint = self.cluster.checkpoint_begins(victims[0], Duration::from_secs(2)).await?;
+            line.checkpoint = self.checkpoint_begins(victims[0], Duration::from_secs(2)).await?;
             tokio::time::sleep(Duration::from_micros(self.rng.below(12_000))).await;
         }
         self.cluster.check()?;
-        let killed: Vec<_> = away.into_iter().filter(|away| !victims.contains(away)).collect();
-        self.cluster.strike(victims, &killed)?;
+        self.cluster.cut_power(victims, away.filter(|away| !victims.contains(away)))?;
         if kind == Kind::One && away.is_none() {
             tokio::time::sleep(self.rng.duration(ms(500), ms(2_500))).await;
         }
@@ -293,10 +291,9 @@ impl Trial {
         }
 
         let start = Instant::now();
-        let first: Vec<_> = victims.iter().chain(&killed).copied().filter(|at| Some(*at) != away).collect();
-        self.cluster.start(&first, &mut self.rng)?;
-        let endpoints = self.cluster.endpoints();
-        let led = leader(&endpoints, TIMEOUT).await;
+        self.start_nodes(victims.iter().copied().filter(|host| Some(*host) != away))?;
+        let endpoints = self.cluster.member_endpoints();
+        let led = self.cluster.leader().await;
         self.cluster.check()?;
         led?;
         line.leader_ms = start.elapsed().as_millis() as u64;
@@ -304,10 +301,8 @@ impl Trial {
         self.cluster.check()?;
         verified?;
 
-        if let Some(away) = away {
-            self.cluster.start(&[away], &mut self.rng)?;
-        }
-        let agreement = agreed(&endpoints, TIMEOUT).await;
+        self.start_nodes(away)?;
+        let agreement = agreed(&endpoints, RECOVERY).await;
         self.cluster.check()?;
         agreement?;
         for endpoint in endpoints {
@@ -320,7 +315,7 @@ impl Trial {
     }
 
     async fn verify(&mut self, endpoints: &[String], freshness: Freshness) -> Outcome<Verified> {
-        let client = client(endpoints, TIMEOUT)?.with_freshness(freshness);
+        let client = client(endpoints, RECOVERY)?.with_freshness(freshness);
         let mut sum = Verified::default();
         for actor in &mut self.actors {
             if freshness == Freshness::Linearizable {
