@@ -1,16 +1,59 @@
-//! Leases and scheduled entries over RESP, for `../delivery.sh`.
+//! Group reads, leases and scheduled entries over RESP, for `../delivery.sh`.
 
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 
-use crate::Result;
-use crate::resp::{Connection, fill};
+use crate::resp::{Connection, fill, request, words};
+use crate::{Peer, Result, each_client};
 
+/// Entries of the stream that the group reads. When it has read them all, it starts again.
+const GROUP_ENTRIES: usize = 100_000;
 /// The lease and the delay of the entries whose lateness is measured. It is no multiple of the server's interval for timers.
 const DELAY_MS: u64 = 103;
 /// Entries that stay leased.
 const LEASED_ENTRIES: usize = 1_000_000;
+
+/// XREADGROUP of a number of entries, then XACK. Each entry counts as a command.
+pub(crate) struct Group {
+    connection: Connection,
+    read: Vec<u8>,
+    count: u64,
+}
+
+impl Group {
+    /// Creates the stream. `delivery.sh` creates the group before each measurement.
+    pub(crate) async fn fill(address: &str) -> Result<()> {
+        let mut connection = Connection::open(address).await?;
+        connection.ask("DEL bench-group").await?;
+        fill(&mut connection, "bench-group", GROUP_ENTRIES).await
+    }
+
+    /// `count` must divide [`GROUP_ENTRIES`], so that each read returns that number of entries.
+    pub(crate) async fn connect(address: &str, client: usize, count: u64) -> Result<Self> {
+        let connection = Connection::open(address).await?;
+        let read = format!("XREADGROUP GROUP group consumer-{client} COUNT {count} STREAMS bench-group >");
+        Ok(Self { connection, read: words(&read), count })
+    }
+}
+
+impl Peer for Group {
+    fn commands(&self) -> u64 {
+        self.count
+    }
+
+    async fn call(&mut self) -> Result<()> {
+        let mut reply = self.connection.call(&self.read).await?;
+        if reply.is_empty() {
+            self.connection.call(&request(&[b"XGROUP", b"SETID", b"bench-group", b"group", b"0"])).await?;
+            reply = self.connection.call(&self.read).await?;
+        }
+        // The name of the stream; then id, field and value of each entry.
+        let ids = reply.iter().skip(1).step_by(3).map(String::as_bytes);
+        let ack: Vec<&[u8]> = [&b"XACK"[..], b"bench-group", b"group"].into_iter().chain(ids).collect();
+        self.connection.call(&request(&ack)).await.map(drop)
+    }
+}
 
 /// What makes an entry available after [`DELAY_MS`].
 #[derive(Clone, Copy)]
@@ -24,9 +67,8 @@ pub(crate) enum Deadline {
 pub(crate) async fn lateness(deadline: Deadline, address: &str, clients: usize, duration: Duration) -> Result<String> {
     let end = Instant::now() + duration;
     let mut all = Histogram::<u64>::new(3)?;
-    let spawn = |client| tokio::task::spawn_local(measure(deadline, address.to_owned(), client, end));
-    for client in (0..clients).map(spawn).collect::<Vec<_>>() {
-        all.add(client.await??)?;
+    for times in each_client(0..clients, |client| measure(deadline, address.to_owned(), client, end)).await? {
+        all.add(times)?;
     }
     Ok(format!("{} {}", all.value_at_quantile(0.5), all.value_at_quantile(0.99)))
 }

@@ -5,11 +5,14 @@
 //! of commands. All clients run on one thread, so that they take little CPU time from the servers.
 //!
 //! The loads with many streams in [`storage`] also print the longest latency of another client in microseconds.
+//!
+//! The loads over gRPC are in `millstream bench`, which measures the client library with its sessions and retries. This
+//! program sends prepared bytes instead, and keeps the clients of other stores out of the command line.
 
 mod delivery;
 mod etcd;
-mod mixed;
 mod nats;
+mod pipelines;
 mod policies;
 mod resp;
 mod storage;
@@ -24,7 +27,8 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 use tokio::task::LocalSet;
 
-use crate::delivery::Deadline;
+use crate::delivery::{Deadline, Group};
+use crate::pipelines::{MIXED, Pipeline};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -79,7 +83,7 @@ fn run(args: &[String]) -> Result<String> {
     let local = LocalSet::new();
     match peer.as_str() {
         "nats-create" => return local.block_on(&runtime, nats::create_stream(address)),
-        "group-fill" => return local.block_on(&runtime, resp::Group::fill(address)).map(|()| String::new()),
+        "group-fill" => return local.block_on(&runtime, Group::fill(address)).map(|()| String::new()),
         "lease-many" => return local.block_on(&runtime, delivery::lease_many(address)),
         "policy-fill" | "policy-drain" => {
             let [number] = rest else { return Err("expected ENTRIES or CLIENTS".into()) };
@@ -94,12 +98,12 @@ fn run(args: &[String]) -> Result<String> {
     let (clients, duration) = (clients.parse()?, Duration::from_secs(seconds.parse()?));
     local.block_on(&runtime, async {
         let measured = match peer.as_str() {
-            "xadd" => measure(clients, duration, |n| resp::Append::connect(address, n)).await,
-            "xadd-wait" => measure(clients, duration, |n| resp::AppendAndWait::connect(address, n)).await,
-            "batch" => measure(clients, duration, |n| resp::Pipeline::<100>::connect(address, n)).await,
-            "pipeline" => measure(clients, duration, |n| resp::Pipeline::<16>::connect(address, n)).await,
-            "group" => measure(clients, duration, |n| resp::Group::connect(address, n, 10)).await,
-            "group-1000" => measure(clients, duration, |n| resp::Group::connect(address, n, 1000)).await,
+            "xadd" => measure(clients, duration, |_| Pipeline::appends(address, 1)).await,
+            "xadd-wait" => measure(clients, duration, |_| Pipeline::append_and_wait(address)).await,
+            "batch" => measure(clients, duration, |_| Pipeline::appends(address, 100)).await,
+            "pipeline" => measure(clients, duration, |_| Pipeline::appends(address, 16)).await,
+            "group" => measure(clients, duration, |n| Group::connect(address, n, 10)).await,
+            "group-1000" => measure(clients, duration, |n| Group::connect(address, n, 1000)).await,
             "lease" => return delivery::lateness(Deadline::Lease, address, clients, duration).await,
             "schedule" => return delivery::lateness(Deadline::Schedule, address, clients, duration).await,
             "policy-blocked" => return policies::blocked(address, clients, duration).await,
@@ -108,11 +112,9 @@ fn run(args: &[String]) -> Result<String> {
             "streams" => return many_streams::<1>(address, clients, duration).await,
             "streams-pipeline" => return many_streams::<16>(address, clients, duration).await,
             "large" => measure(clients, duration, |n| storage::LargeEntry::connect(address, n)).await,
-            name if mixed::NAMES.contains(&name) => {
-                measure(clients, duration, |n| mixed::Mixed::connect(name, address, n)).await
-            }
+            name if MIXED.contains(&name) => measure(clients, duration, |n| Pipeline::mixed(name, address, n)).await,
             _ => {
-                let mixed = mixed::NAMES.join(", ");
+                let mixed = MIXED.join(", ");
                 Err(format!(
                     "the peers are xadd, xadd-wait, batch, pipeline, group, group-fill, group-1000, lease, lease-many, \
                      schedule, policy-fill, policy-drain, policy-blocked, {mixed}, streams, streams-pipeline, large, \
@@ -144,16 +146,23 @@ where
     let commands = peers.first().map_or(1, P::commands);
     let latencies = Rc::new(RefCell::new(Histogram::<u64>::new(3)?));
     let started = Instant::now();
-    let callers: Vec<_> = peers
-        .into_iter()
-        .map(|peer| tokio::task::spawn_local(call_until(peer, started + duration, latencies.clone())))
-        .collect();
-    let mut preparing = Duration::ZERO;
-    for caller in callers {
-        preparing = preparing.max(caller.await??);
-    }
+    let preparing = each_client(peers, |peer| call_until(peer, started + duration, latencies.clone())).await?;
+    let preparing = preparing.into_iter().max().unwrap_or_default();
     let (seconds, latencies) = (started.elapsed().saturating_sub(preparing).as_secs_f64(), latencies.borrow());
     Ok(Measurement { commands: latencies.len() * commands, seconds, median_us: latencies.value_at_quantile(0.5) })
+}
+
+/// Runs `work` for all clients concurrently, and returns their results.
+async fn each_client<C, T: 'static, F>(clients: impl IntoIterator<Item = C>, work: impl Fn(C) -> F) -> Result<Vec<T>>
+where
+    F: Future<Output = Result<T>> + 'static,
+{
+    let tasks: Vec<_> = clients.into_iter().map(work).map(tokio::task::spawn_local).collect();
+    let mut results = Vec::new();
+    for task in tasks {
+        results.push(task.await??);
+    }
+    Ok(results)
 }
 
 /// Returns the time that was spent on preparations.

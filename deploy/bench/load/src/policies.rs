@@ -2,12 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use crate::resp::{Connection, request};
-use crate::{Result, VALUE};
+use crate::resp::{Connection, FILL_ENTRIES, request};
+use crate::{Result, VALUE, each_client};
 
 const STREAM: &str = "bench-policy";
-/// Entries that are appended together.
-const FILL_ENTRIES: usize = 1000;
 const TENANTS: usize = 100;
 const PRIORITIES: usize = 3;
 /// The strings of an entry in a reply: its id, and three fields with their values.
@@ -42,11 +40,7 @@ pub(crate) async fn drain(address: &str, clients: usize) -> Result<String> {
             }
         }
     };
-    let workers: Vec<_> = (0..clients).map(|client| tokio::task::spawn_local(work(client, address.into()))).collect();
-    let mut entries = 0;
-    for worker in workers {
-        entries += worker.await??;
-    }
+    let entries: usize = each_client(0..clients, |client| work(client, address.into())).await?.iter().sum();
     Ok(entries.to_string())
 }
 
@@ -64,11 +58,7 @@ pub(crate) async fn blocked(address: &str, clients: usize, duration: Duration) -
         }
         Result::Ok(entries)
     };
-    let workers: Vec<_> = (0..clients).map(|client| tokio::task::spawn_local(work(client, address.into()))).collect();
-    let mut entries = 0;
-    for worker in workers {
-        entries += worker.await??;
-    }
+    let entries: usize = each_client(0..clients, |client| work(client, address.into())).await?.iter().sum();
     Ok(format!("{:.0}", entries as f64 / duration.as_secs_f64()))
 }
 
