@@ -1,10 +1,44 @@
 # shellcheck shell=bash
-# The Redis servers and the cells of the tables that the benchmarks share. Needs the functions of servers.sh.
+# What the benchmarks share: the build, the servers, and the cells of the tables.
+
+# Published figures are those of the packaged programs.
+: "${CLUSTER_PROFILE:=dist}"
+export CLUSTER_PROFILE
+# shellcheck source=SCRIPTDIR/../../client/interop/redis/differential/servers.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../../client/interop/redis/differential/servers.sh"
 
 # Redis syncs each write before it answers, as a node does.
 durable=(--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0)
 # The ports of the primary and then of its replicas.
 replicated_ports=()
+
+# Creates SERVERS_DIR in the directory $1. When the script ends, the servers are stopped and their data is removed.
+create_servers_dir() {
+  SERVERS_DIR=$(mktemp -d -p "$1" millstream-bench.XXXXXX)
+  trap 'trap "" INT TERM; servers_stop; rm -rf "$SERVERS_DIR"' EXIT
+  trap 'exit 130' INT
+  trap 'exit 143' TERM
+}
+
+# Builds the node, the command line and the load generator.
+build_with_load() {
+  cluster_build -p millstream-bench-load </dev/null >&2
+  MILLSTREAM_NO_BUILD=1 servers_build
+}
+
+# Waits for a leader of the nodes that were started last, and prints its index in SERVERS_RESP_PORTS.
+leader_index() {
+  local waited i
+  for ((waited = 0; waited < 100; waited++)); do
+    for i in "${!SERVERS_RESP_PORTS[@]}"; do
+      [[ $(redis-cli -h "$SERVERS_HOST" -p "${SERVERS_RESP_PORTS[i]}" info replication) == *millstream_role:leader* ]] || continue
+      echo "$i"
+      return
+    done
+    sleep 0.1
+  done
+  servers_fail "no node leads"
+}
 
 # Starts a Redis with two asynchronous replicas, which share the cores and the disk as three nodes do.
 start_replicated_redis() {

@@ -3,8 +3,6 @@
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=SCRIPTDIR/../../client/interop/redis/differential/servers.sh
-source "$here/../../client/interop/redis/differential/servers.sh"
 # shellcheck source=SCRIPTDIR/common.sh
 source "$here/common.sh"
 # shellcheck source=SCRIPTDIR/values.sh
@@ -47,7 +45,7 @@ The nodes inherit the environment, so MILLSTREAM_ENGINE selects their storage en
   --only-failover   measures only the pauses after a failure
   --offload         instead compares a stream whose old entries are in SeaweedFS with a local one; takes no other options
   --versions PROGRAM
-                    instead compares this version with another release build of millstream-node
+                    instead compares this version with the packaged millstream-node of another one
 TEXT
 }
 
@@ -95,19 +93,7 @@ done
 $appends || $mixed || $values || $storage || $failover || [[ -n $other_node ]] ||
   servers_fail "the --only options exclude each other" || exit 2
 
-SERVERS_DIR=$(mktemp -d -p "$parent" millstream-compare.XXXXXX)
-# shellcheck disable=SC2317,SC2329 # called by the trap
-clean_up() {
-  local status=$?
-  trap - EXIT
-  trap '' INT TERM
-  servers_stop
-  rm -rf "$SERVERS_DIR"
-  exit "$status"
-}
-trap clean_up EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
+create_servers_dir "$parent"
 
 counts=(1 16 256)
 # By server: its processes, the address of its leader, and the protocol of its appends.
@@ -118,22 +104,6 @@ declare -A rate p50 cpu
 # With the same keys, over all rounds: the number of commands, the longest wait of another client in µs, and the bytes
 # that the server's processes wrote to the disk.
 declare -A total longest written
-
-# ---- build
-
-build() {
-  [[ ${MILLSTREAM_NO_BUILD:-} == 1 ]] || {
-    servers_say "building (release)"
-    # With the packages of deploy/local/cluster.sh, so that cargo uses the same features and rebuilds nothing.
-    (cd "$SERVERS_ROOT" && cargo build --release -p millstream-node -p millstream-cli -p millstream-client \
-      -p millstream-bench-load --bins </dev/null >&2)
-  }
-  local target=${CARGO_TARGET_DIR:-target}
-  [[ $target == /* ]] || target=$SERVERS_ROOT/$target
-  SERVERS_NODE=${SERVERS_NODE:-$target/release/millstream-node}
-  millstream=$target/release/millstream
-  load=$target/release/millstream-bench-load
-}
 
 # ---- measurement
 
@@ -225,15 +195,9 @@ start_one_node() {
 
 # Sets `leader` to the RESP address of the leader.
 find_leader() {
-  local waited port
-  for ((waited = 0; waited < 100; waited++)); do
-    for port in "${SERVERS_RESP_PORTS[@]}"; do
-      leader=$SERVERS_HOST:$port
-      ! redis-cli -h "$SERVERS_HOST" -p "$port" info replication | grep -q '^millstream_role:leader' || return 0
-    done
-    sleep 0.1
-  done
-  servers_fail "no node leads"
+  local i
+  i=$(leader_index) || return
+  leader=$SERVERS_HOST:${SERVERS_RESP_PORTS[i]}
 }
 
 start_three_nodes() {
@@ -522,7 +486,8 @@ if { $appends || $failover; } && servers_install etcd-server etcd && servers_ins
 nats=false
 if { $appends || $failover; } && servers_install nats-server nats-server; then nats=true; fi
 if $values; then install_bullmq; fi
-build
+build_with_load
+millstream=$(cluster_binary millstream) load=$(cluster_binary millstream-bench-load)
 
 SECONDS=0
 if $appends || $mixed; then

@@ -7,8 +7,6 @@
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=SCRIPTDIR/../../client/interop/redis/differential/servers.sh
-source "$here/../../client/interop/redis/differential/servers.sh"
 # shellcheck source=SCRIPTDIR/common.sh
 source "$here/common.sh"
 
@@ -18,15 +16,9 @@ seconds=1
 lateness_seconds=3
 idle_seconds=10
 
-SERVERS_DIR=$(mktemp -d)
-trap 'servers_stop; rm -rf "$SERVERS_DIR"' EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
+create_servers_dir "${TMPDIR:-/tmp}"
 
-[[ ${MILLSTREAM_NO_BUILD:-} == 1 ]] || (cd "$SERVERS_ROOT" &&
-  cargo build --release -p millstream-node -p millstream-cli -p millstream-client -p millstream-bench-load --bins >&2)
-MILLSTREAM_NO_BUILD=1 servers_build
-programs=$(dirname "$SERVERS_NODE")
+build_with_load
 
 # By server: its RESP address and its processes.
 declare -A address pids
@@ -37,16 +29,12 @@ address[replicas]=$SERVERS_HOST:${replicated_ports[0]} pids[replicas]=${SERVERS_
 # The scrub reads all stored data at a fixed rate, with or without leases, and would hide their cost.
 export MILLSTREAM_SCRUB_BYTES=0
 servers_start_nodes nodes 3
-for i in 0 1 2; do
-  if [[ $(redis-cli -p "${SERVERS_RESP_PORTS[i]}" info replication) == *millstream_role:leader* ]]; then
-    leader=$SERVERS_HOST:${SERVERS_RESP_PORTS[i]} endpoint=$SERVERS_HOST:${SERVERS_CLIENT_PORTS[i]}
-    leader_pid=${SERVERS_NODE_PIDS[i]}
-  fi
-done
+i=$(leader_index)
+leader=$SERVERS_HOST:${SERVERS_RESP_PORTS[i]} endpoint=$SERVERS_HOST:${SERVERS_CLIENT_PORTS[i]} leader_pid=${SERVERS_NODE_PIDS[i]}
 address[nodes]=$leader pids[nodes]=${SERVERS_NODE_PIDS[*]}
 
-load() { timeout 300 "$programs/millstream-bench-load" "$@"; }
-millstream() { timeout 300 "$programs/millstream" --output json --endpoints "$endpoint" "$@"; }
+load() { timeout 300 "$(cluster_binary millstream-bench-load)" "$@"; }
+millstream() { timeout 300 "$(cluster_binary millstream)" --output json --endpoints "$endpoint" "$@"; }
 # Sends the command in the other arguments to server $1.
 call() { redis-cli -e -h "$SERVERS_HOST" -p "${address[$1]#*:}" "${@:2}" >/dev/null; }
 

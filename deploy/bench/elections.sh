@@ -7,16 +7,13 @@
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=SCRIPTDIR/../../client/interop/redis/differential/servers.sh
-source "$here/../../client/interop/redis/differential/servers.sh"
+# shellcheck source=SCRIPTDIR/common.sh
+source "$here/common.sh"
 
 minutes=${1:-20}
 [[ $# -le 1 && $minutes =~ ^[1-9][0-9]{0,2}$ ]] || servers_fail "usage: deploy/bench/elections.sh [MINUTES]" || exit 2
 
-SERVERS_DIR=$(mktemp -d)
-trap 'servers_stop; rm -rf "$SERVERS_DIR"' EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
+create_servers_dir "${TMPDIR:-/tmp}"
 
 servers_find_redis
 servers_start_nodes nodes 3

@@ -3,8 +3,6 @@
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=SCRIPTDIR/../../client/interop/redis/differential/servers.sh
-source "$here/../../client/interop/redis/differential/servers.sh"
 # shellcheck source=SCRIPTDIR/common.sh
 source "$here/common.sh"
 
@@ -58,19 +56,7 @@ while (($# > 0)); do
 done
 ((${#measurements[@]} > 0)) || measurements=(memory idle expiry large stall backlog)
 
-SERVERS_DIR=$(mktemp -d -t millstream-keys.XXXXXX)
-# shellcheck disable=SC2317,SC2329 # called by the trap
-clean_up() {
-  local status=$?
-  trap - EXIT
-  trap '' INT TERM
-  servers_stop
-  rm -rf "$SERVERS_DIR"
-  exit "$status"
-}
-trap clean_up EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
+create_servers_dir "${TMPDIR:-/tmp}"
 
 # The start functions set `port` to that of Redis or of the leader.
 
@@ -80,11 +66,10 @@ start_redis() {
 }
 
 start_nodes() {
+  local i
   servers_start_nodes three 3
-  for port in "${SERVERS_RESP_PORTS[@]}"; do
-    [[ $(redis-cli -h "$SERVERS_HOST" -p "$port" info replication) != *millstream_role:leader* ]] || return 0
-  done
-  servers_fail "no node leads"
+  i=$(leader_index)
+  port=${SERVERS_RESP_PORTS[i]}
 }
 
 # By server: the numbers that keys.py has printed.

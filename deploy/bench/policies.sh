@@ -7,8 +7,6 @@
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=SCRIPTDIR/../../client/interop/redis/differential/servers.sh
-source "$here/../../client/interop/redis/differential/servers.sh"
 # shellcheck source=SCRIPTDIR/common.sh
 source "$here/common.sh"
 
@@ -30,30 +28,20 @@ options=(
   'FAIRBY tenant'
 )
 
-SERVERS_DIR=$(mktemp -d)
-trap 'servers_stop; rm -rf "$SERVERS_DIR"' EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
+create_servers_dir "${TMPDIR:-/tmp}"
 
-[[ ${MILLSTREAM_NO_BUILD:-} == 1 ]] || (cd "$SERVERS_ROOT" &&
-  cargo build --release -p millstream-node -p millstream-cli -p millstream-client -p millstream-bench-load --bins >&2)
-MILLSTREAM_NO_BUILD=1 servers_build
-programs=$(dirname "$SERVERS_NODE")
+build_with_load
 servers_find_redis
 # The scrub reads all stored data at a fixed rate, which would count as a cost of the options.
 export MILLSTREAM_SCRUB_BYTES=0
 servers_start_nodes nodes 3
-for i in 0 1 2; do
-  if [[ $(redis-cli -p "${SERVERS_RESP_PORTS[i]}" info replication) == *millstream_role:leader* ]]; then
-    port=${SERVERS_RESP_PORTS[i]} endpoint=$SERVERS_HOST:${SERVERS_CLIENT_PORTS[i]} leader_pid=${SERVERS_NODE_PIDS[i]}
-  else
-    follower_port=${SERVERS_RESP_PORTS[i]}
-  fi
-done
+i=$(leader_index)
+port=${SERVERS_RESP_PORTS[i]} endpoint=$SERVERS_HOST:${SERVERS_CLIENT_PORTS[i]} leader_pid=${SERVERS_NODE_PIDS[i]}
+follower_port=${SERVERS_RESP_PORTS[(i + 1) % 3]}
 
-load() { timeout 300 "$programs/millstream-bench-load" "$1" "$SERVERS_HOST:$port" "${@:2}"; }
+load() { timeout 300 "$(cluster_binary millstream-bench-load)" "$1" "$SERVERS_HOST:$port" "${@:2}"; }
 call() { timeout 60 redis-cli -e -h "$SERVERS_HOST" -p "$port" "$@"; }
-applied_index() { "$programs/millstream" --output json --endpoints "$endpoint" cluster status | number applied_index; }
+applied_index() { "$(cluster_binary millstream)" --output json --endpoints "$endpoint" cluster status | number applied_index; }
 
 # Creates the group again, with the options in the words of $1.
 create_group() {
