@@ -41,12 +41,13 @@ impl Connection {
             let (kind, rest) = line.trim_ascii_end().split_first().ok_or("the server closed the connection")?;
             match kind {
                 b'*' => missing += std::str::from_utf8(rest)?.parse::<i64>()?.max(0),
-                b'$' if rest == b"-1" => {}
+                b'$' if matches!(rest, b"-1") => {}
                 // No value of these loads contains a line end, so a string is one more line.
                 b'$' => {
                     line.clear();
                     self.stream.read_until(b'\n', line).await?;
-                    see(line.strip_suffix(b"\r\n").ok_or("a string is incomplete")?);
+                    let [value @ .., b'\r', b'\n'] = &line[..] else { return Err("a string is incomplete".into()) };
+                    see(value);
                 }
                 b'-' => return Err(String::from_utf8_lossy(rest).into()),
                 _ => see(rest),
