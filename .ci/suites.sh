@@ -2,15 +2,19 @@
 # The suites of the gate, in the order in which they start. Sourced by .ci/run, which sets `seed`.
 #
 #   suite NAME TIER [--needs=SUITE]... [--background] COMMAND...
+#   paths NAME PATH...
 #
 # The tier says when a suite runs without being named:
 #   default    in every run
-#   rotation   with --release. Each other run has one of these suites, which the seed chooses
+#   rotation   with --release, and when a file in its paths has changed. The seed chooses one of the others in addition
 #   release    with --release
 #   build      when another suite needs it
 #
 # --needs names an earlier suite that must pass first. --background runs the suite with the lowest priority beside the following
 # ones. That is for work that does not depend on real time, such as a build or a simulation.
+#
+# A path is a file or a folder, and a quoted * in it matches any characters. The paths of a suite are its own files and the code that
+# it tests better than the default suites do, not all code that it runs. A typical change should add one to three suites.
 
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/millstream/target}
 export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never}
@@ -34,7 +38,7 @@ suite clippy default "${linting[@]}" cargo clippy --workspace --all-targets -- -
 # The README's commands: `demo` is the first one, and `test-build` and `tests` together are the second one.
 suite demo default env -u MILLSTREAM_NO_BUILD deploy/local/run.sh --demo
 suite test-build default cargo test --workspace --no-run
-suite tests default --needs=test-build cargo test --workspace
+suite tests default --needs=test-build cargo test --workspace --no-fail-fast
 
 # The same build as that of `demo`, so it has nothing to do after that suite.
 suite programs build env -u MILLSTREAM_NO_BUILD bash -c 'source deploy/local/cluster.sh && cluster_build --example order_pipeline'
@@ -44,24 +48,40 @@ suite doc default "${linting[@]}" RUSTDOCFLAGS=-Dwarnings cargo doc --workspace 
 suite compatibility default --needs=test-build .ci/compatibility
 suite checks default --needs=test-build python3 -B -m unittest discover --start-directory .ci/checks
 suite client-crates rotation .ci/client-crates
+paths client-crates .ci/client-crates Cargo.toml Cargo.lock {client,proto}/Cargo.toml
 suite redis-clients default --needs=programs client/interop/redis/run.sh --quick
 suite redis-compare default --needs=programs client/interop/redis/differential/run.sh --seconds 20 --seed 1
 suite archive default --needs=programs client/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter
 suite redis-secure rotation --needs=programs client/interop/redis/run.sh --quick --secure
+paths redis-secure client/interop/{secure.sh,redis/run.sh} node/{access,transport}/src node/resp/src/local/{acl,hello}.rs
+paths redis-secure node/streams/src/redis/permissions.rs
 suite frameworks rotation --needs=programs client/interop/frameworks/run.sh --quick
+paths frameworks client/interop/{frameworks,redis/install.sh} node/{scripts,watch}/src node/service/src/scripts
+paths frameworks node/resp/src/connection node/streams/src/redis/{pubsub,scripts}.rs
 suite failover rotation --needs=programs client/interop/failover/run.sh --quick
+paths failover client/interop/{failover,common} deploy/haproxy node/replica/src/leader node/service/src/routing
+paths failover node/resp/src/{errors,sentinel_port,local/{cluster,info,role,sentinel},server/{outage,topology}}.rs
 suite migrate rotation --needs=programs client/interop/migrate/run.sh --quick
+paths migrate client/{migrate,cli/src/verbs/migrate} client/interop/{migrate,common} 'node/streams/src/*/'{export,import}.rs
 suite console rotation --needs=programs client/interop/console/run.sh
+paths console client/interop/console node/console/src
 suite grpc-clients rotation --needs=programs client/interop/python/run.sh --secure
+paths grpc-clients client/interop/{python,node,secure.sh} proto/millstream/{v1,admin} node/transport/src
+paths grpc-clients node/api/src/{codec,credentials,errors,router}.rs
 suite python-client rotation --needs=programs client/python/test.sh
+paths python-client client/python client/examples/consume-{go,node} proto/millstream/{v1,admin} node/api/src
 suite prometheus rotation --needs=programs deploy/prometheus/test.sh
+paths prometheus deploy/prometheus node/metrics/src node/src/http
 
 suite no-mutants default --needs=programs --needs=sim-build .ci/no-mutants "$built/sim"
 suite bounds default --needs=programs --needs=sim-build "$built/bounds" --entries 200000
 # Not a part of `sim-build`, whose assertions would be counted.
 suite instructions-build build cargo build --release -p millstream-node -p millstream-cli -p millstream-client --example instructions
 suite instructions rotation --needs=instructions-build "$built/examples/instructions"
+paths instructions node/examples/instructions node/streams/src/{encoding,stream,commands/common} node/storage/src/wal
+paths instructions node/streams/src/commands/{ack.rs,append.rs,nack.rs,'read_group*'} node/resp/src/protocol
 suite growth rotation --needs=instructions-build "$built/examples/instructions" --growth
+paths growth 'node/examples/instructions/growth.*' node/streams/src/{commands,keyspace,queries,stream,value}
 suite backlogs release --needs=programs client/interop/frameworks/run.sh --backlogs --size 200000
 suite small-disks release --needs=programs client/interop/archive/run.sh -k small_disks
 suite packages release --needs=programs deploy/package-test.sh
