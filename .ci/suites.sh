@@ -82,6 +82,10 @@ paths instructions node/examples/instructions node/streams/src/{encoding,stream,
 paths instructions node/streams/src/commands/{ack.rs,append.rs,nack.rs,'read_group*'} node/resp/src/protocol
 suite growth rotation --needs=instructions-build "$built/examples/instructions" --growth
 paths growth 'node/examples/instructions/growth.*' node/streams/src/{commands,keyspace,queries,stream,value}
+suite catch-up rotation --needs=programs --needs=sim-build "$built/bounds" --catch-up --entries 200000
+paths catch-up sim-tests/process/src/bin/bounds/{catch_up,memory}.rs node/replica/src/snapshot 'node/network/src/*snapshot.rs'
+suite small-streams rotation --needs=programs --needs=sim-build "$built/bounds" --small-streams 100000
+paths small-streams sim-tests/process/src/bin/bounds/{small_streams,memory}.rs node/replica/src/checkpoint node/streams/src/keyspace
 suite backlogs release --needs=programs client/interop/frameworks/run.sh --backlogs --size 200000
 suite small-disks release --needs=programs client/interop/archive/run.sh -k small_disks
 suite packages release --needs=programs deploy/package-test.sh
@@ -106,3 +110,34 @@ suite all-mutants release --needs=sim-build "$built/sim" mutants --jobs "$jobs"
 suite full-sweep release --needs=sim-build "$built/sim" sweep --seeds "$seed..$((seed + 499))" --jobs "$jobs"
 suite full-determinism release --needs=sim-build "$built/sim" check --seeds 1..10
 suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=5000000 cargo test --workspace --test model
+
+# The whole form of suites that run only in part above.
+suite all-redis-clients release --needs=programs client/interop/redis/run.sh
+suite all-redis-secure release --needs=programs client/interop/redis/run.sh --secure
+suite long-compare release --needs=programs client/interop/redis/differential/run.sh --seconds 600 --seed "$seed"
+suite compare-self-test release --needs=programs client/interop/redis/differential/run.sh --self-test
+suite redis-rs release --needs=programs client/interop/redis/published/run.sh redis-rs
+suite all-frameworks release --needs=programs client/interop/frameworks/run.sh
+suite all-failover release --needs=programs client/interop/failover/run.sh
+suite all-failover-secure release --needs=programs client/interop/failover/run.sh --secure
+suite all-migrations release --needs=programs client/interop/migrate/run.sh
+suite python-oldest release --needs=programs client/python/test.sh --oldest
+suite upgrade-from-0.2 release --needs=programs --needs=sim-build .ci/hosts --upgrade=b2219df --minutes 2
+suite upgrade-from-0.3 release --needs=programs --needs=sim-build .ci/hosts --upgrade=e84e9cd --minutes 2
+
+# The bounds at full size. They are last, so that no background suite disturbs them.
+bounds=(--needs=programs --needs=sim-build "$built/bounds")
+scaling=("${bounds[@]}" --entries 20000000 --pending 1000000 --engine redb --scaling)
+suite bounds-sled release "${bounds[@]}" --entries 10000000
+suite bounds-redb release "${bounds[@]}" --entries 10000000 --engine redb
+suite bounds-full release "${bounds[@]}" --entries 50000000 --pending 1000000
+suite bounds-catch-up release "${bounds[@]}" --catch-up --entries 10000000
+suite bounds-new-node release "${bounds[@]}" --catch-up --new-node --entries 10000000
+suite bounds-offload release "${bounds[@]}" --offload --entries 100000000
+suite scaling-entries release "${scaling[@]}" entries
+suite scaling-pending release "${scaling[@]}" pending
+# Each of these two misses a bound; see "Memory, disk and restart" in docs/performance.md.
+suite scaling-streams release "${scaling[@]}" streams
+suite million-streams release "${bounds[@]}" --small-streams 1000000
+suite largest-requests release --needs=programs deploy/bench/largest.py "$built/millstream-node" --nodes 1
+suite elections release --needs=programs deploy/bench/elections.sh
