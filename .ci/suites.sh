@@ -88,8 +88,9 @@ suite small-streams rotation --needs=programs --needs=sim-build "$built/bounds" 
 paths small-streams sim-tests/process/src/bin/bounds/{small_streams,memory}.rs node/replica/src/checkpoint node/streams/src/keyspace
 suite backlogs release --needs=programs client/interop/frameworks/run.sh --backlogs --size 200000
 suite small-disks release --needs=programs client/interop/archive/run.sh -k small_disks
-suite packages release --needs=programs deploy/package-test.sh
-suite containers release --needs=programs deploy/compose-test.sh
+suite dist-build build env -u MILLSTREAM_NO_BUILD bash -c 'source deploy/local/cluster.sh && CLUSTER_PROFILE=dist && cluster_build'
+suite packages release --needs=dist-build deploy/package-test.sh
+suite containers release --needs=dist-build deploy/compose-test.sh
 suite kubernetes release --needs=programs deploy/helm/test.sh
 suite hosts release --needs=programs --needs=sim-build .ci/hosts --minutes 5
 suite power release --needs=programs --needs=sim-build "$built/power" --cuts 20

@@ -9,6 +9,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=SCRIPTDIR/local/cluster.sh
 source "$here/local/cluster.sh"
+CLUSTER_PROFILE=dist # as in the Containerfile
 CLUSTER_BASE_PORT=7420 # as in compose.yaml
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/millstream/docker
 # Without this, the first process of a namespace ignores signals.
@@ -47,13 +48,13 @@ start_engine() {
   done
 }
 
-# An image whose `cargo` copies the release programs takes the place of the base image.
+# An image whose `cargo` copies the built programs takes the place of the base image.
 import_base() {
   local base=$work/base programs=(/usr/bin/{bash,cp,env,grep,install,mkdir,rm,sh,sort,strip,xargs})
-  install -D -t "$base/release" "$(cluster_binary millstream-node)" "$(cluster_binary millstream)"
-  { echo /usr/bin/ldd && ldd "${programs[@]}" && ldd "$base/release/millstream-node"; } |
+  install -D -t "$base/dist" "$(cluster_binary millstream-node)" "$(cluster_binary millstream)"
+  { echo /usr/bin/ldd && ldd "${programs[@]}" && ldd "$base/dist/millstream-node"; } |
     grep -o '/[^ :]*' | sort -u | xargs cp -L --parents -t "$base"
-  printf '#!/bin/sh\ninstall -D -t target/release /release/*\n' | install /dev/stdin "$base/usr/bin/cargo"
+  printf '#!/bin/sh\ninstall -D -t target/dist /dist/*\n' | install /dev/stdin "$base/usr/bin/cargo"
   install -D /dev/null "$base/etc/ssl/certs/ca-certificates.crt"
   mkdir "$base/tmp"
   ln -s usr/bin "$base/bin"
@@ -82,6 +83,16 @@ await_writes() {
 }
 
 check_redis_addresses() { MILLSTREAM_PASSWORD=$(<"$work/password") python3 "$here/redis_addresses.py" "$work/ca.pem" "$@"; }
+
+check_saved_image() {
+  local version
+  version=$(millstream --version)
+  "$here/image.sh" "$work/image" 2>"$work/image.log"
+  (cd "$work/image" && sha256sum --check --quiet ./*.sha256)
+  docker rmi "millstream:${version##* }" >>"$work/image.log"
+  docker load --quiet --input "$work"/image/*.tar.gz
+  docker run --rm --pull never --network none "millstream:${version##* }" --version
+}
 
 run_test() {
   local file line leader="" writer lost
@@ -135,6 +146,7 @@ run_test() {
     cluster_pause 0.5
   done
   compose down
+  check_saved_image
 }
 
 # The second part, in the namespaces.

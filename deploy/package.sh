@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds packages of both programs for the architecture of this machine: a tarball, a Debian package, a Python wheel, and
 # their checksums; also the wheel of the Python client library. Needs binutils, cargo, dpkg-deb, and python3 with venv. The
-# build tool of the library is installed from PyPI into the user's cache folder.
+# build tool of the library is installed from PyPI into the user's cache folder. The programs have the cargo profile `dist`.
 #
 # Usage: deploy/package.sh [DIRECTORY]    [default: target/packages]
 set -euo pipefail
@@ -21,6 +21,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 umask 022
 
+CLUSTER_PROFILE=dist
 # shellcheck disable=SC2119 # no further packages
 cluster_build
 version=$("$(cluster_binary millstream)" --version)

@@ -134,10 +134,12 @@ class Checks(unittest.TestCase):
                 "source.py": untyped_python,
                 "source.mjs": untyped_javascript,
                 "node": "#!/usr/bin/env node\nprocess.exit({});\n",
+                ".github/workflows/a.yaml": "on: push\njobs:\n  a:\n    runs-on: ubuntu-24.04\n    steps:\n"
+                "      - run: echo ${{ github.head_ref }}\n",
             }
         )
         codes = ["`os` imported but unused", "no-unused-vars", "SC2086", "no-untyped-def", "TS7006", "TS2345"]
-        self.expect([ROOT / ".ci/lint", self.folder], *codes, "failed: ruff mypy eslint tsc shellcheck")
+        self.expect([ROOT / ".ci/lint", self.folder], *codes, "untrusted", "failed: ruff mypy eslint tsc shellcheck actionlint")
 
 
 if __name__ == "__main__":

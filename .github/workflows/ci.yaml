@@ -1,0 +1,82 @@
+# Runs the gate, and for a tag builds the files of a release as artifacts of the run. It publishes nothing, so it needs no secret
+# and no permission to write. The work is in scripts that also run locally.
+name: CI
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  gate:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 200
+    container:
+      # Several suites use the packages of Debian 12.
+      image: rust:1.95-bookworm
+      # Tests with faults create namespaces and loop devices.
+      options: --init --privileged --volume /dev:/dev
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          # For the changed paths, and for the node of the last release.
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Let root use the runner's checkout
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@6044e13b5dc448c55e2357c09f80417699197238 # v6.2.0
+        with:
+          node-version: 22
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/prepare
+      - run: .ci/run --time-limit 10800 ${BASE:+--base "$BASE"}
+        env:
+          # A new tag or branch has no earlier commit, and after a forced push the clone may lack it.
+          BASE: ${{ github.event.pull_request.base.sha || (!github.event.created && !github.event.forced && github.event.before) || '' }}
+
+  packages:
+    if: github.ref_type == 'tag'
+    needs: gate
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    # The programs need a C library that is not older than that of the build.
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - name: Let root use the runner's checkout
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/prepare
+      - run: deploy/package.sh
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6
+        with:
+          name: packages
+          path: target/packages
+          if-no-files-found: error
+
+  image:
+    if: github.ref_type == 'tag'
+    needs: gate
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - run: deploy/image.sh
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6
+        with:
+          name: image
+          path: target/packages
+          if-no-files-found: error
