@@ -58,6 +58,8 @@ paths redis-secure node/streams/src/redis/permissions.rs
 suite frameworks rotation --needs=programs client/interop/frameworks/run.sh --quick
 paths frameworks client/interop/{frameworks,redis/install.sh} node/{scripts,watch}/src node/service/src/scripts
 paths frameworks node/resp/src/connection node/streams/src/redis/{pubsub,scripts}.rs
+suite fakeredis rotation --needs=programs client/interop/redis/published/run.sh fakeredis
+paths fakeredis client/interop/redis/published node/streams/src/{commands/values,redis,value}
 suite failover rotation --needs=programs client/interop/failover/run.sh --quick
 paths failover client/interop/{failover,common} deploy/haproxy node/replica/src/leader node/service/src/routing
 paths failover node/resp/src/{errors,sentinel_port,local/{cluster,info,role,sentinel},server/{outage,topology}}.rs

@@ -11,8 +11,8 @@ usage() {
 Usage: client/interop/redis/published/run.sh [--redis] [redis-rs] [fakeredis]
 
   redis-rs   the stream tests of the `redis` crate, in RESP2 and RESP3; each starts its own server
-  fakeredis  the tests marked `real` of the fakeredis source package, in RESP2 and RESP3: those about streams, and
-             others that only use commands of a node
+  fakeredis  the tests marked `real` of the fakeredis source package, in RESP2 and RESP3: those about streams, values,
+             scripts, transactions, pub/sub and connections
   --redis    run them against redis-server instead of a node
 
 Runs both suites by default. Fails if a test fails that is not in the suite's expected-node.txt (with --redis:
@@ -119,7 +119,7 @@ fakeredis_install() {
     python3 -m venv "$folder/venv"
     "$folder/venv/bin/pip" install --quiet --disable-pip-version-check --requirement "$here/fakeredis/requirements.txt"
     # The wheel does not contain the tests, but the source package does.
-    "$folder/venv/bin/pip" download --quiet --disable-pip-version-check --no-deps --no-binary :all: \
+    "$folder/venv/bin/pip" download --quiet --disable-pip-version-check --no-deps --no-binary fakeredis \
       --dest "$folder/source" "fakeredis==$version"
     tar -xzf "$folder/source/fakeredis-$version.tar.gz" -C "$folder/source"
     touch "$folder/complete"
@@ -141,7 +141,7 @@ fakeredis() {
   mapfile -t names < <(grep -v '^#' "$here/fakeredis/tests.txt")
   # 1: some tests failed, which `check` evaluates.
   (cd "$tests" && MILLSTREAM_SERVER=$SERVERS_HOST:$port MILLSTREAM_OUTCOMES=$SERVERS_DIR/outcomes-fakeredis \
-    PYTHONPATH=$here/fakeredis:. PYTHONDONTWRITEBYTECODE=1 timeout --kill-after=5 400 "$venv/bin/python" -m pytest \
+    PYTHONPATH=$here/fakeredis:. PYTHONDONTWRITEBYTECODE=1 timeout --kill-after=5 1200 "$venv/bin/python" -m pytest \
     -p redirect -p no:cacheprovider -m real --quiet --tb=line --no-summary --timeout 20 "${names[@]}" \
     </dev/null >"$SERVERS_DIR/output" 2>&1) || status=$?
   if ((status > 1)); then
@@ -150,7 +150,7 @@ fakeredis() {
     ((failed += 1))
     return 0
   fi
-  if [[ $server == node ]]; then check fakeredis 400; else check fakeredis 255; fi
+  if [[ $server == node ]]; then check fakeredis 1900; else check fakeredis 255; fi
 }
 
 for suite in "${suites[@]}"; do "${suite/-/_}"; done
