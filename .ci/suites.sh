@@ -84,8 +84,8 @@ paths instructions node/examples/instructions node/streams/src/{encoding,stream,
 paths instructions node/streams/src/commands/{ack.rs,append.rs,nack.rs,'read_group*'} node/resp/src/protocol
 suite growth rotation --needs=instructions-build "$built/examples/instructions" --growth
 paths growth 'node/examples/instructions/growth.*' node/streams/src/{commands,keyspace,queries,stream,value}
-suite catch-up rotation --needs=programs --needs=sim-build "$built/bounds" --catch-up --entries 200000
-paths catch-up sim-tests/process/src/bin/bounds/{catch_up,memory}.rs node/replica/src/snapshot 'node/network/src/*snapshot.rs'
+# At this size the node catches up from the log, without a snapshot.
+suite catch-up release --needs=programs --needs=sim-build "$built/bounds" --catch-up --entries 200000
 suite small-streams rotation --needs=programs --needs=sim-build "$built/bounds" --small-streams 100000
 paths small-streams sim-tests/process/src/bin/bounds/{small_streams,memory}.rs node/replica/src/checkpoint node/streams/src/keyspace
 suite backlogs release --needs=programs client/interop/frameworks/run.sh --backlogs --size 200000
