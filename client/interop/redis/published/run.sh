@@ -12,7 +12,7 @@ Usage: client/interop/redis/published/run.sh [--redis] [redis-rs] [fakeredis]
 
   redis-rs   the stream tests of the `redis` crate, in RESP2 and RESP3; each starts its own server
   fakeredis  the tests marked `real` of the fakeredis source package, in RESP2 and RESP3: those about streams, values,
-             scripts, transactions, pub/sub and connections
+             scripts, transactions, notifications and connections
   --redis    run them against redis-server instead of a node
 
 Runs both suites by default. Fails if a test fails that is not in the suite's expected-node.txt (with --redis:
