@@ -6,11 +6,20 @@ from pathlib import Path
 
 # Returns the incompatible differences between the earlier and the present facts.
 Breaks = Callable[[set[str], set[str]], list[str]]
+# Between an item and something that its users must provide. Such a fact may disappear.
+REQUIRES = ": requires "
 
 
 def removed(before: set[str], now: set[str]) -> list[str]:
     """The earlier facts that no longer hold."""
     return [f"removed or changed: {fact}" for fact in sorted(before - now)]
+
+
+def removed_or_required(before: set[str], now: set[str]) -> list[str]:
+    """What was removed, and what an earlier item requires in addition."""
+    added = [fact for fact in sorted(now - before) if REQUIRES in fact and fact.partition(REQUIRES)[0] in before]
+    offered = {fact for fact in before if REQUIRES not in fact}
+    return removed(offered, now) + [f"new: {fact}" for fact in added]
 
 
 def main(describe: Callable[[list[Path]], set[str]], breaks: Breaks = removed) -> int:

@@ -15,7 +15,6 @@ import baseline
 HIDDEN = ["man-pages"]
 # The first line of a flag or of a positional argument.
 PARAMETER = re.compile(r"^(?:  (?:(-\w), |    )(--[\w-]+)(\S*(?: [<\[]\S+)*)|  ([<\[]\S+))", re.MULTILINE)
-REQUIRES = ": requires "
 
 
 def help_of(program: Path, verbs: list[str]) -> str | None:
@@ -69,7 +68,7 @@ def facts(program: Path, verbs: list[str]) -> Iterator[str]:
     name = " ".join([program.name, *verbs])
     yield name
     yield from (f"{name}: {fact}" for fact in parameters(text))
-    yield from (f"{name}{REQUIRES}{parameter}" for parameter in required(text))
+    yield from (f"{name}{baseline.REQUIRES}{parameter}" for parameter in required(text))
     # Some variables have no flag.
     yield from (f"{program.name}: variable {found}" for found in re.findall(r"\b(?:MILLSTREAM_\w+|NO_COLOR)\b", text))
     commands = text.partition("\nCommands:\n")[2].partition("\n\n")[0]
@@ -79,12 +78,10 @@ def facts(program: Path, verbs: list[str]) -> Iterator[str]:
             yield from facts(program, [*verbs, verb])
 
 
-def breaks(before: set[str], now: set[str]) -> list[str]:
-    """What was removed, and what an earlier verb requires in addition."""
-    added = [fact for fact in sorted(now - before) if REQUIRES in fact and fact.partition(REQUIRES)[0] in before]
-    offered = {fact for fact in before if REQUIRES not in fact}
-    return baseline.removed(offered, now) + [f"new: {fact}" for fact in added]
+def describe(programs: list[Path]) -> set[str]:
+    """The facts about these programs."""
+    return {fact for path in programs for fact in facts(path.absolute(), [])}
 
 
 if __name__ == "__main__":
-    sys.exit(baseline.main(lambda programs: {fact for path in programs for fact in facts(path.absolute(), [])}, breaks))
+    sys.exit(baseline.main(describe, baseline.removed_or_required))

@@ -17,7 +17,7 @@ install_node_tools() {
   PATH=$node_tools/node_modules/.bin:$PATH
 }
 
-# ruff and mypy.
+# ruff, mypy, and a python3 with PyYAML.
 install_python_tools() {
   local folder
   folder=$tools/checks-python-$(cat "$checks/requirements.txt" <(python3 --version) | cksum | cut -d ' ' -f 1)

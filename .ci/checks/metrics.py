@@ -1,0 +1,83 @@
+"""Compares the names, types and labels of the metrics of running nodes with a baseline: `metrics.py BASELINE PROGRAMS`."""
+
+import re
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import baseline
+from nodes import Node, programs_in, wait_until
+
+# The values of these labels depend on the data or the build. Queries select the values of all others by name.
+VARIABLE_LABELS = {"stream", "group", "member", "version"}
+# These metrics have samples only after an answer of another member or of the archive.
+LATE_ON_LEADER = {"member_lag_entries", "member_answers", "feature_level", "failures_tolerated", "archive_lag_seconds"}
+LATE_ON_STANDBY = {"standby_source_stale"}
+TYPE = re.compile(r"^# TYPE (\w+) (\w+)$", re.MULTILINE)
+SAMPLE = re.compile(r"^(\w+)(?:\{(.*)\})? ", re.MULTILINE)
+
+
+def facts(page: str) -> Iterator[str]:
+    """The facts about a page in the text format of Prometheus."""
+    yield from (f"{name}: {kind}" for name, kind in TYPE.findall(page))
+    for name, labels in SAMPLE.findall(page):
+        yield name
+        for label, value in re.findall(r'(\w+)="((?:[^"\\]|\\.)*)"', labels):
+            yield f"{name}: label {label}" + ("" if label in VARIABLE_LABELS else f" = {value}")
+
+
+def without_samples(page: str) -> set[str]:
+    """The metrics whose labels the page does not show, without their prefix."""
+    sampled = {name for name, _ in SAMPLE.findall(page)}
+    return {name.removeprefix("millstream_") for name, _ in TYPE.findall(page) if not {name, f"{name}_count"} & sampled}
+
+
+def scrape(node: Node, late: set[str]) -> str:
+    """A page with samples of those of the late metrics that exist."""
+    page = ""
+
+    def is_complete() -> bool:
+        nonlocal page
+        page = node.get("/metrics") or ""
+        return bool(page) and not late & without_samples(page)
+
+    wait_until(f"samples of {', '.join(sorted(late))}", is_complete)
+    return page
+
+
+def pages(build: Path) -> str:
+    """The pages of a leader and a standby, which together have a sample of every metric."""
+    with programs_in(build) as programs:
+        archive = programs.folder / "archive"
+        archive.mkdir()
+        programs.run("millstream certs tls --hosts=127.0.0.1")
+        programs.environment["MILLSTREAM_TLS_CA"] = "tls/ca.pem"
+        tls = "--tls-cert=tls/127.0.0.1.pem --tls-key=tls/127.0.0.1-key.pem"
+        leader = programs.start("leader", f"{tls} --archive={archive}")
+        learner = programs.start("learner", f"{tls} --archive={archive} --node-id=2 --join")
+        programs.use(leader)
+        for line in [
+            "append orders item=book",
+            "range orders",
+            "group create orders billing 0",
+            "policy set orders billing --lease=1h",
+            "read-group billing ada orders=>",
+            "schedule add orders --delay=1h item=pen",
+            f"cluster add 2 {learner.peer}",
+        ]:
+            programs.run(f"millstream {line}")
+        wait_until("a base in the archive", lambda: any(archive.glob("*/base/*-1")))
+        standby = programs.start("standby", f"{tls} --standby-of={archive}")
+        return scrape(leader, LATE_ON_LEADER) + scrape(standby, LATE_ON_STANDBY)
+
+
+def describe(inputs: list[Path]) -> set[str]:
+    """The facts about the nodes of a build."""
+    text = pages(*inputs)
+    for name in sorted(without_samples(text)):
+        print(f"warning: the labels of {name} are unknown; give it a sample in .ci/checks/metrics.py")
+    return set(facts(text))
+
+
+if __name__ == "__main__":
+    sys.exit(baseline.main(describe))
