@@ -23,13 +23,16 @@ struct Release {
     commit: &'static str,
     /// The number of recorded replies.
     replies: usize,
+    connect: fn(&Cluster) -> Redis,
     /// Changes the data, which shows the parts of the state that no query returns.
     use_data: fn(&mut Cluster, &Recorded),
 }
 
-const VERSION_0_2: Release = Release { commit: "b2219df", replies: 5, use_data: use_streams_of_0_2 };
-const VERSION_0_3: Release = Release { commit: "e84e9cd", replies: 30, use_data: use_data_of_0_3 };
-const VERSION_0_4: Release = Release { commit: "a1b26087", replies: 39, use_data: use_data_of_0_4 };
+const VERSION_0_1: Release =
+    Release { commit: "49c8cc1", replies: 4, connect: connect_without_user, use_data: use_streams_of_0_1 };
+const VERSION_0_2: Release = Release { commit: "b2219df", replies: 5, connect: log_in, use_data: use_streams_of_0_2 };
+const VERSION_0_3: Release = Release { commit: "e84e9cd", replies: 30, connect: log_in, use_data: use_data_of_0_3 };
+const VERSION_0_4: Release = Release { commit: "a1b26087", replies: 39, connect: log_in, use_data: use_data_of_0_4 };
 
 impl Release {
     fn fixture(&self, name: &str) -> PathBuf {
@@ -73,11 +76,16 @@ impl Recorded {
 
     fn compare(&self, client: &mut Redis) {
         for (query, expected) in &self.replies {
+            let expected = expected.replace(RADIX_TREE_OF_0_1, RADIX_TREE);
             let comparable = |reply: &str| without_seen_times(&reply.replace(NEWER_POLICY_FIELDS, ""));
-            assert_eq!(comparable(&run(client.ask(query))), comparable(expected), "{query}");
+            assert_eq!(comparable(&run(client.ask(query))), comparable(&expected), "{query}");
         }
     }
 }
+
+/// XINFO STREAM of 0.1.0 reported the same radix tree for every stream with entries.
+const RADIX_TREE_OF_0_1: &str = r#""length" :122 "radix-tree-keys" :1 "radix-tree-nodes" :2"#;
+const RADIX_TREE: &str = r#""length" :122 "radix-tree-keys" :2 "radix-tree-nodes" :3"#;
 
 /// The fields that 0.4.0 has added to XINFO POLICY, with their values for an earlier policy.
 const NEWER_POLICY_FIELDS: &str = concat!(
@@ -96,10 +104,20 @@ fn log_in(cluster: &Cluster) -> Redis {
     })
 }
 
-fn boot(cluster: &mut Cluster) -> Redis {
+/// 0.1.0 had no users.
+fn connect_without_user(cluster: &Cluster) -> Redis {
+    cluster.eventually("a node that has applied its log", || {
+        run(async {
+            let mut client = Redis::connect(cluster, 1);
+            (client.ask("XLEN orders").await == ":122").then_some(client)
+        })
+    })
+}
+
+fn boot(cluster: &mut Cluster, connect: fn(&Cluster) -> Redis) -> Redis {
     cluster.boot(1).expect("the node starts");
     cluster.leader();
-    log_in(cluster)
+    connect(cluster)
 }
 
 /// A new leader reports the start of its term as the time at which it has seen a consumer.
@@ -113,13 +131,13 @@ fn check_content(release: &Release, mut cluster: Cluster, replies: &str) -> Clus
     let recorded = Recorded::read(&release.fixture(replies));
     assert_eq!(recorded.replies.len(), release.replies);
     recorded.set_clock(&mut cluster, 60_000);
-    recorded.compare(&mut boot(&mut cluster));
+    recorded.compare(&mut boot(&mut cluster, release.connect));
     // The same from a migrated store, with a checkpoint that this version has added.
     cluster.eventually("a migrated store", || (cluster.status(1).store_format == 2).then_some(()));
     cluster.stop(1);
     let report = offline::verify(&World::real(), &cluster.data_dir(1), None, &mut |_, _| ()).expect("can be checked");
     assert!(report.fine, "{report:#?}");
-    recorded.compare(&mut boot(&mut cluster));
+    recorded.compare(&mut boot(&mut cluster, release.connect));
     (release.use_data)(&mut cluster, &recorded);
     cluster
 }
@@ -132,7 +150,7 @@ fn expect_replies(client: &mut Redis, requests: &[(&str, &str)]) {
     }
 }
 
-/// Uses the streams and users that all fixtures have.
+/// Uses the streams and users that all fixtures since 0.2.0 have.
 fn use_streams(cluster: &Cluster) {
     let requests = [
         ("XADD payments IDMP till first * total 9", r#""9000000000000-1""#),
@@ -145,6 +163,22 @@ fn use_streams(cluster: &Cluster) {
         ("XLEN payments", "-NOPERM"),
     ];
     expect_replies(&mut log_in(cluster), &requests);
+}
+
+fn use_streams_of_0_1(cluster: &mut Cluster, _: &Recorded) {
+    let requests = [
+        // Unlike 0.2.0, that version applied the releases of released entries.
+        ("XPENDING orders billing 3 4 9", r#"[["3-0" "" :-1 :9] ["4-0" "" :-1 :9]]"#),
+        ("XREADGROUP GROUP billing ada COUNT 2 CLAIM 9000000000000 STREAMS orders >", r#"[["orders" [["2-0" "#),
+        ("XPENDING orders billing 3 4 9", r#"[["3-0" "ada" "#),
+        ("XREADGROUP GROUP billing ada COUNT 1 STREAMS orders >", r#"[["orders" [["11-0" "#),
+        // Users are added after the upgrade.
+        ("ACL SETUSER admin on >admin-password ~* +@all", "OK"),
+        ("ACL SETUSER worker on >worker-password ~orders +@stream", "OK"),
+        ("ACL SETUSER reader on >reader-password %R~* +@read", "OK"),
+    ];
+    expect_replies(&mut connect_without_user(cluster), &requests);
+    use_streams(cluster);
 }
 
 fn use_streams_of_0_2(cluster: &mut Cluster, _: &Recorded) {
@@ -188,7 +222,7 @@ fn use_data_of_0_3(cluster: &mut Cluster, recorded: &Recorded) {
     // The deadlines of one hour pass, and those of nine hours do not.
     cluster.stop(1);
     recorded.set_clock(cluster, 2 * HOUR_MS);
-    let mut client = boot(cluster);
+    let mut client = boot(cluster, log_in);
     for (line, expected) in [
         ("XLEN later", ":2"),
         ("XREADGROUP GROUP workers bob STREAMS jobs >", r#"[["jobs" [["1-0" ["key" "a"]]]]]"#),
@@ -311,6 +345,21 @@ fn check_old_entries(cluster: &Cluster, last: u64) {
 }
 
 #[test]
+fn a_directory_of_0_1_with_redb_opens() {
+    check_directory(&VERSION_0_1, "redb", Engine::Redb);
+}
+
+#[test]
+fn a_directory_of_0_1_with_sled_opens() {
+    check_directory(&VERSION_0_1, "sled", Engine::Sled);
+}
+
+#[test]
+fn a_backup_of_0_1_is_restored() {
+    check_backup(&VERSION_0_1);
+}
+
+#[test]
 fn a_directory_of_0_2_with_redb_opens() {
     check_directory(&VERSION_0_2, "redb", Engine::Redb);
 }
@@ -404,6 +453,6 @@ fn a_node_of_0_4_continues_its_archive() {
     cluster.stop(1);
 
     let mut restored = fixture.restore_archive();
-    boot(&mut restored);
+    boot(&mut restored, log_in);
     check_old_entries(&restored, last);
 }
