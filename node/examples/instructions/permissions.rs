@@ -2,17 +2,11 @@
 
 use std::hint::black_box;
 
+use millstream_node_access::Users;
 use millstream_streams::UserRecord;
 use millstream_streams::redis::table::find;
 
 use crate::{OPERATIONS, counted};
-
-// It is private to the node, so this program includes its files.
-#[allow(dead_code, unused_imports, reason = "only the check is used")]
-#[path = "../../src/access/mod.rs"]
-mod access;
-
-use access::Users;
 
 /// XADD by a user who may write to two groups of streams.
 pub(crate) fn check() {

@@ -9,7 +9,7 @@ use crate::{OPERATIONS, counted};
 
 // The parser is private to the RESP server, so this program includes its file.
 #[allow(dead_code, reason = "only the parser is used")]
-#[path = "../../src/resp/protocol/request.rs"]
+#[path = "../../resp/src/protocol/request.rs"]
 mod request;
 
 use request::{Bounds, Parser};
