@@ -7,6 +7,7 @@ mod console;
 mod delivery;
 mod diagnostics;
 mod docs;
+mod floors;
 // `cargo test` does not run the tests of examples.
 #[path = "../examples/instructions/compare.rs"]
 mod instructions;
@@ -14,6 +15,7 @@ mod network;
 mod program;
 mod resp;
 mod security;
+mod state_store;
 mod storage;
 mod support;
 mod values;

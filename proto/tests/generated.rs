@@ -1,7 +1,7 @@
 //! `src/generated` is checked in, so that programs that use the client library need not compile a code generator.
 //! After a change of a `.proto` file, generate it again:
 //!
-//! `MILLSTREAM_GENERATE=1 cargo test -p millstream-proto --test generated`
+//! `MILLSTREAM_GENERATE=1 cargo test -p millstream-proto generated::`
 
 use std::path::Path;
 use std::{env, fs};

@@ -1,14 +1,13 @@
 //! The estimate of the next checkpoint stays close to the rows that it really has, for every kind of state.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 
-mod support;
-
 use std::collections::BTreeSet;
 
 use millstream_streams::*;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng};
-use support::{Store, redis_command, upgrade};
+
+use crate::support::{Store, redis_command, upgrade};
 
 /// The bounds in the documentation of [`State::checkpoint_bytes`].
 const FACTOR: u64 = 4;

@@ -7,8 +7,6 @@
 #![allow(clippy::disallowed_methods, reason = "a test may look for its own files")]
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
-mod support;
-
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -17,7 +15,8 @@ use bytes::Bytes;
 use millstream_streams::rows::Garbage;
 use millstream_streams::*;
 use minicbor::Decoder;
-use support::{Store, redis_command, upgrade};
+
+use crate::support::{Store, redis_command, upgrade};
 
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Fixture {

@@ -2,15 +2,14 @@
 
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 
-mod support;
-
 use bytes::Bytes;
 use millstream_streams::rows::{META_PREFIX, REPLIES_PREFIX, SESSION_PREFIX};
 use millstream_streams::*;
 use millstream_streams_model::Audit;
 use proptest::prelude::*;
 use proptest::sample::select;
-use support::Store;
+
+use crate::support::Store;
 
 // Small domains, so that commands affect each other: two streams, two groups, three consumers, and ids close to each
 // other.

@@ -1,13 +1,12 @@
 //! The rules of policies after the upgrade, with Redis requests and a simulated clock.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
-mod support;
-
 use std::collections::BTreeSet;
 
 use millstream_streams::limits::{DELIVERY_INTERVAL_MS, LOOKAHEAD_MAX, REASON_BYTES_MAX, REDRIVEN_BYTES_MAX};
 use millstream_streams::*;
-use support::{Store, redis_command, upgrade};
+
+use crate::support::{Store, redis_command, upgrade};
 
 /// The stream `s` with the group `g`. The ids of its entries are 1-0, 2-0 and so on.
 struct Jobs {

@@ -1,8 +1,6 @@
 //! A node loads blocks on another thread before it applies a command. The command must then need no other block.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 
-mod support;
-
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +8,8 @@ use std::sync::Arc;
 use millstream_streams::{
     Block, BlockError, BlockKey, Blocks, Command, ConfigureStream, FireTimers, Proposal, Retention, State,
 };
-use support::{Store, redis_command};
+
+use crate::support::{Store, redis_command};
 
 /// Records which blocks are read.
 struct Recording<'a>(&'a Store, RefCell<BTreeSet<BlockKey>>);

@@ -1,14 +1,13 @@
 //! The state of a cluster that was restored from a backup issues no delivery token or ticket of the old cluster.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 
-mod support;
-
 use bytes::Bytes;
 use millstream_streams::rows::NewCluster;
 use millstream_streams::{
     Command, EntryId, Proposal, Reply, RowKey, Settle, SettleAction, Settlement, State, describe, levels,
 };
-use support::{Store, redis_command};
+
+use crate::support::{Store, redis_command};
 
 const RESTORED_AT: u64 = 1_800_000_000_000_000;
 

@@ -1,13 +1,12 @@
 //! Equal states have equal samples, wherever their entries are stored, and a changed entry is found by some samples.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 
-mod support;
-
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use millstream_streams::*;
-use support::Store;
+
+use crate::support::Store;
 
 fn stream(number: u64) -> StreamName {
     StreamName::new(format!("stream-{number}")).unwrap()

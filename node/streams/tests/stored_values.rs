@@ -2,14 +2,13 @@
 //! checkpoints nor restarts change them.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use millstream_streams::*;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng};
-use support::{Store, redis_command, upgrade};
+
+use crate::support::{Store, redis_command, upgrade};
 
 #[derive(Default)]
 struct Replica {

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use millstream_node::config::Engine;
 
-use crate::support::{Churn, NUMBER, Noise, engine_of, name_of, open};
+use super::support::{Churn, NUMBER, Noise, engine_of, name_of, open};
 
 const ORDER: &str = "MILLSTREAM_TEST_WRITER";
 const UNPACKED_BATCHES: u64 = 6;
@@ -28,7 +28,7 @@ impl Writer {
         let Churn { blocks, live, block_bytes, pages } = churn;
         let order = format!("{} {blocks} {live} {block_bytes} {pages} {}", name_of(engine), state.display());
         let mut process = Command::new(std::env::current_exe().expect("this binary"))
-            .args(["--exact", "child::the_writer_that_gets_killed", "--nocapture"])
+            .args(["--exact", "state_store::child::the_writer_that_gets_killed", "--nocapture"])
             .env(ORDER, order)
             .stdout(Stdio::piped())
             .stderr(Stdio::null())

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use millstream_node::config::Engine;
 use millstream_node::storage::{Migration, StoreError, verify_all};
 
-use crate::support::{ENGINES, all, copy_all, files, main_file, open, pattern, put, read_all, temporary};
+use super::support::{ENGINES, all, copy_all, files, main_file, open, pattern, put, read_all, temporary};
 
 /// A directory in memory, if there is one, because thousands of stores are opened, and each open syncs.
 fn fast_temporary() -> tempfile::TempDir {

@@ -3,7 +3,7 @@
 use millstream_node::storage::{DataDir, DataDirError, Identity, Restoring, SnapshotFile, SnapshotWriter};
 use millstream_node::world::World;
 
-use crate::support::{pattern, temporary};
+use super::support::{pattern, temporary};
 
 // --- snapshot files ---
 

@@ -6,7 +6,7 @@ use std::process::Command;
 use millstream_node::config::Engine;
 use millstream_node::storage::StoreError;
 
-use crate::support::{all, copy_all, open, open_packed, pattern, put, temporary};
+use super::support::{all, copy_all, open, open_packed, pattern, put, temporary};
 
 const STATE: &str = "MILLSTREAM_TEST_STATE";
 const OPENED: &str = "the store has opened";
@@ -39,7 +39,11 @@ fn no_failed_read_during_the_recovery_of_sled_loses_a_commit() {
         let state = temporary();
         copy_all(&original, state.path());
         let child = Command::new(std::env::current_exe().expect("this program"))
-            .args(["--exact", "failing_read::no_failed_read_during_the_recovery_of_sled_loses_a_commit", "--nocapture"])
+            .args([
+                "--exact",
+                "state_store::failing_read::no_failed_read_during_the_recovery_of_sled_loses_a_commit",
+                "--nocapture",
+            ])
             .env(STATE, state.path())
             .env("LD_PRELOAD", &library)
             .env("FAILING_READ", failing.to_string())

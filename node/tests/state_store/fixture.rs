@@ -13,7 +13,7 @@ use millstream_node::config::Engine;
 use millstream_node::storage::{engine_of, verify_all};
 use millstream_node::world::World;
 
-use crate::support::{ENGINES, all, files, name_of, open, open_packed, pattern, put, temporary};
+use super::support::{ENGINES, all, files, name_of, open, open_packed, pattern, put, temporary};
 
 const CHUNK: usize = 32;
 

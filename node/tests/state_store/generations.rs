@@ -3,7 +3,7 @@
 use millstream_node::config::Engine;
 use millstream_node::storage::StoreError;
 
-use crate::support::{ENGINES, all, open, put, temporary};
+use super::support::{ENGINES, all, open, put, temporary};
 
 #[test]
 fn a_generation_replaces_the_one_before_at_once() {

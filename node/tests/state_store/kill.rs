@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use millstream_node::config::Engine;
 
-use crate::child::Writer;
-use crate::support::{Churn, Noise, Random, all, name_of, open, temporary};
+use super::child::Writer;
+use super::support::{Churn, Noise, Random, all, name_of, open, temporary};
 
 /// Kills several writers, one after the other, which continue the same store.
 fn kill_again_and_again(engine: Engine, kills: u64, churn: Churn) {

@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use millstream_node::config::Engine;
 
-use crate::child::Writer;
-use crate::support::{Churn, Noise, Random, open, temporary};
+use super::child::Writer;
+use super::support::{Churn, Noise, Random, open, temporary};
 
 const EXT4_IOC_SHUTDOWN: u32 = 0x8004_587d;
 /// Does not flush the journal, like a power failure.

@@ -4,7 +4,7 @@ use millstream_node::config::Engine;
 use millstream_node::storage::{Rebuild, StateDir, StoreError};
 use millstream_node::world::World;
 
-use crate::support::{ENGINES, all, main_file, open, put, read_all, temporary};
+use super::support::{ENGINES, all, main_file, open, put, read_all, temporary};
 
 fn set_aside(
     path: &std::path::Path,

@@ -6,7 +6,7 @@ use std::path::Path;
 use millstream_node::config::Engine;
 use millstream_node::storage::StoreError;
 
-use crate::support::{Churn, Noise, Random, all, open, open_packed, pattern, put, temporary};
+use super::support::{Churn, Noise, Random, all, open, open_packed, pattern, put, temporary};
 
 /// sled never syncs the files in this directory.
 fn blobs(state: &Path) -> usize {

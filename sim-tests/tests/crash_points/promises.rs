@@ -10,7 +10,7 @@ use openraft::RaftLogReader;
 use openraft::storage::RaftLogStorage;
 use openraft::vote::RaftLeaderId;
 
-use crate::script::{DATA, Machine, empty_spool, open_state, options, run};
+use super::script::{DATA, Machine, empty_spool, open_state, options, run};
 
 pub(crate) type Rows = BTreeMap<Vec<u8>, Bytes>;
 

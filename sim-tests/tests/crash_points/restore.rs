@@ -15,9 +15,9 @@ use millstream_sim_tests::entropy::Rng;
 use openraft::RaftLogReader;
 use openraft::storage::RaftLogStorage;
 
-use crate::promises::{Promises, Rows, all_rows};
-use crate::script::{DATA, Machine, options, run};
-use crate::{End, ends, machine};
+use super::promises::{Promises, Rows, all_rows};
+use super::script::{DATA, Machine, options, run};
+use super::{End, ends, machine};
 
 const BACKUP: &str = "/disk/backup";
 

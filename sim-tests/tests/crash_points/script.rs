@@ -23,7 +23,7 @@ use millstream_sim_tests::disk::{Disk, Step};
 use millstream_sim_tests::entropy::{Rng, SimRandom, Time};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 
-use crate::promises::{Promises, Rows, all_rows, entry, log_id};
+use super::promises::{Promises, Rows, all_rows, entry, log_id};
 
 /// Size of the chunks in which a snapshot is received.
 const CHUNK_BYTES: usize = 1_500;

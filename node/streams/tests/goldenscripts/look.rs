@@ -8,7 +8,7 @@ use millstream_streams::*;
 use super::Result;
 use super::parse::{self, key, pos};
 use super::show;
-use super::support::Store;
+use crate::support::Store;
 
 pub(crate) fn look(
     state: &State,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use millstream_streams::*;
 
-use crate::coverage::Coverage;
-use crate::run::{Event, random};
+use super::coverage::Coverage;
+use super::run::{Event, random};
 use crate::support::Store;
 
 /// Both states apply an event at the same multiple of this index. The commands for segments come in between.

@@ -1,5 +1,4 @@
 //! A store in memory, which is an ordered map that also provides the blocks, and commands from text.
-#![allow(dead_code, reason = "not every test needs all of it")]
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -10,15 +10,14 @@
 mod look;
 mod parse;
 mod show;
-#[path = "../support/mod.rs"]
-mod support;
 
 use std::error::Error;
 
 use goldenscript::Context;
 use millstream_streams::*;
 use parse::pos;
-use support::Store;
+
+use crate::support::Store;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 

@@ -13,9 +13,9 @@
 //! To run it, for longer, or with the seed of a failed run:
 //!
 //! ```text
-//! cargo test -p millstream-streams --test model -- --nocapture
-//! MILLSTREAM_MODEL_COMMANDS=20000000 MILLSTREAM_MODEL_SEED=12345 cargo test -p millstream-streams --test model
-//! MILLSTREAM_MODEL_COMMANDS=1 MILLSTREAM_MODEL_SEED=<seed> cargo test -p millstream-streams --test model
+//! cargo test -p millstream-streams --test integration model:: -- --nocapture
+//! MILLSTREAM_MODEL_COMMANDS=20000000 MILLSTREAM_MODEL_SEED=12345 cargo test -p millstream-streams --test integration model::
+//! MILLSTREAM_MODEL_COMMANDS=1 MILLSTREAM_MODEL_SEED=<seed> cargo test -p millstream-streams --test integration model::
 //! ```
 //!
 //! A failure prints the seed and the shortest failing run that was found, as a script in the language of
@@ -34,9 +34,8 @@ mod random;
 mod run;
 mod script;
 mod shrink;
-#[path = "../support/mod.rs"]
-mod support;
 
+use std::cell::Cell;
 use std::fmt::Write as _;
 
 use coverage::Coverage;
@@ -100,11 +99,17 @@ fn number(variable: &str) -> Option<u64> {
 /// Describes the failure and the shortest run that also fails.
 fn explain(seed: u64, events: Vec<Event>, failure: &Failure) -> String {
     let taken = events.len();
-    // Suppresses the panics of the many attempts to shorten the run.
+    // Suppresses the panics of the many attempts to shorten the run, but not those of tests in other threads.
+    thread_local!(static IS_SHRINKING: Cell<bool> = const { Cell::new(false) });
     let hook = std::panic::take_hook();
-    std::panic::set_hook(Box::new(|_| {}));
+    std::panic::set_hook(Box::new(move |panic| {
+        if !IS_SHRINKING.get() {
+            hook(panic);
+        }
+    }));
+    IS_SHRINKING.set(true);
     let events = shrink::shrink(events);
-    std::panic::set_hook(hook);
+    IS_SHRINKING.set(false);
     let mut text = format!("seed {seed} fails at command {}: {}\n", failure.at + 1, failure.problem);
     match replay(&events) {
         Ok(()) => writeln!(text, "It did not fail again: the core is not deterministic.").unwrap(),

@@ -24,8 +24,8 @@ use millstream_node::config::Engine;
 use millstream_sim_tests::disk::{Disk, Faults, Step};
 use millstream_sim_tests::entropy::Rng;
 
-use crate::promises::Promises;
-use crate::script::{Ended, Machine};
+use self::promises::Promises;
+use self::script::{Ended, Machine};
 
 const ENGINES: [Engine; 2] = [Engine::Memory, Engine::Redb];
 

@@ -1,0 +1,16 @@
+//! The integration tests as one program, so that the generic code that they share is compiled once.
+
+mod bounds;
+mod checkpoint_sizes;
+mod formats;
+mod goldenscripts;
+mod laws;
+mod model;
+mod policies;
+mod pubsub;
+mod read_ahead;
+mod restored;
+mod sample;
+mod stored_values;
+mod support;
+mod values;

@@ -1,0 +1,4 @@
+//! The integration tests as one program, so that the libraries are linked once.
+
+mod generated;
+mod reasons;
