@@ -9,7 +9,7 @@ use millstream_streams_model::Audit;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use crate::support::Store;
+use crate::support::{Store, setting};
 
 // Small domains, so that commands affect each other: two streams, two groups, three consumers, and ids close to each
 // other.
@@ -458,8 +458,13 @@ fn a_body_with_later_entries_than_the_index_is_corrupt() {
     assert!(matches!(state.all_rows(&store), Err(BlockError::Corrupt { .. })));
 }
 
+/// The number of random cases for each law: `MILLSTREAM_LAW_CASES`, or 48. The gate runs more.
+fn cases() -> u32 {
+    setting("MILLSTREAM_LAW_CASES").unwrap_or(48).try_into().unwrap()
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 192, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn the_same_log_makes_the_same_state(log in log()) {

@@ -29,11 +29,12 @@ use self::script::{Ended, Machine};
 
 const ENGINES: [Engine; 2] = [Engine::Memory, Engine::Redb];
 
-/// Number of power losses at each step, each with other random results. redb has its own tests of this kind.
+/// Number of power losses at each step, each with other random results: `MILLSTREAM_POWER_LOSSES`, or 1. The gate runs
+/// more. redb has its own tests of this kind.
 fn power_losses(engine: Engine) -> u64 {
     match engine {
         Engine::Redb => 1,
-        _ => 3,
+        _ => std::env::var("MILLSTREAM_POWER_LOSSES").map_or(1, |losses| losses.parse().expect("a number")),
     }
 }
 

@@ -23,7 +23,6 @@
 //! unlike the seed, they keep their meaning when the generator changes.
 //!
 //! Sessions and the records of the cluster are not covered here, but in `tests/laws.rs`.
-#![allow(clippy::disallowed_methods, reason = "a test may be told how long to run")]
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 
 mod compare;
@@ -41,11 +40,15 @@ use std::fmt::Write as _;
 use coverage::Coverage;
 use run::{Event, Failure, random, replay};
 
+use crate::support::setting;
+
 /// Commands per run. Short runs are easier to shorten and have small states; long ones reach other cases.
 const RUN_LENGTHS: [u64; 4] = [60, 150, 300, 600];
 /// The default seed of the first run; each following run uses the next one.
 const FIRST_SEED: u64 = 1;
-/// The number of commands after which all corner cases should have been reached.
+/// The default number of commands.
+const COMMANDS: u64 = 100_000;
+/// The number of commands after which all corner cases should have been reached. The gate runs that many.
 const COMMANDS_FOR_COVERAGE: u64 = 500_000;
 
 /// Runs that have failed before, with a real or a planted bug, by name.
@@ -56,8 +59,8 @@ const REGRESSIONS: &[(&str, &str)] = &[
 
 #[test]
 fn the_core_does_as_the_model_says() {
-    let commands = number("MILLSTREAM_MODEL_COMMANDS").unwrap_or(COMMANDS_FOR_COVERAGE);
-    let mut seed = number("MILLSTREAM_MODEL_SEED").unwrap_or(FIRST_SEED);
+    let commands = setting("MILLSTREAM_MODEL_COMMANDS").unwrap_or(COMMANDS);
+    let mut seed = setting("MILLSTREAM_MODEL_SEED").unwrap_or(FIRST_SEED);
     let mut coverage = Coverage::default();
     while coverage.commands < commands {
         let length = RUN_LENGTHS[(seed % RUN_LENGTHS.len() as u64) as usize];
@@ -90,10 +93,6 @@ fn a_run_survives_being_written_down() {
         assert_eq!(script::parse(&script::lines(&events)), events);
         assert!(script::story(&events).lines().count() >= events.len());
     }
-}
-
-fn number(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok().map(|value| value.parse().expect("a number"))
 }
 
 /// Describes the failure and the shortest run that also fails.

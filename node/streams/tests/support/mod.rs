@@ -1,4 +1,4 @@
-//! A store in memory, which is an ordered map that also provides the blocks, and commands from text.
+//! A store in memory, which is an ordered map that also provides the blocks, commands from text, and settings of a run.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -11,6 +11,12 @@ use millstream_streams::rows::{Garbage, garbage_range};
 use millstream_streams::{
     Block, BlockError, BlockKey, Blocks, Command, Frozen, FrozenBody, RowKey, State, WriteValues,
 };
+
+/// The number in a variable of the environment.
+#[allow(clippy::disallowed_methods, reason = "a test may be told how long to run")]
+pub(crate) fn setting(variable: &str) -> Option<u64> {
+    std::env::var(variable).ok().map(|value| value.parse().expect("a number"))
+}
 
 /// The command of a Redis request whose words are separated by spaces. It does not wait.
 pub(crate) fn redis_command(db: u8, request: &str) -> Command {
