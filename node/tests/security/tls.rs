@@ -1,19 +1,24 @@
 //! TLS and the cluster secret, with real certificates over channels.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
+use std::{fs, io};
 
 use millstream_client::{Append, Client, ClientOptions, Connector, TlsConnector};
 use millstream_node::config::{ClientCertificates, Secret, TlsFiles};
 use millstream_node::server::StartError;
+use millstream_node::world::{File, Fs, Net, OpenMode, RealFs, World};
 use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use crate::api::support::{Node, eventually};
 use crate::resp::support::with_resp;
-use crate::support::{Cluster, peer, run};
+use crate::support::fs::delegate_to_real_fs;
+use crate::support::{Cluster, TIMEOUT, client_address, peer, run};
 
 pub(crate) const DAY: Duration = Duration::from_secs(86_400);
 
@@ -68,7 +73,7 @@ fn read(path: &Path) -> Vec<u8> {
 /// A client over the channels of the cluster.
 fn client(cluster: &Cluster, connector: TlsConnector) -> Client {
     let options = cluster.client_options([1, 2, 3]);
-    let connector = std::sync::Arc::new(connector.over(options.connector.clone()));
+    let connector = Arc::new(connector.over(options.connector.clone()));
     Client::connect(ClientOptions { connector, deadline: Duration::from_secs(20), ..options }).expect("valid options")
 }
 
@@ -101,31 +106,67 @@ fn three_nodes_and_their_clients_speak_tls() {
     });
 }
 
-#[test]
-fn certificates_are_replaced_without_a_restart() {
+/// The real file system, which counts how often the key of a node is opened.
+struct KeyReads {
+    key: PathBuf,
+    count: AtomicUsize,
+}
+
+impl Fs for KeyReads {
+    delegate_to_real_fs!(create_dir_all, list, exists, rename, remove_file, remove_dir_all, sync_dir, free_bytes, lock);
+
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        self.count.fetch_add(usize::from(path == self.key), Ordering::SeqCst);
+        RealFs.open(path, mode)
+    }
+}
+
+impl KeyReads {
+    /// Skips the time until the node reads its files again. It shares the thread of the test, so it has also checked them then.
+    async fn skip_to_next(&self) {
+        let before = self.count.load(Ordering::SeqCst);
+        tokio::time::pause();
+        eventually("reload of the certificates", || before < self.count.load(Ordering::SeqCst)).await;
+        tokio::time::resume();
+    }
+}
+
+#[tokio::test]
+async fn certificates_are_replaced_without_a_restart() {
     let (old, new) = (Ca::new("old"), Ca::new("new"));
     let files = old.node("n1");
-    let cluster = Cluster::start(1, |config| config.security.client_tls = Some(files.clone()));
-    run(async {
-        let clients =
-            [&old, &new].map(|ca| client(&cluster, TlsConnector::new(&read(&ca.path("ca.pem"))).expect("valid")));
-        let appends = async |client: &Client| {
-            let client = client.clone().with_deadline(Duration::from_millis(500));
-            client.append(Append::to("orders").field("a", "b")).await.is_ok()
-        };
-        assert!(appends(&clients[0]).await && !appends(&clients[1]).await);
-        let next = new.node("next");
-        fs::write(old.path("ca.pem"), [read(&old.path("ca.pem")), read(&new.path("ca.pem"))].concat())
-            .expect("written");
-        // Between the two, the files do not belong together, and the node continues with the old certificate.
-        fs::write(&files.key, read(&next.key)).expect("written");
-        tokio::time::sleep(Duration::from_secs(11)).await;
-        let late = client(&cluster, TlsConnector::new(&read(&old.path("ca.pem"))).expect("valid"));
-        assert!(appends(&late).await);
-        fs::write(&files.certificate, read(&next.certificate)).expect("written");
-        while !appends(&clients[1]).await {}
-        assert!(appends(&clients[0]).await, "open connections continue");
+    let reads = Arc::new(KeyReads { key: files.key.clone(), count: AtomicUsize::new(0) });
+    let node = Node::start_in(
+        |directory| World { fs: reads.clone(), ..directory.world() },
+        |config| {
+            (config.listen, config.advertise) = (client_address(1), client_address(1));
+            config.security.insecure = true;
+            config.security.client_tls = Some(files.clone());
+        },
+    )
+    .await;
+    let [of_old, late, of_new] = [&old, &old, &new].map(|ca| {
+        let network = node.network.clone();
+        let plain = Arc::new(move |address: String| network.connect(&address));
+        let connector = Arc::new(TlsConnector::new(&read(&ca.path("ca.pem"))).expect("valid").over(plain));
+        ClientOptions { connector, deadline: TIMEOUT, ..ClientOptions::new([client_address(1)]) }
     });
+    let connect = |options| Client::connect(options).expect("valid options");
+    let append = async |client: &Client| client.append(Append::to("orders").field("a", "b")).await;
+    let (of_old, of_new) = (connect(of_old), connect(of_new));
+    append(&of_old).await.expect("appended");
+    append(&of_new.with_deadline(Duration::from_millis(500))).await.expect_err("it does not know the old CA");
+
+    let next = new.node("next");
+    fs::write(old.path("ca.pem"), [read(&old.path("ca.pem")), read(&new.path("ca.pem"))].concat()).expect("written");
+    // Between the two, the files do not belong together, and the node continues with the old certificate.
+    fs::write(&files.key, read(&next.key)).expect("written");
+    reads.skip_to_next().await;
+    append(&connect(late)).await.expect("new connections get the old certificate");
+    fs::write(&files.certificate, read(&next.certificate)).expect("written");
+    reads.skip_to_next().await;
+    append(&of_new).await.expect("new connections get the new certificate");
+    append(&of_old).await.expect("open connections continue");
 }
 
 /// The certificate of a client is signed by the same CA, and is not enough for a node.
@@ -195,12 +236,12 @@ fn the_redis_port_accepts_any_alpn_offer_and_ends_with_close_notify() {
         let mut roots = rustls::RootCertStore::empty();
         roots.add(CertificateDer::from_pem_slice(&read(&ca.path("ca.pem"))).expect("PEM")).expect("a CA");
         #[allow(deprecated, reason = "the node uses the same provider")]
-        let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let mut config = builder.expect("supported").with_root_certificates(roots).with_no_client_auth();
         config.alpn_protocols = offer.iter().map(|name| name.as_bytes().to_vec()).collect();
         let io = cluster.network.connect(cluster.configs[&1].resp.listen.as_ref().expect("set")).expect("it listens");
-        let connector = tokio_rustls::TlsConnector::from(std::sync::Arc::new(config));
+        let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
         let mut stream = connector.connect("n1".try_into().expect("a name"), io).await.expect("accepted");
         assert_eq!(stream.get_ref().1.alpn_protocol(), None);
         stream.write_all(b"PING\r\n").await.expect("sent");
