@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::support::{Clients, Network, append_to, check_refused, eventually, field, id, new_entries, seconds};
-use crate::support::{Directory, with_stable_leader};
+use crate::support::{Directory, single_node, with_stable_leader};
 use millstream_node::config::Config;
 use millstream_node::replica::{LeaderHint, Leadership};
 use millstream_node::server::Server;
@@ -32,7 +32,7 @@ impl Cluster {
         let peer = |id: u64| format!("n{id}:7421");
         let mut servers = BTreeMap::new();
         for id in 1..=3 {
-            let mut config = Config::single_node();
+            let mut config = single_node();
             config.security.insecure = true;
             config.node_id = id;
             config.data_dir = directory.path().join(id.to_string());

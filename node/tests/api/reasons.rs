@@ -8,8 +8,7 @@ use std::time::Duration;
 use super::support::{
     Clients, Network, Node, TIMEOUT, append_to, error_details, eventually, field, id, new_entries, op, seconds,
 };
-use crate::support::Directory;
-use millstream_node::config::Config;
+use crate::support::{Directory, single_node};
 use millstream_node::replica::Leadership;
 use millstream_node::server::Server;
 use millstream_node::world::World;
@@ -200,7 +199,7 @@ async fn of_a_cluster(seen: &mut Seen) {
     let peer = |id: u64| format!("n{id}:7421");
     let mut servers = BTreeMap::new();
     for id in 1..=2 {
-        let mut config = Config::single_node();
+        let mut config = single_node();
         config.security.insecure = true;
         config.node_id = id;
         config.data_dir = directory.path().join(id.to_string());

@@ -28,7 +28,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic_types::StatusExt;
 use tower::util::BoxCloneService;
 
-use crate::support::Directory;
+use crate::support::{Directory, single_node};
 
 /// A test fails if it waits longer for any event.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
@@ -174,7 +174,7 @@ impl Node {
     pub async fn start_alone(world: impl FnOnce(&Directory) -> World, adjust: impl FnOnce(&mut Config)) -> Self {
         let directory = Directory::new();
         let network = Network::default();
-        let mut config = Config::single_node();
+        let mut config = single_node();
         config.data_dir = directory.path().join("data");
         adjust(&mut config);
         let address = config.advertise.clone();

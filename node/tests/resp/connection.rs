@@ -4,8 +4,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use super::support::{Redis, request, with_resp};
-use crate::support::{Cluster, TIMEOUT, client_address, free_port, peer, run};
-use millstream_node::config::Config;
+use crate::support::{Cluster, TIMEOUT, client_address, free_port, peer, run, single_node};
 use millstream_node::server::Server;
 use millstream_node::world::World;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -184,7 +183,7 @@ fn silent_clients_are_probed() {
     for (keepalive, expected) in [(Some(Duration::from_secs(300)), "300"), (None, "0")] {
         let [listen, peer_listen, resp] = [(); 3].map(|()| free_port());
         let directory = tempfile::tempdir().expect("a directory");
-        let mut config = Config::single_node();
+        let mut config = single_node();
         assert_eq!(config.tcp_keepalive, Some(Duration::from_secs(300)), "unless told otherwise");
         config.data_dir = directory.path().join("node");
         config.listen = format!("127.0.0.1:{listen}");

@@ -203,12 +203,11 @@ impl Cluster {
     }
 
     fn config(&self, id: u64) -> Config {
-        let mut config = Config::single_node();
+        let mut config = single_node();
         config.node_id = id;
         config.data_dir = self.data_dir(id);
         (config.listen, config.advertise) = (client_address(id), client_address(id));
         (config.peer_listen, config.peer_advertise) = (peer(id), peer(id));
-        config.log.segment_bytes = 1 << 20;
         // The test has its own network.
         config.security.insecure = true;
         config
@@ -396,6 +395,13 @@ impl Drop for Cluster {
             node.kill();
         }
     }
+}
+
+/// The default configuration with small log segments, because a start fills them with zeros and syncs each MiB.
+pub(crate) fn single_node() -> Config {
+    let mut config = Config::single_node();
+    config.log.segment_bytes = 1 << 20;
+    config
 }
 
 /// Lets a leader survive the pauses of a busy machine. For tests that load their nodes and need no election.
