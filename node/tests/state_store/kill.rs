@@ -13,7 +13,11 @@ fn kill_again_and_again(engine: Engine, kills: u64, churn: Churn) {
     let state = directory.path().join("state");
     let mut random = Random(engine as u64);
     let mut acknowledged = 0;
-    for kill in 0..kills {
+    for kill in 0..10 * kills {
+        // On a busy machine, it takes more writers to commit enough batches.
+        if kills <= kill && kills < acknowledged {
+            break;
+        }
         let writer = Writer::start(&state, engine, churn);
         assert!(writer.wait_for_a_batch(Duration::from_secs(30)), "{engine:?}, kill {kill}: it opens");
         std::thread::sleep(Duration::from_micros(random.below(150_000)));
