@@ -7,7 +7,8 @@ use bytes::Bytes;
 use millstream_node::config::Engine;
 use millstream_node::storage::{Migration, StoreError, verify_all};
 
-use super::support::{ENGINES, all, copy_all, files, main_file, open, pattern, put, read_all, temporary};
+use super::support::{ENGINES, all, copy_all, main_file, open, pattern, put, read_all, temporary};
+use crate::support::{image, sparse};
 
 /// A directory in memory, if there is one, because thousands of stores are opened, and each open syncs.
 fn fast_temporary() -> tempfile::TempDir {
@@ -72,16 +73,16 @@ fn damage_store(engine: Engine, is_packed: bool, damage: Damage<'_>) {
     let expected = small_store(whole.path(), engine, is_packed);
     let copy = fast_temporary();
     let (mut tried, mut noticed) = (0, 0);
-    for path in files(whole.path()) {
-        let name = path.strip_prefix(whole.path()).expect("below it").to_owned();
-        let content = std::fs::read(&path).expect("reads");
-        damage(&name, &content, &mut |content, what| {
+    let originals = image(whole.path());
+    for (name, content) in &originals {
+        damage(name, content, &mut |content, what| {
             let state = copy.path().join("state");
             let _ = std::fs::remove_dir_all(&state);
-            copy_all(whole.path(), &state);
-            match content {
-                Some(content) => std::fs::write(state.join(&name), content).expect("writes"),
-                None => std::fs::remove_file(state.join(&name)).expect("removes"),
+            for (file, original) in &originals {
+                sparse::write(&state.join(file), content.filter(|_| file == name).unwrap_or(original));
+            }
+            if content.is_none() {
+                std::fs::remove_file(state.join(name)).expect("removes");
             }
             tried += 1;
             let shown = format!("{engine:?}: {} {what}", name.display());
@@ -100,8 +101,7 @@ fn damage_store(engine: Engine, is_packed: bool, damage: Damage<'_>) {
 
 /// The positions with content. Long runs of zeros are unused space.
 fn content_at(content: &[u8], step: usize) -> Vec<usize> {
-    let used =
-        |at: &usize| content[at.saturating_sub(300)..(*at + 300).min(content.len())].iter().any(|byte| *byte != 0);
+    let used = |at: &usize| !sparse::is_zero(&content[at.saturating_sub(300)..(*at + 300).min(content.len())]);
     (0..content.len()).step_by(step).filter(used).collect()
 }
 
@@ -114,10 +114,11 @@ fn flip_bytes(engine: Engine) {
     damage_files(engine, |_, content, damage| {
         let places = content_at(content, 97.min(content.len() / 40).max(1));
         let every = places.len().div_ceil(most).max(1);
+        let mut flipped = content.to_vec();
         for at in places.into_iter().step_by(every) {
-            let mut flipped = content.to_vec();
             flipped[at] ^= 1 << (at % 8);
             damage(Some(&flipped), &format!("changed at {at}"));
+            flipped[at] = content[at];
         }
     });
 }

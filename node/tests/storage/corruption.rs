@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::support::{Cluster, image, write_image};
+use crate::support::{Cluster, image, sparse, write_image};
 use crate::wal::support::{Disk, Seen, append, entries, log_id, segments, small, world};
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -197,13 +197,16 @@ fn a_changed_byte_of_a_state_is_never_served() {
         let path = directory.path().join("changed");
         let (mut same, mut refused) = (0, 0);
         for (name, content) in &files {
+            let mut changed = content.clone();
             for at in positions(content, 150) {
-                let mut changed = files.clone();
-                flip(changed.get_mut(name).expect("is there"), at);
                 if path.exists() {
                     crate::support::wipe(&path);
                 }
-                write_image(&path, &changed);
+                flip(&mut changed, at);
+                for (file, original) in &files {
+                    sparse::write(&path.join(file), if file == name { &changed } else { original });
+                }
+                changed[at] = content[at];
                 match read_state(&path, engine) {
                     Ok(rows) if rows == expected => same += 1,
                     Ok(rows) => panic!(

@@ -5,6 +5,7 @@
 mod abort;
 mod clock;
 pub(crate) mod fs;
+pub(crate) mod sparse;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
