@@ -2,7 +2,7 @@ import js from '@eslint/js';
 import globals from 'globals';
 
 // The scripts of the console run in a browser.
-const browser = 'node/src/console/assets/*.js';
+const browser = 'node/console/src/assets/*.js';
 
 // Every file that .ci/lint names, also one without an extension.
 export default [

@@ -1,24 +1,11 @@
-//! The layers of ARCHITECTURE.md: a module imports only from lower layers, no two files import each other, and a
-//! library is used only by the modules that wrap it.
+//! The rules of ARCHITECTURE.md that Cargo does not enforce: the layers within the state machine and the simulation, no
+//! two files import each other, and a library is used only by the crates that wrap it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Modules of the server by layer, the lowest first. Modules of one layer do not import each other.
-const LAYERS: [&[&str]; 9] = [
-    &["world", "types", "watch", "access"],
-    &["config", "metrics"],
-    &["storage", "network", "transport", "archive"],
-    &["replica"],
-    &["service"],
-    &["api", "console", "http", "resp"],
-    &["server", "offline", "config_file", "health_check", "logging"],
-    &["arguments"],
-    &["main", "lib"],
-];
-
-/// Modules of the state machine by layer, the lowest first.
+/// Modules of the state machine by layer, the lowest first. Modules of one layer do not import each other.
 const CORE_LAYERS: [&[&str]; 10] = [
     &["limits", "levels", "mutants"],
     &["types"],
@@ -48,10 +35,7 @@ const SIMULATION_LAYERS: [&[&str]; 12] = [
     &["mutants"],
 ];
 
-/// The sources in which no two files import each other.
-const WITHOUT_CYCLES: [&str; 5] = ["src", "streams/src", "streams/model/src", "../sim-tests/src", "../client/src"];
-
-/// Libraries and the only modules that may use them.
+/// Libraries and the only crates of the node that may use them.
 const WRAPPERS: [(&str, &[&str]); 6] = [
     ("axum", &["console"]),
     ("askama", &["console"]),
@@ -248,10 +232,8 @@ struct File {
 }
 
 impl File {
-    /// `with_tests`: includes the code that only tests compile.
-    fn read(path: &Path, with_tests: bool) -> Self {
-        let all = tokens(&fs::read_to_string(path).expect("UTF-8"));
-        Self::parse(path, &if with_tests { all } else { without_tests(&all) })
+    fn read(path: &Path) -> Self {
+        Self::parse(path, &without_tests(&tokens(&fs::read_to_string(path).expect("UTF-8"))))
     }
 
     fn parse(path: &Path, tokens: &[String]) -> Self {
@@ -311,8 +293,8 @@ impl Crate {
         let src = root().join(src);
         let mut paths = Vec::new();
         sources(&src, &mut paths);
-        assert!(10 < paths.len(), "the sources are found");
-        Self::new(paths.iter().map(|path| (module_of(&src, path), File::read(path, false))).collect())
+        assert!(!paths.is_empty(), "the sources are found");
+        Self::new(paths.iter().map(|path| (module_of(&src, path), File::read(path))).collect())
     }
 
     fn new(mut files: BTreeMap<Module, File>) -> Self {
@@ -431,13 +413,19 @@ fn module_of(src: &Path, path: &Path) -> Module {
     module
 }
 
-/// Each file of the server, tests included, with the name of its top module.
-fn files() -> Vec<(String, File)> {
-    let src = root().join("src");
-    let mut paths = Vec::new();
-    sources(&src, &mut paths);
-    let top = |path: &Path| module_of(&src, path).first().cloned().unwrap_or_else(|| "lib".to_owned());
-    paths.iter().map(|path| (top(path), File::read(path, true))).collect()
+/// The folders of the node's crates, including this one.
+fn crates() -> Vec<String> {
+    let entries = fs::read_dir(root()).expect("readable");
+    let names = entries.map(|entry| entry.expect("readable").file_name().to_string_lossy().into_owned());
+    names.chain([".".to_owned()]).filter(|name| root().join(name).join("Cargo.toml").exists()).collect()
+}
+
+/// The dependencies of the crate in a folder, without those of its tests.
+fn dependencies(folder: &str) -> Vec<String> {
+    let manifest = fs::read_to_string(root().join(folder).join("Cargo.toml")).expect("a manifest");
+    let manifest: toml::Table = toml::from_str(&manifest).expect("TOML");
+    let table = manifest.get("dependencies").and_then(toml::Value::as_table);
+    table.into_iter().flat_map(|table| table.keys().cloned()).collect()
 }
 
 fn layer(layers: &[&[&str]], module: &str) -> usize {
@@ -450,23 +438,10 @@ fn paths(file: &File) -> impl Iterator<Item = &Vec<String>> {
 }
 
 #[test]
-fn modules_import_only_from_lower_layers() {
-    for (module, file) in files() {
-        for path in paths(&file).filter(|path| path[0] == "crate") {
-            let Some(name) = path.get(1) else { continue };
-            let allowed = *name == module || layer(&LAYERS, name) < layer(&LAYERS, &module);
-            assert!(allowed, "{} imports from `{name}`, which is not below `{module}`", file.path.display());
-        }
-    }
-}
-
-#[test]
 fn the_console_imports_only_from_the_service() {
-    for (_, file) in files().into_iter().filter(|(module, _)| module == "console") {
-        for name in paths(&file).filter(|path| path[0] == "crate").filter_map(|path| path.get(1)) {
-            assert!(name == "console" || name == "service", "{} imports from `{name}`", file.path.display());
-        }
-    }
+    let mut used = dependencies("console");
+    used.retain(|name| name.starts_with("millstream-node"));
+    assert_eq!(used, ["millstream-node-service"]);
 }
 
 /// Checks the crate in `src`. Unit tests are exempt, because they drive one part through the layers above it.
@@ -493,26 +468,25 @@ fn the_simulation_imports_only_from_lower_layers() {
 
 #[test]
 fn no_two_files_import_each_other() {
-    let cycles: Vec<_> = WITHOUT_CYCLES.iter().flat_map(|src| Crate::read(src).cycles()).collect();
+    let folders = crates().into_iter().chain(["streams/model", "../sim-tests", "../client"].map(str::to_owned));
+    let cycles: Vec<_> = folders.flat_map(|folder| Crate::read(&format!("{folder}/src")).cycles()).collect();
     assert!(cycles.is_empty(), "these files import each other; move what they share to a file of its own: {cycles:#?}");
 }
 
 #[test]
 fn libraries_are_used_only_by_their_wrappers() {
-    for (module, file) in files() {
-        for (library, wrappers) in WRAPPERS {
-            let uses = paths(&file).any(|path| path[0] == library) && !wrappers.contains(&module.as_str());
-            assert!(!uses, "{} uses `{library}`, which only {wrappers:?} may", file.path.display());
-        }
+    for (library, wrappers) in WRAPPERS {
+        let crates = crates();
+        let users =
+            crates.iter().map(String::as_str).filter(|folder| dependencies(folder).iter().any(|name| name == library));
+        assert_eq!(users.collect::<BTreeSet<_>>(), wrappers.iter().copied().collect(), "the users of `{library}`");
     }
 }
 
 #[test]
 fn the_core_knows_no_machine() {
-    let manifest = fs::read_to_string(root().join("streams/Cargo.toml")).expect("the core's manifest");
-    let dependencies = manifest.split("[dev-dependencies]").next().expect("a first part");
-    for library in NOT_IN_THE_CORE {
-        assert!(!dependencies.lines().any(|line| line.starts_with(library)), "the core depends on `{library}`");
+    for library in dependencies("streams") {
+        assert!(!NOT_IN_THE_CORE.iter().any(|name| library.starts_with(name)), "the core depends on `{library}`");
     }
 }
 
@@ -524,7 +498,9 @@ fn the_client_does_not_depend_on_the_server() {
 
 #[test]
 fn every_test_file_belongs_to_a_program() {
-    for tests in [root().join("tests"), root().join("../client/tests")] {
+    for tests in
+        [".", "streams", "../client", "../proto", "../sim-tests"].map(|folder| root().join(folder).join("tests"))
+    {
         let manifest = fs::read_to_string(tests.join("../Cargo.toml")).expect("a manifest");
         let modules = fs::read_to_string(tests.join("integration.rs")).expect("the program");
         for entry in fs::read_dir(&tests).expect("readable") {

@@ -54,7 +54,11 @@ fn sources(directory: &Path) -> String {
 
 #[test]
 fn quoted_messages_exist() {
-    let sources = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
+    let sources = {
+        let node = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let crates = fs::read_dir(node).expect("readable").map(|entry| entry.expect("readable").path().join("src"));
+        crates.chain([node.join("src")]).filter(|src| src.is_dir()).map(|src| sources(&src)).collect::<String>()
+    };
     let rows = rows(TROUBLESHOOTING, "message contains");
     assert!(10 < rows.len());
     let missing: Vec<_> =
