@@ -1,65 +1,41 @@
-//! Commands and queries of clients, for the gRPC API and the RESP server alike.
+//! Commands and queries of clients, for the gRPC API, the RESP server and the console alike. Each of them calls a [`Service`].
 //!
-//! - [`Service::execute`] and [`Service::read_group`] run a command on the leader, wherever that is ([`routing`]). The request
-//!   id of the client, or for clients of Redis one from a session of this node ([`sessions`]), makes it safe to send the
-//!   command again after a lost answer or a change of leaders.
-//! - [`Service::query`], [`Service::scan`] and [`Service::read`] answer from the state of this node, after a read barrier.
-//! - [`leader`] executes commands that followers send, and [`read_group`] is its part for group reads: a read that finds
-//!   nothing is not written to the log.
-//! - [`pop`] does the same for blocking pops, and [`scripts`] runs scripts on the leader.
-//! - [`presence`] checks that a follower still runs before one of its waiting clients is served.
-//! - [`pipeline`] executes independent commands as one log entry, and [`coalesce`] collects those of concurrent Redis
-//!   clients.
-//! - [`users`] authenticates callers and changes the users.
-//! - [`membership`] changes the members, on the leader or through it.
-//! - [`audit`] records destructive and administrative commands. [`archive`] and [`recover`] read the archive.
-//! - [`measure`] counts the calls.
-//! - [`consumer_times`] keeps the times of group reads that found nothing.
-//! - [`diagnostics`] explains entries and groups, and reads for the console. [`login`] keeps the users of browsers.
+//! - [`routing`] runs a command on the leader, wherever that is. The request id of the client, or for clients of Redis one from a
+//!   session of this node, makes it safe to send the command again after a lost answer or a change of leaders.
+//! - [`pipeline`] executes independent commands as one log entry, also those of concurrent Redis clients.
+//! - [`leader`] executes commands on the leader. Group reads and blocking pops wait there, and write nothing if they find nothing.
+//! - [`scripts`] runs scripts on the leader.
+//! - [`query`] answers from the state of this node, after a read barrier.
+//! - [`users`] authenticates callers and changes the users. [`membership`] changes the members and registers their addresses.
+//! - [`archive`] reads the archive, recovers keys from it, and loads offloaded entries.
+//! - [`audit`] records destructive and administrative commands, and [`measure`] counts calls and refusals.
+//! - [`diagnostics`] explains entries and groups, and reads for the console.
 
 mod archive;
 mod audit;
-mod audit_log;
-mod audit_rules;
-mod coalesce;
-mod coalesce_queue;
-mod consumer_times;
 mod diagnostics;
 mod leader;
-mod limit_refusals;
-mod login;
 mod measure;
 mod membership;
-mod offload;
 mod pipeline;
-mod pop;
-mod presence;
 mod query;
-mod questions;
-mod read;
-mod read_group;
-mod recover;
-mod redis_address;
 mod routing;
-mod script_queue;
 mod scripts;
-mod sessions;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests;
 mod users;
-mod waiters_first;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use audit_log::Action;
-use coalesce_queue::CoalesceQueue;
+pub use archive::recover::Recovery;
+pub use audit::log::Action;
 pub use diagnostics::{Amount, ClusterView, Examined, Explanation, NodeView, Report, words};
 use diagnostics::{LetterCounts, ReportCache, Trends};
 pub use leader::LeaderCalls;
-use limit_refusals::LimitWarnings;
-pub use login::Login;
+use leader::questions::Followers;
+use measure::limit_refusals::LimitWarnings;
 pub use measure::operations;
 use millstream_node_access::Access;
 pub use millstream_node_access::{Caller, Denied, Origin};
@@ -71,16 +47,16 @@ use millstream_node_replica::{Committed, Freshness, LeaderHint, Leadership, Repl
 use millstream_node_transport::Tls;
 use millstream_node_watch::Full;
 use millstream_streams::{BlockError, ClusterLimit, Refusal};
+use pipeline::coalesce_queue::CoalesceQueue;
 pub use query::Answered;
-use questions::Followers;
-pub use recover::Recovery;
-use script_queue::Scripts;
+use routing::sessions::Sessions;
 pub use scripts::SCRIPTS_DISABLED;
-use sessions::Sessions;
+use scripts::queue::Scripts;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
+pub use users::login::Login;
 
-use self::audit_log::AuditLog;
+use audit::log::AuditLog;
 
 /// Pause before a read barrier is tried again.
 const BARRIER_PAUSE: Duration = Duration::from_millis(50);

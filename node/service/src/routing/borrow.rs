@@ -1,4 +1,4 @@
-//! Gives a command without a request id one from a [session of this node](crate::sessions).
+//! Gives a command without a request id one from a [session of this node](crate::routing::sessions).
 
 use millstream_node_network::Committed;
 use millstream_node_replica::Unavailable;
@@ -6,7 +6,7 @@ use millstream_streams::{OpenSession, Refusal, Reply, RequestId};
 use tokio::time::Instant;
 
 use super::retries::Routed;
-use crate::sessions::{BorrowedSession, Sessions};
+use crate::routing::sessions::{BorrowedSession, Sessions};
 use crate::{Error, Result, Service};
 
 impl Service {

@@ -10,6 +10,7 @@
 
 mod borrow;
 mod retries;
+pub(crate) mod sessions;
 mod waiting;
 
 use std::ops::ControlFlow;

@@ -11,7 +11,7 @@ use millstream_streams::{Command, CreateConsumer, ReadGroup, Refusal, Reply, Req
 use tokio::time::Instant;
 
 use super::retries::Routed;
-use crate::sessions::BORROW_TIME_MAX;
+use crate::routing::sessions::BORROW_TIME_MAX;
 use crate::{Error, Result, Service};
 
 /// How long a group read waits for entries.

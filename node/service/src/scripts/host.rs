@@ -14,8 +14,8 @@ use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, enc
 use millstream_streams::{Blob, BlockError, Calls, ClusterLimit, Command, Refusal, Reply, Rules, SCRIPTS_DB};
 
 use super::stopwatch::Stopwatch;
-use crate::audit_log::Action;
-use crate::script_queue::Info;
+use crate::audit::log::Action;
+use crate::scripts::queue::Info;
 
 /// The bytes of a reply under the rules of 0.3.0, when it must fit into one log entry beside the effects.
 const LOGGED_REPLY_BYTES_MAX: u64 = 8 << 20;

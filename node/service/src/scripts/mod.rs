@@ -6,6 +6,7 @@
 //! state. A round without effects needs only a read barrier for that.
 
 mod host;
+pub(crate) mod queue;
 mod round;
 mod stopwatch;
 
@@ -22,9 +23,9 @@ use tokio::sync::oneshot;
 use self::host::Node;
 use self::round::Round;
 pub use self::round::SCRIPTS_DISABLED;
-use super::audit_log::Effect;
-use super::script_queue::{Info, ScriptRequest, Waiting};
 use super::{Error, Result, Service};
+use crate::audit::log::Effect;
+use crate::scripts::queue::{Info, ScriptRequest, Waiting};
 
 /// The results of the first requests of a round. The others have had no effect, and need another round.
 #[derive(Default)]

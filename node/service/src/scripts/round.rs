@@ -13,7 +13,7 @@ use millstream_streams::{
 
 use super::host::{Node, ScriptHost};
 use super::stopwatch::Stopwatch;
-use crate::script_queue::ScriptRequest;
+use crate::scripts::queue::ScriptRequest;
 
 /// A round starts no further request after this time, or with this many effects or bytes. Other commands wait for it.
 const ROUND_TIME: Duration = Duration::from_millis(10);

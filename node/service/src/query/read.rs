@@ -11,7 +11,7 @@ use millstream_node_replica::{Freshness, Unavailable};
 use millstream_streams::{Query, ReadFrom, ReadStreams};
 use tokio::time::Instant;
 
-use super::{Answered, Result, Service};
+use crate::{Answered, Result, Service};
 
 impl Service {
     /// Reads entries of several streams, at most `bytes_max` bytes. With a deadline it waits for the first entry, and calls

@@ -7,7 +7,7 @@ use millstream_node_access::{self as access, Caller, Denied, RefusedIn};
 use millstream_node_replica::Freshness;
 use millstream_streams::PasswordHash;
 
-use super::Service;
+use crate::Service;
 
 /// A user whose password was right.
 #[derive(Debug, Clone)]

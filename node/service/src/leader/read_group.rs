@@ -24,8 +24,8 @@ use millstream_streams::{
 };
 use tokio::time::Instant;
 
-use super::presence::Presence;
-use super::{Error, Result, Service, consumer_times};
+use crate::leader::presence::Presence;
+use crate::{Error, Result, Service, consumer_times};
 
 /// Of several calls that wait for the same entries to become due, each checks this much later than the one before
 /// it in the queue, but at most [`CLAIM_STAGGER_MS_MAX`]. By then the first has claimed them, and the others write
@@ -37,7 +37,7 @@ const CLAIM_STAGGER_MS_MAX: u64 = 100;
 impl Service {
     /// Delivers entries, and waits for them until `deadline`; calls `on_blocked` before it waits. `None`: there was nothing to
     /// deliver, and no outcome is on record. The result may be an empty delivery, too.
-    pub(super) async fn read_group_here(
+    pub(crate) async fn read_group_here(
         &self,
         identity: Option<RequestId>,
         call: &ReadGroup,
@@ -184,7 +184,7 @@ impl Service {
         }
     }
 
-    pub(super) fn require_leader(&self) -> Result<()> {
+    pub(crate) fn require_leader(&self) -> Result<()> {
         if !self.replica.is_ready() {
             return Err(Unavailable::NotReady.into());
         }
@@ -253,7 +253,7 @@ fn check(
 }
 
 /// Resolves when another call for the same request has recorded its outcome.
-pub(super) async fn recorded(attempt: &mut Option<Attempt>) {
+pub(crate) async fn recorded(attempt: &mut Option<Attempt>) {
     match attempt {
         Some(attempt) => attempt.recorded().await,
         None => std::future::pending().await,

@@ -1,5 +1,12 @@
 //! Execution on this node as the leader, for its own clients and for those of followers.
 
+mod consumer_times;
+mod pop;
+mod presence;
+pub(crate) mod questions;
+mod read_group;
+mod waiters_first;
+
 use std::pin::pin;
 use std::time::Duration;
 
@@ -11,7 +18,7 @@ use millstream_node_types::NodeId;
 use millstream_streams::{Command, Query, RequestId};
 use tokio::time::Instant;
 
-use super::{Answered, Error, Result, Service};
+use crate::{Answered, Error, Result, Service};
 
 /// Executes the commands that followers send.
 pub struct LeaderCalls(pub Service);
@@ -52,7 +59,7 @@ impl CommandCalls for LeaderCalls {
 impl Service {
     /// Executes a command that has been checked, if this node leads. `from` is the follower that has the client, if any. Calls
     /// `on_blocked` when a group read or a pop begins to wait.
-    pub(super) async fn execute_here(
+    pub(crate) async fn execute_here(
         &self,
         from: Option<NodeId>,
         call: Execute<'_>,
@@ -88,7 +95,7 @@ impl Service {
     }
 
     /// Proposes a command that has been checked and waits until it is applied.
-    pub(super) async fn propose(
+    pub(crate) async fn propose(
         &self,
         request: Option<RequestId>,
         command: &Command,

@@ -9,14 +9,14 @@ use millstream_node_network::{Committed, Execute};
 use millstream_node_replica::{Turn, Unavailable};
 use millstream_streams::{Command, Key, Refusal};
 
-use super::{Result, Service};
+use crate::{Result, Service};
 
 impl Service {
     /// Lets woken clients go ahead of a command that could remove what they wait for.
     ///
     /// Refuses a pipeline that adds an awaited element and could then remove it. Its node sends the requests one by one instead. A
     /// retry is not refused, because the first attempt may have been applied.
-    pub(super) async fn let_waiters_go_first(&self, command: &Command, is_first_attempt: bool) -> Result<()> {
+    pub(crate) async fn let_waiters_go_first(&self, command: &Command, is_first_attempt: bool) -> Result<()> {
         let watch = self.replica.watch();
         if !watch.has_queues() {
             return Ok(());
@@ -37,13 +37,13 @@ impl Service {
 
     /// Returns true if a command could remove an awaited element whose push is proposed but not applied yet. It needs
     /// [`propose_after_waiters`](Self::propose_after_waiters).
-    pub(super) fn may_take_from_waiters(&self, command: &Command) -> bool {
+    pub(crate) fn may_take_from_waiters(&self, command: &Command) -> bool {
         let watch = self.replica.watch();
         watch.has_queues() && command.may_remove_from(|key| watch.awaits_elements(key))
     }
 
     /// Proposes a command when all earlier ones are applied, and the clients that they have woken are served.
-    pub(super) async fn propose_after_waiters(&self, call: Execute<'_>) -> Result<Committed> {
+    pub(crate) async fn propose_after_waiters(&self, call: Execute<'_>) -> Result<Committed> {
         let command = call.command;
         let mut committed = self.propose_in_turn(self.take_turn().await, call).await?;
         if let Ok(reply) = &mut committed.outcome {
@@ -53,12 +53,12 @@ impl Service {
     }
 
     /// Stops other proposals, and returns when the earlier ones and the pops of the clients that they have woken are applied.
-    pub(super) async fn take_turn(&self) -> Turn<'_> {
+    pub(crate) async fn take_turn(&self) -> Turn<'_> {
         self.replica.stop_proposals(self.serve_waiters(None)).await
     }
 
     /// Proposes a command. If it lets an awaited key expire soon, the clients that it wakes go before the next command.
-    pub(super) async fn propose_in_turn(
+    pub(crate) async fn propose_in_turn(
         &self,
         turn: Turn<'_>,
         call: Execute<'_>,
@@ -71,7 +71,7 @@ impl Service {
     }
 
     /// Waits until the woken clients of these keys have proposed their commands. `None`: the clients that wait for any element.
-    pub(super) async fn serve_waiters(&self, keys: Option<&[&Key]>) {
+    pub(crate) async fn serve_waiters(&self, keys: Option<&[&Key]>) {
         // A client of a follower may need as long as [`Service::may_take`].
         let time_max = Duration::from_millis(self.replica.config().raft.election_ms_max);
         let _ = tokio::time::timeout(time_max, self.replica.watch().woken_served(keys)).await;

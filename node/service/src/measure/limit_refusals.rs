@@ -13,11 +13,11 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// When each limit was last logged, and the refusals since then.
 #[derive(Default)]
-pub(super) struct LimitWarnings([(Mutex<Option<Instant>>, AtomicU64); ClusterLimit::ALL.len()]);
+pub(crate) struct LimitWarnings([(Mutex<Option<Instant>>, AtomicU64); ClusterLimit::ALL.len()]);
 
 impl LimitWarnings {
     /// Notes that a client of this node was refused with the error `text`.
-    pub(super) fn note(&self, metrics: Option<&Metrics>, limit: ClusterLimit, user: &str, text: &str) {
+    pub(crate) fn note(&self, metrics: Option<&Metrics>, limit: ClusterLimit, user: &str, text: &str) {
         if let Some(metrics) = metrics {
             metrics.limit_refusals[limit as usize].fetch_add(1, Ordering::Relaxed);
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use millstream_node_replica::Freshness;
 use millstream_streams::RegisterRedisAddress;
 
-use super::{Result, Service};
+use crate::{Result, Service};
 
 /// The first pause between two attempts, and the longest. The leader refuses the command until all members support it.
 const PAUSE_MIN: Duration = Duration::from_millis(50);

@@ -1,6 +1,6 @@
 //! Blocking pops on the leader: BLPOP, BLMOVE, BZPOPMIN and their relatives.
 //!
-//! They wait like [group reads](super::read_group): in a queue for each key, and without log entries until a key has an element.
+//! They wait like [group reads](crate::leader::read_group): in a queue for each key, and without log entries until a key has an element.
 
 use std::task::Poll;
 
@@ -9,14 +9,14 @@ use millstream_node_replica::Freshness;
 use millstream_streams::{Command, Key, RequestId, State, ValueType};
 use tokio::time::Instant;
 
-use super::presence::Presence;
-use super::read_group::recorded;
-use super::{Result, Service};
+use crate::leader::presence::Presence;
+use crate::leader::read_group::recorded;
+use crate::{Result, Service};
 
 impl Service {
     /// Executes a pop when one of `keys` has a value of the type `kind`, and waits for that until `deadline`; calls `on_blocked`
     /// before it waits. `None`: there was no element, and no outcome is on record.
-    pub(super) async fn pop_here(
+    pub(crate) async fn pop_here(
         &self,
         identity: Option<RequestId>,
         (command, kind, keys): (&Command, ValueType, &[Key]),

@@ -1,5 +1,7 @@
 //! Authentication, and changes of the users.
 
+pub(crate) mod login;
+
 use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 
@@ -8,7 +10,7 @@ use millstream_node_config::Administrator;
 use millstream_node_replica::Freshness;
 use millstream_streams::{ChangeUsers, Command, Refusal, Reply, UserRecord, UsersChanged};
 
-use super::{BARRIER_PAUSE, Error, Result, Service};
+use crate::{BARRIER_PAUSE, Error, Result, Service};
 
 impl Service {
     /// The caller of a client that has not authenticated.
@@ -142,7 +144,7 @@ impl Service {
     }
 
     /// The caller after a change of the users at the log index `changed_at`, if it may still execute the command.
-    pub(super) async fn renewed(&self, caller: &Caller, changed_at: u64, command: &Command) -> Result<Caller> {
+    pub(crate) async fn renewed(&self, caller: &Caller, changed_at: u64, command: &Command) -> Result<Caller> {
         self.barrier(Freshness::Local { min_applied_index: changed_at }).await?;
         self.replica.mark("permission_renewed");
         Ok(caller.renewed(&self.replica.users(), command)?)

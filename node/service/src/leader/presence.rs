@@ -11,11 +11,11 @@ use std::time::Duration;
 use millstream_node_replica::Unavailable;
 use millstream_node_types::NodeId;
 
-use super::questions::Questions;
-use super::{Result, Service};
+use crate::leader::questions::Questions;
+use crate::{Result, Service};
 
 /// What the leader knows about the node that has the client of a waiting call.
-pub(super) struct Presence {
+pub(crate) struct Presence {
     /// `None`: the client is connected to this node, or the call does not wait.
     follower: Option<(NodeId, Arc<Questions>)>,
     /// The number of questions to the follower that were sent before the call arrived.
@@ -26,7 +26,7 @@ pub(super) struct Presence {
 
 impl Service {
     /// Must be called when the call arrives. `follower` is the node that has sent it, if it may wait.
-    pub(super) fn presence(&self, follower: Option<NodeId>) -> Presence {
+    pub(crate) fn presence(&self, follower: Option<NodeId>) -> Presence {
         let follower = follower.map(|id| (id, self.followers.questions(id)));
         let sent_before = follower.as_ref().map_or(0, |(_, questions)| questions.sent());
         Presence { follower, sent_before, is_new: true }
@@ -37,7 +37,7 @@ impl Service {
     ///
     /// It must precede [`begin_check`](millstream_node_watch::GroupWaiter::begin_check), so that further elements wake other calls
     /// meanwhile.
-    pub(super) async fn may_take(&self, presence: &mut Presence, is_ready: impl FnOnce() -> bool) -> Result<bool> {
+    pub(crate) async fn may_take(&self, presence: &mut Presence, is_ready: impl FnOnce() -> bool) -> Result<bool> {
         let Some((follower, questions)) = &presence.follower else { return Ok(true) };
         let is_new = std::mem::take(&mut presence.is_new);
         if !is_ready() {

@@ -4,7 +4,7 @@ use millstream_streams::commands::values::{KeyWrite, ValueWrite};
 use millstream_streams::limits::DATABASES;
 use millstream_streams::{Command, Datum, Key, KeySummary, Removal, Reply, RunScript, ValueType, ValuesWritten};
 
-use super::audit_log::{Action, text};
+use crate::audit::log::{Action, text};
 
 impl Action {
     pub fn administrative(command: &'static str, detail: impl Into<String>) -> Self {
@@ -12,7 +12,7 @@ impl Action {
     }
 
     /// The action of an operation that is about to be executed; `None` if it is neither destructive nor administrative.
-    pub(super) fn of(operation: &Command, summary: &dyn Fn(&Key) -> Option<KeySummary>) -> Option<Self> {
+    pub(crate) fn of(operation: &Command, summary: &dyn Fn(&Key) -> Option<KeySummary>) -> Option<Self> {
         let on_key = |command, key: &Key, detail: &[u8]| Self {
             key: Some(key.clone()),
             ..Self::administrative(command, text(detail))
@@ -69,7 +69,7 @@ impl Action {
     }
 
     /// Completes the action with its reply; `None` if it has changed nothing.
-    pub(super) fn with_reply(self, reply: &Reply) -> Option<Self> {
+    pub(crate) fn with_reply(self, reply: &Reply) -> Option<Self> {
         let removed = match reply {
             Reply::Appended(it) => it.trimmed,
             Reply::Trimmed(it) => it.trimmed,

@@ -65,7 +65,7 @@ pub struct Record {
     omitted: u64,
 }
 
-pub(super) struct AuditLog {
+pub(crate) struct AuditLog {
     /// By the hash of a class: when its period began, and its actions since then.
     classes: Mutex<LruCache<u64, (Instant, u64)>>,
     /// `None` without an archive.
@@ -73,17 +73,17 @@ pub(super) struct AuditLog {
 }
 
 /// A name as a record has it.
-pub(super) fn text(name: &[u8]) -> String {
+pub(crate) fn text(name: &[u8]) -> String {
     String::from_utf8_lossy(name).chars().take(TEXT_CHARS_MAX).collect()
 }
 
 impl AuditLog {
-    pub(super) fn new(has_archive: bool) -> Self {
+    pub(crate) fn new(has_archive: bool) -> Self {
         Self { classes: Mutex::new(LruCache::unbounded()), waiting: has_archive.then(Mutex::default) }
     }
 
     /// Records an action, unless its class has had too many.
-    pub(super) fn add(
+    pub(crate) fn add(
         &self,
         user: &str,
         origin: Origin,
@@ -140,7 +140,7 @@ impl AuditLog {
     }
 
     /// The records that the archive lacks.
-    pub(super) fn take(&self) -> Vec<Record> {
+    pub(crate) fn take(&self) -> Vec<Record> {
         self.waiting.iter().flat_map(|waiting| std::mem::take(&mut *waiting.lock())).collect()
     }
 }

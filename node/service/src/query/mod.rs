@@ -1,5 +1,7 @@
 //! Queries, answered from the state of this node.
 
+mod read;
+
 use std::ops::ControlFlow;
 
 use millstream_node_replica::{Freshness, Replica};
@@ -7,7 +9,7 @@ use millstream_streams::commands::values::ValueRead;
 use millstream_streams::limits::COUNT_MAX;
 use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, QueryPlan, RangeQuery};
 
-use super::{Error, Result, Service};
+use crate::{Error, Result, Service};
 
 /// Entries that a scan reads at a time.
 const PAGE_ENTRIES: u32 = 1_000;
@@ -42,7 +44,7 @@ impl Service {
 
     /// Answers from the state as it is. Another thread reads large values and the blocks that are not in memory, because writes and
     /// heartbeats need this one.
-    pub(super) async fn look_up(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
+    pub(crate) async fn look_up(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
         match self.look_up_quickly(query, bytes_max) {
             Some(answered) => answered,
             None => Box::pin(self.look_up_slowly(query, bytes_max)).await,

@@ -13,43 +13,43 @@ use tokio::sync::oneshot;
 pub(crate) type Info = Box<dyn Fn(&[Bytes]) -> Option<String> + Send + Sync>;
 
 /// `R` is the result of a request.
-pub(super) struct Scripts<R> {
-    pub(super) queue: Mutex<Queue<R>>,
-    pub(super) interpreter: Mutex<Interpreter>,
+pub(crate) struct Scripts<R> {
+    pub(crate) queue: Mutex<Queue<R>>,
+    pub(crate) interpreter: Mutex<Interpreter>,
     /// Empty on a node that serves no Redis clients.
-    pub(super) info: OnceLock<Info>,
+    pub(crate) info: OnceLock<Info>,
 }
 
-pub(super) struct Queue<R> {
-    pub(super) waiting: VecDeque<Waiting<R>>,
+pub(crate) struct Queue<R> {
+    pub(crate) waiting: VecDeque<Waiting<R>>,
     /// A task runs rounds until the queue is empty.
-    pub(super) is_served: bool,
+    pub(crate) is_served: bool,
 }
 
-pub(super) struct Waiting<R> {
-    pub(super) request: Arc<ScriptRequest>,
-    pub(super) result: oneshot::Sender<R>,
+pub(crate) struct Waiting<R> {
+    pub(crate) request: Arc<ScriptRequest>,
+    pub(crate) result: oneshot::Sender<R>,
 }
 
 /// A command with scripts.
-pub(super) struct ScriptRequest {
-    pub(super) id: Option<RequestId>,
-    pub(super) command: Command,
+pub(crate) struct ScriptRequest {
+    pub(crate) id: Option<RequestId>,
+    pub(crate) command: Command,
     /// See [`Proposal::users_at`](millstream_streams::Proposal::users_at).
-    pub(super) users_at: u64,
+    pub(crate) users_at: u64,
     /// See [`Execute::is_first_attempt`](millstream_node_network::Execute::is_first_attempt).
-    pub(super) is_first_attempt: bool,
+    pub(crate) is_first_attempt: bool,
 }
 
 impl<R> Scripts<R> {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let queue = Mutex::new(Queue { waiting: VecDeque::new(), is_served: false });
         Self { queue, interpreter: Mutex::default(), info: OnceLock::new() }
     }
 
     /// Drops the requests of cancelled callers, and returns true if the task that runs rounds must continue. After
     /// false that task must stop, because the next request starts a new one.
-    pub(super) fn continue_or_stop(&self) -> bool {
+    pub(crate) fn continue_or_stop(&self) -> bool {
         let mut queue = self.queue.lock();
         queue.waiting.retain(|waiting| !waiting.result.is_closed());
         queue.is_served = !queue.waiting.is_empty();

@@ -1,10 +1,13 @@
 //! Executes independent commands of Redis clients as one log entry, in a form that all members can apply.
 
+pub(crate) mod coalesce;
+pub(crate) mod coalesce_queue;
+
 use millstream_node_access::Caller;
 use millstream_node_replica::{Committed, Unavailable};
 use millstream_streams::{Batch, BatchMode, Batched, Command, Pipeline, Pipelined, Query, References, Refusal, Reply};
 
-use super::{Error, Result, Service};
+use crate::{Error, Result, Service};
 
 impl Service {
     /// Executes the first commands, at least one, in one log entry; each has the outcome that it would have had alone. The
@@ -19,7 +22,7 @@ impl Service {
     }
 
     /// Executes commands like [`Service::execute_pipeline`], but does not count the call.
-    pub(super) async fn execute_together(&self, caller: &Caller, mut commands: Vec<Command>) -> Result<Vec<Committed>> {
+    pub(crate) async fn execute_together(&self, caller: &Caller, mut commands: Vec<Command>) -> Result<Vec<Committed>> {
         // Every version can apply a batch, so it is preferred where it has the same effect.
         let independent = commands.iter().take_while(|command| is_independent(command)).count();
         if independent < commands.len() {

@@ -3,6 +3,8 @@
 //! As for commands, the node that has the client checks the permission, and the leader refuses the change if the users have
 //! changed since. The change is sent once: the client can safely repeat it.
 
+mod redis_address;
+
 use millstream_node_access::{Caller, Denied};
 use millstream_node_network::{
     ChangeOutcome, MemberChange, MembersChanged, MembershipError, PeerError, VOTERS_WAIT_MAX,
@@ -11,8 +13,8 @@ use millstream_node_replica::{Freshness, LeaderHint, Leadership, Unavailable};
 use millstream_streams::Refusal;
 use millstream_streams::redis::CommandSpec;
 
-use super::audit_log::{Action, Effect};
-use super::{Service, remote_calls_max};
+use crate::audit::log::{Action, Effect};
+use crate::{Service, remote_calls_max};
 
 /// Steps of a change that may each take the time of a call on the leader: waiting for the previous change, completing it, and
 /// the change itself.
@@ -68,7 +70,7 @@ impl Service {
     }
 
     /// Makes a change if this node leads, and the users have not changed after the log index `users_at`.
-    pub(super) async fn change_members_here(
+    pub(crate) async fn change_members_here(
         &self,
         change: &MemberChange,
         users_at: u64,

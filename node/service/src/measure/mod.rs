@@ -1,5 +1,7 @@
 //! Counts the calls of clients, if metrics are enabled.
 
+pub(crate) mod limit_refusals;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +11,7 @@ use millstream_node_replica::{Committed, Unavailable};
 use millstream_streams::{Command, Query, Refusal};
 use tokio::time::Instant;
 
-use super::{Error, Result, Service};
+use crate::{Error, Result, Service};
 
 /// The names of everything that clients can call.
 pub fn operations() -> impl Iterator<Item = &'static str> {
@@ -33,7 +35,7 @@ impl Service {
     }
 
     /// Measures each command of a pipeline as a call of its own.
-    pub(super) fn measure_pipeline(&self, commands: &[Command]) -> MeasuredPipeline {
+    pub(crate) fn measure_pipeline(&self, commands: &[Command]) -> MeasuredPipeline {
         if self.metrics.is_none() {
             return MeasuredPipeline(Vec::new());
         }
@@ -46,7 +48,7 @@ impl Service {
 }
 
 /// The commands of a pipeline that are under way, in their order.
-pub(super) struct MeasuredPipeline(Vec<PipelinedCall>);
+pub(crate) struct MeasuredPipeline(Vec<PipelinedCall>);
 
 struct PipelinedCall {
     measured: Measured,
@@ -55,7 +57,7 @@ struct PipelinedCall {
 
 impl MeasuredPipeline {
     /// Counts the commands that have their final outcome. The connection executes the others again, and they count then.
-    pub(super) fn end(self, result: &Result<Vec<Committed>>) {
+    pub(crate) fn end(self, result: &Result<Vec<Committed>>) {
         for (index, PipelinedCall { mut measured, is_query }) in self.0.into_iter().enumerate() {
             let ended = match result {
                 Ok(applied) => applied.get(index).map(|committed| match &committed.outcome {
@@ -80,11 +82,11 @@ impl MeasuredPipeline {
 
 impl Measured {
     /// The call waits for entries, so its duration says nothing about the node.
-    pub(super) fn waits(&self) {
+    pub(crate) fn waits(&self) {
         self.has_waited.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn end<T>(self, result: Result<T>) -> Result<T> {
+    pub(crate) fn end<T>(self, result: Result<T>) -> Result<T> {
         self.end_with(result.as_ref().err().map_or(Outcome::Ok, outcome));
         result
     }

@@ -12,25 +12,25 @@ use tokio::sync::oneshot;
 const SEARCHED_ENTRIES_MAX: usize = 16;
 
 /// `R` is the result of a command.
-pub(super) struct CoalesceQueue<R> {
+pub(crate) struct CoalesceQueue<R> {
     /// The number of [`InProgress`] guards that exist.
     in_progress: AtomicUsize,
     queued: Mutex<Vec<Queued<R>>>,
 }
 
-pub(super) struct Queued<R> {
-    pub(super) caller: Caller,
-    pub(super) command: Command,
+pub(crate) struct Queued<R> {
+    pub(crate) caller: Caller,
+    pub(crate) command: Command,
     /// What the command adds to the size of a shared entry.
-    pub(super) bytes: usize,
-    pub(super) result: oneshot::Sender<R>,
+    pub(crate) bytes: usize,
+    pub(crate) result: oneshot::Sender<R>,
 }
 
 /// Counts a command that could share an entry, until it is dropped.
-pub(super) struct InProgress<'a> {
+pub(crate) struct InProgress<'a> {
     count: &'a AtomicUsize,
     /// True if no other command was in progress when this one began.
-    pub(super) is_alone: bool,
+    pub(crate) is_alone: bool,
 }
 
 impl Drop for InProgress<'_> {
@@ -40,16 +40,16 @@ impl Drop for InProgress<'_> {
 }
 
 impl<R> CoalesceQueue<R> {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { in_progress: AtomicUsize::new(0), queued: Mutex::default() }
     }
 
-    pub(super) fn begin(&self) -> InProgress<'_> {
+    pub(crate) fn begin(&self) -> InProgress<'_> {
         InProgress { count: &self.in_progress, is_alone: self.in_progress.fetch_add(1, Ordering::Relaxed) == 0 }
     }
 
     /// Returns whether the queue was empty. Then the caller must arrange a call of [`take`](Self::take).
-    pub(super) fn push(&self, command: Queued<R>) -> bool {
+    pub(crate) fn push(&self, command: Queued<R>) -> bool {
         let mut queued = self.queued();
         queued.push(command);
         queued.len() == 1
@@ -57,7 +57,7 @@ impl<R> CoalesceQueue<R> {
 
     /// Takes all commands, divided into log entries. Each entry stays small, because admission lets small commands pass
     /// large ones under overload.
-    pub(super) fn take(&self) -> Vec<Vec<Queued<R>>> {
+    pub(crate) fn take(&self) -> Vec<Vec<Queued<R>>> {
         let queued = std::mem::take(&mut *self.queued());
         let mut entries: Vec<(usize, Vec<Queued<R>>)> = Vec::new();
         for next in queued {

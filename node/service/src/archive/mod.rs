@@ -1,5 +1,8 @@
 //! The calls of operators that read the archive, and the release of a held node.
 
+pub(crate) mod offload;
+pub(crate) mod recover;
+
 use std::time::Duration;
 
 use millstream_node_archive::{Archive, ArchiveError, Content};
@@ -9,30 +12,30 @@ use millstream_streams::Key;
 use millstream_streams::redis::table;
 use tokio::sync::MutexGuard;
 
-use super::audit::find_record;
-use super::audit_log::{Action, Record};
-use super::{Caller, Denied, Result, Service, Unavailable};
+use crate::audit::find_record;
+use crate::audit::log::{Action, Record};
+use crate::{Caller, Denied, Result, Service, Unavailable};
 
 /// How long a call waits for the archive to get the newest commands.
 const FLUSH_TIME: Duration = Duration::from_secs(5);
 
-pub(super) const BEHIND: &str = "the archive lacks the newest commands of the cluster";
+pub(crate) const BEHIND: &str = "the archive lacks the newest commands of the cluster";
 
 /// The right to replay the archive on this node.
-pub(super) struct Replaying<'a> {
-    pub(super) replayer: Replayer,
+pub(crate) struct Replaying<'a> {
+    pub(crate) replayer: Replayer,
     /// The archive has the log up to this index, which includes all commands before the call. `None`: it is behind.
-    pub(super) end: Option<u64>,
+    pub(crate) end: Option<u64>,
     _alone: MutexGuard<'a, ()>,
 }
 
 /// Refuses a key that a caller may not read.
-pub(super) fn check_readable(caller: &Caller, key: &Key) -> std::result::Result<(), Denied> {
+pub(crate) fn check_readable(caller: &Caller, key: &Key) -> std::result::Result<(), Denied> {
     caller.check(const { table::named("xrange") }, [key.as_bytes()].into_iter())
 }
 
 impl Service {
-    pub(super) fn archive(&self) -> Result<Archive> {
+    pub(crate) fn archive(&self) -> Result<Archive> {
         let options = &self.replica.config().archive;
         let problem = match (self.replica.hold(), self.replica.archive()) {
             (Some(HoldKind::Held), _) => "a held node has no archive yet",
@@ -44,7 +47,7 @@ impl Service {
         Err(ArchiveError::Invalid(problem.to_owned()).into())
     }
 
-    pub(super) async fn begin_replay(&self, on_progress: OnProgress) -> Result<Replaying<'_>> {
+    pub(crate) async fn begin_replay(&self, on_progress: OnProgress) -> Result<Replaying<'_>> {
         let archive = self.archive()?.with_retries(Retries::reporting_to(&on_progress));
         let alone = self.replaying.try_lock().map_err(|_| Unavailable::Overloaded { limit: 1 })?;
         // The archive can also be read without a leader.

@@ -1,4 +1,4 @@
-//! The questions with which a leader checks that a follower still runs. See [`presence`](super::presence).
+//! The questions with which a leader checks that a follower still runs. See [`presence`](crate::leader::presence).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,17 +9,17 @@ use parking_lot::Mutex;
 
 /// The questions of the leader to each follower.
 #[derive(Default)]
-pub(super) struct Followers(Mutex<BTreeMap<NodeId, Arc<Questions>>>);
+pub(crate) struct Followers(Mutex<BTreeMap<NodeId, Arc<Questions>>>);
 
 impl Followers {
-    pub(super) fn questions(&self, follower: NodeId) -> Arc<Questions> {
+    pub(crate) fn questions(&self, follower: NodeId) -> Arc<Questions> {
         self.0.lock().entry(follower).or_default().clone()
     }
 }
 
 /// The questions to one follower. One is in progress at a time, and the calls that wait meanwhile share the next one.
 #[derive(Default)]
-pub(super) struct Questions {
+pub(crate) struct Questions {
     /// How many have been sent.
     sent: AtomicU64,
     /// Locked while a question is in progress.
@@ -33,7 +33,7 @@ struct Question {
 }
 
 impl Questions {
-    pub(super) fn sent(&self) -> u64 {
+    pub(crate) fn sent(&self) -> u64 {
         self.sent.load(Ordering::SeqCst)
     }
 
@@ -41,7 +41,7 @@ impl Questions {
     ///
     /// `sent_before` is the number of questions that were sent before the call of the follower arrived. If a later one has had no
     /// answer, this fails at once, so a frozen follower delays a queue once and not for each of its calls.
-    pub(super) async fn ask(&self, sent_before: u64, question: impl Future<Output = bool>) -> bool {
+    pub(crate) async fn ask(&self, sent_before: u64, question: impl Future<Output = bool>) -> bool {
         let sent = self.sent();
         let mut last = self.last.lock().await;
         let is_known = if last.is_answered { sent < last.number } else { sent_before < last.number };

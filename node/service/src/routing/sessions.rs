@@ -14,7 +14,7 @@ use tokio::time::Instant;
 /// A session that was idle for longer is not used again: it may have expired.
 const IDLE_MAX: Duration = Duration::from_millis(SESSION_IDLE_MS_MAX / 2);
 /// A group read that waits for longer continues in another session, as this one would expire.
-pub(super) const BORROW_TIME_MAX: Duration = Duration::from_millis(SESSION_IDLE_MS_MAX / 4);
+pub(crate) const BORROW_TIME_MAX: Duration = Duration::from_millis(SESSION_IDLE_MS_MAX / 4);
 
 #[derive(Debug)]
 struct Idle {
@@ -25,21 +25,21 @@ struct Idle {
 
 /// The idle sessions.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Sessions(Arc<Mutex<Vec<Idle>>>);
+pub(crate) struct Sessions(Arc<Mutex<Vec<Idle>>>);
 
 /// A session that one command uses. Dropping it returns the session to the pool; the number is never used again, whatever
 /// the outcome of the command.
 #[derive(Debug)]
-pub(super) struct BorrowedSession {
+pub(crate) struct BorrowedSession {
     sessions: Sessions,
     taken: Instant,
-    pub(super) request: RequestId,
+    pub(crate) request: RequestId,
     is_discarded: bool,
 }
 
 impl Sessions {
     /// Borrows the session that was used last. Returns `None` if a new one must be opened.
-    pub(super) fn take(&self) -> Option<BorrowedSession> {
+    pub(crate) fn take(&self) -> Option<BorrowedSession> {
         let mut idle = self.idle();
         let newest = idle.pop().filter(|newest| newest.since.elapsed() < IDLE_MAX);
         let Some(Idle { session, next, since }) = newest else {
@@ -55,7 +55,7 @@ impl Sessions {
     }
 
     /// Adds a session that was just opened, and borrows it.
-    pub(super) fn opened(&self, session: u64) -> BorrowedSession {
+    pub(crate) fn opened(&self, session: u64) -> BorrowedSession {
         self.lend(session, 1)
     }
 
@@ -71,7 +71,7 @@ impl Sessions {
 
 impl BorrowedSession {
     /// Does not return the session to the pool, as it has expired.
-    pub(super) fn discard(mut self) {
+    pub(crate) fn discard(mut self) {
         self.is_discarded = true;
     }
 }

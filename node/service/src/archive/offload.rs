@@ -9,9 +9,9 @@ use millstream_node_replica::{Freshness, SEGMENT_WAIT};
 use millstream_streams::redis::table;
 use millstream_streams::{Command, EntryId, Key, LocalLimits, Offload, OffloadInfo, Refusal, SegmentRef};
 
-use super::archive::check_readable;
-use super::audit_log::{Action, Effect};
-use super::{Caller, Error, Result, Service, Unavailable};
+use crate::archive::check_readable;
+use crate::audit::log::{Action, Effect};
+use crate::{Caller, Error, Result, Service, Unavailable};
 
 /// The segments that one command may need. They must all be local at the same time.
 const SEGMENTS_MAX: usize = 16;
@@ -23,7 +23,7 @@ const SHORT_OF_SPACE_PAUSE: Duration = Duration::from_millis(500);
 
 /// The segments for which one command was refused.
 #[derive(Default)]
-pub(super) struct Needed {
+pub(crate) struct Needed {
     /// By the stream's incarnation and the first entry.
     segments: BTreeSet<(u64, EntryId)>,
     refusals: u64,
@@ -31,7 +31,7 @@ pub(super) struct Needed {
 
 impl Needed {
     /// Fails if the command should not be tried again. `waits`: it is a blocking read whose time has not ended.
-    pub(super) fn add(&mut self, segment: SegmentRef, command: &Command, waits: bool) -> Result<()> {
+    pub(crate) fn add(&mut self, segment: SegmentRef, command: &Command, waits: bool) -> Result<()> {
         let is_new = self.segments.insert((segment.stream, segment.first));
         // A group with a filter may pass any number of segments until it finds an entry.
         self.refusals += u64::from(!(is_new && waits));
@@ -72,7 +72,7 @@ impl Service {
 
     /// Sends a segment to all nodes, for a command that was refused without it. The command should then be repeated. No error
     /// is a refusal or an unknown outcome, because the client would take that for the outcome of its command.
-    pub(super) fn load_segment(&self, segment: SegmentRef) -> BoxFuture<'_, Result<()>> {
+    pub(crate) fn load_segment(&self, segment: SegmentRef) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             // Before the lock, so that a slow download delays no other segment.
             self.replica.segment(segment, self.replica.with_state(|state| state.next_segment(segment))).await?;

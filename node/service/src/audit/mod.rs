@@ -1,19 +1,22 @@
 //! Records who has executed a destructive or administrative command. The node that has the client does that.
 
+pub(crate) mod log;
+mod rules;
+
 use std::slice;
 
 use millstream_node_archive::{Archive, ArchiveError, Folder, LogName};
 use millstream_node_replica::{Committed, HistoryEvent};
 use millstream_streams::{Command, Key, Reply};
 
-use super::audit_log::{Action, Effect, Record, text};
-use super::{Caller, Error, Origin, Result, Service, Unavailable};
+use crate::audit::log::{Action, Effect, Record, text};
+use crate::{Caller, Error, Origin, Result, Service, Unavailable};
 
 /// The objects that are examined for the record of a log entry.
 const SEARCHED_MAX: usize = 1_000;
 
 /// The actions of commands in progress. If it is dropped, because the client has left, their outcome is recorded as unknown.
-pub(super) struct Audited<'a> {
+pub(crate) struct Audited<'a> {
     service: &'a Service,
     caller: &'a Caller,
     /// Each with the position of its command, and that of its operation in a batch.
@@ -26,12 +29,12 @@ impl Service {
         self.audit_as(caller.name(), caller.origin, action, Effect::Done(None));
     }
 
-    pub(super) fn audit_as(&self, user: &str, origin: Origin, action: Action, effect: Effect) {
+    pub(crate) fn audit_as(&self, user: &str, origin: Origin, action: Action, effect: Effect) {
         self.audit_log.add(user, origin, action, effect, || self.replica.unix_us() / 1_000);
     }
 
     /// Must be called before the commands are executed, because it looks up what they will delete.
-    pub(super) fn begin_audit<'a>(&'a self, caller: &'a Caller, commands: &[Command]) -> Audited<'a> {
+    pub(crate) fn begin_audit<'a>(&'a self, caller: &'a Caller, commands: &[Command]) -> Audited<'a> {
         let summary = |key: &Key| self.replica.with_state(|state| state.key_summary(key));
         let mut actions = Vec::new();
         for (position, command) in commands.iter().enumerate() {
@@ -70,7 +73,7 @@ impl Service {
 }
 
 /// The archived record of the command that has caused an event.
-pub(super) async fn find_record(
+pub(crate) async fn find_record(
     archive: &Archive,
     key: &Key,
     event: &HistoryEvent,
@@ -92,12 +95,12 @@ pub(super) async fn find_record(
 }
 
 impl Audited<'_> {
-    pub(super) fn end(self, result: &Result<Committed>) {
+    pub(crate) fn end(self, result: &Result<Committed>) {
         self.end_all(result.as_ref().map(slice::from_ref));
     }
 
     /// `results` are those of the first commands. The others have had no effect.
-    pub(super) fn end_all(mut self, results: std::result::Result<&[Committed], &Error>) {
+    pub(crate) fn end_all(mut self, results: std::result::Result<&[Committed], &Error>) {
         let results = match results {
             Err(Error::Unavailable(Unavailable::CommitUnknown(_) | Unavailable::Stopped)) => return,
             results => results.unwrap_or_default(),

@@ -15,7 +15,7 @@ use millstream_streams::{
     State, StreamName,
 };
 
-use super::Service;
+use crate::Service;
 
 /// How long a follower waits for the times of the leader.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,7 +32,7 @@ enum Reads {
 }
 
 /// Notes the time of a group read in the state of the leader.
-pub(super) fn note(state: &State, call: &ReadGroup, now_ms: u64) {
+pub(crate) fn note(state: &State, call: &ReadGroup, now_ms: u64) {
     for read in &call.streams {
         state.note_attempt(&read.stream, &call.group, &call.consumer, now_ms);
     }
@@ -40,7 +40,7 @@ pub(super) fn note(state: &State, call: &ReadGroup, now_ms: u64) {
 
 impl Service {
     /// Corrects the idle times in an answer, if it is about consumers.
-    pub(super) async fn update_idle_times(&self, query: &Query, answer: &mut Answer) {
+    pub(crate) async fn update_idle_times(&self, query: &Query, answer: &mut Answer) {
         let has_consumers = match answer {
             Answer::Consumers { consumers, .. } => !consumers.is_empty(),
             Answer::Details { details, .. } => details.groups.iter().any(|group| !group.consumers.is_empty()),
@@ -53,7 +53,7 @@ impl Service {
     }
 
     /// Does the same in the reply of a batch or a pipeline that this node executed as the leader.
-    pub(super) fn update_reply(&self, command: &Command, reply: &mut Reply) {
+    pub(crate) fn update_reply(&self, command: &Command, reply: &mut Reply) {
         match (command, reply) {
             (Command::Batch(Batch { operations: commands, .. }), Reply::Batched(Batched { results }))
             | (Command::Pipeline(Pipeline { requests: commands }), Reply::Pipelined(Pipelined { results })) => {

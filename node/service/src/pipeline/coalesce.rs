@@ -14,8 +14,8 @@ use millstream_node_world::spawn;
 use millstream_streams::{Availability, Command, GroupRead, GroupReadFrom, ReadGroup};
 use tokio::sync::oneshot;
 
-use super::coalesce_queue::Queued;
-use super::{Error, Result, Service};
+use crate::pipeline::coalesce_queue::Queued;
+use crate::{Error, Result, Service};
 
 /// A group read of more entries gains nothing from a shared log entry.
 const READ_COUNT_MAX: u32 = 100;

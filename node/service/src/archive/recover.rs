@@ -15,9 +15,9 @@ use millstream_streams::{
     Refusal, Retention, Trial,
 };
 
-use super::archive::{BEHIND, check_readable};
-use super::audit_log::{Action, Effect, text};
-use super::{Caller, Error, Result, Service, Unavailable};
+use crate::archive::{BEHIND, check_readable};
+use crate::audit::log::{Action, Effect, text};
+use crate::{Caller, Error, Result, Service, Unavailable};
 
 /// Limits on the entries of one step.
 const PAGE_ENTRIES: u32 = 4_096;
