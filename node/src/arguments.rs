@@ -36,7 +36,7 @@ const AFTER_HELP: &str = "\
 Sizes and durations may have units: 64MiB, 2s. Each flag can also be set by an environment variable. Further variables:
     MILLSTREAM_ADMIN  NAME:PASSWORD of the first administrator, instead of --admin-file
     MILLSTREAM_LOG    log level on stderr: error, warn or info; can be set per module, as in
-                      info,millstream_node::replica=warn [default: info,openraft=error,openraft::raft=off,sled=warn]
+                      info,millstream_node_replica=warn [default: info,openraft=error,openraft::raft=off,sled=warn]
     NO_COLOR          disables colours in the log, which are used only on a terminal";
 
 #[derive(Subcommand)]
