@@ -24,7 +24,8 @@ CLUSTER_PIDS=() # by node id; unset while a node is down
 CLUSTER_FIRST_REDIS_PORT=${CLUSTER_FIRST_REDIS_PORT:-}
 CLUSTER_CONSOLE=false
 CLUSTER_SENTINEL=false
-CLUSTER_NODE_PROGRAM= # if the caller sets it, the nodes run this program instead of the release build
+CLUSTER_NODE_PROGRAM= # if the caller sets it, the nodes run this program instead of the built one
+CLUSTER_PROFILE=${CLUSTER_PROFILE:-release} # a profile of Cargo.toml: dev, release or dist
 CLUSTER_STATUS=() # one line of JSON for each member, and for each node that was removed
 
 # Passes $1 seconds. Not by sleep: if a node is killed while the shell waits for another process, the shell prints a
@@ -39,16 +40,16 @@ cluster_fail() {
   return 1
 }
 
-# Says how long the build will take. The state machine and the server are compiled one after the other, so more than
-# three cores do not help.
+# Says how long the build will take. Some crates wait for each other, so more than six cores help little.
 cluster_build_time() {
-  local cpu_minutes=18 cores
+  local cpu_minutes=16 cores
   if [[ -x $(cluster_binary millstream-node) ]]; then
-    echo "a few seconds if nothing has changed, and up to $((cpu_minutes / 2)) minutes after a change of the server"
+    echo "a few seconds if nothing has changed"
     return
   fi
+  if [[ $CLUSTER_PROFILE == dev ]]; then cpu_minutes=6; fi
   cores=$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
-  echo "the first build takes about $((cpu_minutes / (cores < 3 ? cores : 3) + 1)) minutes with $cores CPU core(s), depending on their speed"
+  echo "the first build takes about $((cpu_minutes / (cores < 6 ? cores : 6) + 1)) minutes with $cores fast CPU core(s)"
 }
 
 # Builds what a local cluster needs, and what the arguments name besides. The packages are the same for all callers, so
@@ -56,15 +57,19 @@ cluster_build_time() {
 # MILLSTREAM_NO_BUILD=1: the release binaries are there already.
 cluster_build() {
   [[ ${MILLSTREAM_NO_BUILD:-} != 1 ]] || return 0
-  cluster_say "building (release): $(cluster_build_time)"
-  (cd "$CLUSTER_ROOT" &&
-    cargo build --release -p millstream-node -p millstream-cli -p millstream-client --bins "$@")
+  local targets=(-p millstream-node -p millstream-cli -p millstream-client --bins)
+  if [[ $CLUSTER_PROFILE == dev ]]; then
+    # With all packages and any example, the libraries get the same features as in `cargo test --workspace`.
+    targets=(--workspace --bin millstream-node --bin millstream --example append_and_read)
+  fi
+  cluster_say "building (${CLUSTER_PROFILE/dev/not optimised}): $(cluster_build_time)"
+  (cd "$CLUSTER_ROOT" && cargo build --profile "$CLUSTER_PROFILE" "${targets[@]}" "$@")
 }
 
 cluster_binary() {
   local target=${CARGO_TARGET_DIR:-target}
   [[ $target == /* ]] || target=$CLUSTER_ROOT/$target
-  printf '%s/release/%s' "$target" "$1"
+  printf '%s/%s/%s' "$target" "${CLUSTER_PROFILE/dev/debug}" "$1"
 }
 
 cluster_client_port() { printf '%d' $((CLUSTER_BASE_PORT + 10 * ($1 - 1))); }

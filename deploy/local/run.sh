@@ -7,9 +7,9 @@ source "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: deploy/local/run.sh [--demo | --traffic] [--redis] [--no-console] [--data-dir DIR] [--base-port PORT]
+Usage: deploy/local/run.sh [--demo | --traffic] [--release] [--redis] [--no-console] [--data-dir DIR] [--base-port PORT]
 
-Builds Millstream in release mode and runs three nodes on loopback in the foreground. Ctrl-C stops them; their data
+Builds Millstream and runs three nodes on loopback in the foreground. Ctrl-C stops them; their data
 stay, and the next start goes on with them. Each node serves the console for browsers and a
 Sentinel, except with --demo.
 
@@ -17,6 +17,8 @@ Sentinel, except with --demo.
                     delete the orders by mistake, recover them from the archive, and exit
   --traffic         run the order pipeline until Ctrl-C, to have something to watch in the console. It writes to the
                     streams orders, orders-dead, payments, shipments and reminders, and trims them
+  --release         build optimised programs, for benchmarks and heavy load. The default build takes less than half of
+                    the time, and `cargo test --workspace` reuses it. Both builds use the same data
   --redis           node 1 listens for Redis clients at their standard port, 6379
   --no-console      leave the ports of the console free
   --data-dir DIR    where data, logs and pid files go   [env MILLSTREAM_LOCAL_DIR; millstream-data/local, with --traffic
@@ -32,12 +34,14 @@ TEXT
 demo=false
 traffic=false
 console=true
+if [[ ${MILLSTREAM_NO_BUILD:-} == 1 ]]; then CLUSTER_PROFILE=release; else CLUSTER_PROFILE=dev; fi
 CLUSTER_DIR=${MILLSTREAM_LOCAL_DIR:-}
 CLUSTER_BASE_PORT=${MILLSTREAM_LOCAL_PORT:-7420}
 while (($# > 0)); do
   case $1 in
     --demo) demo=true ;;
     --traffic) traffic=true ;;
+    --release) CLUSTER_PROFILE=release ;;
     --no-console) console=false ;;
     --redis) CLUSTER_FIRST_REDIS_PORT=6379 ;;
     --data-dir | --base-port)
@@ -104,6 +108,11 @@ cluster_say "waiting for the nodes to agree (logs: $CLUSTER_DIR/N.log)"
 cluster_wait_agreed 60
 cluster_say ""
 cluster_print_table
+cluster_say ""
+cluster_say "The programs millstream and millstream-node are in $(cluster_binary '')"
+if [[ $CLUSTER_PROFILE == dev ]]; then
+  cluster_say "This build is not optimised, and several times slower. For benchmarks, use: deploy/local/run.sh --release"
+fi
 
 orders=$CLUSTER_ROOT/client/examples/order_pipeline/orders.jsonl
 if $demo; then

@@ -94,8 +94,7 @@ pub fn program(given: Option<&Path>) -> Outcome<PathBuf> {
     if path.is_file() {
         return Ok(path);
     }
-    let profile = if cfg!(debug_assertions) { "" } else { " --release" };
-    Err(format!("{} is missing: cargo build{profile} -p millstream-node, or name it with --node", path.display())
+    Err(format!("{} is missing: cargo build --release -p millstream-node, or name it with --node", path.display())
         .into())
 }
 
