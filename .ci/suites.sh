@@ -38,17 +38,19 @@ suite clippy default "${linting[@]}" cargo clippy --workspace --all-targets -- -
 # The README's commands: `demo` is the first one, and `test-build` and `tests` together are the second one.
 suite demo default env -u MILLSTREAM_NO_BUILD deploy/local/run.sh --demo
 suite test-build default cargo test --workspace --no-run
-suite tests default --needs=test-build cargo test --workspace --no-fail-fast
-
-# The same build as that of `demo`, so it has nothing to do after that suite.
-suite programs build env -u MILLSTREAM_NO_BUILD bash -c 'source deploy/local/cluster.sh && cluster_build --example order_pipeline'
-suite sim-build build --background cargo build-sim
+# One optimised build serves the simulation and all suites with real nodes, which therefore run with assertions. It uses the CPU time
+# in which the tests wait.
+suite programs build --background cargo build-sim --bin millstream-node --bin millstream --example order_pipeline
+# With more random repetitions than the README's command has.
+repetitions=(env MILLSTREAM_MODEL_COMMANDS=500000 MILLSTREAM_LAW_CASES=192 MILLSTREAM_POWER_LOSSES=3)
+suite tests default --needs=test-build "${repetitions[@]}" cargo test --workspace --no-fail-fast
 
 suite doc default "${linting[@]}" RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps
 suite compatibility default --needs=test-build .ci/compatibility
 suite checks default --needs=test-build python3 -B -m unittest discover --start-directory .ci/checks
 suite client-crates rotation .ci/client-crates
 paths client-crates .ci/client-crates Cargo.toml Cargo.lock {client,proto}/Cargo.toml
+suite release-demo default --needs=programs deploy/local/run.sh --release --demo
 suite redis-clients default --needs=programs client/interop/redis/run.sh --quick
 suite redis-compare default --needs=programs client/interop/redis/differential/run.sh --seconds 20 --seed 1
 suite archive default --needs=programs client/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter
@@ -75,18 +77,18 @@ paths python-client client/python client/examples/consume-{go,node} proto/millst
 suite prometheus rotation --needs=programs deploy/prometheus/test.sh
 paths prometheus deploy/prometheus node/metrics/src node/src/http
 
-suite no-mutants default --needs=programs --needs=sim-build .ci/no-mutants "$built/sim"
-suite bounds default --needs=programs --needs=sim-build "$built/bounds" --entries 200000
-# Not a part of `sim-build`, whose assertions would be counted.
-suite instructions-build build cargo build --release -p millstream-node -p millstream-cli -p millstream-client --example instructions
+suite no-mutants default --needs=test-build --needs=programs .ci/no-mutants "$built/sim"
+suite bounds default --needs=programs "$built/bounds" --entries 200000
+# Not a part of `programs`, whose assertions would be counted. One unit for each crate gives the code of the packages.
+suite instructions-build build cargo build --release --config profile.release.codegen-units=1 --workspace --example instructions
 suite instructions rotation --needs=instructions-build "$built/examples/instructions"
 paths instructions node/examples/instructions node/streams/src/{encoding,stream,commands/common} node/storage/src/wal
 paths instructions node/streams/src/commands/{ack.rs,append.rs,nack.rs,'read_group*'} node/resp/src/protocol
 suite growth rotation --needs=instructions-build "$built/examples/instructions" --growth
 paths growth 'node/examples/instructions/growth.*' node/streams/src/{commands,keyspace,queries,stream,value}
 # At this size the node catches up from the log, without a snapshot.
-suite catch-up release --needs=programs --needs=sim-build "$built/bounds" --catch-up --entries 200000
-suite small-streams rotation --needs=programs --needs=sim-build "$built/bounds" --small-streams 100000
+suite catch-up release --needs=programs "$built/bounds" --catch-up --entries 200000
+suite small-streams rotation --needs=programs "$built/bounds" --small-streams 100000
 paths small-streams sim-tests/process/src/bin/bounds/{small_streams,memory}.rs node/replica/src/checkpoint node/streams/src/keyspace
 suite backlogs release --needs=programs client/interop/frameworks/run.sh --backlogs --size 200000
 suite small-disks release --needs=programs client/interop/archive/run.sh -k small_disks
@@ -94,25 +96,25 @@ suite dist-build build env -u MILLSTREAM_NO_BUILD bash -c 'source deploy/local/c
 suite packages release --needs=dist-build deploy/package-test.sh
 suite containers release --needs=dist-build deploy/compose-test.sh
 suite kubernetes release --needs=programs deploy/helm/test.sh
-suite hosts release --needs=programs --needs=sim-build .ci/hosts --minutes 5
-suite power release --needs=programs --needs=sim-build "$built/power" --cuts 20
-suite both-upgrades release --needs=programs --needs=sim-build .ci/hosts --upgrade --minutes 2
+suite hosts release --needs=programs .ci/hosts --minutes 5
+suite power release --needs=programs .ci/hosts power --cuts 20
+suite both-upgrades release --needs=programs .ci/hosts --upgrade --minutes 2
 suite old-node default .ci/old-node
 
 # The simulations use the CPU time in which `upgrade` waits. A sweep needs 20 seeds for its check of coverage.
-simulation=(--needs=sim-build --background "$built/sim")
+simulation=(--needs=programs --background "$built/sim")
 suite determinism default "${simulation[@]}" check --seeds "$seed"
 suite regressions default "${simulation[@]}" regressions --jobs "$jobs"
 suite scenarios default "${simulation[@]}" scenarios --sample 12 --sample-seed "$seed" --jobs "$jobs"
 suite sweep default "${simulation[@]}" sweep --seeds "$seed..$((seed + 19))" --jobs "$jobs"
 suite mutants default "${simulation[@]}" mutants --sample 4 --sample-seed "$seed" --jobs "$jobs"
-suite upgrade default --needs=programs --needs=sim-build .ci/hosts --upgrade --minutes 1 --upgrade-leader "${turns[seed / 100 % 2]}"
+suite upgrade default --needs=programs .ci/hosts --upgrade --minutes 1 --upgrade-leader "${turns[seed / 100 % 2]}"
 
-suite all-scenarios release --needs=sim-build "$built/sim" scenarios --jobs "$jobs"
-suite all-mutants release --needs=sim-build "$built/sim" mutants --jobs "$jobs"
-suite full-sweep release --needs=sim-build "$built/sim" sweep --seeds "$seed..$((seed + 499))" --jobs "$jobs"
-suite full-determinism release --needs=sim-build "$built/sim" check --seeds 1..10
-suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=5000000 cargo test --workspace --test model
+suite all-scenarios release --needs=programs "$built/sim" scenarios --jobs "$jobs"
+suite all-mutants release --needs=programs "$built/sim" mutants --jobs "$jobs"
+suite full-sweep release --needs=programs "$built/sim" sweep --seeds "$seed..$((seed + 499))" --jobs "$jobs"
+suite full-determinism release --needs=programs "$built/sim" check --seeds 1..10
+suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=5000000 cargo test --workspace --test integration model::
 
 # The whole form of suites that run only in part above.
 suite all-redis-clients release --needs=programs client/interop/redis/run.sh
@@ -125,11 +127,11 @@ suite all-failover release --needs=programs client/interop/failover/run.sh
 suite all-failover-secure release --needs=programs client/interop/failover/run.sh --secure
 suite all-migrations release --needs=programs client/interop/migrate/run.sh
 suite python-oldest release --needs=programs client/python/test.sh --oldest
-suite upgrade-from-0.2 release --needs=programs --needs=sim-build .ci/hosts --upgrade=b2219df --minutes 2
-suite upgrade-from-0.3 release --needs=programs --needs=sim-build .ci/hosts --upgrade=e84e9cd --minutes 2
+suite upgrade-from-0.2 release --needs=programs .ci/hosts --upgrade=b2219df --minutes 2
+suite upgrade-from-0.3 release --needs=programs .ci/hosts --upgrade=e84e9cd --minutes 2
 
-# The bounds at full size. They are last, so that no background suite disturbs them.
-bounds=(--needs=programs --needs=sim-build "$built/bounds")
+# The bounds at full size, with the node of the packages. They are last, so that no background suite disturbs them.
+bounds=(--needs=programs --needs=dist-build "$built/bounds" --node "$CARGO_TARGET_DIR/dist/millstream-node")
 scaling=("${bounds[@]}" --entries 20000000 --pending 1000000 --engine redb --scaling)
 suite bounds-sled release "${bounds[@]}" --entries 10000000
 suite bounds-redb release "${bounds[@]}" --entries 10000000 --engine redb
@@ -142,5 +144,5 @@ suite scaling-pending release "${scaling[@]}" pending
 # Each of these two misses a bound; see "Memory, disk and restart" in docs/performance.md.
 suite scaling-streams release "${scaling[@]}" streams
 suite million-streams release "${bounds[@]}" --small-streams 1000000
-suite largest-requests release --needs=programs deploy/bench/largest.py "$built/millstream-node" --nodes 1
-suite elections release --needs=programs deploy/bench/elections.sh
+suite largest-requests release --needs=dist-build deploy/bench/largest.py "$CARGO_TARGET_DIR/dist/millstream-node" --nodes 1
+suite elections release --needs=dist-build env -u MILLSTREAM_NO_BUILD deploy/bench/elections.sh
