@@ -32,6 +32,11 @@ const RAFT: &str = "Raft";
 const STORAGE: &str = "Storage";
 const CHECKS: &str = "Checks of stored data";
 
+const VERSION: &str = match millstream_node::config::IS_UNOPTIMISED {
+    true => concat!(env!("CARGO_PKG_VERSION"), " (unoptimised)"),
+    false => env!("CARGO_PKG_VERSION"),
+};
+
 const AFTER_HELP: &str = "\
 Sizes and durations may have units: 64MiB, 2s. Each flag can also be set by an environment variable. Further variables:
     MILLSTREAM_ADMIN  NAME:PASSWORD of the first administrator, instead of --admin-file
@@ -60,7 +65,7 @@ pub(crate) enum ConfigVerb {
 
 /// One node of a Millstream cluster. Without any flag: a single-node cluster on loopback.
 #[derive(Parser)]
-#[command(name = "millstream-node", version, after_help = AFTER_HELP)]
+#[command(name = "millstream-node", version = VERSION, after_help = AFTER_HELP)]
 pub(crate) struct Arguments {
     /// A tool to run instead of a node
     #[command(subcommand)]

@@ -42,6 +42,8 @@ pub struct StatusReport {
     /// The facts from which the problems of the cluster follow: those of this node, and then those that it has recently received
     /// from other members. Nodes up to version 0.4.0 report none.
     pub health_facts: Vec<admin::HealthFacts>,
+    /// The node was compiled without optimisation, and is several times slower. Nodes up to version 0.4.0 report false.
+    pub unoptimised: bool,
 }
 
 impl Client {
@@ -72,6 +74,7 @@ impl Client {
             archive_problems: extension.archive_problems,
             hold: Some(extension.hold).filter(|hold| !hold.is_empty()),
             health_facts: extension.health_facts,
+            unoptimised: extension.unoptimised,
         })
     }
 

@@ -263,5 +263,6 @@ fn status(replica: &Replica) -> (pb::GetStatusResponse, pb::StatusExtension) {
     extension.archive_problems = replica.archive_problems();
     extension.health_facts = health_facts;
     extension.hold = hold.map_or("", replica::HoldKind::name).to_owned();
+    extension.unoptimised = millstream_node_config::IS_UNOPTIMISED;
     (status, extension)
 }

@@ -20,6 +20,9 @@ use millstream_node_types::NodeId;
 pub use security::{Administrator, ClientCertificates, SECRET_BYTES_MIN, Secret, Security, TlsFiles};
 pub use unprotected::{is_console_unprotected, only_encrypted, unprotected};
 
+/// Whether this program was compiled without optimisation, as by `deploy/local/run.sh`. It is then several times slower.
+pub const IS_UNOPTIMISED: bool = cfg!(unoptimised);
+
 #[derive(Debug, Clone)]
 pub struct Config {
     /// This node's id. Never reused, even after the node has lost its data. 0: the node chooses it at its first start, and

@@ -134,6 +134,8 @@ fn the_status_info_and_the_metrics_name_the_engine() {
             assert!(report.cluster_time_offset_ms.is_some());
             let info = Redis::connect(&cluster, 1).ask("INFO server").await;
             assert!(info.contains(&format!(r"\nmillstream_engine:{name}\r")), "{info}");
+            let build = if cfg!(debug_assertions) { "unoptimised" } else { "optimised" };
+            assert!(info.contains(&format!(r"\nmillstream_build:{build}\r")), "{info}");
             assert_metrics(&cluster, &[&format!("millstream_engine_info{{engine=\"{name}\"}} 1.0")]).await;
         });
     }

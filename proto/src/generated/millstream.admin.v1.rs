@@ -320,6 +320,9 @@ pub struct StatusExtension {
     /// 0.4.0.
     #[prost(message, repeated, tag = "43")]
     pub health_facts: ::prost::alloc::vec::Vec<HealthFacts>,
+    /// The node was compiled without optimisation, and is several times slower. False up to version 0.4.0.
+    #[prost(bool, tag = "44")]
+    pub unoptimised: bool,
 }
 /// The role of a node in its Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

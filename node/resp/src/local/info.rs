@@ -93,6 +93,7 @@ fn server(server: &Server) -> String {
         ("redis_version", REDIS_VERSION.into()),
         ("redis_mode", mode(server).into()),
         ("millstream_version", env!("CARGO_PKG_VERSION").into()),
+        ("millstream_build", if millstream_node_config::IS_UNOPTIMISED { "unoptimised" } else { "optimised" }.into()),
         ("millstream_engine", server.service.replica.config().engine.name().into()),
         ("os", std::env::consts::OS.into()),
         ("arch_bits", usize::BITS.to_string()),

@@ -13,7 +13,7 @@ use super::record::{Record, Totals};
 use super::schedule::{Schedule, Turn};
 use crate::cpu;
 use crate::error::CliError;
-use crate::output::say;
+use crate::output::{say, warn};
 use crate::parse;
 
 /// The options of every workload.
@@ -187,11 +187,16 @@ async fn measure<W: Workload>(
     })
 }
 
-/// Total number of log syncs of the nodes given as endpoints; `None` if one of them does not answer.
+/// Total number of log syncs of the nodes given as endpoints; `None` if one of them does not answer. Warns once of each node
+/// whose figures would mislead.
 async fn log_syncs(client: &Client) -> Option<u64> {
-    let mut syncs = 0;
+    let mut syncs = Some(0);
     for endpoint in client.endpoints() {
-        syncs += client.status(endpoint).await.ok()?.log_syncs;
+        let report = client.status_report(endpoint).await.ok();
+        if report.as_ref().is_some_and(|report| report.unoptimised) {
+            warn(format!("the node at {endpoint} is unoptimised and slow; measure with deploy/local/run.sh --release"));
+        }
+        syncs = syncs.zip(report).map(|(syncs, report)| syncs + report.status.log_syncs);
     }
-    Some(syncs)
+    syncs
 }

@@ -44,7 +44,7 @@ class Member(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., matched_index: _Optional[int] = ..., answers: bool = ...) -> None: ...
 
 class GetStatusResponse(_message.Message):
-    __slots__ = ("cluster_id", "node_id", "role", "leader_id", "term", "last_log_index", "committed_index", "applied_index", "checkpoint_index", "state_digest", "members", "version", "feature_level", "durable_index", "first_log_index", "log_syncs", "log_entries_synced", "nodes_without_room", "states_equal_index", "states_disputed", "scrub_rounds", "scrub_last_round_ms", "removed", "members_of_other_clusters", "redis_address", "engine", "clock_offset_ms", "cluster_time_offset_ms", "archive_lag_ms", "archive_problems", "hold", "health_facts")
+    __slots__ = ("cluster_id", "node_id", "role", "leader_id", "term", "last_log_index", "committed_index", "applied_index", "checkpoint_index", "state_digest", "members", "version", "feature_level", "durable_index", "first_log_index", "log_syncs", "log_entries_synced", "nodes_without_room", "states_equal_index", "states_disputed", "scrub_rounds", "scrub_last_round_ms", "removed", "members_of_other_clusters", "redis_address", "engine", "clock_offset_ms", "cluster_time_offset_ms", "archive_lag_ms", "archive_problems", "hold", "health_facts", "unoptimised")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
@@ -77,6 +77,7 @@ class GetStatusResponse(_message.Message):
     ARCHIVE_PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     HOLD_FIELD_NUMBER: _ClassVar[int]
     HEALTH_FACTS_FIELD_NUMBER: _ClassVar[int]
+    UNOPTIMISED_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     node_id: int
     role: NodeRole
@@ -109,7 +110,8 @@ class GetStatusResponse(_message.Message):
     archive_problems: _containers.RepeatedScalarFieldContainer[str]
     hold: str
     health_facts: _containers.RepeatedCompositeFieldContainer[HealthFacts]
-    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., role: _Optional[_Union[NodeRole, str]] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., checkpoint_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., version: _Optional[str] = ..., feature_level: _Optional[int] = ..., durable_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_syncs: _Optional[int] = ..., log_entries_synced: _Optional[int] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_equal_index: _Optional[int] = ..., states_disputed: _Optional[str] = ..., scrub_rounds: _Optional[int] = ..., scrub_last_round_ms: _Optional[int] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., redis_address: _Optional[str] = ..., engine: _Optional[str] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_lag_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., hold: _Optional[str] = ..., health_facts: _Optional[_Iterable[_Union[HealthFacts, _Mapping]]] = ...) -> None: ...
+    unoptimised: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., role: _Optional[_Union[NodeRole, str]] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., checkpoint_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., version: _Optional[str] = ..., feature_level: _Optional[int] = ..., durable_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_syncs: _Optional[int] = ..., log_entries_synced: _Optional[int] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_equal_index: _Optional[int] = ..., states_disputed: _Optional[str] = ..., scrub_rounds: _Optional[int] = ..., scrub_last_round_ms: _Optional[int] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., redis_address: _Optional[str] = ..., engine: _Optional[str] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_lag_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., hold: _Optional[str] = ..., health_facts: _Optional[_Iterable[_Union[HealthFacts, _Mapping]]] = ..., unoptimised: bool = ...) -> None: ...
 
 class HealthFacts(_message.Message):
     __slots__ = ("node_id", "leader_id", "term", "last_log_index", "applied_index", "state_digest", "members", "nodes_without_room", "states_disputed", "removed", "members_of_other_clusters", "clock_offset_ms", "cluster_time_offset_ms", "archive_problems", "held", "reached_members", "unreachable_members", "flags")
