@@ -114,6 +114,19 @@ fn show_value(
             text.push(']');
             Ok(())
         }
+        Type::Map => {
+            let pairs = d.map()?.ok_or_else(|| malformed("a map without a length"))?;
+            text.push('{');
+            for nth in 0..pairs {
+                text.push_str(if nth == 0 { "" } else { ", " });
+                show_value(d, kind, &[], depth + 1, text)?;
+                text.push_str(": ");
+                show_value(d, kind, &[], depth + 1, text)?;
+            }
+            text.push('}');
+            Ok(())
+        }
+        Type::F32 | Type::F64 => write!(text, "{}", d.f64()?),
         Type::Bytes => {
             show_bytes(d.bytes()?, text);
             Ok(())
@@ -137,4 +150,18 @@ fn show_value(
 fn is_pair_of_numbers(d: &Decoder<'_>) -> bool {
     let mut ahead = d.clone();
     ahead.u64().is_ok() && ahead.u64().is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Policies contain maps.
+    #[test]
+    fn maps_and_fractions_are_not_damage() {
+        let encoded = minicbor::to_vec(std::collections::BTreeMap::from([(1, 0.5), (7, 2.0)])).expect("encoded");
+        let mut text = String::new();
+        show_value(&mut Decoder::new(&encoded), 0, &[], 0, &mut text).expect("valid");
+        assert_eq!(text, "{1: 0.5, 7: 2}");
+    }
 }
