@@ -13,6 +13,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Instant, sleep_until};
 
 use super::handle::{Inner, Replica};
+use super::stopping::until_stopping;
 use super::outcome::Leadership;
 
 /// The longest time between two probes of a member that answers.
