@@ -25,6 +25,7 @@ use turmoil::Sim;
 
 pub use self::archive_view::{ArchiveView, VIEW_INTERVAL};
 use self::host::{Host, Stops, Timers};
+use crate::checks::Check;
 use crate::clock::NodeClock;
 use crate::disk::Disk;
 use crate::entropy::{EPOCH, Rng, SimRandom, Time};
@@ -75,8 +76,7 @@ impl Setup {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// Name of the failed check, which is the same in each run.
-    pub check: &'static str,
+    pub check: Check,
     pub problem: String,
 }
 
@@ -357,6 +357,6 @@ impl Cluster {
     }
 }
 
-pub fn failure(check: &'static str, problem: impl fmt::Display) -> Failure {
+pub fn failure(check: Check, problem: impl fmt::Display) -> Failure {
     Failure { check, problem: problem.to_string() }
 }

@@ -2,13 +2,15 @@
 //!
 //! A passing sweep is evidence only if the same sweep fails when there is a bug. The feature `mutants` compiles all
 //! planted bugs (`node/streams/src/mutants.rs`) into one build, and each child process enables one of them. The first
-//! seed or scenario that fails *kills* the mutant; a process that panics, exits or hangs counts as a failure. Each seed
-//! or scenario first runs without a mutant. One that fails then cannot kill a mutant, and the command fails.
+//! seed or scenario that fails the check which `mutants/expected.rs` names *kills* the mutant. Other failures are printed,
+//! and the search continues. Each seed or scenario first runs without a mutant. One that fails then cannot kill a mutant,
+//! and the command fails.
 //!
 //! The attempts for a mutant do not depend on which other mutants are selected. So a mutant has the same result in every
 //! sample as in a run of all mutants.
 
 mod attempt;
+mod expected;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -23,9 +25,10 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use self::attempt::{Attempt, Ended};
+use self::expected::{EXPECTED, Expected};
+use crate::checks::Check;
 use crate::run::Problem;
 use crate::sample::Sample;
-use crate::scenarios::SCENARIOS;
 
 /// Environment variable with the mutant of a child process.
 const VARIABLE: &str = "MILLSTREAM_MUTANT";
@@ -76,24 +79,29 @@ pub struct Arguments {
 pub struct Planted {
     pub name: String,
     pub breaks: String,
-    /// The checker that is expected to detect it.
-    pub seen_by: String,
+    /// The check that must detect it.
+    pub seen_by: Check,
     /// Names of the scenarios to try first.
     pub scenarios: Vec<String>,
 }
 
 /// All mutants of this build; empty without the feature `mutants`.
 pub fn planted() -> Vec<Planted> {
-    #[cfg(feature = "mutants")]
-    let planted = millstream_streams::mutants::TABLE.iter().map(|described| Planted {
-        name: described.name.to_owned(),
-        breaks: described.breaks.trim().to_owned(),
-        seen_by: described.seen_by.to_owned(),
-        scenarios: described.scenarios.iter().map(|name| (*name).to_owned()).collect(),
+    let planted = EXPECTED.iter().filter_map(|&Expected { name, check, scenarios }| {
+        let scenarios = scenarios.iter().map(|name| (*name).to_owned()).collect();
+        Some(Planted { name: name.to_owned(), breaks: breaks(name)?.to_owned(), seen_by: check, scenarios })
     });
-    #[cfg(not(feature = "mutants"))]
-    let planted = std::iter::empty();
     planted.collect()
+}
+
+#[cfg(feature = "mutants")]
+fn breaks(name: &str) -> Option<&'static str> {
+    millstream_streams::mutants::TABLE.iter().find(|described| described.name == name).map(|described| described.breaks)
+}
+
+#[cfg(not(feature = "mutants"))]
+fn breaks(_: &str) -> Option<&'static str> {
+    None
 }
 
 /// Enables the mutant that the environment names, if any, and calls `program`. To be called first in `main`.
@@ -135,10 +143,10 @@ const WITHOUT: &str = "this build has no mutants; run `cargo sim mutants`";
 pub struct Fate {
     pub name: String,
     pub breaks: String,
-    /// The checker that was expected to detect it.
-    pub seen_by: String,
+    /// The check that must detect it.
+    pub seen_by: Check,
     /// The check that failed, or `None` if the mutant survived.
-    pub killed_by: Option<String>,
+    pub killed_by: Option<Check>,
     /// The message of that check.
     pub problem: Option<String>,
     /// The seed or scenario that killed it.
@@ -207,7 +215,7 @@ impl Controls {
             return Ok(ended.clone());
         }
         let ended = attempt.run(NONE, CONTROL_SECONDS_MAX, &arguments.run)?;
-        if let Some(Problem { check, problem }) = &ended.problem {
+        if let Some(Problem { check, problem }) = ended.problems.first() {
             println!("fails without a mutant, so it is not used: {}: {check}: {problem}", attempt.name());
             self.failed.fetch_add(1, Ordering::Relaxed);
         }
@@ -241,12 +249,11 @@ fn each<T: Sync, U: Send>(items: &[T], jobs: usize, work: impl Fn(&T) -> io::Res
 
 /// The attempts for a mutant: for each seed first its scenarios, which are most likely to kill it, and then the plan.
 fn attempts(mutant: &Planted, arguments: &Arguments) -> Vec<Attempt> {
-    let is_known = |name: &&String| SCENARIOS.iter().any(|scenario| scenario.name == name.as_str());
     let mut attempts = Vec::new();
     for index in 0..arguments.seeds.max(arguments.scenario_seeds) {
         let seed = arguments.first_seed.wrapping_add(index);
         if index < arguments.scenario_seeds {
-            attempts.extend(mutant.scenarios.iter().filter(is_known).map(|name| Attempt::Scenario(name.clone(), seed)));
+            attempts.extend(mutant.scenarios.iter().map(|name| Attempt::Scenario(name.clone(), seed)));
         }
         if index < arguments.seeds {
             attempts.push(Attempt::Seed(seed));
@@ -269,32 +276,39 @@ fn try_one(mutant: &Planted, controls: &Controls, arguments: &Arguments) -> io::
         reached: 0,
     };
     for next in attempts(mutant, arguments) {
-        let Ended { problem: None, cpu_ms, .. } = controls.get(&next, arguments)? else { continue };
+        let control = controls.get(&next, arguments)?;
+        if !control.problems.is_empty() {
+            continue;
+        }
         let (times, seconds) = HANGS_AFTER;
-        let ended = next.run(&mutant.name, seconds + times * cpu_ms / 1_000, &arguments.run)?;
+        let ended = next.run(&mutant.name, seconds + times * control.cpu_ms / 1_000, &arguments.run)?;
         fate.attempts += 1;
         fate.cpu_ms += ended.cpu_ms;
         fate.reached += ended.reached.unwrap_or(0);
-        if let Some(problem) = ended.problem {
+        if let Some(problem) = ended.finding(seen_by) {
             fate.killed_by = Some(problem.check);
-            fate.problem = Some(problem.problem);
+            fate.problem = Some(problem.problem.clone());
             fate.in_attempt = Some(next.name());
             break;
+        }
+        if !ended.problems.is_empty() {
+            let failed: Vec<_> = ended.problems.iter().map(|problem| problem.check.name()).collect();
+            println!("{:<24} does not count: {} ({})", mutant.name, failed.join("; "), next.name());
         }
     }
     Ok(fate)
 }
 
 fn line(fate: &Fate) -> String {
-    let Fate { name, killed_by, in_attempt, attempts, cpu_ms, reached, .. } = fate;
+    let Fate { name, seen_by, killed_by, in_attempt, attempts, cpu_ms, reached, .. } = fate;
     let seconds = *cpu_ms as f64 / 1e3;
     match (killed_by, in_attempt) {
         (Some(check), Some(attempt)) => {
             format!("{name:<24} killed by: {check} ({attempt}; {attempts} tried, {seconds:.1} s of CPU)")
         }
         _ => format!(
-            "{name:<24} SURVIVED {attempts} runs, {seconds:.1} s of CPU, executed {reached} times; to repeat: sim \
-             mutants --only {name}"
+            "{name:<24} SURVIVED {attempts} runs, {seconds:.1} s of CPU, executed {reached} times; expected: \
+             {seen_by}; to repeat: sim mutants --only {name}"
         ),
     }
 }
@@ -305,7 +319,7 @@ pub fn table(fates: &[Fate]) -> String {
         "\n| mutant | what it breaks | killed by | in | tried | CPU s |\n| --- | --- | --- | --- | --- | --- |\n",
     );
     for Fate { name, breaks, killed_by, in_attempt, attempts, cpu_ms, .. } in fates {
-        let by = killed_by.as_deref().unwrap_or("**survived**");
+        let by = killed_by.map_or("**survived**", Check::name);
         let place = in_attempt.as_deref().unwrap_or_default();
         text += &format!("| {name} | {breaks} | {by} | {place} | {attempts} | {:.1} |\n", *cpu_ms as f64 / 1e3);
     }
@@ -346,21 +360,19 @@ mod tests {
             arguments: Arguments,
         }
         let cli = Cli::parse_from(["sim", "--first-seed", "5", "--seeds", "3", "--scenario-seeds", "2"]);
-        let name = SCENARIOS[0].name.to_owned();
+        let name = "a_scenario".to_owned();
         let scenario = |seed| Attempt::Scenario(name.clone(), seed);
         let scenarios = vec![name.clone()];
-        let mutant = Planted { name: "A".into(), breaks: String::new(), seen_by: String::new(), scenarios };
+        let mutant = Planted { name: "A".into(), breaks: String::new(), seen_by: Check::GuardsHold, scenarios };
         let expected = [scenario(5), Attempt::Seed(5), scenario(6), Attempt::Seed(6), Attempt::Seed(7)];
         assert_eq!(attempts(&mutant, &cli.arguments), expected);
     }
 
     #[test]
     fn the_fast_mutants_exist() {
-        let planted = planted();
-        if !planted.is_empty() {
-            let known = |name: &&&str| planted.iter().any(|mutant| mutant.name == **name);
-            assert_eq!(FAST.iter().filter(known).count(), FAST.len());
-            assert!(28 <= planted.len(), "{}", planted.len());
+        for name in FAST {
+            assert!(EXPECTED.iter().any(|expected| expected.name == *name), "{name}");
         }
+        assert!(28 <= EXPECTED.len(), "{}", EXPECTED.len());
     }
 }

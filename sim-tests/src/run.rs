@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::checks::{self, Violation};
+use crate::checks::{self, Check, Violation};
 use crate::cluster::{Cluster, ELECTION, Failure, Life, Setup, failure};
 use crate::entropy::Time;
 use crate::history::Tally;
@@ -51,8 +51,7 @@ pub struct Options {
 /// A failed check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// Name of the check, which is the same in each run.
-    pub check: String,
+    pub check: Check,
     pub problem: String,
 }
 
@@ -138,7 +137,7 @@ pub fn run(options: &Options) -> io::Result<Report> {
 
 impl From<Failure> for Problem {
     fn from(failure: Failure) -> Self {
-        Self { check: failure.check.to_owned(), problem: failure.problem }
+        Self { check: failure.check, problem: failure.problem }
     }
 }
 
@@ -155,7 +154,7 @@ fn in_the_log(cluster: &Cluster) -> Vec<Problem> {
 
 impl From<Violation> for Problem {
     fn from(found: Violation) -> Self {
-        Self { check: found.property.to_owned(), problem: found.problem }
+        Self { check: found.property, problem: found.problem }
     }
 }
 
@@ -193,7 +192,7 @@ impl<'a> Run<'a> {
     fn new(cluster: &'a mut Cluster, plan: &Plan, phases: &'a mut BTreeMap<String, u64>) -> Result<Self, Vec<Problem>> {
         let mut boot = || {
             cluster.phase("a cluster forms, and clients start to work");
-            cluster.run_until("a cluster forms", ELECTION, |cluster| cluster.leader().is_some())?;
+            cluster.run_until(Check::ClusterForms, ELECTION, |cluster| cluster.leader().is_some())?;
             cluster.run_for(WARM_UP)
         };
         boot().map_err(|failure: Failure| vec![failure.into()])?;
@@ -237,7 +236,7 @@ impl<'a> Run<'a> {
             while !self.nemesis.members_are_settled() {
                 if start + CHANGE <= self.cluster.elapsed() {
                     let problem = format!("not within {CHANGE:?}; {}", self.cluster.describe());
-                    return Err(failure("changes of members come to their end", problem));
+                    return Err(failure(Check::MemberChangesEnd, problem));
                 }
                 self.step()?;
             }
@@ -262,10 +261,10 @@ impl<'a> Run<'a> {
     /// Requires a leader, agreement and progress.
     fn recovered(&mut self, nodes: &[String], who: &str) -> Result<(), Failure> {
         let start = self.cluster.elapsed();
-        self.until("one leader, and all agree on it and on the members", self.settle, |c| c.agree(nodes))?;
+        self.until(Check::NodesAgreeOnLeader, self.settle, |c| c.agree(nodes))?;
         self.note(&format!("{who} agree"), start);
         let (before, start) = (self.cluster.tally(), self.cluster.elapsed());
-        self.until("fresh appends are acknowledged and consumed", self.settle, |cluster| {
+        self.until(Check::FreshAppendsAreConsumed, self.settle, |cluster| {
             let Tally { appended, delivered, acknowledged, .. } = cluster.tally();
             before.appended + FRESH_WORK <= appended
                 && before.delivered + FRESH_WORK <= delivered
@@ -279,7 +278,7 @@ impl<'a> Run<'a> {
         self.cluster.phase("no more appends; everything is consumed and read");
         let start = self.cluster.elapsed();
         self.cluster.stop_appending();
-        self.until("everything is consumed and read", DRAIN, Cluster::has_read)?;
+        self.until(Check::EverythingIsConsumed, DRAIN, Cluster::has_read)?;
         self.wait_for_catch_up()?;
         self.cluster.all_serve(&self.undamaged())?;
         self.note("drain", start);
@@ -289,7 +288,7 @@ impl<'a> Run<'a> {
 
     fn wait_for_catch_up(&mut self) -> Result<(), Failure> {
         let undamaged = self.undamaged();
-        self.until("all nodes are level", self.settle, |cluster| cluster.have_caught_up(&undamaged))
+        self.until(Check::NodesCatchUp, self.settle, |cluster| cluster.have_caught_up(&undamaged))
     }
 
     fn power_cycle(&mut self) -> Result<(), Failure> {
@@ -301,9 +300,9 @@ impl<'a> Run<'a> {
         self.cluster.run_for(POWER_CUT)?;
         self.cluster.set_lives(&on)?;
         let undamaged = self.undamaged();
-        self.until("one leader, and all agree on it and on the members", self.settle, |c| c.agree(&undamaged))?;
+        self.until(Check::NodesAgreeOnLeader, self.settle, |c| c.agree(&undamaged))?;
         self.cluster.read_again();
-        self.until("everything is read once more", DRAIN, Cluster::has_read)?;
+        self.until(Check::EverythingIsReadAgain, DRAIN, Cluster::has_read)?;
         self.wait_for_catch_up()?;
         self.note("power cycle", start);
         Ok(())
@@ -319,16 +318,11 @@ impl<'a> Run<'a> {
         self.nemesis.act(self.cluster)
     }
 
-    fn until(
-        &mut self,
-        what: &'static str,
-        limit: Duration,
-        condition: impl Fn(&Cluster) -> bool,
-    ) -> Result<(), Failure> {
+    fn until(&mut self, check: Check, limit: Duration, condition: impl Fn(&Cluster) -> bool) -> Result<(), Failure> {
         let end = self.cluster.elapsed() + limit;
         while !(self.cluster.is_check_due() && condition(self.cluster)) {
             if end <= self.cluster.elapsed() {
-                return Err(failure(what, format!("not within {limit:?}; {}", self.cluster.describe())));
+                return Err(failure(check, format!("not within {limit:?}; {}", self.cluster.describe())));
             }
             self.step()?;
         }

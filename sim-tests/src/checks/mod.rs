@@ -18,6 +18,7 @@ mod groups;
 mod guards_hold;
 mod keys_take_effect_once;
 mod ledger;
+mod names;
 mod new_entries_are_delivered_once;
 mod nothing_is_invented;
 mod order_is_kept;
@@ -39,6 +40,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::history::values::ValueCall;
 use crate::history::{Call, Entry, GroupName, Id, JobReceipts};
 use ledger::{Ledger, NEVER};
+pub use names::Check;
 
 /// Everything that was recorded in a simulation.
 #[derive(Debug, Clone, Default)]
@@ -92,7 +94,7 @@ pub struct ReplicaEnd {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    pub property: &'static str,
+    pub property: Check,
     pub problem: String,
 }
 
@@ -102,37 +104,37 @@ impl std::fmt::Display for Violation {
     }
 }
 
-type Check = fn(&Evidence, &Ledger<'_>) -> Result<(), String>;
+type Checker = fn(&Evidence, &Ledger<'_>) -> Result<(), String>;
 
-const CHECKS: [(&str, Check); 28] = [
-    ("acknowledged appends stay", acknowledged_appends_stay::check),
-    ("nothing is invented", nothing_is_invented::check),
-    ("errors tell the truth", errors_tell_the_truth::check),
-    ("refusals have a cause", refusals_have_a_cause::check),
-    ("order is kept", order_is_kept::check),
-    ("pipelines keep their order", pipelines_keep_their_order::check),
-    ("reads follow the order", reads_follow_the_order::check),
-    ("a search agrees", search::check),
-    ("descriptions fit", descriptions_fit::check),
-    ("keys take effect once", keys_take_effect_once::check),
-    ("batches are whole", batches_are_whole::check),
-    ("guards hold", guards_hold::check),
-    ("removed entries are gone", removed_entries_are_gone::check),
-    ("waiting reads wake", waiting_reads_wake::check),
-    ("new entries are delivered once", new_entries_are_delivered_once::check),
-    ("owners take turns", owners_take_turns::check),
-    ("claims wait", claims_wait::check),
-    ("pending lists agree", pending_lists_agree::check),
-    ("acknowledged entries rest", acknowledged_entries_are_not_redelivered::check),
-    ("deliveries are complete", deliveries_are_complete::check),
-    ("endings agree", endings_agree::check),
-    ("replicas agree", replicas_agree::check),
-    ("replies on values are valid", |evidence, _| values::replies_are_valid(evidence)),
-    ("a lock has one holder", |evidence, _| values::locks::check(evidence)),
-    ("keys are linearizable", |evidence, _| values::keys::check(evidence)),
-    ("elements are popped once", |evidence, _| values::queues::popped_once(evidence)),
-    ("pops find elements", |evidence, _| values::queues::pops_find_elements(evidence)),
-    ("transfers are atomic", |evidence, _| values::transfers::check(evidence)),
+const CHECKS: [(Check, Checker); 28] = [
+    (Check::AcknowledgedAppendsStay, acknowledged_appends_stay::check),
+    (Check::NothingIsInvented, nothing_is_invented::check),
+    (Check::ErrorsTellTheTruth, errors_tell_the_truth::check),
+    (Check::RefusalsHaveACause, refusals_have_a_cause::check),
+    (Check::OrderIsKept, order_is_kept::check),
+    (Check::PipelinesKeepTheirOrder, pipelines_keep_their_order::check),
+    (Check::ReadsFollowTheOrder, reads_follow_the_order::check),
+    (Check::SearchAgrees, search::check),
+    (Check::DescriptionsFit, descriptions_fit::check),
+    (Check::KeysTakeEffectOnce, keys_take_effect_once::check),
+    (Check::BatchesAreWhole, batches_are_whole::check),
+    (Check::GuardsHold, guards_hold::check),
+    (Check::RemovedEntriesAreGone, removed_entries_are_gone::check),
+    (Check::WaitingReadsWake, waiting_reads_wake::check),
+    (Check::NewEntriesAreDeliveredOnce, new_entries_are_delivered_once::check),
+    (Check::OwnersTakeTurns, owners_take_turns::check),
+    (Check::ClaimsWait, claims_wait::check),
+    (Check::PendingListsAgree, pending_lists_agree::check),
+    (Check::AcknowledgedEntriesRest, acknowledged_entries_are_not_redelivered::check),
+    (Check::DeliveriesAreComplete, deliveries_are_complete::check),
+    (Check::EndingsAgree, endings_agree::check),
+    (Check::ReplicasAgree, replicas_agree::check),
+    (Check::RepliesOnValuesAreValid, |evidence, _| values::replies_are_valid(evidence)),
+    (Check::LockHasOneHolder, |evidence, _| values::locks::check(evidence)),
+    (Check::KeysAreLinearizable, |evidence, _| values::keys::check(evidence)),
+    (Check::ElementsArePoppedOnce, |evidence, _| values::queues::popped_once(evidence)),
+    (Check::PopsFindElements, |evidence, _| values::queues::pops_find_elements(evidence)),
+    (Check::TransfersAreAtomic, |evidence, _| values::transfers::check(evidence)),
 ];
 
 /// Checks all properties. Returns at most one violation for each.
@@ -140,7 +142,7 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
     let ledger = Ledger::new(evidence);
     CHECKS
         .iter()
-        .filter_map(|(property, check)| check(evidence, &ledger).err().map(|problem| Violation { property, problem }))
+        .filter_map(|&(property, check)| check(evidence, &ledger).err().map(|problem| Violation { property, problem }))
         .collect()
 }
 

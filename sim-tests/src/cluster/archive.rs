@@ -8,9 +8,10 @@ use millstream_node::archive::{Archive, ArchiveError, Until, Window};
 use millstream_node::replica::Replayer;
 
 use super::{Cluster, Failure, failure, host};
+use crate::checks::Check;
 use crate::objects::SimObjects;
 
-const CHECK: &str = "the archive restores the states";
+const CHECK: Check = Check::ArchiveRestores;
 /// Time limit for the archive to catch up, which may need a new base.
 const CATCH_UP: Duration = Duration::from_secs(30);
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use turmoil::Sim;
 
 use super::{CLIENTS, Cluster, Failure, Life, OBSERVER, failure, host, panics};
+use crate::checks::Check;
 use crate::clock::NodeClock;
 use crate::disk::Disk;
 use crate::net::Links;
@@ -23,7 +24,7 @@ impl Cluster {
         let machine = self.node_mut(node);
         if machine.disk.life() != 0 {
             machine.disk.replace();
-            host::prepare(&machine.disk).map_err(|error| failure("a disk can be prepared", error))?;
+            host::prepare(&machine.disk).map_err(|error| failure(Check::MachineIsPrepared, error))?;
         }
         machine.id = id;
         machine.is_member = true;
@@ -157,7 +158,8 @@ impl Cluster {
     }
 
     pub(super) fn guarded(&mut self, action: impl FnOnce(&mut Sim<'static>)) -> Result<(), Failure> {
-        catch_unwind(AssertUnwindSafe(|| action(&mut self.sim))).map_err(|_| failure("nothing panics", panics::first()))
+        catch_unwind(AssertUnwindSafe(|| action(&mut self.sim)))
+            .map_err(|_| failure(Check::NothingPanics, panics::first()))
     }
 
     /// Applies the faults of each pair of hosts to turmoil, in a fixed order.

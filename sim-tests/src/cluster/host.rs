@@ -171,6 +171,9 @@ pub(super) fn restore(backup: &[u8], time: Time) -> Result<(u64, Vec<(RowKey, By
     Ok((log_index, rows.into_iter().filter_map(of_state).collect()))
 }
 
+/// The first words of the message of a node whose start has failed.
+pub(super) const NOT_STARTED: &str = "did not start";
+
 impl Host {
     /// Runs the node's process. Never returns.
     pub(super) async fn live(self) -> Result<(), Box<dyn std::error::Error>> {
@@ -197,11 +200,11 @@ impl Host {
             match Server::start(world, config).await {
                 Ok(server) => tokio::select! {
                     biased;
-                    problem = server.failed() => problem,
+                    problem = server.failed() => format!("stopped: {problem}"),
                     never = configure_offloading(server.replica()), if has_archive => match never {},
                     never = publish_view(server.replica(), &view), if has_archive => match never {},
                 },
-                Err(error) => error.to_string(),
+                Err(error) => format!("{NOT_STARTED}: {error}"),
             }
         };
         let leaping = async {
@@ -215,7 +218,7 @@ impl Host {
             never = leaping => never,
             problem = node => problem,
         };
-        stops.report(&name, format!("stopped: {problem}"));
+        stops.report(&name, problem);
         std::future::pending().await
     }
 }

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use super::{Cluster, Failure, failure};
+use crate::checks::Check;
 use crate::workload::{Order, OrderResult};
 
-const CHECK: &str = "service returns";
+const CHECK: Check = Check::ServiceReturns;
 /// Time limit for each step, with its retries.
 const STEP: Duration = Duration::from_secs(40);
 /// Pause before an order is repeated.
@@ -24,7 +25,7 @@ impl Cluster {
                 cluster.status(cluster.node(node)).is_some_and(|status| log_index <= status.checkpoint_index)
             })?;
         }
-        self.run_until("all nodes are level", STEP, |cluster| cluster.have_caught_up(nodes))
+        self.run_until(Check::NodesCatchUp, STEP, |cluster| cluster.have_caught_up(nodes))
     }
 
     /// Repeats an order until it succeeds.

@@ -14,8 +14,9 @@ use millstream_node::world::{Fs, World};
 
 use super::archive_view::ArchiveView;
 use super::{Cluster, Failure, Life, failure, host};
+use crate::checks::Check;
 
-const PREPARED: &str = "another site can be prepared";
+const PREPARED: Check = Check::MachineIsPrepared;
 
 impl Cluster {
     /// The last view of a node that has an archive.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use millstream_client::NodeRole;
 
 use super::{Cluster, FRESH, Failure, Life, WRITING_SOON, failure, host, panics};
+use crate::checks::Check;
 use crate::invariants::{NodeView, TickView};
 use crate::net::Between;
 
@@ -22,8 +23,8 @@ impl Cluster {
     pub fn step(&mut self) -> Result<(), Failure> {
         match catch_unwind(AssertUnwindSafe(|| self.sim.step())) {
             Ok(Ok(_)) => {}
-            Ok(Err(error)) => return Err(failure("no host fails", error)),
-            Err(_) => return Err(failure("nothing panics", panics::first())),
+            Ok(Err(error)) => return Err(failure(Check::NoHostFails, error)),
+            Err(_) => return Err(failure(Check::NothingPanics, panics::first())),
         }
         self.time.set(self.sim.elapsed());
         self.check_invariants()?;
@@ -41,7 +42,9 @@ impl Cluster {
             // A process that was killed or has crashed may report any error.
             let is_excused = now < node.excused_until || node.disk.has_crashed() || node.life != Life::Runs;
             if !is_excused {
-                return Err(failure("no node stops without a reason", format!("{name} {words}")));
+                let check =
+                    if words.starts_with(host::NOT_STARTED) { Check::NodesStart } else { Check::NodesKeepRunning };
+                return Err(failure(check, format!("{name} {words}")));
             }
             self.trace.line("nemesis", format_args!("{name} {words}"));
             tracing::info!("{name} {words}");
@@ -81,17 +84,17 @@ impl Cluster {
         Ok(())
     }
 
-    /// Runs until `condition` holds, and fails after `limit`.
+    /// Runs until `condition` holds, and fails `check` after `limit`.
     pub fn run_until(
         &mut self,
-        what: &'static str,
+        check: Check,
         limit: Duration,
         condition: impl Fn(&Self) -> bool,
     ) -> Result<(), Failure> {
         let end = self.elapsed() + limit;
         while !(self.is_check_due() && condition(self)) {
             if end <= self.elapsed() {
-                return Err(failure(what, format!("not within {limit:?}; {}", self.describe())));
+                return Err(failure(check, format!("not within {limit:?}; {}", self.describe())));
             }
             self.step()?;
         }

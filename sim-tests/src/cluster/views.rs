@@ -6,7 +6,7 @@ use std::time::Duration;
 use millstream_client::{NodeRole, NodeStatus};
 
 use super::{Cluster, FRESH, Failure, Life, Node, failure, host};
-use crate::checks::{Evidence, ReplicaEnd};
+use crate::checks::{Check, Evidence, ReplicaEnd};
 use crate::disk::Counters;
 use crate::invariants::log::DurableLog;
 
@@ -17,7 +17,7 @@ impl Cluster {
     /// Checks that a backup with the index `log_index` contains everything up to `acknowledged`, and that it can be
     /// restored.
     pub fn check_backup(&self, log_index: u64, backup: &[u8], acknowledged: u64) -> Result<(), Failure> {
-        let wrong = |problem| failure("a backup holds what was acknowledged", problem);
+        let wrong = |problem| failure(Check::BackupIsComplete, problem);
         let (restored, rows) = host::restore(backup, self.time.clone()).map_err(wrong)?;
         self.witness.note_backup(restored, &rows);
         if log_index < acknowledged || restored != log_index {
@@ -113,7 +113,7 @@ impl Cluster {
     pub fn all_serve(&self, nodes: &[String]) -> Result<(), Failure> {
         let serving = self.evidence().end.serving;
         match nodes.iter().find(|node| !serving.contains(*node)) {
-            Some(node) => Err(failure("each node serves reads", format!("{node} does not; {}", self.describe()))),
+            Some(node) => Err(failure(Check::EachNodeServesReads, format!("{node} does not; {}", self.describe()))),
             None => Ok(()),
         }
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::events::{Event, EventKind};
 use super::seen::Seen;
+use crate::checks::Check;
 
 #[derive(Default)]
 pub(super) struct AppliedGrows {
@@ -14,8 +15,8 @@ pub(super) struct AppliedGrows {
 }
 
 impl super::Invariant for AppliedGrows {
-    fn name(&self) -> &'static str {
-        "applied_grows"
+    fn name(&self) -> Check {
+        Check::AppliedGrows
     }
 
     fn check(&mut self, seen: &Seen<'_>) -> Result<(), String> {

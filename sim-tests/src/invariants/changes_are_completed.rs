@@ -2,14 +2,15 @@
 //! could return to the old ones instead, two leaders could commit different voters, whose majorities do not overlap.
 
 use super::seen::Seen;
+use crate::checks::Check;
 
 /// Keeps no state: an entry is checked when it becomes durable.
 #[derive(Default)]
 pub(super) struct ChangesAreCompleted;
 
 impl super::Invariant for ChangesAreCompleted {
-    fn name(&self) -> &'static str {
-        "changes_are_completed"
+    fn name(&self) -> Check {
+        Check::ChangesAreCompleted
     }
 
     fn check(&mut self, seen: &Seen<'_>) -> Result<(), String> {

@@ -2,14 +2,15 @@
 
 use super::events::{Event, EventKind};
 use super::seen::Seen;
+use crate::checks::Check;
 
 /// Keeps no state: an entry is checked when the first node reports it as committed.
 #[derive(Default)]
 pub(super) struct CommittedIsDurable;
 
 impl super::Invariant for CommittedIsDurable {
-    fn name(&self) -> &'static str {
-        "committed_is_durable"
+    fn name(&self) -> Check {
+        Check::CommittedIsDurable
     }
 
     fn check(&mut self, seen: &Seen<'_>) -> Result<(), String> {

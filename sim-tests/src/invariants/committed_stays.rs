@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::events::{Event, EventKind};
 use super::seen::{NodeSeen, Seen};
+use crate::checks::Check;
 use crate::trace::fingerprint;
 
 #[derive(Default)]
@@ -14,8 +15,8 @@ pub(super) struct CommittedStays {
 }
 
 impl super::Invariant for CommittedStays {
-    fn name(&self) -> &'static str {
-        "committed_stays"
+    fn name(&self) -> Check {
+        Check::CommittedStays
     }
 
     fn check(&mut self, seen: &Seen<'_>) -> Result<(), String> {

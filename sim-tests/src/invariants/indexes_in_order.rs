@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::events::{Event, EventKind};
 use super::log::Change;
 use super::seen::{NodeSeen, Seen};
+use crate::checks::Check;
 
 #[derive(Default)]
 pub(super) struct IndexesInOrder {
@@ -23,8 +24,8 @@ struct Remembered {
 }
 
 impl super::Invariant for IndexesInOrder {
-    fn name(&self) -> &'static str {
-        "indexes_in_order"
+    fn name(&self) -> Check {
+        Check::IndexesInOrder
     }
 
     fn check(&mut self, seen: &Seen<'_>) -> Result<(), String> {

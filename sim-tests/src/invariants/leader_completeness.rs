@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::leaders_are_elected::established;
 use super::log::LeaderId;
 use super::seen::Seen;
+use crate::checks::Check;
 
 #[derive(Default)]
 pub(super) struct LeaderCompleteness {
@@ -12,8 +13,8 @@ pub(super) struct LeaderCompleteness {
 }
 
 impl super::Invariant for LeaderCompleteness {
-    fn name(&self) -> &'static str {
-        "leader_completeness"
+    fn name(&self) -> Check {
+        Check::LeaderCompleteness
     }
 
     fn check(&mut self, seen: &Seen<'_>) -> Result<(), String> {

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use super::log::LeaderId;
 use super::seen::Seen;
+use crate::checks::Check;
 
 #[derive(Default)]
 pub(super) struct LeadersAreElected {
@@ -16,8 +17,8 @@ pub(super) struct LeadersAreElected {
 }
 
 impl super::Invariant for LeadersAreElected {
-    fn name(&self) -> &'static str {
-        "leaders_are_elected"
+    fn name(&self) -> Check {
+        Check::LeadersAreElected
     }
 
     fn check(&mut self, seen: &Seen<'_>) -> Result<(), String> {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::log::LeaderId;
 use super::seen::{NodeSeen, Seen};
+use crate::checks::Check;
 
 #[derive(Default)]
 pub(super) struct LogMatching {
@@ -13,8 +14,8 @@ pub(super) struct LogMatching {
 }
 
 impl super::Invariant for LogMatching {
-    fn name(&self) -> &'static str {
-        "log_matching"
+    fn name(&self) -> Check {
+        Check::LogMatching
     }
 
     fn check(&mut self, seen: &Seen<'_>) -> Result<(), String> {

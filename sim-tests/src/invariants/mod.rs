@@ -41,12 +41,13 @@ pub use self::events::{Event, Events, Listener};
 use self::log::{Change, DurableLog};
 use self::reader::Reader;
 use self::seen::{Committed, Members, NodeSeen, Seen};
+use crate::checks::Check;
 use crate::disk::Disk;
 
 /// A condition that must hold after every step.
 trait Invariant {
-    /// Name in error messages.
-    fn name(&self) -> &'static str;
+    /// The check that a violation fails.
+    fn name(&self) -> Check;
 
     /// Checks what has changed. The error describes the violation.
     fn check(&mut self, seen: &Seen<'_>) -> Result<(), String>;
@@ -71,7 +72,7 @@ pub struct TickView<'v> {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    pub invariant: &'static str,
+    pub invariant: Check,
     /// Simulated time since the start.
     pub at: Duration,
     pub problem: String,
@@ -87,7 +88,7 @@ impl fmt::Display for Violation {
 impl std::error::Error for Violation {}
 
 /// The invariant that a log has no gaps and no contradictions, checked by [`Reader`].
-const LOG_IS_WHOLE: &str = "log_is_whole";
+const LOG_IS_WHOLE: Check = Check::LogIsWhole;
 
 /// The readers of a node's disk.
 struct Readers {

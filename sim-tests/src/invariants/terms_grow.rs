@@ -2,14 +2,15 @@
 
 use super::log::Change;
 use super::seen::{NodeSeen, Seen};
+use crate::checks::Check;
 
 /// Keeps no state: an entry is checked when it becomes durable.
 #[derive(Default)]
 pub(super) struct TermsGrow;
 
 impl super::Invariant for TermsGrow {
-    fn name(&self) -> &'static str {
-        "terms_grow"
+    fn name(&self) -> Check {
+        Check::TermsGrow
     }
 
     fn check(&mut self, seen: &Seen<'_>) -> Result<(), String> {

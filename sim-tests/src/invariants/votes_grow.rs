@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::log::Vote;
 use super::seen::Seen;
+use crate::checks::Check;
 
 #[derive(Default)]
 pub(super) struct VotesGrow {
@@ -12,8 +13,8 @@ pub(super) struct VotesGrow {
 }
 
 impl super::Invariant for VotesGrow {
-    fn name(&self) -> &'static str {
-        "votes_grow"
+    fn name(&self) -> Check {
+        Check::VotesGrow
     }
 
     fn check(&mut self, seen: &Seen<'_>) -> Result<(), String> {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 
 use super::{FAREWELL, VARIABLE};
+use crate::checks::Check;
 use crate::run::Problem;
 
 /// Limit of a child's real time, as a multiple of its limit of CPU time.
@@ -50,34 +51,38 @@ impl Attempt {
         let (output, errors) = (reader(child.stdout.take()), reader(child.stderr.take()));
         let (status, cpu_ms) = wait(&mut child, Duration::from_secs(seconds_max))?;
         let (output, errors) = (output.join().unwrap_or_default(), errors.join().unwrap_or_default());
-        let without_report = |how: String| Problem { check: "the run ends".into(), problem: how };
-        let problem = match status {
-            None => Some(without_report(format!("the process did not exit within {seconds_max} s of CPU"))),
-            Some(status) => match problems(&output) {
-                Some(problems) => problems.into_iter().next(),
-                None => {
-                    let messages =
-                        errors.lines().filter(|line| !line.starts_with("mutant: ")).take(3).collect::<Vec<_>>();
-                    Some(without_report(format!(
-                        "the process exited without a report: {status}; {}",
-                        messages.join(" / ")
-                    )))
-                }
-            },
+        let problems = match status {
+            None => {
+                let problem = format!("the process did not exit within {seconds_max} s of CPU");
+                vec![Problem { check: Check::RunEnds, problem }]
+            }
+            Some(status) => problems(&output).unwrap_or_else(|| {
+                let messages: Vec<_> = errors.lines().filter(|line| !line.starts_with("mutant: ")).take(3).collect();
+                let problem = format!("the process exited without a report: {status}; {}", messages.join(" / "));
+                vec![Problem { check: Check::ProcessSurvives, problem }]
+            }),
         };
-        Ok(Ended { problem, cpu_ms, reached: farewell(&errors) })
+        Ok(Ended { problems, cpu_ms, reached: farewell(&errors) })
     }
 }
 
 /// The result of an attempt.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Ended {
-    /// The first problem, or `None` if all checks passed.
-    pub(super) problem: Option<Problem>,
+    /// Empty if all checks passed.
+    pub(super) problems: Vec<Problem>,
     /// In milliseconds.
     pub(super) cpu_ms: u64,
     /// How often the mutated code was reached; `None` if the process exited before reporting it.
     pub(super) reached: Option<u64>,
+}
+
+impl Ended {
+    /// The failure of `check`. `None` also if the run has missed its situation or has broken down.
+    pub(super) fn finding(&self, check: Check) -> Option<&Problem> {
+        let is_valid = self.problems.iter().all(|problem| problem.check.is_property());
+        self.problems.iter().find(|problem| is_valid && problem.check == check)
+    }
 }
 
 /// CPU time of a running process, in milliseconds. `None` if the process is gone.
@@ -143,13 +148,29 @@ mod tests {
     fn the_output_of_a_child_is_parsed() {
         assert_eq!(farewell("mutant: X is on\nnoise\nmutant: reached 12\n"), Some(12));
         assert_eq!(farewell("mutant: X is on\n"), None);
-        let found = Problem { check: "a".into(), problem: "b".into() };
-        let line = "note\n{\"seed\":1,\"problems\":[{\"check\":\"a\",\"problem\":\"b\"}]}\n";
+        let found = Problem { check: Check::GuardsHold, problem: "b".into() };
+        let line = "note\n{\"seed\":1,\"problems\":[{\"check\":\"guards hold\",\"problem\":\"b\"}]}\n";
         assert_eq!(problems(line), Some(vec![found]));
         assert_eq!(problems("{\"seed\":1,\"problems\":[]}\n"), Some(Vec::new()));
         assert_eq!(problems("{\"seed\":1"), None);
         assert_eq!(problems(""), None);
         assert!(cpu_ms(std::process::id()).is_some());
+    }
+
+    #[test]
+    fn only_the_named_check_in_a_valid_run_is_a_finding() {
+        let is_found = |failed: &[Check]| {
+            let problems = failed.iter().map(|&check| Problem { check, problem: String::new() }).collect();
+            Ended { problems, ..Ended::default() }.finding(Check::GuardsHold).is_some()
+        };
+        assert!(is_found(&[Check::GuardsHold]));
+        assert!(is_found(&[Check::OrderIsKept, Check::GuardsHold]));
+        assert!(!is_found(&[]));
+        assert!(!is_found(&[Check::OrderIsKept]));
+        for invalid in [Check::SituationOccurs, Check::NothingPanics, Check::ProcessSurvives, Check::RunEnds] {
+            assert!(!is_found(&[invalid]), "{invalid}");
+            assert!(!is_found(&[invalid, Check::GuardsHold]), "{invalid}");
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use super::tools::*;
 use super::{Scenario, values};
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life, Setup};
 use crate::plan::Load;
 
@@ -116,16 +117,26 @@ fn window_moves(cluster: &mut Cluster) -> Result<(), Failure> {
             windows.iter().find(|window| applied <= window.last.log_index).map(|window| window.first.unix_ms)
         };
         let began = cluster.elapsed();
-        cluster.run_until("the archive has the applied entries", secs(20), |cluster| first_ms(cluster).is_some())?;
+        cluster.run_until(Check::ArchiveRestores, secs(20), |cluster| first_ms(cluster).is_some())?;
         // The window has moved meanwhile, and the last command may be a moment ago.
         let start_ms = start_ms + (cluster.elapsed() - began).as_millis() as u64 + 1_000;
         let is_pending = |cluster: &Cluster| cluster.archive_windows().last().is_some_and(|it| it.first == it.last);
-        require("the window can be restored", first_ms(cluster) <= Some(start_ms) || is_pending(cluster), cluster)?;
+        ensure(
+            Check::WindowCanBeRestored,
+            "a base before the start of the window",
+            first_ms(cluster) <= Some(start_ms) || is_pending(cluster),
+            cluster,
+        )?;
     }
     cluster.archive_catches_up(5)?;
     cluster.run_for(secs(12))?;
     let oldest_ms = cluster.archive_windows().first().map_or(0, |window| window.first.unix_ms);
-    require("old objects are deleted", cluster.witness().unix_ms() < oldest_ms + 3 * SHORT_WINDOW_MS, cluster)?;
+    ensure(
+        Check::OldObjectsAreDeleted,
+        "no base that is three windows old",
+        cluster.witness().unix_ms() < oldest_ms + 3 * SHORT_WINDOW_MS,
+        cluster,
+    )?;
     repair_and_verify(cluster)
 }
 
@@ -135,7 +146,7 @@ fn long_outage(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.objects().set_down(true);
     cluster.run_for(secs(1))?;
     let archived = cluster.applied_index();
-    cluster.run_until("the log is purged past the archive", secs(120), |cluster| {
+    wait_for(cluster, "the log is purged past the archive", secs(120), |cluster| {
         cluster
             .statuses()
             .iter()
@@ -143,7 +154,12 @@ fn long_outage(cluster: &mut Cluster) -> Result<(), Failure> {
     })?;
     work_goes_on(cluster)?;
     cluster.archive_catches_up(3)?;
-    require("the gap is reported", 2 <= cluster.archive_windows().len() && 0 < marks(cluster, "archive_gap"), cluster)?;
+    ensure(
+        Check::HealthReportsEachDanger,
+        "a report of the gap",
+        2 <= cluster.archive_windows().len() && 0 < marks(cluster, "archive_gap"),
+        cluster,
+    )?;
     repair_and_verify(cluster)
 }
 
@@ -167,7 +183,7 @@ fn segments(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.archive_catches_up(2)?;
     }
     for mark in ["offload_uploaded", "offload_loaded", "offload_deleted"] {
-        cluster.run_until("segments are uploaded, loaded and deleted", secs(60), |cluster| 0 < marks(cluster, mark))?;
+        wait_for(cluster, "segments are uploaded, loaded and deleted", secs(60), |cluster| 0 < marks(cluster, mark))?;
     }
     cluster.archive_catches_up(3)?;
     repair_and_verify(cluster)

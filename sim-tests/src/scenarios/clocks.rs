@@ -3,6 +3,7 @@
 use super::Scenario;
 use super::tools::*;
 use super::values::{require_marks, values};
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life, failure};
 use crate::entropy::EPOCH;
 use crate::net::Links;
@@ -30,7 +31,7 @@ fn require_time(cluster: &mut Cluster, expected_ms: i64) -> Result<(), Failure> 
     if (expected_ms - 1_000..=expected_ms + 100).contains(&ahead_ms) {
         return Ok(());
     }
-    Err(failure("the cluster's time is that of a majority", format!("it is {ahead_ms} ms ahead, not {expected_ms}")))
+    Err(failure(Check::TimeFollowsMajority, format!("it is {ahead_ms} ms ahead, not {expected_ms}")))
 }
 
 /// One node starts with a wrong clock, and leads: after a transfer, beside only one other node, and after a restart of all. Its
@@ -58,7 +59,7 @@ fn one_is_wrong(cluster: &mut Cluster) -> Result<(), Failure> {
     a_leader(cluster)?;
     require_time(cluster, 0)?;
     cluster.set_wall_clock(&wrong, 0);
-    require("no step of the time", marks(cluster, "time_stepped") == 0, cluster)?;
+    ensure(Check::TimeFollowsMajority, "no step of the time", marks(cluster, "time_stepped") == 0, cluster)?;
     require_marks(cluster, &["lock_acquired"])?;
     repair_and_verify(cluster)
 }

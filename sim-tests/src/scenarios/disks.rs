@@ -2,6 +2,7 @@
 
 use super::Scenario;
 use super::tools::*;
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life, Setup};
 use crate::disk::{Area, DiskFault, Step};
 use crate::history::Tally;
@@ -102,7 +103,7 @@ fn sync_fails(cluster: &mut Cluster, leads: bool) -> Result<(), Failure> {
         a_leader(cluster)?;
         work_goes_on(cluster)?;
     }
-    require("a node that stops because a sync failed", 0 < ended, cluster)?;
+    ensure(Check::FailedSyncStopsNode, "a node that stops because a sync failed", 0 < ended, cluster)?;
     repair_and_verify(cluster)
 }
 
@@ -124,12 +125,12 @@ fn full(cluster: &mut Cluster, all: bool) -> Result<(), Failure> {
             cluster.nemesis(format_args!("{node} has room for {bytes_left} bytes"));
             cluster.disk(node).inject(DiskFault::Full { bytes_left });
         }
-        cluster.run_until("writes are refused, or another node leads", secs(20), |cluster| {
+        cluster.run_until(Check::FullDisksRefuseWrites, secs(20), |cluster| {
             let moved = cluster.leader().is_some_and(|leader| !nodes.contains(&leader));
             refused < marks(cluster, "disk_full_refused") || moved
         })?;
         let before = cluster.tally();
-        cluster.run_until("reads and acknowledgements go on while disks are full", secs(10), |cluster| {
+        cluster.run_until(Check::FullDisksServeReads, secs(10), |cluster| {
             let Tally { read, acknowledged, .. } = cluster.tally();
             before.read < read && before.acknowledged < acknowledged
         })?;
@@ -137,8 +138,13 @@ fn full(cluster: &mut Cluster, all: bool) -> Result<(), Failure> {
             let appended = cluster.tally().appended;
             let refused = marks(cluster, "disk_full_refused");
             cluster.run_for(secs(5))?;
-            require("writes that are still refused", refused < marks(cluster, "disk_full_refused"), cluster)?;
-            require("no appends", cluster.tally().appended == appended, cluster)?;
+            ensure(
+                Check::FullDisksRefuseWrites,
+                "writes that are still refused",
+                refused < marks(cluster, "disk_full_refused"),
+                cluster,
+            )?;
+            ensure(Check::FullDisksRefuseWrites, "no appends", cluster.tally().appended == appended, cluster)?;
         } else {
             cluster.run_for(secs(5))?;
             // The other nodes have free space. If the leader has none at all, another node takes over.
@@ -164,7 +170,7 @@ fn full_for_long(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.nemesis(format_args!("{node} has no room"));
         cluster.disk(node).inject(DiskFault::Full { bytes_left: 0 });
     }
-    cluster.run_until("the logs wait for room", secs(20), |cluster| {
+    wait_for(cluster, "the logs wait for room", secs(20), |cluster| {
         rest.iter().all(|node| 0 < mark(cluster, node, "log_waits_for_room"))
     })?;
     set(cluster, &[&leader], Life::Dead)?;
@@ -256,7 +262,7 @@ fn bits_flipped(cluster: &mut Cluster) -> Result<(), Failure> {
         let node = any_other(cluster, &leader);
         let noticed = |cluster: &Cluster| NOTICED.iter().map(|name| mark(cluster, &node, name)).sum::<u64>();
         // Ensures that there is a log and a state.
-        cluster.run_until("a checkpoint is written", secs(20), |c| 0 < mark(c, &node, "checkpoint_written"))?;
+        wait_for(cluster, "a checkpoint is written", secs(20), |c| 0 < mark(c, &node, "checkpoint_written"))?;
         cluster.nemesis(format_args!("bits of {node} are flipped in {area:?}"));
         cluster.expect_stop(&node, std::time::Duration::MAX);
         let (seed, before, changed) = (cluster.rng.next_u64(), noticed(cluster), bits(cluster, &node));
@@ -272,10 +278,10 @@ fn bits_flipped(cluster: &mut Cluster) -> Result<(), Failure> {
                 cluster.marks().mark("stopped_by_damage");
             }
             None => {
-                require("detected damage", before < noticed(cluster), cluster)?;
+                ensure(Check::DamageIsDetected, "detected damage", before < noticed(cluster), cluster)?;
                 cluster.marks().mark("healed_damage");
                 let all = cluster.nodes();
-                cluster.run_until("the node has caught up", secs(30), |cluster| cluster.agree(&all))?;
+                cluster.run_until(Check::NodesAgreeOnLeader, secs(30), |cluster| cluster.agree(&all))?;
             }
         }
         super::membership::replace(cluster, &node, id)?;

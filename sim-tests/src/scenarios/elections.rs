@@ -2,6 +2,7 @@
 
 use super::Scenario;
 use super::tools::*;
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life};
 use crate::net::Links;
 use crate::plan::ClockFault;
@@ -79,7 +80,7 @@ fn pause_then_read(cluster: &mut Cluster) -> Result<(), Failure> {
         let leaders = leaders.filter(|status| status.role() == millstream_client::NodeRole::Leader).count();
         were_two += u64::from(leaders == 2);
         heal(cluster);
-        cluster.run_until("the reads are answered", secs(30), |c| {
+        cluster.run_until(Check::OrderIsAnswered, secs(30), |c| {
             reads.iter().all(|read| c.order_result(*read).is_some())
         })?;
         cluster.run_for(secs(3))?;
@@ -100,8 +101,8 @@ fn transfers(cluster: &mut Cluster) -> Result<(), Failure> {
         let heir = any_other(cluster, &leader);
         cluster.phase("leadership is transferred under load");
         let result = done(cluster, Order::Transfer { to: cluster.id(&heir) })?;
-        require("a transfer of leadership", matches!(result, OrderResult::Leads(_)), cluster)?;
-        cluster.run_until("the new leader leads", secs(5), |cluster| cluster.leader().as_ref() == Some(&heir))?;
+        ensure(Check::OrderIsCarriedOut, "a transfer of leadership", matches!(result, OrderResult::Leads(_)), cluster)?;
+        cluster.run_until(Check::OrderIsCarriedOut, secs(5), |cluster| cluster.leader().as_ref() == Some(&heir))?;
         work_goes_on(cluster)?;
     }
     let leader = a_leader(cluster)?;
@@ -110,7 +111,7 @@ fn transfers(cluster: &mut Cluster) -> Result<(), Failure> {
     isolate(cluster, &heir);
     cluster.run_for(secs(2))?;
     let result = ordered(cluster, Order::Transfer { to: cluster.id(&heir) })?;
-    require("a transfer that fails", result.is_err(), cluster)?;
+    ensure(Check::TransferNeedsReachableNode, "a transfer that fails", result.is_err(), cluster)?;
     work_goes_on(cluster)?;
     cluster.phase("leadership is transferred to the remaining follower");
     let leader = a_leader(cluster)?;

@@ -8,6 +8,7 @@ use super::Scenario;
 use super::membership::{enter_joint_configuration, leave_joint_configuration};
 use super::tools::*;
 use super::values::values;
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life, Setup, failure};
 use crate::disk::{Area, DiskFault};
 use crate::net::Links;
@@ -66,7 +67,7 @@ fn elected_within(cluster: &mut Cluster, leader: &str, limit: Duration) -> Resul
     if steps_until(cluster, limit, is_elected)? {
         return Ok(());
     }
-    Err(failure("a failed leader is replaced soon", format!("not within {limit:?}; {}", cluster.describe())))
+    Err(failure(Check::FailedLeaderIsReplacedSoon, format!("not within {limit:?}; {}", cluster.describe())))
 }
 
 fn replaced_soon(cluster: &mut Cluster) -> Result<(), Failure> {
@@ -108,7 +109,7 @@ fn require_term(cluster: &Cluster, before: Option<u64>) -> Result<(), Failure> {
     if term(cluster) == before {
         return Ok(());
     }
-    Err(failure("a healthy leader keeps its term", format!("it was {before:?}; {}", cluster.describe())))
+    Err(failure(Check::HealthyLeaderKeepsItsTerm, format!("it was {before:?}; {}", cluster.describe())))
 }
 
 fn wrong_suspicions(cluster: &mut Cluster) -> Result<(), Failure> {
@@ -155,7 +156,7 @@ fn no_pauses(cluster: &mut Cluster) -> Result<(), Failure> {
         let before = last_index(cluster);
         cluster.run_for(ms(400))?;
         if last_index(cluster) == before {
-            return Err(failure("a healthy leader commits", format!("{leader} has paused; {}", cluster.describe())));
+            return Err(failure(Check::HealthyLeaderCommits, format!("{leader} has paused; {}", cluster.describe())));
         }
     }
     repair_and_verify(cluster)

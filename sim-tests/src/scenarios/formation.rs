@@ -2,6 +2,7 @@
 
 use super::Scenario;
 use super::tools::*;
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life, failure};
 
 pub(super) const TWO_EMPTY_NODES_BESIDE_THE_SURVIVOR: Scenario =
@@ -31,19 +32,19 @@ fn two_empty_nodes_beside_the_survivor(cluster: &mut Cluster) -> Result<(), Fail
         heal(cluster);
         cluster.run_for(until - cluster.elapsed())?;
         if formed < marks(cluster, "cluster_formed") {
-            return Err(failure("no second cluster is formed", cluster.describe()));
+            return Err(failure(Check::NoSecondClusterIsFormed, cluster.describe()));
         }
-        require("two nodes that stop", cluster.take_stopped().len() == EMPTY.len(), cluster)?;
+        ensure(Check::DamageIsDetected, "two nodes that stop", cluster.take_stopped().len() == EMPTY.len(), cluster)?;
     }
 
     cluster.phase("two empty nodes do not reach the survivor, and form a second cluster");
     cut_from_nodes(cluster, SURVIVOR);
     restart_in(cluster, Some("unreachable"))?;
-    cluster.run_until("a first start without one member", secs(15), |c| formed < marks(c, "cluster_formed"))?;
+    cluster.run_until(Check::ClusterForms, secs(15), |c| formed < marks(c, "cluster_formed"))?;
     cluster.run_for(secs(4))?;
     heal(cluster);
     let all_report = |c: &Cluster| c.nodes().iter().all(|node| 0 < mark(c, node, "other_cluster_found"));
-    cluster.run_until("all nodes report the two clusters", secs(15), all_report)?;
+    cluster.run_until(Check::HealthReportsEachDanger, secs(15), all_report)?;
 
     cluster.phase("the nodes get their data directories back");
     restart_in(cluster, None)?;

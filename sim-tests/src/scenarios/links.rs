@@ -4,6 +4,7 @@ use millstream_node::world::RpcKind;
 
 use super::Scenario;
 use super::tools::*;
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life, Setup};
 use crate::rpc::{RpcEffect, RpcFault};
 
@@ -44,11 +45,11 @@ fn leader_accepts_no_calls(cluster: &mut Cluster) -> Result<(), Failure> {
     let before = term(cluster);
     cluster.run_for(secs(15))?;
     work_goes_on(cluster)?;
-    require("no further election", before == term(cluster), cluster)?;
+    ensure(Check::HealthyLeaderKeepsItsTerm, "no further election", before == term(cluster), cluster)?;
     cluster.rpc().clear();
     // A snapshot whose request was dropped is sent again only after its timeout.
     let newest = applied(cluster).into_iter().max();
-    cluster.run_until("the old leader catches up", secs(30), |cluster| newest <= applied(cluster).into_iter().min())?;
+    cluster.run_until(Check::NodesCatchUp, secs(30), |cluster| newest <= applied(cluster).into_iter().min())?;
     repair_and_verify(cluster)
 }
 
@@ -60,7 +61,7 @@ fn leader_hears_nothing(cluster: &mut Cluster) -> Result<(), Failure> {
     let nodes = cluster.nodes();
     one_way(cluster, &nodes, &[&leader]);
     let new = other_leader(cluster, &leader)?;
-    require("a new term", before < term(cluster) && new != leader, cluster)?;
+    ensure(Check::LeaderIsReplaced, "a new term", before < term(cluster) && new != leader, cluster)?;
     cluster.run_for(secs(3))?;
     work_goes_on(cluster)?;
     cluster.phase("the new leader cannot send to other nodes");
@@ -83,7 +84,7 @@ fn bridge_between_two(cluster: &mut Cluster) -> Result<(), Failure> {
         work_goes_on(cluster)?;
     }
     let terms = term(cluster) - before;
-    require("few elections while a majority follows the leader", terms <= 4, cluster)?;
+    ensure(Check::HealthyLeaderKeepsItsTerm, "few elections while a majority follows the leader", terms <= 4, cluster)?;
     require("a node without a leader", terms != 0 || has_isolated_node(cluster), cluster)?;
     repair_and_verify(cluster)
 }
@@ -113,8 +114,11 @@ fn bridge_between_halves(cluster: &mut Cluster) -> Result<(), Failure> {
             unheard |= has_isolated_node(cluster) || before < term(cluster);
             work_goes_on(cluster)?;
         }
-        let what = if leads { "a bridge that all nodes follow" } else { "a pair of nodes without a leader" };
-        require(what, unheard != leads, cluster)?;
+        if leads {
+            ensure(Check::HealthyLeaderKeepsItsTerm, "a bridge that all nodes follow", !unheard, cluster)?;
+        } else {
+            require("a pair of nodes without a leader", unheard, cluster)?;
+        }
         heal(cluster);
         cluster.run_for(secs(3))?;
         work_goes_on(cluster)?;

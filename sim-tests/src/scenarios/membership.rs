@@ -4,6 +4,7 @@ use millstream_node::world::RpcKind;
 
 use super::Scenario;
 use super::tools::*;
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life, Setup};
 use crate::rpc::{RpcEffect, RpcFault};
 use crate::workload::{Order, OrderResult};
@@ -31,7 +32,12 @@ pub(super) fn add(cluster: &mut Cluster, node: &str, id: u64) -> Result<(), Fail
     cluster.join(node, id)?;
     cluster.run_for(secs(1))?;
     let result = done(cluster, Order::AddLearner { id, address: cluster.peer_address(node) })?;
-    require("a learner", matches!(result, OrderResult::Members(members) if members.get(&id) == Some(&false)), cluster)
+    ensure(
+        Check::OrderIsCarriedOut,
+        "a learner",
+        matches!(result, OrderResult::Members(members) if members.get(&id) == Some(&false)),
+        cluster,
+    )
 }
 
 /// Repeats a change of voters until it succeeds.
@@ -40,7 +46,7 @@ fn change(cluster: &mut Cluster, add: &[u64], remove: &[u64]) -> Result<(), Fail
     let OrderResult::Members(members) = done(cluster, order)? else { return Ok(()) };
     let is_so =
         add.iter().all(|id| members.get(id) == Some(&true)) && remove.iter().all(|id| !members.contains_key(id));
-    require("a change of voters", is_so, cluster)
+    ensure(Check::OrderIsCarriedOut, "a change of voters", is_so, cluster)
 }
 
 /// Replaces the node on this machine by an empty one with a new id, and makes that a voter.
@@ -64,7 +70,7 @@ fn learner_away_while_purged(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.run_for(secs(2))?;
     until_purged_past(cluster, node)?;
     heal(cluster);
-    cluster.run_until("the learner gets a snapshot", secs(40), |c| before < mark(c, node, "snapshot_installed"))?;
+    cluster.run_until(Check::NodesCatchUp, secs(40), |c| before < mark(c, node, "snapshot_installed"))?;
     change(cluster, &[id], &[])?;
     cluster.phase("one of the initial voters loses power");
     let leader = a_leader(cluster)?;
@@ -85,7 +91,7 @@ fn remove_the_leader(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.leave(&leader);
     other_leader(cluster, &leader)?;
     work_goes_on(cluster)?;
-    cluster.run_until("the removed node notices its removal and closes its client port", secs(60), |cluster| {
+    cluster.run_until(Check::RemovedNodeCloses, secs(60), |cluster| {
         let is_closed = cluster.statuses().into_iter().any(|(name, status)| name == leader && status.is_none());
         is_closed && 0 < mark(cluster, &leader, "removal_noticed")
     })?;
@@ -127,7 +133,7 @@ pub(super) fn enter_joint_configuration(cluster: &mut Cluster) -> Result<(String
 
 /// Waits until the change of [`enter_joint_configuration`] is complete, and takes the replaced node out of the run.
 pub(super) fn leave_joint_configuration(cluster: &mut Cluster, gone: &str) -> Result<(), Failure> {
-    cluster.run_until("the change is completed", secs(20), |cluster| {
+    cluster.run_until(Check::MemberChangesEnd, secs(20), |cluster| {
         others(cluster, &[gone]).iter().all(|node| !is_joint(cluster, node))
     })?;
     cluster.leave(gone);
@@ -157,7 +163,7 @@ fn wiped_and_rejoined(cluster: &mut Cluster) -> Result<(), Failure> {
     for (node, id) in [(follower, 4), (leader, 5)] {
         replace(cluster, &node, id)?;
         let all = cluster.nodes();
-        cluster.run_until("all agree on the members", secs(40), |cluster| cluster.agree(&all))?;
+        cluster.run_until(Check::NodesAgreeOnLeader, secs(40), |cluster| cluster.agree(&all))?;
     }
     require("two replaced disks", cluster.machines().iter().filter(|n| cluster.id(n) > 3).count() == 2, cluster)?;
     repair_and_verify(cluster)

@@ -10,6 +10,7 @@ use millstream_objects::MemoryStore;
 use super::Scenario;
 use super::archive::{SHORT_WINDOW_MS, boot_with_base, old_entries};
 use super::tools::*;
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life, Setup, VIEW_INTERVAL, failure};
 
 pub(super) const CLONED_CLUSTER: Scenario = Scenario { name: "cloned_cluster", setup, run: cloned_cluster };
@@ -20,8 +21,8 @@ pub(super) const LOST_WHILE_LOADED: Scenario =
     Scenario { name: "segments_lost_while_loaded", setup, run: lost_while_loaded };
 pub(super) const RESTORED_SOURCE: Scenario = Scenario { name: "restored_source", setup, run: restored_source };
 
-const REPORTED: &str = "health reports each danger";
-const KEPT: &str = "no mistake destroys data";
+const REPORTED: Check = Check::HealthReportsEachDanger;
+const KEPT: Check = Check::NoMistakeDestroysData;
 const MEMBERS: [&str; 3] = ["n1", "n2", "n3"];
 const SPARES: [&str; 3] = ["n4", "n5", "n6"];
 /// A danger may be unreported for this long.
@@ -37,7 +38,7 @@ fn setup(setup: &mut Setup) {
 
 fn boot_with_segments(cluster: &mut Cluster) -> Result<(), Failure> {
     boot_with_base(cluster)?;
-    cluster.run_until("entries are offloaded", secs(60), |it| 2 < it.archive_view(MEMBERS[0]).offloaded.len())
+    wait_for(cluster, "entries are offloaded", secs(60), |it| 2 < it.archive_view(MEMBERS[0]).offloaded.len())
 }
 
 /// A segment that a node needs, and that the store does not have. The scenarios damage an object by emptying it.
@@ -90,7 +91,7 @@ fn becomes_healthy(cluster: &mut Cluster, nodes: &[&str], limit: Duration) -> Re
     let all = |cluster: &Cluster| nodes.iter().flat_map(|node| problems(cluster, node)).collect::<Vec<_>>();
     match steps_until(cluster, limit, |it| it.is_check_due() && all(it).is_empty())? {
         true => Ok(()),
-        false => Err(failure("a report ends with its cause", format!("{:?}", all(cluster)))),
+        false => Err(failure(Check::ReportEndsWithItsCause, format!("{:?}", all(cluster)))),
     }
 }
 
@@ -119,7 +120,7 @@ fn cloned_cluster(cluster: &mut Cluster) -> Result<(), Failure> {
     becomes_healthy(cluster, &MEMBERS, secs(180))?;
     cluster.suspend_clients(false);
     let deleted = marks(cluster, "archive_base_deleted");
-    cluster.run_until("the window moves again", secs(30), |it| deleted < marks(it, "archive_base_deleted"))?;
+    cluster.run_until(Check::OldObjectsAreDeleted, secs(30), |it| deleted < marks(it, "archive_base_deleted"))?;
     repair_and_verify(cluster)
 }
 
@@ -147,7 +148,7 @@ fn differing_windows(cluster: &mut Cluster) -> Result<(), Failure> {
 fn empty_and_hanging_store(cluster: &mut Cluster) -> Result<(), Failure> {
     boot_with_segments(cluster)?;
     // The leader would restore a few segments from its cache.
-    cluster.run_until("more entries are offloaded", secs(60), |it| 30 < it.archive_view(MEMBERS[0]).offloaded.len())?;
+    wait_for(cluster, "more entries are offloaded", secs(60), |it| 30 < it.archive_view(MEMBERS[0]).offloaded.len())?;
     cluster.with_archive_unmounted(|cluster| {
         if cluster.rng.one_in(2) {
             cycle(cluster, &MEMBERS, Life::Dead, secs(1))?;
@@ -203,7 +204,7 @@ fn restored_source(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.start_standby(standby)?;
     let follows = |cluster: &mut Cluster| {
         let index = cluster.applied_index();
-        cluster.run_until("the standby follows", secs(20), |it| index <= it.archive_view(standby).applied_index)?;
+        cluster.run_until(Check::StandbyFollows, secs(20), |it| index <= it.archive_view(standby).applied_index)?;
         becomes_healthy(cluster, &[standby], secs(5))
     };
     follows(cluster)?;
@@ -224,7 +225,7 @@ fn restored_source(cluster: &mut Cluster) -> Result<(), Failure> {
         a_leader(cluster)?;
     }
     if 0 < marks(cluster, "archive_gap") {
-        return Err(failure("no false alarm", "a gap was reported, although all nodes have kept their logs"));
+        return Err(failure(Check::NoFalseAlarm, "a gap was reported, although all nodes have kept their logs"));
     }
     set(cluster, &[standby], Life::Dead)?;
     repair_and_verify(cluster)

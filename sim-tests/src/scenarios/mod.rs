@@ -1,8 +1,9 @@
 //! Directed scenarios: sequences of faults that random plans rarely reach.
 //!
 //! A scenario waits for conditions (durable data, the status of nodes, marks) instead of relying on chance, and fails
-//! if its situation does not occur. Each one ends in the same way ([`tools::repair_and_verify`]): everything is repaired,
-//! drained and read, and read again after a power cut of all nodes.
+//! if its situation does not occur ([`tools::require`]). That is no evidence of a bug, so each property of the cluster
+//! has another check ([`tools::ensure`]). Each scenario ends in the same way ([`tools::repair_and_verify`]): everything is
+//! repaired, drained and read, and read again after a power cut of all nodes.
 
 mod archive;
 mod clients;
@@ -122,5 +123,7 @@ pub const SCENARIOS: &[Scenario] = &[
     planted::LEARNER_WITH_FULL_DISK,
     planted::QUERIES_WITHOUT_RESPONSE,
     planted::DISPLACED_ENTRY_COMES_BACK,
+    planted::LEADER_CUT_OFF_AFTER_SENDING,
+    planted::CHECKPOINTS_WAIT_FOR_A_SLOW_LOG,
     planted::TORN_BATCHES,
 ];

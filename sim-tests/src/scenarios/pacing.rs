@@ -2,6 +2,7 @@
 
 use super::Scenario;
 use super::tools::*;
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life, Setup};
 use crate::plan::Load;
 
@@ -34,7 +35,7 @@ fn busy_writers(setup: &mut Setup) {
 /// Waits until the leader begins a pause, and returns it.
 fn pausing_leader(cluster: &mut Cluster) -> Result<String, Failure> {
     let before = marks(cluster, "replication_paused");
-    cluster.run_until("a pause", secs(10), |cluster| before < marks(cluster, "replication_paused"))?;
+    wait_for(cluster, "a pause", secs(10), |cluster| before < marks(cluster, "replication_paused"))?;
     a_leader(cluster)
 }
 
@@ -48,7 +49,12 @@ fn failures_while_a_follower_lags(cluster: &mut Cluster) -> Result<(), Failure> 
         let before = marks(cluster, "replication_paused");
         cluster.run_for(ms(200))?;
         work_goes_on(cluster)?;
-        require("no pause for a follower that commits need", before == marks(cluster, "replication_paused"), cluster)?;
+        ensure(
+            Check::NeededFollowerIsNotPaused,
+            "no further pause",
+            before == marks(cluster, "replication_paused"),
+            cluster,
+        )?;
         heal(cluster);
     }
     cluster.phase("the leader loses power while only one follower has its last entries");

@@ -7,10 +7,12 @@ use millstream_node::world::RpcKind;
 use super::Scenario;
 use super::membership::{add, replace};
 use super::tools::*;
+use crate::checks::Check;
 use crate::cluster::{CLIENTS, Cluster, Failure, Life, Setup, failure};
 use crate::disk::{Area, DiskFault};
 use crate::net::Links;
 use crate::rpc::{KINDS, RpcEffect, RpcFault};
+use crate::workload::Order;
 
 pub(super) const VOTES_WAIT_FOR_SLOW_DISKS: Scenario =
     Scenario { name: "votes_wait_for_slow_disks", setup: coarse, run: votes_wait_for_slow_disks };
@@ -24,6 +26,10 @@ pub(super) const QUERIES_WITHOUT_RESPONSE: Scenario =
     Scenario { name: "questions_between_nodes_without_answer", setup: coarse, run: queries_without_response };
 pub(super) const DISPLACED_ENTRY_COMES_BACK: Scenario =
     Scenario { name: "displaced_entry_comes_back", setup: careless, run: displaced_entry_comes_back };
+pub(super) const LEADER_CUT_OFF_AFTER_SENDING: Scenario =
+    Scenario { name: "leader_cut_off_after_sending_entries", setup: coarse, run: leader_cut_off_after_sending };
+pub(super) const CHECKPOINTS_WAIT_FOR_A_SLOW_LOG: Scenario =
+    Scenario { name: "checkpoints_wait_for_a_slow_log", setup: short_log, run: checkpoints_wait_for_a_slow_log };
 pub(super) const TORN_BATCHES: Scenario = Scenario { name: "torn_batches", setup: large_entries, run: torn_batches };
 
 fn large_entries(setup: &mut Setup) {
@@ -60,11 +66,11 @@ fn apart(links: &mut Links, host: &str, others: &[&str]) {
     }
 }
 
-/// Fails with the check `who` if there is a leader within several seconds.
-fn no_leader(cluster: &mut Cluster, who: &'static str) -> Result<(), Failure> {
+/// Fails `check` if there is a leader within several seconds.
+fn no_leader(cluster: &mut Cluster, check: Check) -> Result<(), Failure> {
     cluster.run_for(secs(1))?;
     match steps_until(cluster, secs(7), |cluster| cluster.leader().is_some())? {
-        true => Err(failure(who, cluster.describe())),
+        true => Err(failure(check, cluster.describe())),
         false => Ok(()),
     }
 }
@@ -108,7 +114,7 @@ fn damaged_log_does_not_vote(cluster: &mut Cluster) -> Result<(), Failure> {
     let leader = boot(cluster)?;
     let away = any_other(cluster, &leader);
     let damaged = others(cluster, &[&leader, &away]);
-    let Some(damaged) = damaged.first().cloned() else { return Err(failure("three nodes", cluster.describe())) };
+    let Some(damaged) = damaged.first().cloned() else { return require("three nodes", false, cluster) };
     isolate(cluster, &away);
     cluster.run_for(secs(2))?;
     work_goes_on(cluster)?;
@@ -124,8 +130,13 @@ fn damaged_log_does_not_vote(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.run_for(ms(100))?;
     heal(cluster);
     set(cluster, &[&damaged], Life::Runs)?;
-    no_leader(cluster, "a log that has lost something gives no vote")?;
-    require("a node that stops because of its damaged log", !cluster.take_stopped().is_empty(), cluster)?;
+    no_leader(cluster, Check::DamagedLogGivesNoVote)?;
+    ensure(
+        Check::DamageIsDetected,
+        "a node that stops because of its damaged log",
+        !cluster.take_stopped().is_empty(),
+        cluster,
+    )?;
     set(cluster, &[&leader], Life::Runs)?;
     a_leader(cluster)?;
     work_goes_on(cluster)?;
@@ -139,7 +150,7 @@ fn wiped_node_does_not_vote(cluster: &mut Cluster) -> Result<(), Failure> {
     let leader = boot(cluster)?;
     let away = any_other(cluster, &leader);
     let wiped = others(cluster, &[&leader, &away]);
-    let Some(wiped) = wiped.first().cloned() else { return Err(failure("three nodes", cluster.describe())) };
+    let Some(wiped) = wiped.first().cloned() else { return require("three nodes", false, cluster) };
     isolate(cluster, &away);
     cluster.run_for(secs(2))?;
     work_goes_on(cluster)?;
@@ -147,7 +158,7 @@ fn wiped_node_does_not_vote(cluster: &mut Cluster) -> Result<(), Failure> {
     let id = cluster.id(&wiped);
     cluster.join(&wiped, id)?;
     heal(cluster);
-    no_leader(cluster, "a node that has lost everything gives no vote")?;
+    no_leader(cluster, Check::WipedNodeGivesNoVote)?;
     cluster.phase("the leader comes back");
     set(cluster, &[&leader], Life::Runs)?;
     a_leader(cluster)?;
@@ -178,7 +189,7 @@ fn learner_with_full_disk(cluster: &mut Cluster) -> Result<(), Failure> {
     let refused = marks(cluster, "disk_full_refused");
     cluster.nemesis(format_args!("{leader} has little room"));
     cluster.disk(&leader).inject(DiskFault::Full { bytes_left: 6 << 20 });
-    cluster.run_until("writes are refused", secs(20), |c| refused < marks(c, "disk_full_refused"))?;
+    cluster.run_until(Check::FullDisksRefuseWrites, secs(20), |c| refused < marks(c, "disk_full_refused"))?;
     [&follower, "n4", &leader].iter().for_each(|node| cluster.disk(node).clear_faults());
     cluster.run_for(secs(3))?;
     work_goes_on(cluster)?;
@@ -239,7 +250,9 @@ fn displaced_entry_comes_back(cluster: &mut Cluster) -> Result<(), Failure> {
             rest.iter().find(leads).cloned()
         };
         steps_until(cluster, secs(20), |cluster| elected(cluster).is_some())?;
-        let Some(new) = elected(cluster) else { return require("another leader", false, cluster) };
+        let Some(new) = elected(cluster) else {
+            return ensure(Check::LeaderIsReplaced, "a durable vote for it", false, cluster);
+        };
         let third = others(cluster, &[&old, &new]);
         cluster.phase("the new leader reaches only the old one, whose disk is slow");
         let proposer = |cluster: &Cluster, index| cluster.durable_log(&old).and_then(|log| log.leader_of(index));
@@ -272,6 +285,52 @@ fn displaced_entry_comes_back(cluster: &mut Cluster) -> Result<(), Failure> {
         work_goes_on(cluster)?;
     }
     require("displaced entries that return", 0 < back, cluster)?;
+    repair_and_verify(cluster)
+}
+
+/// The followers store appends, and the leader is disconnected before it learns of that. Its successor commits them, so
+/// the old leader must not tell its clients that they had no effect.
+fn leader_cut_off_after_sending(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    // Other entries would be sent first, and the appends would wait for the lost answers.
+    cluster.suspend_clients(true);
+    for _ in 0..2 {
+        cluster.run_for(secs(4))?;
+        let leader = a_leader(cluster)?;
+        let next = |cluster: &Cluster, node: &str| cluster.durable_log(node).map_or(0, |log| log.next());
+        let before = next(cluster, &leader);
+        cluster.phase("the followers store entries, and their answers are lost");
+        let (kinds, effect) = (vec![RpcKind::Append], RpcEffect::DropAnswer);
+        cluster.rpc().inject(RpcFault { from: None, to: None, kinds, one_in: 1, effect });
+        let append = cluster.order(Order::AppendAt { endpoint: cluster.endpoint(&leader) });
+        let followers = others(cluster, &[&leader]);
+        wait_for(cluster, "the followers store an entry", secs(1), |it| {
+            followers.iter().all(|node| before < next(it, node))
+        })?;
+        cut_from_nodes(cluster, &leader);
+        cluster.rpc().clear();
+        other_leader(cluster, &leader)?;
+        cluster.run_until(Check::OrderIsAnswered, secs(20), |it| it.order_result(append).is_some())?;
+        require("an append that fails", matches!(cluster.order_result(append), Some(Err(_))), cluster)?;
+        heal(cluster);
+    }
+    cluster.suspend_clients(false);
+    repair_and_verify(cluster)
+}
+
+/// The log of each node in turn is slow. The other two commit without it, so it applies entries before they are durable in
+/// its own log. Its checkpoints must wait for them.
+fn checkpoints_wait_for_a_slow_log(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    for node in cluster.nodes() {
+        cluster.nemesis(format_args!("each sync of the log of {node} takes 400 ms longer"));
+        cluster.disk(&node).inject(DiskFault::Stall { ms: 400, area: Area::Log });
+        let before = mark(cluster, &node, "checkpoint_written");
+        cluster.run_for(secs(3))?;
+        cluster.disk(&node).clear_faults();
+        cluster.run_for(secs(1))?;
+        wait_for(cluster, "a checkpoint", secs(20), |it| before < mark(it, &node, "checkpoint_written"))?;
+    }
     repair_and_verify(cluster)
 }
 

@@ -2,6 +2,7 @@
 
 use super::Scenario;
 use super::tools::*;
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life, Setup};
 use crate::disk::DiskFault;
 
@@ -40,9 +41,10 @@ fn rejected(cluster: &Cluster) -> u64 {
     cluster.marks().counts().get("job_rejected").copied().unwrap_or_default()
 }
 
-fn until_marked(cluster: &mut Cluster, what: &'static str, mark: &str) -> Result<(), Failure> {
+fn until_marked(cluster: &mut Cluster, check: Check, mark: &str) -> Result<(), Failure> {
     let before = marks(cluster, mark);
-    cluster.run_until(what, secs(30), |cluster| before < marks(cluster, mark))
+    let is_marked = steps_until(cluster, secs(30), |it| it.is_check_due() && before < marks(it, mark))?;
+    ensure(check, mark, is_marked, cluster)
 }
 
 /// The leader fails while it moves a dead letter and other jobs are in flight. The next leader continues from its own timers.
@@ -54,8 +56,8 @@ fn leader_fails(cluster: &mut Cluster) -> Result<(), Failure> {
         require("a rejected job", came, cluster)?;
         set(cluster, &[&leader], life)?;
         other_leader(cluster, &leader)?;
-        until_marked(cluster, "the next leader ends leases", "lease_expired")?;
-        until_marked(cluster, "the next leader moves dead letters", "dead_letter_appended")?;
+        until_marked(cluster, Check::TimersFire, "lease_expired")?;
+        until_marked(cluster, Check::TimersFire, "dead_letter_appended")?;
         set(cluster, &[&leader], Life::Runs)?;
         cluster.run_for(secs(2))?;
     }
@@ -69,16 +71,16 @@ fn full_disks(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.phase("the disks are full except for a reserve");
     let nodes = cluster.nodes();
     nodes.iter().for_each(|node| cluster.disk(node).inject(DiskFault::Full { bytes_left: 3 << 20 }));
-    until_marked(cluster, "writes are refused", "disk_full_refused")?;
+    until_marked(cluster, Check::FullDisksRefuseWrites, "disk_full_refused")?;
     // Appends that were admitted before are completed.
     cluster.run_for(ms(300))?;
     let appended = |cluster: &Cluster| marks(cluster, "dead_letter_appended") + marks(cluster, "scheduled_appended");
     let (appended_before, rejected_before) = (appended(cluster), rejected(cluster));
-    cluster.run_until("a job is rejected", secs(30), |cluster| rejected_before < rejected(cluster))?;
-    until_marked(cluster, "leases end while a dead letter waits", "lease_expired")?;
-    require("no appends by timers", appended(cluster) == appended_before, cluster)?;
+    wait_for(cluster, "a job is rejected", secs(30), |cluster| rejected_before < rejected(cluster))?;
+    until_marked(cluster, Check::TimersFire, "lease_expired")?;
+    ensure(Check::FullDisksRefuseWrites, "no appends by timers", appended(cluster) == appended_before, cluster)?;
     cluster.phase("the disks have free space again");
     nodes.iter().for_each(|node| cluster.disk(node).clear_faults());
-    until_marked(cluster, "dead letters are appended again", "dead_letter_appended")?;
+    until_marked(cluster, Check::TimersFire, "dead_letter_appended")?;
     repair_and_verify(cluster)
 }

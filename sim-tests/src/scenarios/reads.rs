@@ -4,6 +4,7 @@ use millstream_node::world::RpcKind;
 
 use super::Scenario;
 use super::tools::*;
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, failure};
 use crate::disk::{Area, DiskFault};
 use crate::rpc::{KINDS, RpcEffect, RpcFault};
@@ -112,7 +113,7 @@ fn slow_disks_on_all_followers(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.run_for(ms(SYNC_MS / 2))?;
         let (result, leads) = (cluster.order_result(read), cluster.leader());
         if !matches!(result, Some(Ok(_))) || leads.as_ref() != Some(&leader) {
-            return Err(failure("slow disks do not delay reads", format!("{result:?}; {}", cluster.describe())));
+            return Err(failure(Check::SlowDisksDoNotDelayReads, format!("{result:?}; {}", cluster.describe())));
         }
     }
     work_goes_on(cluster)?;

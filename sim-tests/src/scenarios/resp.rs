@@ -297,7 +297,7 @@ fn readers_wait(cluster: &mut Cluster, are_late: bool) -> Result<(), Failure> {
                 .map(|call| call.made)
                 .collect::<Vec<_>>()
         };
-        cluster.run_until("readers wait", secs(20), |cluster| 2 < waiting(cluster).len())?;
+        wait_for(cluster, "readers wait", secs(20), |cluster| 2 < waiting(cluster).len())?;
         let waiting = waiting(cluster);
         if are_late {
             let replay = RpcEffect::Replay { min_ms: 200, max_ms: 6_000 };

@@ -4,6 +4,7 @@ use millstream_node::world::RpcKind;
 
 use super::Scenario;
 use super::tools::*;
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life};
 use crate::rpc::{RpcEffect, RpcFault};
 use crate::workload::{Order, OrderResult};
@@ -37,7 +38,7 @@ fn until_part(cluster: &mut Cluster) -> Result<(), Failure> {
 
 fn until_installed(cluster: &mut Cluster, node: &str, before: u64) -> Result<(), Failure> {
     let installed = steps_until(cluster, secs(40), |c| before < mark(c, node, "snapshot_installed"))?;
-    require("a snapshot is installed", installed, cluster)
+    ensure(Check::NodesCatchUp, "an installed snapshot", installed, cluster)
 }
 
 /// Interrupts a node at different steps of its disk while it receives a snapshot, alternately by a power cut and by
@@ -146,7 +147,7 @@ fn backup_during_faults(cluster: &mut Cluster) -> Result<(), Failure> {
         }
         cluster.run_for(secs(3))?;
         heal(cluster);
-        cluster.run_until("a backup succeeds or fails", secs(60), |cluster| cluster.order_result(number).is_some())?;
+        cluster.run_until(Check::OrderIsAnswered, secs(60), |cluster| cluster.order_result(number).is_some())?;
         if let Some(Ok(OrderResult::Backup { log_index, bytes })) = cluster.order_result(number) {
             complete += 1;
             cluster.check_backup(log_index, &bytes, acknowledged)?;

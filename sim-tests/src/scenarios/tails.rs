@@ -2,6 +2,7 @@
 
 use super::Scenario;
 use super::tools::*;
+use crate::checks::Check;
 use crate::cluster::{CLIENTS, Cluster, Failure, Life};
 
 pub(super) const OLD_LEADER_WITH_A_LONGER_TAIL: Scenario =
@@ -35,7 +36,7 @@ fn old_leader_with_a_longer_tail(cluster: &mut Cluster) -> Result<(), Failure> {
         let before = mark(cluster, &old, "log_truncated");
         cluster.phase("the old leader returns");
         heal(cluster);
-        cluster.run_until("its extra entries are replaced", secs(20), |c| before < mark(c, &old, "log_truncated"))?;
+        cluster.run_until(Check::NodesCatchUp, secs(20), |c| before < mark(c, &old, "log_truncated"))?;
         cluster.run_for(secs(2))?;
         work_goes_on(cluster)?;
     }
@@ -50,7 +51,7 @@ fn truncation_then_power_loss(cluster: &mut Cluster) -> Result<(), Failure> {
         let before = mark(cluster, &old, "log_truncated");
         heal(cluster);
         let truncated = steps_until(cluster, secs(20), |cluster| before < mark(cluster, &old, "log_truncated"))?;
-        require("replaced entries", truncated, cluster)?;
+        ensure(Check::NodesCatchUp, "replaced entries", truncated, cluster)?;
         let more = cluster.rng.below(3);
         for _ in 0..more {
             cluster.step()?;
@@ -75,7 +76,7 @@ fn isolated_leader_with_clients(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.phase("the leader is disconnected from the other nodes, but not from clients");
         cut_from_nodes(cluster, &leader);
         let has_reported = |cluster: &Cluster| reported < mark(cluster, &leader, "commit_unknown");
-        cluster.run_until("the isolated leader reports unknown outcomes", secs(2), has_reported)?;
+        cluster.run_until(Check::IsolatedLeaderEndsCalls, secs(2), has_reported)?;
         other_leader(cluster, &leader)?;
         cluster.run_for(alone)?;
         heal(cluster);

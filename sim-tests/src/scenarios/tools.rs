@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::checks::Check;
 use crate::cluster::ELECTION;
 use crate::cluster::{CLIENTS, Cluster, Failure, Life, Setup, failure};
 use crate::net::Links;
@@ -50,15 +51,15 @@ pub(super) fn boot(cluster: &mut Cluster) -> Result<String, Failure> {
 }
 
 pub(super) fn a_leader(cluster: &mut Cluster) -> Result<String, Failure> {
-    cluster.run_until("a leader", ELECTION, |cluster| cluster.leader().is_some())?;
-    cluster.leader().ok_or_else(|| failure("a leader", "gone again"))
+    cluster.run_until(Check::LeaderEmerges, ELECTION, |cluster| cluster.leader().is_some())?;
+    cluster.leader().ok_or_else(|| failure(Check::LeaderEmerges, "gone again"))
 }
 
 /// Waits until a node other than `than` leads.
 pub(super) fn other_leader(cluster: &mut Cluster, than: &str) -> Result<String, Failure> {
     let is_other = |cluster: &Cluster| cluster.leader().filter(|leader| leader != than);
-    cluster.run_until("another leader", 2 * ELECTION, |cluster| is_other(cluster).is_some())?;
-    is_other(cluster).ok_or_else(|| failure("another leader", "gone again"))
+    cluster.run_until(Check::LeaderIsReplaced, 2 * ELECTION, |cluster| is_other(cluster).is_some())?;
+    is_other(cluster).ok_or_else(|| failure(Check::LeaderIsReplaced, "gone again"))
 }
 
 /// The members without these, in order.
@@ -76,7 +77,7 @@ pub(super) fn any_other(cluster: &mut Cluster, than: &str) -> String {
 /// Waits until clients complete appends, deliveries and acknowledgements.
 pub(super) fn work_goes_on(cluster: &mut Cluster) -> Result<(), Failure> {
     let before = cluster.tally();
-    cluster.run_until("work goes on", WORK, |cluster| {
+    cluster.run_until(Check::WorkGoesOn, WORK, |cluster| {
         let after = cluster.tally();
         before.appended < after.appended
             && before.delivered < after.delivered
@@ -84,12 +85,28 @@ pub(super) fn work_goes_on(cluster: &mut Cluster) -> Result<(), Failure> {
     })
 }
 
-/// Fails the scenario if its situation did not occur.
-pub(super) fn require(what: &str, yes: bool, cluster: &Cluster) -> Result<(), Failure> {
+/// Fails `check` unless the cluster has done what it must.
+pub(super) fn ensure(check: Check, expected: &str, yes: bool, cluster: &Cluster) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
-    Err(failure("the scenario's situation came about", format!("missing: {what}; {}", cluster.describe())))
+    Err(failure(check, format!("expected: {expected}; {}", cluster.describe())))
+}
+
+/// Fails the scenario if its situation did not occur. For a property of the cluster, use [`ensure`].
+pub(super) fn require(what: &str, yes: bool, cluster: &Cluster) -> Result<(), Failure> {
+    ensure(Check::SituationOccurs, what, yes, cluster)
+}
+
+/// Runs until the situation of the scenario occurs. For a property of the cluster, use [`Cluster::run_until`].
+pub(super) fn wait_for(
+    cluster: &mut Cluster,
+    what: &str,
+    limit: Duration,
+    condition: impl Fn(&Cluster) -> bool,
+) -> Result<(), Failure> {
+    let has_occurred = steps_until(cluster, limit, |cluster| cluster.is_check_due() && condition(cluster))?;
+    require(&format!("{what}, within {limit:?}"), has_occurred, cluster)
 }
 
 /// Disconnects these pairs of hosts, and removes all other faults of links.
@@ -196,7 +213,7 @@ pub(super) fn fall_behind(cluster: &mut Cluster, node: &str) -> Result<(), Failu
 /// Runs until the other nodes have purged their logs past the end of this node's log.
 pub(super) fn until_purged_past(cluster: &mut Cluster, node: &str) -> Result<(), Failure> {
     let others = others(cluster, &[node]);
-    cluster.run_until("the log is purged past a node that is away", PURGE, |cluster| {
+    wait_for(cluster, "the log is purged past a node that is away", PURGE, |cluster| {
         let next = cluster.durable_log(node).map_or(0, |log| log.next());
         let is_past = |other: &String| cluster.durable_log(other).is_some_and(|log| next < log.first());
         others.iter().all(is_past)
@@ -206,7 +223,7 @@ pub(super) fn until_purged_past(cluster: &mut Cluster, node: &str) -> Result<(),
 /// Gives an operator's order and waits for its result.
 pub(super) fn ordered(cluster: &mut Cluster, order: Order) -> Result<Result<OrderResult, String>, Failure> {
     let number = cluster.order(order);
-    cluster.run_until("an order is answered", secs(60), |cluster| cluster.order_result(number).is_some())?;
+    cluster.run_until(Check::OrderIsAnswered, secs(60), |cluster| cluster.order_result(number).is_some())?;
     let result = cluster.order_result(number).unwrap_or_else(|| Err("no answer".into()));
     cluster.phase(&format!("the order is answered: {}", describe(&result)));
     Ok(result)
@@ -229,7 +246,7 @@ pub(super) fn done(cluster: &mut Cluster, order: Order) -> Result<OrderResult, F
         }
         cluster.run_for(secs(2))?;
     }
-    Err(failure("an order is carried out", format!("{order:?}: {last}; {}", cluster.describe())))
+    Err(failure(Check::OrderIsCarriedOut, format!("{order:?}: {last}; {}", cluster.describe())))
 }
 
 /// Restarts nodes that have stopped because of their disks. Returns their messages.
@@ -254,12 +271,12 @@ pub(super) fn repair_and_verify(cluster: &mut Cluster) -> Result<(), Failure> {
     }
     restart_stopped(cluster)?;
     set(cluster, &undamaged, Life::Runs)?;
-    cluster.run_until("one leader, and all agree on it and on the members", RECOVERY, |c| c.agree(&undamaged))?;
+    cluster.run_until(Check::NodesAgreeOnLeader, RECOVERY, |c| c.agree(&undamaged))?;
     work_goes_on(cluster)?;
     cluster.phase("no more appends; everything is consumed and read");
     cluster.stop_appending();
-    cluster.run_until("everything is consumed and read", DRAIN, Cluster::has_read)?;
-    cluster.run_until("all nodes are level", RECOVERY, |cluster| cluster.have_caught_up(&undamaged))?;
+    cluster.run_until(Check::EverythingIsConsumed, DRAIN, Cluster::has_read)?;
+    cluster.run_until(Check::NodesCatchUp, RECOVERY, |cluster| cluster.have_caught_up(&undamaged))?;
     cluster.all_serve(&undamaged)?;
     cluster.service_returns(&undamaged)?;
     cluster.phase("all nodes lose their power at one instant, and start from their disks");
@@ -267,8 +284,8 @@ pub(super) fn repair_and_verify(cluster: &mut Cluster) -> Result<(), Failure> {
     set(cluster, &running, Life::PoweredOff)?;
     cluster.run_for(ms(500))?;
     set(cluster, &running, Life::Runs)?;
-    cluster.run_until("one leader, and all agree on it and on the members", RECOVERY, |c| c.agree(&undamaged))?;
+    cluster.run_until(Check::NodesAgreeOnLeader, RECOVERY, |c| c.agree(&undamaged))?;
     cluster.read_again();
-    cluster.run_until("everything is read once more", DRAIN, Cluster::has_read)?;
-    cluster.run_until("all nodes are level", RECOVERY, |cluster| cluster.have_caught_up(&undamaged))
+    cluster.run_until(Check::EverythingIsReadAgain, DRAIN, Cluster::has_read)?;
+    cluster.run_until(Check::NodesCatchUp, RECOVERY, |cluster| cluster.have_caught_up(&undamaged))
 }

@@ -4,6 +4,7 @@ use millstream_node::world::RpcKind;
 
 use super::Scenario;
 use super::tools::*;
+use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life, Setup};
 use crate::disk::{Area, DiskFault};
 use crate::plan::{ClockFault, Load};
@@ -79,7 +80,9 @@ fn leaders_fail(cluster: &mut Cluster) -> Result<(), Failure> {
     let installed = mark(cluster, &follower, "snapshot_installed");
     fall_behind(cluster, &follower)?;
     heal(cluster);
-    cluster.run_until("a snapshot", secs(30), |cluster| installed < mark(cluster, &follower, "snapshot_installed"))?;
+    cluster.run_until(Check::NodesCatchUp, secs(30), |cluster| {
+        installed < mark(cluster, &follower, "snapshot_installed")
+    })?;
     let acknowledged = cluster.acknowledged_index();
     if let OrderResult::Backup { log_index, bytes } = done(cluster, Order::Backup)? {
         cluster.check_backup(log_index, &bytes, acknowledged)?;
@@ -124,7 +127,7 @@ fn without_answer(cluster: &mut Cluster) -> Result<(), Failure> {
     // Whether the answer to an empty pop is lost depends on chance, so the first fault continues if necessary.
     let effect = RpcEffect::DropAnswer;
     cluster.rpc().inject(RpcFault { from: None, to: None, kinds: vec![RpcKind::Execute], one_in: 2, effect });
-    cluster.run_until("a pop whose request id was used up", secs(90), |cluster| {
+    wait_for(cluster, "a pop whose request id was used up", secs(90), |cluster| {
         0 < marks(cluster, "late_delivery_ruled_out")
     })?;
     cluster.rpc().clear();
@@ -171,14 +174,14 @@ fn checkpoint_too_large(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.disk(node).inject(DiskFault::Full { bytes_left: 2 << 20 });
     }
     done(cluster, Order::Redis("SETRANGE large 1500000 x"))?;
-    cluster.run_until("checkpoints wait, and writes are refused", secs(20), |cluster| {
+    wait_for(cluster, "checkpoints wait, and writes are refused", secs(20), |cluster| {
         followers.iter().all(|node| 1 < mark(cluster, node, "checkpoint_refused"))
             && 0 < marks(cluster, "disk_full_refused")
     })?;
     let written = |cluster: &Cluster, node: &str| mark(cluster, node, "checkpoint_written");
     let before: Vec<_> = followers.iter().map(|node| written(cluster, node)).collect();
     done(cluster, Order::Redis("DEL large"))?;
-    cluster.run_until("service returns", secs(20), |cluster| {
+    cluster.run_until(Check::ServiceReturns, secs(20), |cluster| {
         followers.iter().zip(&before).all(|(node, before)| *before < written(cluster, node))
     })?;
     work_goes_on(cluster)?;

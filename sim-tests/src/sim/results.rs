@@ -8,6 +8,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
+use millstream_sim_tests::checks::Check;
 use millstream_sim_tests::history::Tally;
 use millstream_sim_tests::plan;
 use millstream_sim_tests::run::{Problem, Report};
@@ -62,7 +63,7 @@ impl SeedResult {
                 Self { seed, problems, hash, tally, simulated_ms, marks, phases_ms, cpu_seconds }
             }
             Err(problem) => {
-                let problems = vec![Problem { check: "the process survives".into(), problem }];
+                let problems = vec![Problem { check: Check::ProcessSurvives, problem }];
                 let (hash, tally, simulated_ms, marks, phases_ms) = Default::default();
                 Self { seed, problems, hash, tally, simulated_ms, marks, phases_ms, cpu_seconds }
             }

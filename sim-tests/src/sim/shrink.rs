@@ -7,6 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use millstream_sim_tests::checks::Check;
 use millstream_sim_tests::plan::{Heal, Load, Plan, SetupPlan};
 
 use super::child::Task;
@@ -14,18 +15,18 @@ use super::regressions;
 
 struct Attempts {
     directory: PathBuf,
-    check: String,
+    check: Check,
     left: u32,
 }
 
 impl Attempts {
     /// The first check that fails, or `None` if the plan passes.
-    fn failed_check(directory: &Path, plan: &Plan) -> io::Result<Option<String>> {
+    fn failed_check(directory: &Path, plan: &Plan) -> io::Result<Option<Check>> {
         let path = directory.join("attempt.json");
         std::fs::write(&path, plan.to_json())?;
         Ok(match Task::plan(&path).report()? {
             Ok(report) => report.problems.into_iter().next().map(|problem| problem.check),
-            Err(_) => Some("the process survives".into()),
+            Err(_) => Some(Check::ProcessSurvives),
         })
     }
 
@@ -53,13 +54,13 @@ pub(crate) fn shrink(mut plan: Plan, runs: u32, directory: &Path) -> io::Result<
         return Ok(ExitCode::FAILURE);
     };
     println!("fails: {check}; {} steps", plan.steps.len());
-    let mut attempts = Attempts { directory: scratch.clone(), check: check.clone(), left: runs };
+    let mut attempts = Attempts { directory: scratch.clone(), check, left: runs };
     fewer_steps(&mut attempts, &mut plan)?;
     simpler(&mut attempts, &mut plan)?;
     shorter(&mut attempts, &mut plan)?;
     fewer_steps(&mut attempts, &mut plan)?;
     std::fs::remove_dir_all(&scratch)?;
-    let path = regressions::keep(directory, &check, &plan)?;
+    let path = regressions::keep(directory, check.name(), &plan)?;
     println!("{} steps remain; written to {}", plan.steps.len(), path.display());
     println!("to repeat: {}", Task::plan(&path).command_line());
     Ok(ExitCode::SUCCESS)

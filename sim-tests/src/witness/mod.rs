@@ -44,7 +44,7 @@ use self::replay::Replay;
 pub use self::replay::{Commands, Replayed};
 use self::responses::Requests;
 use self::states::States;
-use crate::checks::{Evidence, Violation};
+use crate::checks::{Check, Evidence, Violation};
 use crate::trace::{Trace, fingerprint};
 
 /// Collects the reports of all probes. Cheap to clone.
@@ -132,7 +132,7 @@ impl Witness {
             access.with_state(&mut |index, state, blocks| {
                 let mut inner = self.lock();
                 let seen = inner.states.observe(&node, index, state, blocks);
-                inner.note("replicas are the same", seen);
+                inner.note(Check::ReplicasAreTheSame, seen);
             });
         }
     }
@@ -146,7 +146,7 @@ impl Witness {
     pub fn note_restored(&self, index: u64, rows: &[(RowKey, Bytes)]) {
         let mut inner = self.lock();
         let seen = inner.states.rows("the archive", index, rows);
-        inner.note("replicas are the same", seen);
+        inner.note(Check::ReplicasAreTheSame, seen);
     }
 
     /// Number of queries that [`Witness::check`] has compared with the model.
@@ -165,7 +165,7 @@ impl Witness {
         let mut found = |property, problem: Option<String>| {
             violations.extend(problem.map(|problem| Violation { property, problem }));
         };
-        found("the log has no gaps", log.check().err());
+        found(Check::LogHasNoGaps, log.check().err());
         let (replay, problems) = hold(&log, &states, evidence);
         for (property, problem) in problems {
             found(property, Some(problem));
@@ -195,7 +195,7 @@ impl Witness {
 }
 
 impl Inner {
-    fn note(&mut self, property: &'static str, seen: Result<(), String>) {
+    fn note(&mut self, property: Check, seen: Result<(), String>) {
         if let Err(problem) = seen {
             self.violation.get_or_insert(Violation { property, problem });
         }
@@ -218,7 +218,7 @@ impl Inner {
 }
 
 /// Replays a log and checks the evidence. Returns all violations with their properties.
-fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(&'static str, String)>) {
+fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(Check, String)>) {
     let calls = &evidence.calls[..];
     // The order of the changes, which needs no replay, gives the range of states that a query may have seen.
     let places = replay::commands(log);
@@ -232,29 +232,29 @@ fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(
     replay.queries = queries.checked;
     let mut problems = Vec::new();
     let mut found = |property, problem: Option<String>| problems.extend(problem.map(|problem| (property, problem)));
-    found("the policy is kept", replay.policy.take());
-    found("outcomes are the model's", replay.outcomes.take());
-    found("replicas are the same", replay.states.take());
+    found(Check::PolicyIsKept, replay.policy.take());
+    found(Check::OutcomesMatchModel, replay.outcomes.take());
+    found(Check::ReplicasAreTheSame, replay.states.take());
     if !problems.is_empty() {
         return (replay, problems);
     }
     let mut found = |property, problem: Option<String>| problems.extend(problem.map(|problem| (property, problem)));
-    found("questions are answered as by the model", replay.responses.take().or(queries.finish().err()));
-    found("answers are the log's", responses::fit(calls, &replay.commands).err());
-    found("commands were permitted", replay.permissions.take());
-    found("no entry is appended twice", responses::once(&replay.commands).err());
-    found("jobs are as confirmed", audit.and_then(|it| jobs::check(&evidence.jobs, &replay.commands, &it).err()));
-    found("pops are the log's", pops::check(&evidence.values, &replay.commands).err());
-    found("messages are the log's", messages::check(&evidence.values, &replay.commands).err());
-    found("time passes", time::check(calls, log).err());
+    found(Check::QueriesMatchModel, replay.responses.take().or(queries.finish().err()));
+    found(Check::AnswersMatchLog, responses::fit(calls, &replay.commands).err());
+    found(Check::CommandsWerePermitted, replay.permissions.take());
+    found(Check::NoEntryIsAppendedTwice, responses::once(&replay.commands).err());
+    found(Check::JobsAreAsConfirmed, audit.and_then(|it| jobs::check(&evidence.jobs, &replay.commands, &it).err()));
+    found(Check::PopsMatchLog, pops::check(&evidence.values, &replay.commands).err());
+    found(Check::MessagesMatchLog, messages::check(&evidence.values, &replay.commands).err());
+    found(Check::TimePasses, time::check(calls, log).err());
     match &requests {
         Ok(requests) => {
             let meant = responses::match_without_index(calls, &replay.commands, requests);
-            found("answers are the log's, where only one can be meant", meant.err());
-            found("commands were asked for", responses::belong(calls, requests).err());
-            found("real time is kept", order::check(calls, requests, &acknowledged).err());
+            found(Check::AnswersWithoutIndexMatchLog, meant.err());
+            found(Check::CommandsWereAskedFor, responses::belong(calls, requests).err());
+            found(Check::RealTimeIsKept, order::check(calls, requests, &acknowledged).err());
         }
-        Err(problem) => found("requests take effect once", Some(problem.clone())),
+        Err(problem) => found(Check::RequestsTakeEffectOnce, Some(problem.clone())),
     }
     (replay, problems)
 }

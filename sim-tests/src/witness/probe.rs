@@ -9,6 +9,7 @@ use millstream_streams::{Blocks, Outcome, Part, State};
 use super::Witness;
 use super::coverage::mark_outcome;
 use super::log::Applied;
+use crate::checks::Check;
 
 /// The probe of one process.
 struct NodeProbe {
@@ -39,7 +40,7 @@ impl Probe for NodeProbe {
         inner.trace_applied(&self.node, index, &applied);
         inner.states.grew(proposal.len());
         let seen = inner.log.applied(&self.node, index, &applied);
-        inner.note("all apply the same", seen);
+        inner.note(Check::AllApplyTheSame, seen);
     }
 
     fn applied_payload(&self, index: u64, _: u64, payload: &[u8]) {
@@ -51,15 +52,15 @@ impl Probe for NodeProbe {
     fn committed(&self, index: u64, _: u64) {
         let mut inner = self.witness.lock();
         let seen = inner.log.committed(&self.node, index);
-        inner.note("what is committed stays so", seen);
+        inner.note(Check::CommitsAreFinal, seen);
     }
 
     fn restored(&self, index: u64, state: &State, blocks: &dyn Blocks) {
         let mut inner = self.witness.lock();
         let seen = inner.log.restored(&self.node, index);
-        inner.note("all apply the same", seen);
+        inner.note(Check::AllApplyTheSame, seen);
         let seen = inner.states.observe(&format!("{} (restored)", self.node), index, state, blocks);
-        inner.note("replicas are the same", seen);
+        inner.note(Check::ReplicasAreTheSame, seen);
     }
 
     fn checkpoint(&self, index: u64, state: &State, blocks: &dyn Blocks) {
@@ -67,11 +68,11 @@ impl Probe for NodeProbe {
         if inner.within_commands.contains(&index) {
             let problem =
                 format!("{} begins a checkpoint at {index}, which is not the last part of its command", self.node);
-            inner.note("checkpoints end between commands", Err(problem));
+            inner.note(Check::CheckpointsEndBetweenCommands, Err(problem));
         }
         if inner.states.can_afford() {
             let seen = inner.states.observe(&format!("{} (checkpoint)", self.node), index, state, blocks);
-            inner.note("replicas are the same", seen);
+            inner.note(Check::ReplicasAreTheSame, seen);
         }
     }
 

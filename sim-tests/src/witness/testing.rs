@@ -7,13 +7,14 @@ use millstream_streams::{Ack, Command, EntryId, NoBlocks, Proposal, Reply, Reque
 
 use self::histories::{Generated, STREAMS, append, group, make, stream};
 use super::log::Applied;
+use crate::checks::Check;
 use crate::entropy::Rng;
 use crate::history::{Action, Call, Id, Outcome, Placed, Put};
 
 /// All violations in a history.
-fn violations(history: &Generated) -> Vec<(&'static str, String)> {
+fn violations(history: &Generated) -> Vec<(Check, String)> {
     let mut problems = super::hold(&history.log, &history.states, &history.evidence).1;
-    problems.extend(history.log.check().err().map(|problem| ("the log has no gaps", problem)));
+    problems.extend(history.log.check().err().map(|problem| (Check::LogHasNoGaps, problem)));
     problems
 }
 
