@@ -13,8 +13,8 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Instant, sleep_until};
 
 use super::handle::{Inner, Replica};
-use super::stopping::until_stopping;
 use super::outcome::Leadership;
+use super::stopping::until_stopping;
 
 /// The longest time between two probes of a member that answers.
 const INTERVAL_MAX: Duration = Duration::from_secs(1);

@@ -24,8 +24,9 @@ use millstream_streams::{
 };
 use tokio::time::Instant;
 
+use super::consumer_times;
 use crate::leader::presence::Presence;
-use crate::{Error, Result, Service, consumer_times};
+use crate::{Error, Result, Service};
 
 /// Of several calls that wait for the same entries to become due, each checks this much later than the one before
 /// it in the queue, but at most [`CLAIM_STAGGER_MS_MAX`]. By then the first has claimed them, and the others write
