@@ -79,6 +79,7 @@ checks! {
     CommitsAreFinal: "what is committed stays so",
     ReplicasAreTheSame: "replicas are the same",
     CheckpointsEndBetweenCommands: "checkpoints end between commands",
+    LoadedSegmentsAreUnchanged: "loaded segments are unchanged",
     LogHasNoGaps: "the log has no gaps",
     PolicyIsKept: "the policy is kept",
     OutcomesMatchModel: "outcomes are the model's",

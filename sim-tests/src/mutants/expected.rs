@@ -34,12 +34,12 @@ table! {
     TruncateOneTooMany: NodesKeepRunning, ["truncation_then_power_loss"];
     SegmentNameNotSynced: CommittedIsDurable, [];
     SegmentHeaderNotSynced: NodesStart, ["crash_between_rename_and_directory_sync"];
-    TornTailAccepted: NodesStart, ["torn_batches"];
+    TornTailAccepted: CommittedIsDurable, ["torn_batches"];
     SyncedDamageCut: LeaderCompleteness, ["damaged_log_does_not_vote"];
     FsyncErrorIgnored: CommittedIsDurable, ["sync_fails_on_the_leader"];
     FsyncTriedAgain: CommittedIsDurable, ["sync_fails_on_the_leader"];
     TailNotRewritten: CommittedIsDurable, [];
-    RetiredNameNotSynced: NodesStart, ["crash_between_rename_and_directory_sync"];
+    RetiredNameNotSynced: LogIsWhole, ["crash_between_rename_and_directory_sync"];
 
     // Reads.
     StaleReads: ReadsFollowTheOrder, [];
@@ -54,7 +54,7 @@ table! {
     CheckpointNotStored: IndexesInOrder, ["checkpoints_wait_for_a_slow_log"];
     CheckpointLosesRow: ReplicasAreTheSame, [];
     GroupPositionNotStored: ReplicasAreTheSame, [];
-    DeliveryCountsForgotten: OutcomesMatchModel, [];
+    DeliveryCountsForgotten: ReplicasAreTheSame, [];
     DedupNotInCheckpoint: ReplicasAreTheSame, [];
     DedupNotInSnapshot: ReplicasAreTheSame, ["repeat_answered_after_a_snapshot"];
     SnapshotMissesPending: ReplicasAreTheSame, ["log_purged_past_a_follower_that_was_away"];
@@ -75,12 +75,12 @@ table! {
     SessionsComeBack: NothingIsInvented, [];
     RefusedBatchKept: BatchesAreWhole, [];
     TrimOneTooMany: OutcomesMatchModel, [];
-    PositionSkips: DeliveriesAreComplete, [];
-    DeliversTwice: NewEntriesAreDeliveredOnce, [];
+    PositionSkips: OutcomesMatchModel, [];
+    DeliversTwice: OutcomesMatchModel, [];
     ClaimIgnoresIdle: OutcomesMatchModel, [];
     ClaimKeepsOwner: OutcomesMatchModel, [];
     AckAtLeaderOnly: AllApplyTheSame, [];
-    AckCountsTwice: OutcomesMatchModel, [];
+    AckCountsTwice: AcknowledgedEntriesRest, [];
     NackForgets: DeliveriesAreComplete, [];
     AckDeleteKeeps: RemovedEntriesAreGone, [];
 
@@ -90,13 +90,13 @@ table! {
     RefusalIgnored: FailedLeaderIsReplacedSoon, ["failed_leader_is_replaced_soon"];
     ElectionWithoutPreVote: HealthyLeaderKeepsItsTerm, ["healthy_leader_keeps_its_term"];
     SuspicionStays: HealthyLeaderKeepsItsTerm, ["healthy_leader_keeps_its_term"];
-    StreamsWithoutDeadline: WorkGoesOn, ["lost_answers_between_nodes"];
-    AnswersExchanged: NothingIsInvented, [];
-    ReadersNotWoken: WaitingReadsWake, [];
-    DiscardedMeansNothing: ErrorsTellTheTruth, ["displaced_entry_comes_back"];
+    StreamsWithoutDeadline: NodesCatchUp, ["replication_resumes_after_a_lost_answer"];
+    AnswersExchanged: AnswersMatchLog, [];
+    ReadersNotWoken: EverythingIsConsumed, [];
+    DiscardedMeansNothing: NoEntryIsAppendedTwice, ["displaced_entry_comes_back"];
     TimeoutMeansNothing: ErrorsTellTheTruth, ["leader_cut_off_after_sending_entries"];
-    LostForwardMeansNothing: ErrorsTellTheTruth, ["lost_answers_between_nodes"];
-    LostAttemptMeansNothing: ErrorsTellTheTruth, [];
+    LostForwardMeansNothing: NoEntryIsAppendedTwice, ["lost_answers_between_nodes"];
+    LostAttemptMeansNothing: ErrorsTellTheTruth, ["answers_to_all_clients_lost"];
     ClientRepeatsUnsafely: NoEntryIsAppendedTwice, ["answers_to_all_clients_lost"];
     ClientRenumbers: NoEntryIsAppendedTwice, [];
 
@@ -110,7 +110,7 @@ table! {
     AnyVoteConfirms: RealTimeIsKept, ["confirmations_after_an_election"];
     PermissionNotRenewed: CommandsWerePermitted, ["permissions_change_under_load"];
     BatchedAnswersExchanged: AnswersWithoutIndexMatchLog, ["resp_leader_killed_under_producers"];
-    RespSharesTurns: AnswersWithoutIndexMatchLog, ["resp_leader_killed_under_producers"];
+    RespSharesTurns: RequestsTakeEffectOnce, ["resp_leader_killed_under_producers"];
     RecordedDeliveryForgotten: PendingListsAgree, ["resp_late_reads_after_a_change"];
     LateDeliveryNotRuledOut: OwnersTakeTurns, ["resp_late_reads_while_little_happens"];
 
@@ -123,14 +123,14 @@ table! {
     ConsumerLimitIgnored: PolicyIsKept, ["leader_fails_with_leases_and_dead_letters"];
     RepetitionCounts: OutcomesMatchModel, ["leader_fails_with_all_options_of_a_policy"];
     SuspectsDeliveredTogether: OutcomesMatchModel, ["leader_fails_with_all_options_of_a_policy"];
-    LateReleaseAccepted: OutcomesMatchModel, ["leader_fails_with_all_options_of_a_policy"];
+    LateReleaseAccepted: OutcomesMatchModel, ["worker_outlasts_its_leases"];
     RetryDelayIgnored: OutcomesMatchModel, ["leader_fails_with_all_options_of_a_policy"];
     OpenCircuitDelivers: OutcomesMatchModel, ["leader_fails_with_all_options_of_a_policy"];
     FilterIgnoresPrefix: OutcomesMatchModel, ["leader_fails_with_all_options_of_a_policy"];
     RateCountsReads: OutcomesMatchModel, ["leader_fails_with_all_options_of_a_policy"];
     LowestPriorityFirst: OutcomesMatchModel, ["leader_fails_with_all_options_of_a_policy"];
     FirstValueKeepsTurn: OutcomesMatchModel, ["leader_fails_with_all_options_of_a_policy"];
-    DeferredEntriesOvertaken: OutcomesMatchModel, ["leader_fails_with_all_options_of_a_policy"];
+    DeferredEntriesOvertaken: OutcomesMatchModel, ["leader_fails_with_all_options_of_a_policy", "worker_outlasts_its_leases"];
     PauseIgnored: PolicyIsKept, ["leader_fails_with_leases_and_dead_letters"];
     StaleTokenAccepted: OutcomesMatchModel, ["leader_fails_with_leases_and_dead_letters"];
     RedriveKeepsLetter: PolicyIsKept, ["leader_fails_with_leases_and_dead_letters"];
@@ -142,13 +142,13 @@ table! {
     ScriptOutcomeNotRecorded: TransfersAreAtomic, ["pops_and_scripts_without_answer"];
     StoppedScriptKept: TransfersAreAtomic, ["large_scripts_while_leaders_fail"];
     CheckpointWithinParts: CheckpointsEndBetweenCommands, ["large_scripts_while_leaders_fail"];
-    CopySharesRows: ReplicasAreTheSame, ["large_scripts_while_leaders_fail"];
+    CopySharesRows: NodesStart, ["large_scripts_while_leaders_fail"];
     ReadsExpireLocally: KeysAreLinearizable, ["keys_expire_while_clocks_differ"];
     WatchExpiresLocally: KeysAreLinearizable, ["keys_expire_while_clocks_differ"];
     NewExpiryIgnored: LockHasOneHolder, ["leaders_fail_under_values"];
     PopWithoutRequestId: PopsMatchLog, ["pops_and_scripts_without_answer"];
     PopsNotWoken: PopsFindElements, ["leaders_fail_under_values"];
-    ChangedPageNotStored: ReplicasAreTheSame, ["leaders_fail_under_values"];
+    ChangedPageNotStored: NodesStart, ["leaders_fail_under_values"];
 
     // The archive.
     UncommittedLogArchived: ArchiveRestores, ["archive_under_faults"];
@@ -156,12 +156,12 @@ table! {
     NewLeaderSkipsLog: ArchiveRestores, ["archive_under_faults"];
     LogNotKeptForArchive: ArchiveRestores, ["archive_under_faults"];
     UnfinishedBaseUsed: ArchiveRestores, ["archive_under_faults"];
-    WindowIgnored: ArchiveRestores, ["archive_window_moves"];
-    NeededLogDeleted: ArchiveRestores, ["archive_window_moves"];
+    WindowIgnored: WindowCanBeRestored, ["archive_window_moves"];
+    NeededLogDeleted: WindowCanBeRestored, ["archive_window_moves"];
 
     // Segments.
-    ChangedBlocksOffloaded: ArchiveRestores, ["segments_under_faults"];
-    ChangedSegmentEvicted: QueriesMatchModel, ["segments_under_faults"];
+    ChangedBlocksOffloaded: QueriesMatchModel, ["segments_under_faults"];
+    ChangedSegmentEvicted: LoadedSegmentsAreUnchanged, ["segments_under_faults"];
     RequestNotUndoneForSegment: OutcomesMatchModel, ["segments_under_faults"];
     SegmentNotReadBack: ArchiveRestores, ["segments_under_faults"];
     SegmentDeletedWithinWindow: ArchiveRestores, ["segments_under_faults"];
@@ -174,7 +174,7 @@ table! {
     SilentSourceIgnored: HealthReportsEachDanger, ["restored_source"];
 
     // Members and damage.
-    WipedNodeAccepted: WipedNodeGivesNoVote, ["wiped_node_does_not_vote"];
+    WipedNodeAccepted: LeaderCompleteness, ["wiped_node_does_not_vote"];
     FormsWithoutAsking: NoSecondClusterIsFormed, ["two_empty_nodes_beside_the_survivor"];
     LearnersCountForRoom: WorkGoesOn, ["learner_and_follower_without_room"];
     ChangeAbandoned: ChangesAreCompleted, ["leader_killed_between_the_steps_of_a_change"];

@@ -44,6 +44,8 @@ pub struct Load {
     pub job_workers: u64,
     /// The policy also has a filter, priorities, fairness, a rate limit and a circuit breaker.
     pub has_job_options: bool,
+    /// The longest time for which the worker with plain group reads keeps its jobs. Leases last 400 to 1,200 ms.
+    pub job_work_max_ms: u64,
     /// Clients that append and schedule entries for that group.
     pub job_producers: u64,
     /// Longest pause between two entries of such a client, in milliseconds.
@@ -93,6 +95,7 @@ impl Default for Load {
             pipeliners: 0,
             job_workers: 0,
             has_job_options: false,
+            job_work_max_ms: 400,
             job_producers: 1,
             job_pause_max_ms: 500,
             value_clients: 0,
@@ -146,6 +149,7 @@ impl Load {
             pipeliners: 0,
             job_workers: 0,
             has_job_options: false,
+            job_work_max_ms: 400,
             job_producers: 1,
             job_pause_max_ms: 500,
             value_clients: 0,

@@ -110,6 +110,7 @@ pub const SCENARIOS: &[Scenario] = &[
     users::PERMISSIONS_CHANGE_UNDER_LOAD,
     policies::LEADER_FAILS_WITH_LEASES,
     policies::LEADER_FAILS_WITH_ALL_OPTIONS,
+    policies::SLOW_WORKER,
     policies::FULL_DISKS,
     values::LEADERS_FAIL,
     values::WITHOUT_ANSWER,
@@ -125,5 +126,6 @@ pub const SCENARIOS: &[Scenario] = &[
     planted::DISPLACED_ENTRY_COMES_BACK,
     planted::LEADER_CUT_OFF_AFTER_SENDING,
     planted::CHECKPOINTS_WAIT_FOR_A_SLOW_LOG,
+    planted::REPLICATION_RESUMES,
     planted::TORN_BATCHES,
 ];

@@ -30,6 +30,8 @@ pub(super) const LEADER_CUT_OFF_AFTER_SENDING: Scenario =
     Scenario { name: "leader_cut_off_after_sending_entries", setup: coarse, run: leader_cut_off_after_sending };
 pub(super) const CHECKPOINTS_WAIT_FOR_A_SLOW_LOG: Scenario =
     Scenario { name: "checkpoints_wait_for_a_slow_log", setup: short_log, run: checkpoints_wait_for_a_slow_log };
+pub(super) const REPLICATION_RESUMES: Scenario =
+    Scenario { name: "replication_resumes_after_a_lost_answer", setup: coarse, run: replication_resumes };
 pub(super) const TORN_BATCHES: Scenario = Scenario { name: "torn_batches", setup: large_entries, run: torn_batches };
 
 fn large_entries(setup: &mut Setup) {
@@ -331,6 +333,23 @@ fn checkpoints_wait_for_a_slow_log(cluster: &mut Cluster) -> Result<(), Failure>
         cluster.run_for(secs(1))?;
         wait_for(cluster, "a checkpoint", secs(20), |it| before < mark(it, &node, "checkpoint_written"))?;
     }
+    repair_and_verify(cluster)
+}
+
+/// One answer of a follower is lost, and nothing else fails. Only a deadline makes the leader send entries to it again.
+fn replication_resumes(cluster: &mut Cluster) -> Result<(), Failure> {
+    let leader = boot(cluster)?;
+    let follower = any_other(cluster, &leader);
+    cluster.nemesis(format_args!("an answer of {follower} is lost"));
+    let (to, kinds) = (Some(cluster.id(&follower)), vec![RpcKind::Append]);
+    cluster.rpc().inject(RpcFault { from: None, to, kinds, one_in: 1, effect: RpcEffect::DropAnswer });
+    wait_for(cluster, "a lost answer", secs(5), |it| 0 < it.rpc().counts().values().sum::<u64>())?;
+    cluster.rpc().clear();
+    // The leader sends some entries without waiting for the answer.
+    cluster.run_for(secs(8))?;
+    let index = Some(cluster.applied_index());
+    let applied = |cluster: &Cluster| cluster.witness().life(&follower).and_then(|life| life.applied);
+    cluster.run_until(Check::NodesCatchUp, secs(20), |cluster| index <= applied(cluster))?;
     repair_and_verify(cluster)
 }
 

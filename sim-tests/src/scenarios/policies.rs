@@ -10,6 +10,8 @@ pub(super) const LEADER_FAILS_WITH_LEASES: Scenario =
     Scenario { name: "leader_fails_with_leases_and_dead_letters", setup: jobs, run: leader_fails };
 pub(super) const LEADER_FAILS_WITH_ALL_OPTIONS: Scenario =
     Scenario { name: "leader_fails_with_all_options_of_a_policy", setup: all_options, run: leader_fails };
+pub(super) const SLOW_WORKER: Scenario =
+    Scenario { name: "worker_outlasts_its_leases", setup: long_work, run: slow_worker };
 pub(super) const FULL_DISKS: Scenario =
     Scenario { name: "leases_continue_while_disks_are_full", setup: backlog, run: full_disks };
 
@@ -27,6 +29,11 @@ fn all_options(setup: &mut Setup) {
     jobs(setup);
     setup.load.has_job_options = true;
     setup.load.job_producers = 2;
+}
+
+fn long_work(setup: &mut Setup) {
+    all_options(setup);
+    setup.load.job_work_max_ms = 1_600;
 }
 
 /// Jobs arrive faster than the workers finish them.
@@ -61,6 +68,14 @@ fn leader_fails(cluster: &mut Cluster) -> Result<(), Failure> {
         set(cluster, &[&leader], Life::Runs)?;
         cluster.run_for(secs(2))?;
     }
+    repair_and_verify(cluster)
+}
+
+/// A worker acknowledges and releases jobs after their leases have ended, when they wait for a retry or have another owner.
+fn slow_worker(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    cluster.run_for(secs(40))?;
+    require("expired leases", 0 < marks(cluster, "lease_expired"), cluster)?;
     repair_and_verify(cluster)
 }
 

@@ -160,7 +160,7 @@ fn late_commits(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.nemesis(format_args!("the disks of all nodes are slow"));
     cluster.nodes().iter().for_each(|node| cluster.disk(node).inject(DiskFault::Stall { ms: 900, area: Area::Log }));
     cluster.run_for(secs(5))?;
-    require("scripts on an outdated state", 0 < marks(cluster, "scripts_refused"), cluster)?;
+    require("scripts on an outdated state", cluster.witness().has_outdated_scripts(), cluster)?;
     repair_and_verify(cluster)
 }
 

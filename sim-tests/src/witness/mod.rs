@@ -23,6 +23,7 @@ mod probe;
 mod queries;
 mod replay;
 mod responses;
+mod segments;
 mod states;
 #[cfg(test)]
 mod testing;
@@ -33,7 +34,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use millstream_node::world::StateAccess;
-use millstream_streams::RowKey;
+use millstream_streams::{Command, RowKey};
 use parking_lot::{Mutex, MutexGuard};
 
 use self::coverage::AFTER_RESTART;
@@ -43,6 +44,7 @@ use self::queries::Queries;
 use self::replay::Replay;
 pub use self::replay::{Commands, Replayed};
 use self::responses::Requests;
+use self::segments::LoadedSegments;
 use self::states::States;
 use crate::checks::{Check, Evidence, Violation};
 use crate::trace::{Trace, fingerprint};
@@ -57,6 +59,7 @@ struct Inner {
     /// The indexes of the log entries that hold a part of a command, but not its last one.
     within_commands: BTreeSet<u64>,
     states: States,
+    segments: LoadedSegments,
     node_states: BTreeMap<String, Weak<dyn StateAccess>>,
     marks: BTreeMap<&'static str, u64>,
     marks_of: BTreeMap<(String, &'static str), u64>,
@@ -67,10 +70,20 @@ struct Inner {
 impl Witness {
     /// Applied entries are also traced.
     pub fn new(trace: Trace) -> Self {
-        let (log, within_commands, states) = Default::default();
+        let (log, within_commands, states, segments) = Default::default();
         let (node_states, marks, marks_of) = Default::default();
-        let inner =
-            Inner { trace, log, within_commands, states, node_states, marks, marks_of, queries: 0, violation: None };
+        let inner = Inner {
+            trace,
+            log,
+            within_commands,
+            states,
+            segments,
+            node_states,
+            marks,
+            marks_of,
+            queries: 0,
+            violation: None,
+        };
         Self(Arc::new(Mutex::new(inner)))
     }
 
@@ -101,6 +114,15 @@ impl Witness {
             }
         }
         repeats
+    }
+
+    /// Whether the log has effects of scripts that did not see the command before them, whatever their outcome was.
+    pub fn has_outdated_scripts(&self) -> bool {
+        let commands = replay::commands(&self.committed());
+        commands.keys().zip(commands.values().skip(1)).any(|(previous, replayed)| match &replayed.command {
+            Command::CommitScripts(commit) => commit.after < *previous,
+            _ => false,
+        })
     }
 
     /// The current process of a node; `None` if there was none yet.

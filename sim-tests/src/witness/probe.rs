@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use millstream_node::world::{Probe, StateAccess};
-use millstream_streams::{Blocks, Outcome, Part, State};
+use millstream_streams::{Blocks, Outcome, Part, Reply, State};
 
 use super::Witness;
 use super::coverage::mark_outcome;
@@ -38,6 +38,9 @@ impl Probe for NodeProbe {
         let applied = Applied { term, proposal: Bytes::copy_from_slice(proposal), outcome: outcome.cloned(), repeated };
         let mut inner = self.witness.lock();
         inner.trace_applied(&self.node, index, &applied);
+        if matches!(outcome, Some(Ok(Reply::Offloaded(_)))) {
+            inner.segments.note(&applied.proposal);
+        }
         inner.states.grew(proposal.len());
         let seen = inner.log.applied(&self.node, index, &applied);
         inner.note(Check::AllApplyTheSame, seen);
@@ -70,6 +73,8 @@ impl Probe for NodeProbe {
                 format!("{} begins a checkpoint at {index}, which is not the last part of its command", self.node);
             inner.note(Check::CheckpointsEndBetweenCommands, Err(problem));
         }
+        let seen = inner.segments.check(&self.node, state, blocks);
+        inner.note(Check::LoadedSegmentsAreUnchanged, seen);
         if inner.states.can_afford() {
             let seen = inner.states.observe(&format!("{} (checkpoint)", self.node), index, state, blocks);
             inner.note(Check::ReplicasAreTheSame, seen);

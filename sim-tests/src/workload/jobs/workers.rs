@@ -136,7 +136,7 @@ pub(super) async fn read_plainly(workload: &Workload) -> Result<(), Error> {
             }
             _ => read(request.new_entries(stream).wait(Duration::from_millis(500))).await,
         };
-        sleep(Duration::from_millis(rng.below(400))).await;
+        sleep(Duration::from_millis(rng.below(workload.load.job_work_max_ms.max(1)))).await;
         for id in ids {
             match rng.below(4) {
                 0 => {}
