@@ -111,7 +111,7 @@ table! {
     PermissionNotRenewed: CommandsWerePermitted, ["permissions_change_under_load"];
     BatchedAnswersExchanged: AnswersWithoutIndexMatchLog, ["resp_leader_killed_under_producers"];
     RespSharesTurns: RequestsTakeEffectOnce, ["resp_leader_killed_under_producers"];
-    RecordedDeliveryForgotten: PendingListsAgree, ["resp_late_reads_after_a_change"];
+    RecordedDeliveryForgotten: OwnersTakeTurns, ["pops_and_scripts_without_answer", "resp_late_reads_while_little_happens"];
     LateDeliveryNotRuledOut: OwnersTakeTurns, ["resp_late_reads_while_little_happens"];
 
     // Groups with a policy, and scheduled entries.
