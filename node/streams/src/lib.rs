@@ -22,7 +22,7 @@
 pub mod commands;
 pub mod levels;
 pub mod limits;
-#[cfg(feature = "mutants")]
+#[cfg(any(test, feature = "mutants"))]
 pub mod mutants;
 pub mod queries;
 pub mod redis;
