@@ -79,8 +79,9 @@ paths prometheus deploy/prometheus node/metrics/src node/src/http
 
 suite no-mutants default --needs=test-build --needs=programs .ci/no-mutants "$built/sim"
 suite bounds default --needs=programs "$built/bounds" --entries 200000
-# Not a part of `programs`, whose assertions would be counted. One unit for each crate gives the code of the packages.
-suite instructions-build build cargo build --release --config profile.release.codegen-units=1 --workspace --example instructions
+# Not a part of `programs`, whose assertions would be counted. One unit gives the code of the packages.
+suite instructions-build build cargo build --release --workspace --example instructions \
+  --config profile.release.package.millstream-streams.codegen-units=1
 suite instructions rotation --needs=instructions-build "$built/examples/instructions"
 paths instructions node/examples/instructions node/streams/src/{encoding,stream,commands/common} node/storage/src/wal
 paths instructions node/streams/src/commands/{ack.rs,append.rs,nack.rs,'read_group*'} node/resp/src/protocol
