@@ -255,3 +255,17 @@ fn damage_that_a_check_finds_is_reported_and_repaired_from_the_cache() {
     damage();
     cluster.eventually("the upload", || (store.objects()[&path] == intact).then_some(()));
 }
+
+#[test]
+fn a_lost_segment_does_not_prevent_the_repair_of_later_ones() {
+    let (cluster, store) = start_with(1, |config| config.archive.cache_bytes = 16 << 20);
+    // Only the newest segment gets into the cache.
+    assert_same(&cluster, &["XRANGE @ 2850 2850"]);
+    let damaged: Vec<_> = paths(&store, "segments");
+    for path in &damaged {
+        store.objects().insert(path.clone(), "damaged".into());
+    }
+    call(&cluster, pb::VerifyArchiveRequest { all: true }).expect_err("damage");
+    cluster.eventually("an upload", || damaged.iter().find(|path| store.objects()[*path] != "damaged"));
+    wait_for_problem(&cluster, "is damaged");
+}

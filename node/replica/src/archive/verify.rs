@@ -21,18 +21,26 @@ impl Replayer {
     pub async fn check_segments(&self, state: &State, reads: bool) -> Result<(), ArchiveError> {
         let listed = if reads { Default::default() } else { self.archive.segments().await? };
         let segments: Vec<_> = state.segments().filter(|segment| !listed.contains(&segment.id)).collect();
+        let mut first_damage = None;
         for (number, segment) in (1..).zip(&segments) {
             (self.on_progress)(format!("reading segment {number} of {}", segments.len()));
             let checked = match find_segment(Some(&self.archive), &[], segment.id).await {
                 Ok(object) => self.blocking(move |_| decode_segment(&object).map(drop)).await,
                 Err(error) => Err(error),
             };
-            if let Err(ArchiveError::Damaged(problem)) = &checked {
-                (self.on_damaged_segment)(*segment, problem);
+            match checked {
+                // A check that reads all segments continues, because a node may still have a copy of a later segment.
+                Err(ArchiveError::Damaged(problem)) => {
+                    (self.on_damaged_segment)(*segment, &problem);
+                    first_damage.get_or_insert(ArchiveError::Damaged(problem));
+                    if !reads {
+                        break;
+                    }
+                }
+                checked => checked?,
             }
-            checked?;
         }
-        Ok(())
+        first_damage.map_or(Ok(()), Err)
     }
 
     /// Restores the newest base, or with `all` each base, and the log up to the next one. `end` is the last index that the cluster

@@ -60,11 +60,19 @@ pub(super) async fn verify_or_upload(
 
 /// Returns true if a segment is intact again or no longer needed. It is uploaded if this node still has its entries.
 async fn is_repaired(replica: &Replica, segment: SegmentRef) -> bool {
+    let is_offloaded = replica.with_state(|state| state.is_offloaded(segment));
     match replica.own_archive() {
-        _ if !replica.with_state(|state| state.is_offloaded(segment)) => true,
-        Some(archive) => verify_or_upload(replica, &archive, segment).await.is_ok(),
-        None => replica.fetch_segment(segment.id).await.is_ok(),
+        // A restore of an earlier point also needs a segment whose entries are back on the nodes.
+        Some(archive) if is_offloaded || is_loaded(replica, segment) => {
+            verify_or_upload(replica, &archive, segment).await.is_ok()
+        }
+        None if is_offloaded => replica.fetch_segment(segment.id).await.is_ok(),
+        _ => true,
     }
+}
+
+fn is_loaded(replica: &Replica, segment: SegmentRef) -> bool {
+    replica.with_state(|state| state.loaded_segment(segment).is_some())
 }
 
 /// Ends the report of each unreadable segment when it is back, or no longer needed.
@@ -75,13 +83,23 @@ pub(crate) fn watch_unreadable(replica: &Replica) {
     }
     replica.spawn_until_stopping(|replica| async move {
         let unreadable = &replica.inner.shared.archive.unreadable;
-        let first = || unreadable.lock().first().map(|(segment, _)| *segment);
         loop {
             tokio::time::sleep(RETRY_INTERVALS * replica.config().archive.interval).await;
-            while let Some(segment) = first()
-                && is_repaired(&replica, segment).await
-            {
-                unreadable.lock().retain(|(other, _)| *other != segment);
+            let segments: Vec<_> = unreadable.lock().iter().map(|(segment, _)| *segment).collect();
+            let mut has_failed = false;
+            for segment in segments {
+                // Each attempt may download a segment. So after a failure, only those follow that this node can upload.
+                if has_failed
+                    && !is_loaded(&replica, segment)
+                    && replica.inner.shared.segments.get(segment.id).is_none()
+                {
+                    continue;
+                }
+                if is_repaired(&replica, segment).await {
+                    unreadable.lock().retain(|(other, _)| *other != segment);
+                } else {
+                    has_failed = true;
+                }
             }
         }
     });
