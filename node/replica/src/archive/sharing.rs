@@ -69,7 +69,7 @@ async fn register(replica: &Replica, archive: &Archive) -> Result<BTreeSet<NodeN
     nodes.insert(NodeName::Node(id));
     let stored = archive.node(id).await?;
     if stored.is_none()
-        && (was_here || !remembers && lacks_first_segment(replica, archive).await)
+        && (was_here || !remembers && lacks_first_segment(replica, archive).await?)
         && !mutant!(EmptiedArchiveTrusted)
     {
         // Before the object of the node, with which the leader could offload again.
@@ -103,11 +103,13 @@ async fn register(replica: &Replica, archive: &Archive) -> Result<BTreeSet<NodeN
 
 /// Recognises an empty mount point at the first start after version 0.4.0. Several nodes notice one by their objects, and the
 /// state of a follower may name segments that were deleted long ago.
-async fn lacks_first_segment(replica: &Replica, archive: &Archive) -> bool {
+async fn lacks_first_segment(replica: &Replica, archive: &Archive) -> Result<bool, ArchiveError> {
     let first = replica.with_state(|state| state.segments().find(|segment| state.is_offloaded(*segment)));
-    let Some(first) = first.filter(|_| members(replica) == [replica.config().node_id].into()) else { return false };
-    let found = find_segment(Some(archive), &replica.config().archive.segment_sources(), first.id).await;
-    matches!(found, Err(ArchiveError::Damaged(_)))
+    let Some(first) = first.filter(|_| members(replica) == [replica.config().node_id].into()) else { return Ok(false) };
+    match find_segment(Some(archive), &replica.config().archive.segment_sources(), first.id).await {
+        Err(ArchiveError::Damaged(_)) => Ok(true),
+        found => found.map(|_| false),
+    }
 }
 
 fn own_object(replica: &Replica) -> NodeObject {
