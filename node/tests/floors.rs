@@ -505,8 +505,8 @@ fn every_test_file_belongs_to_a_program() {
         let modules = fs::read_to_string(tests.join("integration.rs")).expect("the program");
         for entry in fs::read_dir(&tests).expect("readable") {
             let path = entry.expect("readable").path();
-            let Some(name) = path.file_stem().filter(|_| path.extension().is_some_and(|extension| extension == "rs"))
-            else {
+            let is_module = path.extension().is_some_and(|extension| extension == "rs") || path.join("mod.rs").exists();
+            let Some(name) = path.file_stem().filter(|_| is_module) else {
                 continue;
             };
             let name = name.to_string_lossy();

@@ -1,6 +1,6 @@
 //! The format of the log is frozen: every version reads `fixtures/wal-1`, and the same operations write the same bytes.
 //!
-//! `WRITE_FIXTURES=1 cargo test -p millstream-node --test wal_format` writes the fixture again. Use it only to add one
+//! `WRITE_FIXTURES=1 cargo test -p millstream-node --test integration wal::format::` writes the fixture again. Use it only to add one
 //! for a *new* version.
 
 use std::collections::{BTreeMap, BTreeSet};
