@@ -22,6 +22,7 @@ export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never}
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))}
 # Scripts use the programs of the builds that their suites need.
 export MILLSTREAM_NO_BUILD=1
+unset CLUSTER_PROFILE
 
 built=$CARGO_TARGET_DIR/release
 jobs=$(nproc)
@@ -50,7 +51,7 @@ suite compatibility default --needs=test-build .ci/compatibility
 suite checks default --needs=test-build python3 -B -m unittest discover --start-directory .ci/checks
 suite client-crates rotation .ci/client-crates
 paths client-crates .ci/client-crates Cargo.toml Cargo.lock {client,proto}/Cargo.toml
-suite release-demo default --needs=programs deploy/local/run.sh --release --demo
+suite optimised-demo default --needs=programs deploy/local/run.sh --release --demo
 suite redis-clients default --needs=programs client/interop/redis/run.sh --quick
 suite redis-compare default --needs=programs client/interop/redis/differential/run.sh --seconds 20 --seed 1
 suite archive default --needs=programs client/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter
@@ -94,6 +95,7 @@ paths small-streams sim-tests/process/src/bin/bounds/{small_streams,memory}.rs n
 suite backlogs release --needs=programs client/interop/frameworks/run.sh --backlogs --size 200000
 suite small-disks release --needs=programs client/interop/archive/run.sh -k small_disks
 suite dist-build build env -u MILLSTREAM_NO_BUILD bash -c 'source deploy/local/cluster.sh && CLUSTER_PROFILE=dist && cluster_build'
+suite dist-no-mutants release --needs=programs --needs=dist-build .ci/no-mutants "$built/sim" dist
 suite packages release --needs=dist-build deploy/package-test.sh
 suite containers release --needs=dist-build deploy/compose-test.sh
 suite kubernetes release --needs=programs deploy/helm/test.sh
@@ -147,3 +149,6 @@ suite scaling-streams release "${scaling[@]}" streams
 suite million-streams release "${bounds[@]}" --small-streams 1000000
 suite largest-requests release --needs=dist-build deploy/bench/largest.py "$CARGO_TARGET_DIR/dist/millstream-node" --nodes 1
 suite elections release --needs=dist-build env -u MILLSTREAM_NO_BUILD deploy/bench/elections.sh
+
+# The last suite, because its build replaces that of `programs`.
+suite release-demo release env -u MILLSTREAM_NO_BUILD deploy/local/run.sh --release --demo
