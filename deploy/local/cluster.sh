@@ -42,19 +42,19 @@ cluster_fail() {
 
 # Says how long the build will take. Some crates wait for each other, so more than six cores help little.
 cluster_build_time() {
-  local cpu_minutes=16 cores
+  local cpu_minutes=18 cores
   if [[ -x $(cluster_binary millstream-node) ]]; then
     echo "a few seconds if nothing has changed"
     return
   fi
-  if [[ $CLUSTER_PROFILE == dev ]]; then cpu_minutes=6; fi
+  if [[ $CLUSTER_PROFILE == dev ]]; then cpu_minutes=10; fi
   cores=$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
   echo "the first build takes about $((cpu_minutes / (cores < 6 ? cores : 6) + 1)) minutes with $cores fast CPU core(s)"
 }
 
 # Builds what a local cluster needs, and what the arguments name besides. The packages are the same for all callers, so
 # that none rebuilds what another has built with other features.
-# MILLSTREAM_NO_BUILD=1: the release binaries are there already.
+# MILLSTREAM_NO_BUILD=1: the programs of CLUSTER_PROFILE are there already.
 cluster_build() {
   [[ ${MILLSTREAM_NO_BUILD:-} != 1 ]] || return 0
   local targets=(-p millstream-node -p millstream-cli -p millstream-client --bins)

@@ -17,8 +17,8 @@ Sentinel, except with --demo.
                     delete the orders by mistake, recover them from the archive, and exit
   --traffic         run the order pipeline until Ctrl-C, to have something to watch in the console. It writes to the
                     streams orders, orders-dead, payments, shipments and reminders, and trims them
-  --release         build optimised programs, for benchmarks and heavy load. The default build takes less than half of
-                    the time, and `cargo test --workspace` reuses it. Both builds use the same data
+  --release         build optimised programs, for benchmarks and heavy load. The default build is shorter,
+                    and `cargo test --workspace` reuses it. Both builds use the same data
   --redis           node 1 listens for Redis clients at their standard port, 6379
   --no-console      leave the ports of the console free
   --data-dir DIR    where data, logs and pid files go   [env MILLSTREAM_LOCAL_DIR; millstream-data/local, with --traffic
@@ -28,6 +28,7 @@ Sentinel, except with --demo.
 
 The Sentinels know the leader as "mymaster". For cluster clients, set MILLSTREAM_RESP_MODE=cluster.
 For a continuous backup, set MILLSTREAM_ARCHIVE to a directory.
+With MILLSTREAM_NO_BUILD=1, it runs the programs of an earlier --release build.
 TEXT
 }
 
