@@ -135,13 +135,17 @@ async fn a_cancelled_caller_does_not_affect_the_others() {
 
 #[test]
 fn only_a_query_that_needs_the_store_waits_for_another_thread() {
-    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_all().build().unwrap();
-    runtime.block_on(async {
+    let runtime =
+        || tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_all().build().unwrap();
+    // The end of its runtime ends the tasks that lock the directory.
+    let directory = runtime().block_on(async {
         let (node, service, caller) = start().await;
         service.execute(None, &caller, &append("s", 7, 1)).await.unwrap();
+        node.stop().await
+    });
+    runtime().block_on(async {
         // After a restart, the entry is only in the store.
-        drop(service);
-        let (node, service, caller) = start_in(node.stop().await).await;
+        let (node, service, caller) = start_in(directory).await;
         let (release, held) = std::sync::mpsc::channel::<()>();
         tokio::task::spawn_blocking(move || held.recv());
 
