@@ -102,7 +102,7 @@ impl std::str::FromStr for Engine {
 /// Limits that a node checks before it proposes a command. The state machine does not depend on them.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// Bytes of the field names and values of an entry: 1 MiB. At most [`millstream_streams::limits::ENTRY_BYTES_MAX`].
+    /// Bytes of the field names and values of an entry: 1 MiB. At most `millstream_streams::limits::ENTRY_BYTES_MAX`.
     pub entry_bytes_max: usize,
     /// Bytes of entries in one answer: 2 MiB, plus one entry. This is below the default limit of gRPC clients, 4 MiB.
     pub response_bytes_max: usize,
