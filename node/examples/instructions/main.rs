@@ -2,15 +2,15 @@
 //! depend on other load on the machine. Needs valgrind.
 //!
 //! ```sh
-//! cargo run --release -p millstream-node --example instructions               # fails if an operation needs many more
-//! cargo run --release -p millstream-node --example instructions -- --update   # writes the present counts to expected.txt
-//! cargo run --release -p millstream-node --example instructions -- --growth   # checks the complexity of all commands
+//! cargo run --profile dist -p millstream-node --example instructions               # fails if an operation needs many more
+//! cargo run --profile dist -p millstream-node --example instructions -- --update   # writes the present counts to expected.txt
+//! cargo run --profile dist -p millstream-node --example instructions -- --growth   # checks the complexity of all commands
 //! ```
 //!
 //! To see where the instructions of a workload are spent, run its name under callgrind:
 //!
 //! ```sh
-//! valgrind --tool=callgrind --toggle-collect='instructions::counted*' target/release/examples/instructions apply-append
+//! valgrind --tool=callgrind --toggle-collect='instructions::counted*' target/dist/examples/instructions apply-append
 //! callgrind_annotate callgrind.out.*
 //! ```
 //!
