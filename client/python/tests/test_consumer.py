@@ -159,6 +159,15 @@ class Consumer(Case):
             m.Consumer(self.client, self.stream, "g", lambda _, main=main, number=number: signal.pthread_kill(main, number)).run()
             self.assertEqual((self.info().in_flight, self.info().ready, signal.getsignal(number)), (0, 0, before))
 
+    def test_a_signal_that_another_thread_receives_stops_the_consumer(self):
+        self.set_policy()
+        self.fill(1)
+        program = (
+            "import millstream as m, signal, sys\n"
+            "m.Consumer(m.Client(), sys.argv[1], 'g', lambda _: signal.raise_signal(signal.SIGTERM)).run()"
+        )
+        self.assertEqual(self.start(sys.executable, "-c", program, self.stream).wait(PATIENCE), 0)
+
     def test_a_stuck_handler_does_not_prevent_the_exit(self):
         self.set_policy()
         self.fill(1)

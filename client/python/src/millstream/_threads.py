@@ -8,11 +8,16 @@ import sys
 import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
+from concurrent.futures import TimeoutError as FutureTimeoutError
+from contextlib import suppress
 from typing import Any, TypeVar
 
 from ._process import uses_gevent
 
 T = TypeVar("T")
+
+# Python runs signal handlers only in the main thread, and a signal that another thread receives does not wake it.
+SIGNAL_CHECK_SECONDS = 0.25
 
 # The key is the process id, because the child of a fork does not inherit the thread.
 _loops: dict[int, asyncio.AbstractEventLoop] = {}
@@ -78,6 +83,9 @@ def wait(coroutine: Coroutine[Any, Any, T]) -> T:
         raise RuntimeError("a blocking call in the callback of a future would never return")
     future = asyncio.run_coroutine_threadsafe(coroutine, loop)
     try:
+        while not future.done():
+            with suppress(FutureTimeoutError):
+                future.exception(SIGNAL_CHECK_SECONDS)
         return future.result()
     finally:
         future.cancel()
