@@ -10,7 +10,7 @@ use millstream_streams::redis::arguments::ErrorReply;
 use millstream_streams::redis::{Resp, encode};
 
 /// The error for a command that has waited for a leader in vain.
-pub(crate) const LEADER_NOT_FOUND: &str = "CLUSTERDOWN no leader was found in time; nothing was done";
+const LEADER_NOT_FOUND: &str = "CLUSTERDOWN no leader was found in time; nothing was done";
 /// The same for a client that may have connected again during the outage: see `server::outage`.
 pub(crate) const LEADER_STILL_NOT_FOUND: &str = "LOADING this node still waits for a leader; nothing was done";
 
@@ -32,13 +32,13 @@ pub(crate) fn denied(denied: &Denied) -> String {
 
 /// The error for a request about the nodes of the cluster, if this node reaches no leader.
 pub(crate) fn no_leader() -> ErrorReply {
-    ErrorReply("CLUSTERDOWN this node reaches no leader; ask another node".into())
+    ErrorReply::new("CLUSTERDOWN this node reaches no leader; ask another node".into())
 }
 
 /// The reply of [`failed`], for functions that return an [`ErrorReply`].
-pub(crate) fn error_reply(error: &Error) -> ErrorReply {
-    match failed(error) {
-        Resp::Error(text) => ErrorReply(text),
+pub(crate) fn error_reply(failed: Resp) -> ErrorReply {
+    match failed {
+        Resp::Error(text) => ErrorReply::new(text),
         _ => ErrorReply::err("unknown"),
     }
 }

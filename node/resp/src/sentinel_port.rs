@@ -93,7 +93,7 @@ impl Connection {
             match self.wire.next(bounds) {
                 Ok(Some(request)) => {
                     tokio::task::consume_budget().await;
-                    let replies = self.execute(&request).await.unwrap_or_else(|error| vec![Resp::Error(error.0)]);
+                    let replies = self.execute(&request).await.unwrap_or_else(|error| vec![error.into()]);
                     replies.iter().for_each(|reply| self.wire.put(reply, self.version));
                 }
                 Ok(None) => tokio::select! {
@@ -127,7 +127,7 @@ impl Connection {
             Some(caller) => caller.current(&service.replica.users()),
             None => service.anonymous(),
         };
-        caller.map(drop).map_err(|why| ErrorReply(errors::denied(&why)))
+        caller.map(drop).map_err(|why| ErrorReply::new(errors::denied(&why)))
     }
 
     /// Returns the replies to a request. A subscription has one for each name.
@@ -186,7 +186,7 @@ impl Connection {
         let service = &self.server.service;
         let caller = service.log_in(self.client.peer_ip(), &user, password).await.map_err(|why| {
             service.access.log.add(&why, &user, found.command, RefusedIn::Request, self.client.line());
-            ErrorReply(errors::denied(&why))
+            ErrorReply::new(errors::denied(&why))
         })?;
         self.caller = Some(caller);
         Ok(Resp::OK)

@@ -27,7 +27,7 @@ pub trait Host {
     /// check. Its writes belong to the effects of the request.
     fn call_internal(&mut self, request: &[Bytes]) -> Result<Resp, Abort>;
 
-    /// Serves `redis.acl_check_cmd`. The error is the text for an unknown command or a wrong arity.
+    /// Serves `redis.acl_check_cmd`. The error is the reply, with its code, to an unknown command or a wrong arity.
     fn is_permitted(&mut self, request: &[Bytes]) -> Result<bool, String>;
 
     /// Returns whether the memory limit for values is exceeded.

@@ -14,7 +14,7 @@ use crate::visit::Visit;
 pub(super) async fn query(visit: &Visit, db: u8, words: &[&[u8]]) -> Result<Resp> {
     let request: Vec<_> = words.iter().copied().map(Bytes::copy_from_slice).collect();
     let call = dispatch::find(&request).and_then(|spec| dispatch::parse(spec, &request, db));
-    let Call::Execute(operation) = call.map_err(|error| Failure::invalid(error.0))? else {
+    let Call::Execute(operation) = call.map_err(|error| Failure::invalid(error.text))? else {
         return Err(Failure::mismatched());
     };
     let [Command::Query(query)] = &operation.commands[..] else { return Err(Failure::mismatched()) };

@@ -270,18 +270,17 @@ impl Connection {
         self.closing = true;
     }
 
-    /// Returns the error that replaces CLUSTERDOWN, if there is one. Cluster clients need CLUSTERDOWN to look for another node.
-    fn loading_instead_of(&self, reply: &Resp) -> Option<Resp> {
-        let is_replaced = matches!(reply, Resp::Error(text) if text == errors::LEADER_NOT_FOUND)
-            && self.server.options.mode != RespMode::Cluster
-            && self.server.outage.may_have_reconnected(self.connected_at);
-        is_replaced.then(|| Resp::Error(errors::LEADER_STILL_NOT_FOUND.into()))
+    /// The reply to a request that has failed. Cluster clients always need CLUSTERDOWN, to look for another node.
+    pub(crate) fn failed(&self, error: &service::Error) -> Resp {
+        let is_loading =
+            matches!(error, service::Error::Unavailable(Unavailable::NoLeader | Unavailable::NotLeader(_)))
+                && self.server.options.mode != RespMode::Cluster
+                && self.server.outage.may_have_reconnected(self.connected_at);
+        if is_loading { Resp::Error(errors::LEADER_STILL_NOT_FOUND.into()) } else { errors::failed(error) }
     }
 
     /// Replies, unless CLIENT REPLY says otherwise.
     fn reply(&mut self, reply: &Resp) {
-        let loading = self.loading_instead_of(reply);
-        let reply = loading.as_ref().unwrap_or(reply);
         if reply.is_error() {
             self.count_error(reply);
         }

@@ -140,7 +140,7 @@ impl Connection {
                 let query =
                     RangeQuery { stream: stream.clone(), start, end: EntryId::MAX, reverse: false, count: COUNT_MAX };
                 if let Err(error) = server.service.scan(query, left, take).await {
-                    return errors::failed(&error);
+                    return self.failed(&error);
                 }
             }
             if !written.is_empty() {
@@ -244,7 +244,7 @@ impl Connection {
                     results.push((outcome, entries));
                     commands.push(command);
                 }
-                Err(error) if results.is_empty() => return errors::failed(&error),
+                Err(error) if results.is_empty() => return self.failed(&error),
                 Err(_) => return Resp::Error("UNKNOWN the first of the ids were done, perhaps all of them".into()),
             }
         }

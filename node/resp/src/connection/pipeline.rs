@@ -227,7 +227,7 @@ impl Connection {
                         Some(read) if read.access() == Access::Read => self.execute_alone(read).await?,
                         Some(write) => {
                             self.server.statistics.count_call(write.found, share, true);
-                            self.send(errors::failed(&error)).await?;
+                            self.send(self.failed(&error)).await?;
                         }
                         None => break,
                     }

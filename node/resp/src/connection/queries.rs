@@ -55,7 +55,7 @@ impl Connection {
             }
             Ok(()) if self.names_expired_key(&operation) => Box::pin(self.answer_in_log(operation)).await,
             Ok(()) => self.answer_all(operation).await,
-            Err(error) => errors::failed(&error),
+            Err(error) => self.failed(&error),
         };
         measured.end_with(errors::outcome_of(&reply));
         reply
@@ -66,7 +66,7 @@ impl Connection {
         let measured = self.server.service.measure("range");
         let reply = match self.barrier().await {
             Ok(()) => self.scan_range(query, count).await,
-            Err(error) => errors::failed(&error),
+            Err(error) => self.failed(&error),
         };
         measured.end_with(errors::outcome_of(&reply));
         reply
@@ -85,7 +85,7 @@ impl Connection {
         };
         let reply = match found {
             Ok(found) => self.rest_of_read(&read, count, found).await,
-            Err(error) => errors::failed(&error),
+            Err(error) => self.failed(&error),
         };
         measured.end_with(errors::outcome_of(&reply));
         reply
@@ -94,7 +94,7 @@ impl Connection {
     /// KEYS.
     pub(super) async fn keys(&mut self, db: u8, pattern: Blob) -> Resp {
         if let Err(error) = self.barrier().await {
-            return errors::failed(&error);
+            return self.failed(&error);
         }
         let bytes_max = self.limit(ClusterLimit::Reply);
         let mut bytes = 0;
@@ -105,7 +105,7 @@ impl Connection {
                 match self.server.service.answer(&call::keys_step(db, pattern.clone(), cursor, KEYS_STEP), 0).await {
                     Ok(Answered { answer: Answer::Values(Datum::Array(step)), .. }) => step,
                     Ok(_) => return encode::mismatched(),
-                    Err(error) => return errors::failed(&error),
+                    Err(error) => return self.failed(&error),
                 };
             let [Datum::Bytes(next), Datum::Array(found)] = &step[..] else { return encode::mismatched() };
             names.extend(found.iter().map(to_resp).inspect(|name| bytes += name.bytes()));
@@ -147,7 +147,7 @@ impl Connection {
                 operation.reply_in_transaction(results)
             }
             Ok((outcome, _)) => outcome.map_or_else(|refusal| encode::refused(&refusal), |_| encode::mismatched()),
-            Err(error) => errors::failed(&error),
+            Err(error) => self.failed(&error),
         }
     }
 
@@ -169,7 +169,7 @@ impl Connection {
             };
             return match executed(answered) {
                 Ok(result) => operation.reply_to_command(result),
-                Err(error) => errors::failed(&error),
+                Err(error) => self.failed(&error),
             };
         }
         Box::pin(self.answer_in_pages(operation)).await
@@ -195,7 +195,7 @@ impl Connection {
 
     /// Answers a query with all its rows, page by page. The error is the reply.
     async fn all_pages(&mut self, query: &Query) -> Result<Executed, Resp> {
-        let mut result = self.page(&pages::first(query.clone())).await.map_err(|error| errors::failed(&error))?;
+        let mut result = self.page(&pages::first(query.clone())).await.map_err(|error| self.failed(&error))?;
         let bytes_max = self.limit(ClusterLimit::Reply);
         let Ok(Reply::Answer(all)) = &mut result.0 else { return Ok(result) };
         let mut left = pages::rest(query, all);
@@ -203,7 +203,7 @@ impl Connection {
         while let Some(query) = left {
             // A long list must not keep other tasks of this thread waiting.
             tokio::task::yield_now().await;
-            let next = self.page(&pages::first(query.clone())).await.map_err(|error| errors::failed(&error))?;
+            let next = self.page(&pages::first(query.clone())).await.map_err(|error| self.failed(&error))?;
             // The stream or the group was deleted meanwhile.
             let (Ok(Reply::Answer(next)), _) = next else { break };
             left = pages::rest(&query, &next);
@@ -253,7 +253,7 @@ impl Connection {
             Ok(ControlFlow::Break(())) => {
                 (bytes_max < written.len()).then(|| Resp::Error(self.limit_error(ClusterLimit::Reply)))
             }
-            Err(error) => Some(errors::failed(&error)),
+            Err(error) => Some(self.failed(&error)),
         }
     }
 }

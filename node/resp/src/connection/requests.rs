@@ -111,7 +111,7 @@ impl Connection {
     fn begin(&mut self, arguments: Vec<Bytes>, pipeline: &Pipeline) -> Next {
         let found = match dispatch::find(&arguments) {
             Ok(found) => found,
-            Err(ErrorReply(text)) => return self.reject(dispatch::lookup(&arguments).ok(), &arguments, text),
+            Err(ErrorReply { text, .. }) => return self.reject(dispatch::lookup(&arguments).ok(), &arguments, text),
         };
         let names = (found.command, found.subcommand);
         let began = Instant::now();
@@ -127,7 +127,7 @@ impl Connection {
             let text = self.refuse(&why, found, None);
             return self.reject(Some(found), &arguments, text);
         }
-        if let Err(ErrorReply(text)) = self.check_subscriber_mode(found) {
+        if let Err(ErrorReply { text, .. }) = self.check_subscriber_mode(found) {
             return self.reject(Some(found), &arguments, text);
         }
         if self.multi.is_some() && found.is_queued_by_multi() {
@@ -135,7 +135,7 @@ impl Connection {
         }
         let is_first = std::mem::take(&mut self.is_new);
         let work = match self.parse(found, &arguments, self.db) {
-            Err(ErrorReply(text)) => Err(Resp::Error(text)),
+            Err(ErrorReply { text, .. }) => Err(Resp::Error(text)),
             Ok(Call::Reply(reply)) => Err(reply),
             // A load balancer checks a node with PING on a new connection. Later, clients use it to check the connection.
             Ok(Call::Local(Local::Ping)) if is_first && self.server.discovery.is_cut_off() => {
@@ -184,9 +184,9 @@ impl Connection {
             }
             if let Command::RunScript(run) = command {
                 if !limits.allows_scripts && !run.is_call() {
-                    return Err(ErrorReply(SCRIPTS_DISABLED.to_owned()));
+                    return Err(ErrorReply { text: SCRIPTS_DISABLED.to_owned(), is_limit: true });
                 }
-                run.user = self.caller.as_ref().map_err(|why| ErrorReply(errors::denied(why)))?.name().to_owned();
+                run.user = self.caller.as_ref().map_err(|why| ErrorReply::new(errors::denied(why)))?.name().to_owned();
                 run.is_resp3 = self.version == Version::Three;
             }
         }

@@ -109,7 +109,7 @@ impl Connection {
         let after = replica.with_state(State::applied_index);
         for name in names {
             let is_new = subscriptions.subscriber.add(kind, name, after);
-            if is_new.map_err(|limit| ErrorReply::err(format!("{limit} in Millstream")))? {
+            if is_new.map_err(|limit| ErrorReply::limit(format!("{limit} in Millstream")))? {
                 added.push(name.clone());
             }
         }
@@ -124,7 +124,7 @@ impl Connection {
         if let Error::Unavailable(why) = &error {
             self.disconnect_unavailable(why);
         }
-        crate::errors::error_reply(&error)
+        crate::errors::error_reply(self.failed(&error))
     }
 
     /// UNSUBSCRIBE, PUNSUBSCRIBE, SUNSUBSCRIBE. No names: all of this kind. It also succeeds without a leader.

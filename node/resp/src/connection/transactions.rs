@@ -188,7 +188,7 @@ impl Connection {
         }
         let names = keys::names(names);
         if let Err(error) = self.barrier_with_expiry(names.clone()).await {
-            return errors::failed(&error);
+            return self.failed(&error);
         }
         let watched = &mut self.watched;
         let replica = &self.server.service.replica;
@@ -237,7 +237,7 @@ impl Connection {
         let mut db = self.db;
         let specs = multi.queued.iter().map(|(found, _)| *found).collect();
         let slots = multi.queued.into_iter().map(|(found, request)| self.slot(found, request, &mut db));
-        let slots = slots.collect::<Parsed<_>>().map_err(|ErrorReply(limit)| Resp::Error(discarded(&limit)))?;
+        let slots = slots.collect::<Parsed<_>>().map_err(|limit| Resp::Error(discarded(&limit.text)))?;
         Ok(Transaction { slots, specs, guards, bytes: multi.bytes })
     }
 
@@ -252,15 +252,15 @@ impl Connection {
             ) = slot
                 && let Err(error) = self.begin_subscriptions(*kind, request.get(1..).unwrap_or_default()).await
                 // Other errors are reported later, when the command is executed.
-                && error.is_limit()
+                && error.is_limit
             {
-                return Resp::Error(discarded(&error.0));
+                return Resp::Error(discarded(&error.text));
             }
         }
         if transaction.commands().next().is_some() {
             return match self.write(&transaction.to_command()).await {
                 Ok(executed) => self.reply_to_transaction(transaction, executed).await,
-                Err(error) => errors::failed(&error),
+                Err(error) => self.failed(&error),
             };
         }
         match self.guards_hold(&transaction.guards).await {
@@ -273,12 +273,12 @@ impl Connection {
     /// The reply to EXEC, from the outcome of the transaction's batch.
     pub(super) async fn reply_to_transaction(&mut self, mut transaction: Transaction, mut executed: Executed) -> Resp {
         // A shared entry has ended with such a transaction, so no later request has overtaken it.
-        if matches!(&executed.0, Err(Refusal::OperationRefused { refusal, .. }) if **refusal == Refusal::incomplete()) {
+        if matches!(&executed.0, Err(Refusal::OperationRefused { refusal, .. }) if refusal.is_incomplete()) {
             self.replace_by_calls(&mut transaction);
             match Box::pin(self.write(&transaction.to_command())).await {
                 Ok((Err(refusal), _)) if refusal.is_unsupported() => {}
                 Ok(again) => executed = again,
-                Err(error) => return errors::failed(&error),
+                Err(error) => return self.failed(&error),
             }
         }
         match executed {
@@ -353,7 +353,7 @@ impl Connection {
         Ok(match self.parse(found, &request, *db).map(|call| dispatch::without_waiting(found, call)) {
             Ok(Call::Reply(reply)) => Slot::Ready(reply),
             Ok(Call::Execute(operation)) => match operation.deferred_error() {
-                Some(error) if error.is_limit() => return Err(error),
+                Some(error) if error.is_limit => return Err(error),
                 _ if operation.may_be_cut() && found.group == "stream" => {
                     Slot::Execute(operation, Some((request, *db)))
                 }
@@ -368,8 +368,8 @@ impl Connection {
             Ok(
                 Call::Range { .. } | Call::Read { .. } | Call::ReadGroup { .. } | Call::Pop { .. } | Call::Keys { .. },
             ) => Slot::Ready(encode::mismatched()),
-            Err(error) if error.is_limit() || error.0 == SCRIPTS_DISABLED => return Err(error),
-            Err(ErrorReply(text)) => Slot::Ready(Resp::Error(text)),
+            Err(error) if error.is_limit => return Err(error),
+            Err(ErrorReply { text, .. }) => Slot::Ready(Resp::Error(text)),
         })
     }
 
@@ -378,7 +378,7 @@ impl Connection {
             return Ok(true);
         }
         let keys = guards.iter().map(key_of).cloned().collect();
-        self.barrier_with_expiry(keys).await.map_err(|error| errors::failed(&error))?;
+        self.barrier_with_expiry(keys).await.map_err(|error| self.failed(&error))?;
         Ok(self.server.service.replica.with_state(|state| state.check_guards(guards, state.clock_ms())).is_ok())
     }
 
@@ -411,6 +411,7 @@ impl Connection {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::errors;
 
     #[test]
     fn a_transaction_whose_reply_was_lost_is_not_reported_as_discarded() {

@@ -56,7 +56,7 @@ impl Connection {
         }
         let began = match self.begin_wait().await {
             Ok(began) => began,
-            Err(error) => return Some(errors::failed(&error)),
+            Err(error) => return Some(self.failed(&error)),
         };
         let server = self.server.clone();
         let service = &server.service;
@@ -84,7 +84,7 @@ impl Connection {
         Some(match found {
             Ok(found) => self.rest_of_read(&read, count, found).await,
             Err(error) if self.disconnects_after(&error) => return None,
-            Err(error) => errors::failed(&error),
+            Err(error) => self.failed(&error),
         })
     }
 
@@ -97,7 +97,7 @@ impl Connection {
                 Ok((outcome, _)) if wait.is_some() && command.found_nothing(&outcome) => {}
                 Ok(executed) => return Some(Box::pin(self.reply_to_group_read(&read, count, executed)).await),
                 Err(error) if wait.is_some() && self.disconnects_after(&error) => return None,
-                Err(error) => return Some(errors::failed(&error)),
+                Err(error) => return Some(self.failed(&error)),
             }
         }
         Box::pin(self.wait_and_read_group(read, count, wait)).await
@@ -106,7 +106,7 @@ impl Connection {
     async fn wait_and_read_group(&mut self, read: ReadGroup, count: Option<u64>, wait: Option<Wait>) -> Option<Resp> {
         let began = match self.begin_write().await {
             Ok(began) => began,
-            Err(error) => return Some(errors::failed(&error)),
+            Err(error) => return Some(self.failed(&error)),
         };
         let server = self.server.clone();
         let client = self.client.clone();
@@ -121,7 +121,7 @@ impl Connection {
         let mut last_write = self.last_write;
         let caller = match &self.caller {
             Ok(caller) => caller.clone(),
-            Err(why) => return Some(errors::failed(&Error::Denied(why.clone()))),
+            Err(why) => return Some(self.failed(&Error::Denied(why.clone()))),
         };
         let reading = parts::read_group(&server, &caller, &read, deadline, cancel, &on_blocked, &mut last_write);
         let done = self.while_there(reading).await?;
@@ -145,8 +145,8 @@ impl Connection {
     pub(super) async fn wait_and_pop(&mut self, write: WriteValues, wait: Wait) -> Option<Resp> {
         let (began, caller) = match (self.begin_write().await, &self.caller) {
             (Ok(began), Ok(caller)) => (began, caller.clone()),
-            (Err(error), _) => return Some(errors::failed(&error)),
-            (_, Err(why)) => return Some(errors::failed(&Error::Denied(why.clone()))),
+            (Err(error), _) => return Some(self.failed(&error)),
+            (_, Err(why)) => return Some(self.failed(&Error::Denied(why.clone()))),
         };
         let server = self.server.clone();
         let client = self.client.clone();
@@ -170,7 +170,7 @@ impl Connection {
             Ok(None) if blocked.get().and_then(Blocked::ended) == Some(Unblock::Error) => unblocked(),
             Ok(None) => Resp::NullArray,
             Err(error) if self.disconnects_after(&error) => return None,
-            Err(error) => errors::failed(&error),
+            Err(error) => self.failed(&error),
         })
     }
 

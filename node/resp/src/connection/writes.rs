@@ -23,7 +23,7 @@ impl Connection {
         };
         match executed {
             Ok(executed) => self.reply_to_write(operation, executed),
-            Err(error) => errors::failed(&error),
+            Err(error) => self.failed(&error),
         }
     }
 

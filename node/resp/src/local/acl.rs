@@ -120,7 +120,7 @@ impl Connection {
                 self.publish_user();
                 Ok(Resp::OK)
             }
-            Err(why) => Err(ErrorReply(self.refuse(&why, found, Some(&user)))),
+            Err(why) => Err(ErrorReply::new(self.refuse(&why, found, Some(&user)))),
         }
     }
 
@@ -153,7 +153,7 @@ impl Connection {
             let caller = self.caller.as_ref().map_err(Clone::clone);
             caller
                 .and_then(|caller| caller.account.check_action(found))
-                .map_err(|why| ErrorReply(errors::denied(&why)))?;
+                .map_err(|why| ErrorReply::new(errors::denied(&why)))?;
         }
         let users = self.server.service.replica.users();
         match subcommand {
@@ -210,7 +210,7 @@ impl Connection {
 
     /// Returns the number of deleted users.
     async fn change_users(&mut self, change: impl Fn(&Users) -> Parsed<ChangeUsers>) -> Parsed<u64> {
-        let caller = self.caller.clone().map_err(|why| ErrorReply(errors::denied(&why)))?;
+        let caller = self.caller.clone().map_err(|why| ErrorReply::new(errors::denied(&why)))?;
         let changed = self.server.service.change_users(&caller, |users| change(users).map_err(NotChanged)).await;
         let changed = changed.map_err(|NotChanged(reply)| reply)?;
         // The next request on this connection may need the new permissions.
@@ -285,13 +285,13 @@ struct NotChanged(ErrorReply);
 
 impl From<service::Error> for NotChanged {
     fn from(error: service::Error) -> Self {
-        Self(errors::error_reply(&error))
+        Self(errors::error_reply(errors::failed(&error)))
     }
 }
 
 /// Names and rules are text. Redis takes any bytes.
 fn text(argument: &Bytes) -> Parsed<&str> {
-    std::str::from_utf8(argument).map_err(|_| ErrorReply::err("names and rules of users must be UTF-8 in Millstream"))
+    std::str::from_utf8(argument).map_err(|_| ErrorReply::limit("names and rules of users must be UTF-8 in Millstream"))
 }
 
 /// ACL GETUSER.
@@ -330,10 +330,8 @@ fn dry_run(users: &Users, left: &mut Arguments<'_>) -> Parsed<Resp> {
     let account = users.get(&name).ok_or_else(|| ErrorReply::err(format!("User '{name}' not found")))?;
     let request = left.rest();
     let command = request.first().map(|name| String::from_utf8_lossy(name)).unwrap_or_default();
-    let found = dispatch::find(request).map_err(|ErrorReply(text)| match text.starts_with("ERR unknown command") {
-        true => ErrorReply::err(format!("Command '{command}' not found")),
-        false => ErrorReply(text),
-    })?;
+    table::find(command.as_bytes(), None).ok_or_else(|| ErrorReply::err(format!("Command '{command}' not found")))?;
+    let found = dispatch::find(request)?;
     Ok(match account.check_words(found, request) {
         Ok(()) => Resp::OK,
         Err(Denied::Stream { stream, .. }) => {

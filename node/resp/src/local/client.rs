@@ -33,7 +33,7 @@ impl Connection {
             }
             return None;
         }
-        Some(Resp::Error(ErrorReply::syntax().0))
+        Some(ErrorReply::syntax().into())
     }
 
     /// Returns `None` if the command has no reply.
@@ -207,7 +207,9 @@ fn client_id(argument: &Bytes) -> Parsed<i64> {
 /// A name is printable and has no spaces, so that clients can parse CLIENT LIST.
 pub(crate) fn client_name(argument: &Bytes) -> Parsed<String> {
     if NAME_BYTES_MAX < argument.len() {
-        return Err(ErrorReply::err(format!("a client's name may have {NAME_BYTES_MAX} bytes at most in Millstream")));
+        return Err(ErrorReply::limit(format!(
+            "a client's name may have {NAME_BYTES_MAX} bytes at most in Millstream"
+        )));
     }
     let is_good = argument.iter().all(|byte| (b'!'..=b'~').contains(byte));
     match std::str::from_utf8(argument) {

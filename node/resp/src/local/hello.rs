@@ -23,7 +23,7 @@ impl Hello {
             hello.version = Some(match left.integer_or("Protocol version is not an integer or out of range")? {
                 2 => Version::Two,
                 3 => Version::Three,
-                _ => return Err(ErrorReply("NOPROTO unsupported protocol version".into())),
+                _ => return Err(ErrorReply::new("NOPROTO unsupported protocol version".into())),
             });
         }
         while let Some(option) = left.peek() {
@@ -41,7 +41,7 @@ impl Hello {
 
     /// The error for a client that must log in first.
     pub(crate) fn not_authenticated() -> ErrorReply {
-        ErrorReply(
+        ErrorReply::new(
             "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> \
              <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
                 .into(),

@@ -30,7 +30,6 @@ pub(super) use self::client::client_name;
 pub(super) use self::hello::Hello;
 pub(super) use self::info::offer_info_to_scripts;
 use crate::connection::{Connection, Replies};
-use crate::errors;
 use crate::server::clients::Blocked;
 
 /// The shortest and the longest pause between two checks of WAIT.
@@ -55,7 +54,7 @@ impl Connection {
             }),
             _ => return None,
         };
-        Some(answered.unwrap_or_else(|ErrorReply(text)| Resp::Error(text)))
+        Some(answered.unwrap_or_else(Resp::from))
     }
 
     /// Returns `None` if the command has no reply. `may_wait` is false within a transaction.
@@ -114,7 +113,7 @@ impl Connection {
             Local::Command(subcommand) => describe::answer(subcommand, arguments),
             Local::Client(subcommand) => self.client_command(subcommand, &mut left).transpose()?,
         };
-        let reply = answered.unwrap_or_else(|ErrorReply(text)| Resp::Error(text));
+        let reply = answered.unwrap_or_else(Resp::from);
         if let (Some(action), Ok(caller), false) = (audited(local, arguments), &self.caller, reply.is_error()) {
             self.server.service.audit(caller, action);
         }
@@ -242,7 +241,7 @@ impl Connection {
                 Ok((Err(refusal), _)) => return Ok(encode::refused(&refusal)),
                 // CONFIG GET reads the state of this node. The change is done even if this fails.
                 Ok(_) => drop(self.barrier().await),
-                Err(error) => return Ok(errors::failed(&error)),
+                Err(error) => return Ok(self.failed(&error)),
             }
         }
         Ok(Resp::OK)

@@ -39,8 +39,7 @@ impl Bridge<'_> {
             (CHECK_PERMISSION, _) => {
                 match self.request(&values)?.and_then(|request| self.host.is_permitted(&request)) {
                     Ok(is_permitted) => return Ok((Value::Boolean(is_permitted), false)),
-                    Err(text) if text.starts_with("ERR ") => Resp::Error(text),
-                    Err(text) => Resp::Error(format!("ERR {text}")),
+                    Err(text) => Resp::Error(text),
                 }
             }
             (LOG, [level, Value::String(message)]) => {

@@ -68,7 +68,7 @@ impl Host for MemoryHost {
     }
 
     fn is_permitted(&mut self, request: &[Bytes]) -> Result<bool, String> {
-        if request[0] == "ping" { Ok(true) } else { Err("Invalid command passed to redis.acl_check_cmd()".into()) }
+        if request[0] == "ping" { Ok(true) } else { Err("ERR Invalid command passed to redis.acl_check_cmd()".into()) }
     }
 
     fn is_out_of_memory(&mut self) -> bool {

@@ -81,7 +81,7 @@ pub(crate) async fn find_record(
     let index = event.at.log_index;
     let is_on_key = |record: &Record| match &record.key {
         Some(name) => *name == text(key.as_bytes()) && record.db == Some(key.db()),
-        None => record.command.starts_with("flush"),
+        None => matches!(&*record.command, "flushall" | "flushdb"),
     };
     let mut records: Vec<Record> = Vec::new();
     for (name, _) in archive.list::<LogName>(Folder::Audit, index, SEARCHED_MAX).await? {

@@ -5,7 +5,7 @@ pub(crate) mod coalesce_queue;
 
 use millstream_node_access::Caller;
 use millstream_node_replica::{Committed, Unavailable};
-use millstream_streams::{Batch, BatchMode, Batched, Command, Pipeline, Pipelined, Query, References, Refusal, Reply};
+use millstream_streams::{Batch, BatchMode, Batched, Command, Pipeline, Pipelined, References, Refusal, Reply};
 
 use crate::{Error, Result, Service};
 
@@ -40,7 +40,7 @@ impl Service {
     pub async fn execute_alone(&self, caller: &Caller, command: &Command) -> Result<Committed> {
         match (self.execute_permitted(None, caller, command).await, command) {
             (Err(Error::Refused(refusal)), Command::Batch(batch)) if refusal.is_unsupported() => {
-                Box::pin(self.execute_permitted(None, caller, &without_lengths(batch.clone()))).await
+                Box::pin(self.execute_permitted(None, caller, &batch.clone().without_lengths())).await
             }
             (result, _) => result,
         }
@@ -72,16 +72,6 @@ fn is_independent(command: &Command) -> bool {
         Command::Ack(_) => true,
         _ => false,
     }
-}
-
-/// The batch with the query that earlier versions use for the length of a stream.
-fn without_lengths(mut batch: Batch) -> Command {
-    for operation in &mut batch.operations {
-        if let Command::Query(Query::Length(stream)) = operation {
-            *operation = Query::Stream(stream.clone()).into();
-        }
-    }
-    batch.into()
 }
 
 /// Callers repeat the commands of a refused entry one by one. If only its reply was lost, that would apply them twice. The entry may

@@ -56,7 +56,7 @@ fn aborted(refusal: &Refusal) -> Abort {
 }
 
 fn find(request: &[Bytes]) -> Parsed<&'static CommandSpec> {
-    dispatch::find(request).map_err(|ErrorReply(text)| match text.starts_with("ERR unknown") {
+    dispatch::find(request).map_err(|_| match dispatch::lookup(request).is_err() {
         true => ErrorReply::err("Unknown Redis command called from script"),
         false => ErrorReply::err("Wrong number of args calling Redis command from script"),
     })
@@ -140,8 +140,8 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
     }
 
     fn execute(&mut self, mut operation: Operation) -> Result<Resp, Abort> {
-        if let Some(error) = operation.deferred_error().filter(ErrorReply::is_limit) {
-            self.limit_reached(&error.0)?;
+        if let Some(error) = operation.deferred_error().filter(|error| error.is_limit) {
+            self.limit_reached(&error.text)?;
         }
         for command in &mut operation.commands {
             self.seed = self.seed.rotate_left(17).wrapping_add(self.calls.state().clock_ms());
@@ -201,9 +201,9 @@ impl Host for ScriptHost<'_, '_, '_, '_> {
         let operation = match self.prepare(request, flags) {
             Ok(Call::Execute(operation)) => operation,
             Ok(Call::Reply(reply)) => return Ok(reply),
-            Ok(_) => return Ok(Resp::Error(not_allowed().0)),
-            Err(error) if error.is_limit() => return self.limit_reached(&error.0).map(|()| Resp::Error(error.0)),
-            Err(ErrorReply(text)) => return Ok(Resp::Error(text)),
+            Ok(_) => return Ok(not_allowed().into()),
+            Err(error) if error.is_limit => return self.limit_reached(&error.text).map(|()| error.into()),
+            Err(ErrorReply { text, .. }) => return Ok(Resp::Error(text)),
         };
         let may_grow = operation.commands.first().is_some_and(Command::may_add_values);
         if may_grow && !self.has_written && !flags.allow_oom && self.is_out_of_memory() {
@@ -224,12 +224,12 @@ impl Host for ScriptHost<'_, '_, '_, '_> {
             Ok(Call::Execute(operation)) => self.execute(operation),
             Ok(Call::Reply(reply)) => Ok(reply),
             Ok(_) => Ok(encode::mismatched()),
-            Err(ErrorReply(text)) => Ok(Resp::Error(text)),
+            Err(ErrorReply { text, .. }) => Ok(Resp::Error(text)),
         }
     }
 
     fn is_permitted(&mut self, request: &[Bytes]) -> Result<bool, String> {
-        let found = dispatch::find(request).map_err(|ErrorReply(text)| match text.starts_with("ERR unknown") {
+        let found = dispatch::find(request).map_err(|_| match dispatch::lookup(request).is_err() {
             true => "ERR Invalid command passed to redis.acl_check_cmd()".to_owned(),
             false => "ERR Wrong number of args for redis.acl_check_cmd()".to_owned(),
         })?;

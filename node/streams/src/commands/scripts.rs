@@ -19,6 +19,9 @@ use crate::types::blob::Blob;
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
 
+/// The commands that the interpreter executes.
+const COMMANDS: [&str; 8] = ["evalsha", "eval", "fcall", "evalsha_ro", "eval_ro", "fcall_ro", "script", "function"];
+
 /// EVAL, FCALL, and the other commands on scripts and functions. It is never in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RunScript {
@@ -46,7 +49,8 @@ pub struct ScriptRun {
 impl RunScript {
     /// Returns true if the request is no script but a command on streams, which the leader executes like the call of one.
     pub fn is_call(&self) -> bool {
-        self.request.first().and_then(|name| name.first()).is_some_and(|letter| letter.eq_ignore_ascii_case(&b'x'))
+        let is_on_scripts = |name: &Blob| COMMANDS.iter().any(|command| name.eq_ignore_ascii_case(command.as_bytes()));
+        self.request.first().is_some_and(|name| !is_on_scripts(name))
     }
 }
 

@@ -4,31 +4,56 @@
 
 use bytes::Bytes;
 
+use super::resp::Resp;
 use crate::limits::{DATABASES, NAME_BYTES_MAX};
 use crate::types::blob::Blob;
+use crate::types::entry::FieldsError;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, DEFAULT_DB, GroupName, Key, NameError, StreamName};
 pub use crate::types::number::parse_integer as number;
 
 /// An error reply, with its code.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ErrorReply(pub String);
+pub struct ErrorReply {
+    pub text: String,
+    /// Redis would accept the request, so a transaction with it must be refused as a whole.
+    pub is_limit: bool,
+}
+
+impl From<ErrorReply> for Resp {
+    fn from(error: ErrorReply) -> Self {
+        Self::Error(error.text)
+    }
+}
+
+impl From<NameError> for ErrorReply {
+    fn from(error: NameError) -> Self {
+        Self { is_limit: error != NameError::Empty, ..Self::err(error.to_string()) }
+    }
+}
+
+impl From<FieldsError> for ErrorReply {
+    fn from(error: FieldsError) -> Self {
+        Self { is_limit: error != FieldsError::Empty, ..Self::err(error.to_string()) }
+    }
+}
 
 pub type Parsed<T> = Result<T, ErrorReply>;
 
 impl ErrorReply {
-    /// An error with the general code.
-    pub fn err(text: impl AsRef<str>) -> Self {
-        Self(format!("ERR {}", text.as_ref()))
+    /// An error whose text begins with its code.
+    pub fn new(text: String) -> Self {
+        Self { text, is_limit: false }
     }
 
-    /// Returns true if a parser has refused arguments that Redis accepts, because of their size or number.
-    pub fn is_limit(&self) -> bool {
-        const STARTS: [&str; 3] = ["ERR a name of ", "ERR an entry has at most ", "ERR Elements are too large"];
-        const ENDS: [&str; 2] = [" in Millstream", " bytes at most"];
-        STARTS.iter().any(|start| self.0.starts_with(start))
-            || ENDS.iter().any(|end| self.0.ends_with(end))
-            || self.0.contains(" exceeds the limit of ")
+    /// An error with the general code.
+    pub fn err(text: impl AsRef<str>) -> Self {
+        Self::new(format!("ERR {}", text.as_ref()))
+    }
+
+    /// An error with the general code, for a limit that Redis does not have.
+    pub fn limit(text: impl AsRef<str>) -> Self {
+        Self { is_limit: true, ..Self::err(text) }
     }
 
     pub fn syntax() -> Self {
@@ -171,14 +196,14 @@ impl<'r> Arguments<'r> {
 
     /// The key with this name in the database of the request.
     pub fn key_named(&self, name: &[u8]) -> Parsed<Key> {
-        Key::from_bytes(self.db, name).map_err(invalid_name)
+        Key::from_bytes(self.db, name).map_err(ErrorReply::from)
     }
 
     /// Takes the pattern of KEYS or of a scan. Its length is limited, because the time of each match grows with it.
     pub(super) fn pattern(&mut self) -> Parsed<Blob> {
         match self.next()? {
             pattern if pattern.len() <= NAME_BYTES_MAX => Ok(pattern.into()),
-            _ => Err(ErrorReply::err(format!("a pattern may have {NAME_BYTES_MAX} bytes at most in Millstream"))),
+            _ => Err(ErrorReply::limit(format!("a pattern may have {NAME_BYTES_MAX} bytes at most in Millstream"))),
         }
     }
 
@@ -187,7 +212,7 @@ impl<'r> Arguments<'r> {
     }
 
     pub fn consumer(&mut self) -> Parsed<ConsumerName> {
-        ConsumerName::from_bytes(self.next()?).map_err(invalid_name)
+        ConsumerName::from_bytes(self.next()?).map_err(ErrorReply::from)
     }
 
     /// Takes the number of a database.
@@ -219,12 +244,8 @@ pub fn integer(argument: &[u8]) -> Parsed<i64> {
     number(argument).ok_or_else(ErrorReply::not_an_integer)
 }
 
-fn invalid_name(error: NameError) -> ErrorReply {
-    ErrorReply::err(error.to_string())
-}
-
 pub fn group(argument: &[u8]) -> Parsed<GroupName> {
-    GroupName::from_bytes(argument).map_err(invalid_name)
+    GroupName::from_bytes(argument).map_err(ErrorReply::from)
 }
 
 /// `ms` or `ms-seq`.

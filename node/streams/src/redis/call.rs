@@ -103,9 +103,9 @@ enum Encode {
     /// The reply has entries. The number is how many the client wants of each stream; `None`: all.
     Entries(Encoder, Option<u64>),
     /// The reply for the first query that names something missing, or `present`.
-    Presence { missing: Vec<Resp>, present: Resp },
+    Presence { missing: Vec<Resp>, present: Parsed<Resp> },
     /// The query checks the type of a key. The reply is its refusal, `missing` if it finds nothing, or else `present`.
-    KeyChecked { missing: Resp, present: Resp },
+    KeyChecked { missing: Resp, present: ErrorReply },
     /// The reply is fixed, unless the only command is refused.
     Fixed(Resp),
     /// The number of queries that name something that exists.
@@ -134,11 +134,11 @@ impl Call {
     }
 
     /// For arguments that Redis checks only if a stream exists, or a group in it.
-    pub fn presence(stream: StreamName, group: Option<GroupName>, missing: Resp, present: Resp) -> Self {
+    pub fn presence(stream: StreamName, group: Option<GroupName>, missing: Resp, present: Parsed<Resp>) -> Self {
         Self::all_present(vec![Wanted { stream, group, missing }], present)
     }
 
-    pub fn all_present(wanted: Vec<Wanted>, present: Resp) -> Self {
+    pub fn all_present(wanted: Vec<Wanted>, present: Parsed<Resp>) -> Self {
         let query = |Wanted { stream, group, .. }: &Wanted| match group.clone() {
             Some(group) => Query::PendingSummary { stream: stream.clone(), group },
             None => Query::Length(stream.clone()),
@@ -149,7 +149,7 @@ impl Call {
     }
 
     /// For arguments that Redis checks only after the key of a value. `check` returns 0 or null for a missing key.
-    pub(super) fn key_checked(check: ReadValues, missing: Resp, present: Resp) -> Self {
+    pub(super) fn key_checked(check: ReadValues, missing: Resp, present: ErrorReply) -> Self {
         let commands = vec![Query::Values(check).into()];
         Self::Execute(Operation { commands, encode: Encode::KeyChecked { missing, present }, is_split: false })
     }
@@ -170,7 +170,7 @@ impl Call {
                 operation.commands.first()
             && bytes_max < fields.byte_len()
         {
-            return Err(ErrorReply::err(format!("an entry may have {bytes_max} bytes at most")));
+            return Err(ErrorReply::limit(format!("an entry may have {bytes_max} bytes at most")));
         }
         Ok(())
     }
@@ -265,8 +265,9 @@ impl Operation {
     /// Returns the error of invalid arguments, which becomes the reply only if the keys exist.
     pub fn deferred_error(&self) -> Option<ErrorReply> {
         match &self.encode {
-            Encode::Presence { present: Resp::Error(text), .. }
-            | Encode::KeyChecked { present: Resp::Error(text), .. } => Some(ErrorReply(text.clone())),
+            Encode::Presence { present: Err(error), .. } | Encode::KeyChecked { present: error, .. } => {
+                Some(error.clone())
+            }
             _ => None,
         }
     }
@@ -299,13 +300,13 @@ impl Operation {
                     refusal @ Refusal::WrongType { .. } => Some(encode::refused(&refusal)),
                     _ => Some(missing),
                 };
-                return missing.into_iter().zip(executed).find_map(reply).unwrap_or(present);
+                return missing.into_iter().zip(executed).find_map(reply).unwrap_or(present.unwrap_or_else(Resp::from));
             }
             Encode::KeyChecked { missing, present } => {
                 return match executed.first() {
                     Some((Err(refusal), _)) => encode::refused(refusal),
                     Some((Ok(Reply::Answer(Answer::Values(Datum::Null | Datum::Integer(0)))), _)) => missing,
-                    _ => present,
+                    _ => present.into(),
                 };
             }
             Encode::Fixed(reply) => {

@@ -17,7 +17,7 @@ const NAMES_MAX: usize = 1_000;
 /// The reply to COMMAND and its subcommands.
 pub fn answer(subcommand: Introspection, arguments: &[Bytes]) -> Parsed<Resp> {
     if matches!(subcommand, Introspection::Info | Introspection::Docs) && NAMES_MAX < arguments.len() {
-        return Err(ErrorReply::err(format!("at most {NAMES_MAX} names at once in Millstream")));
+        return Err(ErrorReply::limit(format!("at most {NAMES_MAX} names at once in Millstream")));
     }
     let wanted = || match arguments {
         [] => table::commands().into_iter().map(Some).collect::<Vec<_>>(),
@@ -237,7 +237,7 @@ mod tests {
         match answer(Introspection::GetKeys, &words(line)) {
             Ok(Resp::Array(keys)) => Ok(format!("{keys:?}").replace("Bulk(b", "").replace(')', "")),
             Ok(other) => Err(format!("{other:?}")),
-            Err(ErrorReply(text)) => Err(text),
+            Err(ErrorReply { text, .. }) => Err(text),
         }
     }
 

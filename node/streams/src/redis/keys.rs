@@ -19,7 +19,7 @@ pub fn names(arguments: &Arguments<'_>) -> Vec<Key> {
 fn check_count(arguments: &Arguments<'_>, at_once: &str) -> Parsed<()> {
     match arguments.len() <= BATCH_OPERATIONS_MAX {
         true => Ok(()),
-        false => Err(ErrorReply::err(format!("at most {BATCH_OPERATIONS_MAX} keys {at_once} in Millstream"))),
+        false => Err(ErrorReply::limit(format!("at most {BATCH_OPERATIONS_MAX} keys {at_once} in Millstream"))),
     }
 }
 

@@ -60,7 +60,7 @@ pub(super) const ROWS: &[CommandSpec] = &[
 pub fn channel(name: &[u8]) -> Parsed<Blob> {
     if NAME_BYTES_MAX < name.len() {
         let text = format!("a channel or a pattern may have {NAME_BYTES_MAX} bytes at most in Millstream");
-        return Err(ErrorReply::err(text));
+        return Err(ErrorReply::limit(text));
     }
     Ok(name.into())
 }
@@ -68,7 +68,7 @@ pub fn channel(name: &[u8]) -> Parsed<Blob> {
 fn publish(arguments: &mut Arguments<'_>, encode: Encoder, is_sharded: bool) -> Parsed<Call> {
     let channel = channel(arguments.next()?)?;
     if topology::is_sentinel_event(SubscriptionKind::of_channel(is_sharded), &channel) {
-        return Err(ErrorReply::err("this channel is reserved for the events of Sentinel in Millstream"));
+        return Err(ErrorReply::limit("this channel is reserved for the events of Sentinel in Millstream"));
     }
     Ok(Call::command(Publish { channel, is_sharded, payload: arguments.next()?.into() }, encode))
 }

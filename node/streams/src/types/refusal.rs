@@ -7,7 +7,6 @@ use super::entry_id::EntryId;
 use super::names::{GroupName, StreamName};
 use super::segment::SegmentRef;
 use super::value_type::ValueType;
-use crate::levels;
 
 /// Why a command was refused. A refused command changes nothing but the state's clock and the record of its session.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Encode, Decode)]
@@ -299,9 +298,6 @@ impl std::fmt::Display for LastIdBound {
 
 const OPERATION_REFUSED: u32 = 17;
 
-/// Nodes of different versions recognise the refusal by this text, so it must not change.
-const UNSUPPORTED: &str = "a member did not answer yet, or runs a version without";
-
 /// Decodes a refusal that contains no other: decoding is recursive, and damaged bytes could nest without limit.
 fn decode_inner<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Box<Refusal>, minicbor::decode::Error> {
     let mut inner = d.clone();
@@ -326,21 +322,6 @@ impl Refusal {
         let mut d = Decoder::new(&encoded);
         // An enum is encoded as an array that starts with the number of the variant.
         d.array().and_then(|_| d.u32()).unwrap_or(u32::MAX)
-    }
-
-    /// The refusal of a command that needs this feature level, while a member may not support it. It is no variant of its own,
-    /// because that member must be able to decode it.
-    pub fn unsupported(level: u32) -> Refusal {
-        match level {
-            levels::WITH_USERS => Refusal::invalid("users", format!("{UNSUPPORTED} users")),
-            levels::WITH_PIPELINES => Refusal::invalid("pipeline", format!("{UNSUPPORTED} pipelines")),
-            _ => Refusal::invalid("command", format!("{UNSUPPORTED} this command (feature level {level})")),
-        }
-    }
-
-    /// Returns true for a refusal from [`Refusal::unsupported`].
-    pub fn is_unsupported(&self) -> bool {
-        matches!(self, Refusal::InvalidArgument { problem, .. } if problem.starts_with(UNSUPPORTED))
     }
 
     pub(crate) fn invalid(field: &str, problem: impl Into<String>) -> Refusal {

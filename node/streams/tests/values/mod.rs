@@ -40,7 +40,7 @@ fn parse(line: &str) -> Result<Operation, Resp> {
         Ok(Call::Execute(operation)) => Ok(operation),
         Ok(Call::Reply(reply)) => Err(reply),
         Ok(other) => panic!("{other:?} needs a node"),
-        Err(ErrorReply(text)) => Err(Resp::Error(text)),
+        Err(ErrorReply { text, .. }) => Err(Resp::Error(text)),
     }
 }
 

@@ -1,12 +1,46 @@
-//! Finds the parts of commands that earlier versions cannot decode, and removes the fields that they would ignore.
+//! What a cluster needs while members run earlier versions: the refusals that they can decode, the parts of commands that they
+//! cannot, and the fields that they would ignore.
 
 use crate::commands::{
     Ack, AckAndDelete, AutoClaim, Batch, BatchMode, Claim, Command, CreateConsumer, CreateGroup, DeleteConsumer,
     DeleteGroup, Nack, OpenSession, PauseGroup, Pipeline, Query, ReadGroup, Redrive, SetGroupPosition, SetPolicy,
     Settle,
 };
+use crate::levels;
 use crate::queries::PendingQuery;
 use crate::types::names::{ConsumerName, DEFAULT_DB, GroupName, Key};
+use crate::types::refusal::Refusal;
+
+/// Nodes of different versions recognise the refusal by this text, so it must not change.
+const UNSUPPORTED: &str = "a member did not answer yet, or runs a version without";
+
+impl Refusal {
+    /// The refusal of a command that needs this feature level, while a member may not support it. It is no variant of its own,
+    /// because that member must be able to decode it.
+    pub fn unsupported(level: u32) -> Refusal {
+        match level {
+            levels::WITH_USERS => Refusal::invalid("users", format!("{UNSUPPORTED} users")),
+            levels::WITH_PIPELINES => Refusal::invalid("pipeline", format!("{UNSUPPORTED} pipelines")),
+            _ => Refusal::invalid("command", format!("{UNSUPPORTED} this command (feature level {level})")),
+        }
+    }
+
+    /// Returns true for a refusal from [`Refusal::unsupported`].
+    pub fn is_unsupported(&self) -> bool {
+        matches!(self, Refusal::InvalidArgument { problem, .. } if problem.starts_with(UNSUPPORTED))
+    }
+
+    /// Describes an operation that could not return or examine all that it should. It is no variant of its own, because nodes of
+    /// earlier versions must be able to decode it.
+    pub fn incomplete() -> Refusal {
+        Refusal::invalid("transaction", "it returns or examines too many entries for Millstream; use a smaller COUNT")
+    }
+
+    /// Returns true for [`Refusal::incomplete`]. Nodes of 0.4.0 compare its text too.
+    pub fn is_incomplete(&self) -> bool {
+        matches!(self, Refusal::InvalidArgument { field, .. } if field == "transaction")
+    }
+}
 
 impl Command {
     /// Returns true if the command has a name that is not text or not in the default database, or empties such a database.
@@ -123,5 +157,17 @@ impl Command {
             _ => {}
         }
         self
+    }
+}
+
+impl Batch {
+    /// The batch with the query that earlier versions use for the length of a stream.
+    pub fn without_lengths(mut self) -> Command {
+        for operation in &mut self.operations {
+            if let Command::Query(Query::Length(stream)) = operation {
+                *operation = Query::Stream(stream.clone()).into();
+            }
+        }
+        self.into()
     }
 }

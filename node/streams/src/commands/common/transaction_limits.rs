@@ -22,12 +22,6 @@ impl Refusal {
     pub fn of_operation(self, operation: u32) -> Refusal {
         Refusal::OperationRefused { operation, refusal: Box::new(self) }
     }
-
-    /// Describes an operation that could not return or examine all that it should. It is no variant of its own, because nodes of
-    /// earlier versions must be able to decode it.
-    pub fn incomplete() -> Refusal {
-        Refusal::invalid("transaction", "it returns or examines too many entries for Millstream; use a smaller COUNT")
-    }
 }
 
 impl Command {

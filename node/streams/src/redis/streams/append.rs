@@ -126,8 +126,8 @@ pub(crate) fn xadd(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
     let fields =
         Fields::from_pairs(pairs.chunks_exact(2).map(|pair| (&pair[0], &pair[1]))).map_err(|error| match error {
             FieldsError::Empty => ErrorReply::arity("xadd"),
-            FieldsError::TooLarge => ErrorReply::err("Elements are too large to be stored"),
-            error => ErrorReply::err(error.to_string()),
+            FieldsError::TooLarge => ErrorReply::limit("Elements are too large to be stored"),
+            error => error.into(),
         })?;
     let append =
         Append { stream: arguments.key_named(name)?, id, fields, no_create, trim: policy, idempotency, defaults: None };
@@ -164,14 +164,14 @@ pub(super) fn idempotent(arguments: &mut Arguments<'_>, again: bool, with_key: b
     if producer.is_empty() {
         return Err(ErrorReply::err(format!("syntax error, {word} requires a non-empty producer ID")));
     }
-    let producer = ProducerId::new(producer.clone()).map_err(|error| ErrorReply::err(error.to_string()))?;
+    let producer = ProducerId::new(producer.clone())?;
     let key = match with_key {
         true => {
             let key = arguments.next()?;
             if key.is_empty() {
                 return Err(ErrorReply::err("syntax error, IDMP requires a non-empty idempotent ID"));
             }
-            Some(IdempotencyKey::new(key.clone()).map_err(|error| ErrorReply::err(error.to_string()))?)
+            Some(IdempotencyKey::new(key.clone())?)
         }
         false => None,
     };
@@ -227,9 +227,7 @@ pub(crate) fn xcfgset(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<
             Ok(Call::command(command, encode))
         }
         // Redis looks up the key before it checks the arguments.
-        Err(ErrorReply(text)) => {
-            Ok(Call::presence(stream, None, Resp::Error("ERR no such key".into()), Resp::Error(text)))
-        }
+        Err(error) => Ok(Call::presence(stream, None, Resp::Error("ERR no such key".into()), Err(error))),
     }
 }
 
@@ -279,7 +277,7 @@ pub(crate) fn xidmprecord(arguments: &mut Arguments<'_>, encode: Encoder) -> Par
         return Err(ErrorReply::err("idempotent ID must be non-empty"));
     }
     let stream = arguments.key_named(name)?;
-    let producer = ProducerId::new(producer.clone()).map_err(|error| ErrorReply::err(error.to_string()))?;
-    let key = IdempotencyKey::new(key.clone()).map_err(|error| ErrorReply::err(error.to_string()))?;
+    let producer = ProducerId::new(producer.clone())?;
+    let key = IdempotencyKey::new(key.clone())?;
     Ok(Call::command(RecordIdempotency { stream, producer, key, id }, encode))
 }

@@ -39,7 +39,7 @@ pub(crate) fn create(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
         )),
         Err(error) if create_stream => Err(error),
         // Redis looks up the key before it checks the id.
-        Err(ErrorReply(text)) => Ok(Call::presence(stream, None, key_required(), Resp::Error(text))),
+        Err(error) => Ok(Call::presence(stream, None, key_required(), Err(error))),
     }
 }
 
@@ -64,13 +64,13 @@ pub(crate) fn set_id(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
     };
     match position {
         Ok(position) => Ok(Call::command(SetGroupPosition { stream, group, position, entries_read }, encode)),
-        Err(ErrorReply(text)) => {
+        Err(error) => {
             let no_group = encode::no_group_for_key(&stream, &group);
             let wanted = vec![
                 Wanted { stream: stream.clone(), group: None, missing: key_required() },
                 Wanted { stream, group: Some(group), missing: no_group },
             ];
-            Ok(Call::all_present(wanted, Resp::Error(text)))
+            Ok(Call::all_present(wanted, Err(error)))
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::commands::{Answer, Command, Outcome, Query, Reply};
 use crate::limits::{BLOCK_ENTRIES, COUNT_MAX};
 use crate::queries::{GroupInfo, PendingDetails, StreamDetails, StreamInfo};
-use crate::redis::arguments::{Arguments, ErrorReply, Parsed};
+use crate::redis::arguments::{Arguments, Parsed};
 use crate::redis::call::{Call, Encoder};
 use crate::redis::encode::{self, Payloads, entry, id, integer, map};
 use crate::redis::resp::Resp;
@@ -36,7 +36,7 @@ pub(crate) fn stream(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
         Ok(None) => Call::command(Query::Stream(stream), encode),
         Ok(Some(count)) => Call::command(Query::Details { stream, count }, encode),
         // Redis looks up the key before it checks the rest.
-        Err(ErrorReply(text)) => Call::presence(stream, None, Resp::Error("ERR no such key".into()), Resp::Error(text)),
+        Err(error) => Call::presence(stream, None, Resp::Error("ERR no such key".into()), Err(error)),
     })
 }
 

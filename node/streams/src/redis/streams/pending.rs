@@ -40,7 +40,7 @@ pub(crate) fn xpending(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed
     let (stream, group) = named(arguments, name, group_name)?;
     if count <= 0 {
         let missing = encode::no_group(&stream, &group);
-        return Ok(Call::presence(stream, Some(group), missing, Resp::Array(Vec::new())));
+        return Ok(Call::presence(stream, Some(group), missing, Ok(Resp::Array(Vec::new()))));
     }
     let count = u32::try_from(count).unwrap_or(u32::MAX);
     let query = PendingQuery { stream, group, start, end, count, consumer, min_idle_ms };
@@ -258,9 +258,9 @@ fn named(arguments: &Arguments<'_>, stream: &[u8], group: &[u8]) -> Parsed<(Stre
 }
 
 /// An error in the arguments, which Redis checks only after it has found the group.
-fn if_group_exists(stream: StreamName, group: GroupName, ErrorReply(text): ErrorReply) -> Call {
+fn if_group_exists(stream: StreamName, group: GroupName, error: ErrorReply) -> Call {
     let missing = encode::no_group(&stream, &group);
-    Call::presence(stream, Some(group), missing, Resp::Error(text))
+    Call::presence(stream, Some(group), missing, Err(error))
 }
 
 /// Redis takes times below 0 for 0.

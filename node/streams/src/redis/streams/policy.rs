@@ -117,7 +117,7 @@ fn settle(
     encode: Encoder,
 ) -> Parsed<Call> {
     // Before the reason is copied for each id.
-    Refusal::check_limit("ids", ids.len() as u64, IDS_MAX as u64).map_err(|it| ErrorReply::err(it.to_string()))?;
+    Refusal::check_limit("ids", ids.len() as u64, IDS_MAX as u64).map_err(|it| ErrorReply::limit(it.to_string()))?;
     let settlements = ids
         .strict_ids()?
         .into_iter()

@@ -45,7 +45,7 @@ fn range(arguments: &mut Arguments<'_>, reverse: bool) -> Parsed<Call> {
         // As in Redis: an empty array for a missing stream, and null for no entries of an existing one.
         let missing = Resp::Array(Vec::new());
         let present = Resp::NullArray;
-        return Ok(Call::presence(stream, None, missing, present));
+        return Ok(Call::presence(stream, None, missing, Ok(present)));
     }
     let count = count.and_then(|count| u64::try_from(count).ok());
     let at_once = count.and_then(|count| u32::try_from(count).ok()).map_or(COUNT_MAX, |count| count.min(COUNT_MAX));
@@ -125,7 +125,7 @@ pub(crate) fn xreadgroup(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Ca
         wanted.push(Wanted { stream: stream.clone(), group: Some(group.clone()), missing });
         match group_read_from(id) {
             Ok(from) => streams.push(GroupRead { stream, from }),
-            Err(ErrorReply(text)) => return Ok(Call::all_present(wanted, Resp::Error(text))),
+            Err(error) => return Ok(Call::all_present(wanted, Err(error))),
         }
     }
     let (count, total_max, bytes_max) = options.bounds()?;

@@ -89,8 +89,8 @@ fn none_of(ids: usize) -> Resp {
     Resp::Array(vec![Resp::Integer(-1); ids])
 }
 
-fn if_exists(stream: StreamName, group: Option<GroupName>, missing: Resp, ErrorReply(text): ErrorReply) -> Call {
-    Call::presence(stream, group, missing, Resp::Error(text))
+fn if_exists(stream: StreamName, group: Option<GroupName>, missing: Resp, error: ErrorReply) -> Call {
+    Call::presence(stream, group, missing, Err(error))
 }
 
 /// The reply to XDELEX and XACKDEL: a number for each id.

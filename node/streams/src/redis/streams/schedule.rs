@@ -26,7 +26,7 @@ pub(crate) fn add(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call
     let due = due(u64::try_from(arguments.integer()?).map_err(|_| ErrorReply::err("the time must not be negative"))?);
     let (pairs, []) = arguments.rest().as_chunks::<2>() else { return Err(ErrorReply::arity("xschedule|add")) };
     let fields = Fields::from_pairs(pairs.iter().map(|[name, value]| (name, value)));
-    let fields = fields.map_err(|error| ErrorReply::err(error.to_string()))?;
+    let fields = fields?;
     Ok(Call::command(ScheduleEntry { stream, due, fields, idempotency }, encode))
 }
 

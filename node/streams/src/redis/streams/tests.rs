@@ -49,7 +49,7 @@ impl Machine {
             .and_then(|spec| Ok(dispatch::without_waiting(spec, dispatch::parse(spec, words, 0)?)));
         show(&match call {
             Ok(call) => self.call(call),
-            Err(ErrorReply(text)) => Resp::Error(text),
+            Err(ErrorReply { text, .. }) => Resp::Error(text),
         })
     }
 

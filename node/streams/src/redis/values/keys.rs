@@ -134,7 +134,7 @@ fn in_seconds(command: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
 
 /// Adds the key to which the first one is moved or copied.
 fn add_target(request: &mut Request<'_>, db: u8, name: &[u8]) -> Parsed<()> {
-    let target = Key::from_bytes(db, name).map_err(|error| ErrorReply::err(error.to_string()))?;
+    let target = Key::from_bytes(db, name)?;
     if request.keys.contains(&target) {
         return Err(ErrorReply::err("source and destination objects are the same"));
     }

@@ -142,8 +142,7 @@ impl<'r> Request<'r> {
     fn into_error(self, error: ErrorReply) -> Parsed<Call> {
         let Some(check) = self.key_check else { return Err(error) };
         let (operation, missing) = check();
-        let error = Resp::Error(error.0);
-        Ok(Call::key_checked(self.into_read(operation), missing.unwrap_or_else(|| error.clone()), error))
+        Ok(Call::key_checked(self.into_read(operation), missing.unwrap_or_else(|| error.clone().into()), error))
     }
 
     /// Notes that an error in the remaining arguments is returned only after `check`.
