@@ -282,8 +282,6 @@ pub struct RespOptions {
     pub connections_max: usize,
     /// Maximum number of arguments of a request: 1,048,576, as in Redis.
     pub arguments_max: usize,
-    /// Bytes of entries after which a read or a claim leaves the rest for the client's next call: 64 MiB.
-    pub reply_bytes_max: usize,
     /// Bytes of requests and replies in memory, all connections together: 512 MiB. Above half of it, large replies
     /// wait for each other. Above it, connections are closed, first those that do not read. 0: no limit.
     pub clients_bytes_max: usize,
@@ -304,7 +302,6 @@ impl Default for RespOptions {
             wait: Duration::from_secs(4),
             connections_max: 10_000,
             arguments_max: 1 << 20,
-            reply_bytes_max: 64 << 20,
             clients_bytes_max: 512 << 20,
             write_time_max: Duration::from_secs(60),
         }

@@ -192,6 +192,8 @@ pub const VALUE_MEMORY_BYTES_DEFAULT: u64 = 1 << 30;
 pub const VALUE_GROWTH_BYTES_MAX: u64 = 256 << 20;
 /// Bytes of the result of one command on values under the rules of 0.3.0: 16 MiB.
 pub const REPLY_BYTES_MAX: u64 = 16 << 20;
+/// The bytes at which a Redis client's XREAD, XREADGROUP, XCLAIM or XINFO STREAM ends: 64 MiB. No log depends on it.
+pub const ENTRY_REPLY_BYTES_MAX: usize = 64 << 20;
 /// Bytes of an encoded outcome that a session records from the rules of 0.4.0 on: more than any outcome had before.
 pub const RECORDED_BYTES_MAX: usize = 24 << 20;
 /// The same for a request with scripts, whose outcome is also written to the log.

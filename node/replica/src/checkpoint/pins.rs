@@ -57,12 +57,10 @@ impl Pins {
         WriteTurn(self.clone())
     }
 
-    /// Keeps every block body in the store. Call it while holding a pin: a checkpoint has then deleted obsolete bodies
-    /// before, or will see that they are held.
+    /// Keeps the bodies of the blocks that the state has from now on. To keep all bodies of the newest checkpoint, call it while
+    /// holding a pin: a checkpoint has then deleted obsolete bodies before, or will see that they are held.
     pub(crate) fn hold_bodies(self: &Arc<Self>) -> HeldBodies {
-        let mut state = self.state.lock();
-        assert!(0 < state.readers, "bodies can be held only while the store is pinned");
-        state.holders += 1;
+        self.state.lock().holders += 1;
         HeldBodies(self.clone())
     }
 

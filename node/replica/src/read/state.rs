@@ -49,6 +49,11 @@ impl Replica {
         Cached(&self.inner.shared.blocks)
     }
 
+    /// Keeps the stored blocks of later clones of the state until the result is dropped. No disk space is freed meanwhile.
+    pub fn hold_blocks(&self) -> impl Send + use<> {
+        self.inner.shared.checkpoints.pins.hold_bodies()
+    }
+
     /// Runs `read` with all stored blocks, on a thread that may wait for the disk. Fails if it panics.
     pub(crate) async fn with_blocks<R: Send + 'static>(
         &self,

@@ -40,7 +40,7 @@ impl Deliveries {
     }
 
     /// `deliveries` has one item for each stream of the read.
-    pub(super) fn note_read(&mut self, read: &ReadGroup, deliveries: &[Delivery]) {
+    fn note_read(&mut self, read: &ReadGroup, deliveries: &[Delivery]) {
         for (source, delivery) in read.streams.iter().zip(deliveries) {
             self.add(&source.stream, &read.group, &read.consumer, &delivery.ids);
         }

@@ -33,15 +33,15 @@ impl Connection {
             Work::Call(Call::Reply(reply)) => Some(reply),
             Work::Call(Call::Execute(operation)) if operation.is_read_only() => Some(self.query(operation).await),
             Work::Call(Call::Execute(operation)) => Some(self.write_operation(operation).await),
-            Work::Call(Call::Range { query, count }) => Some(self.range(query, count).await),
-            Work::Call(Call::Read { read, count, wait: None }) => Some(self.read(read, count).await),
+            Work::Call(read @ (Call::Range { .. } | Call::Read { wait: None, .. } | Call::Keys { .. })) => {
+                Some(self.read(found, read).await)
+            }
             // Rare branches are boxed: the future of every request would otherwise be as large as theirs.
             Work::Call(Call::Read { read, count, wait: Some(wait) }) => {
                 Box::pin(self.wait_and_read(read, count, wait)).await
             }
             Work::Call(Call::ReadGroup { read, count, wait }) => self.read_group(read, count, wait).await,
             Work::Call(Call::Pop { write, wait }) => Box::pin(self.wait_and_pop(write, wait)).await,
-            Work::Call(Call::Keys { db, pattern }) => Some(Box::pin(self.keys(db, pattern)).await),
             Work::Call(Call::Local(local)) => Box::pin(self.execute_local(local, found, &arguments, true)).await,
             Work::Transaction(transaction) => Some(Box::pin(self.execute_transaction(transaction)).await),
         };
@@ -61,6 +61,12 @@ impl Connection {
         Ok(())
     }
 
+    /// Answers a read that does not wait.
+    pub(super) async fn read(&mut self, found: &'static CommandSpec, read: Call) -> Resp {
+        let Call::Execute(operation) = dispatch::without_waiting(found, read) else { return encode::mismatched() };
+        self.query(operation).await
+    }
+
     /// The reply to a request that was applied in a shared entry. If the request needs further commands, the entry has ended
     /// after it, and this executes them.
     pub(super) async fn reply_to_shared(&mut self, request: Request, committed: Committed) -> Resp {
@@ -68,12 +74,9 @@ impl Connection {
             Work::Transaction(transaction) => {
                 Box::pin(self.reply_to_transaction(transaction, (committed.outcome, committed.entries))).await
             }
-            Work::Call(Call::ReadGroup { read, count, .. }) => {
-                self.reply_to_group_read(&read, count, (committed.outcome, committed.entries)).await
-            }
             Work::Call(call) => match dispatch::without_waiting(request.found, call) {
                 Call::Execute(operation) if operation.takes_several() => {
-                    self.write_parts(operation, Some((committed.outcome, committed.entries))).await
+                    self.write_completely(operation, Some((committed.outcome, committed.entries))).await
                 }
                 Call::Execute(operation) => self.reply_to_write(operation, (committed.outcome, committed.entries)),
                 _ => encode::mismatched(),

@@ -7,7 +7,7 @@
 //! - [`execute`] executes a request; [`writes`] and [`queries`] do the work on the log and on the state of this node.
 //! - [`transactions`]: MULTI and WATCH.
 //! - [`waiting`]: XREAD, XREADGROUP and pops, which may wait.
-//! - [`parts`]: requests that need several commands of the state machine.
+//! - [`parts`]: group reads of very many streams.
 //! - [`subscriptions`] and [`messages`]: pub/sub, with the data in [`subscription_state`].
 //! - [`own_subscribers`]: the numbers of subscribers in cluster mode.
 //! - [`large_replies`]: how a connection waits for memory and for its client.

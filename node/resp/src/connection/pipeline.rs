@@ -19,7 +19,6 @@ use tokio::time::Instant;
 
 use super::transactions::Transaction;
 use super::{ARGUMENT_BYTES, Connection};
-use crate::errors;
 
 /// Operations in the queue. This limits the time for which one entry delays other connections.
 const OPERATIONS_MAX: usize = 2_048;
@@ -139,9 +138,9 @@ impl Connection {
         }
         let mut queued = Queued::Request(request);
         if millstream_streams::mutant!(ReadOvertakesWrite)
-            && let Queued::Request(Request { work: Work::Call(Call::Range { query, count }), .. }) = &queued
+            && let Queued::Request(Request { found, work: Work::Call(range @ Call::Range { .. }), .. }) = &queued
         {
-            queued = Queued::Reply(self.range(query.clone(), *count).await);
+            queued = Queued::Reply(self.read(found, range.clone()).await);
         }
         pipeline.operations += operations;
         pipeline.bytes += bytes;

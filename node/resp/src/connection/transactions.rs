@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_node_access::RefusedIn;
-use millstream_node_service::{self as service, SCRIPTS_DISABLED};
+use millstream_node_service::{self as service};
 use millstream_streams::commands::values::KeyWrite;
-use millstream_streams::limits::BATCH_GUARDS_MAX;
+use millstream_streams::limits::{BATCH_GUARDS_MAX, ENTRY_REPLY_BYTES_MAX};
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed, is_word};
@@ -27,7 +27,6 @@ use millstream_streams::redis::{Flag, dispatch, scripts};
 use millstream_streams::{ClusterLimit, Command, Guard, Key, Refusal, Reply, State, SubscriptionKind, WriteValues};
 
 use super::{Connection, Multi};
-use crate::errors;
 
 /// What a queued command counts beside its arguments, in bytes. It covers the parsed command and its outcome, so that a transaction of
 /// short commands needs no more memory than one of long values.
@@ -310,7 +309,7 @@ impl Connection {
         let Transaction { slots, specs, .. } = transaction;
         let mut results = results.into_iter();
         // The replies of the state machine have a limit of their own.
-        let mut bytes_left = self.server.options.reply_bytes_max;
+        let mut bytes_left = ENTRY_REPLY_BYTES_MAX;
         let mut replies = Vec::with_capacity(slots.len());
         for slot in slots {
             replies.push(match slot {
@@ -384,7 +383,7 @@ impl Connection {
 
     /// Passes a read barrier, after which the state's clock tells whether these keys have expired. The clock of this node may
     /// be ahead, so it only decides whether the leader is asked.
-    async fn barrier_with_expiry(&mut self, mut keys: Vec<Key>) -> service::Result<()> {
+    pub(super) async fn barrier_with_expiry(&mut self, mut keys: Vec<Key>) -> service::Result<()> {
         self.barrier().await?;
         let replica = &self.server.service.replica;
         let now_ms = self.server.service.replica.now_ms();

@@ -10,6 +10,7 @@ use std::time::Duration;
 use millstream_node_replica::{Committed, Freshness, Unavailable};
 use millstream_node_service::Error;
 use millstream_streams::redis::call::Wait;
+use millstream_streams::redis::streams::reads;
 use millstream_streams::redis::{Resp, encode, to_resp};
 use millstream_streams::{Command, Query, ReadGroup, ReadStreams, Reply, ValuesWritten, WriteValues};
 use tokio::time::Instant;
@@ -17,7 +18,6 @@ use tokio::time::Instant;
 use super::Connection;
 use super::parts;
 use super::subscription_state::mailbox_changed;
-use crate::errors;
 use crate::server::clients::{Blocked, Client, Unblock};
 
 /// BLOCK 0: ten years.
@@ -82,7 +82,7 @@ impl Connection {
         drop(blocked);
         self.deadline.note(&found, began, server.options.wait);
         Some(match found {
-            Ok(found) => self.rest_of_read(&read, count, found).await,
+            Ok(found) => self.reply_to_read(read, count, found).await,
             Err(error) if self.disconnects_after(&error) => return None,
             Err(error) => self.failed(&error),
         })
@@ -95,7 +95,11 @@ impl Connection {
             match self.write(&command).await {
                 // Another consumer was faster.
                 Ok((outcome, _)) if wait.is_some() && command.found_nothing(&outcome) => {}
-                Ok(executed) => return Some(Box::pin(self.reply_to_group_read(&read, count, executed)).await),
+                Ok(executed) => {
+                    return Some(
+                        Box::pin(self.write_completely(reads::xreadgroup_operation(read, count), Some(executed))).await,
+                    );
+                }
                 Err(error) if wait.is_some() && self.disconnects_after(&error) => return None,
                 Err(error) => return Some(self.failed(&error)),
             }
@@ -132,12 +136,14 @@ impl Connection {
         drop(blocked);
         Some(match done {
             Ok(gathered) if gathered.is_empty() && ended == Some(Unblock::Error) => unblocked(),
-            Ok(mut gathered) => {
-                self.rest_of_group_read(&read, count, &mut gathered).await;
-                gathered.reply(&read, &mut self.deliveries)
+            Ok(gathered) => {
+                self.write_completely(reads::xreadgroup_operation(read, count), Some(gathered.into_executed())).await
             }
             Err(error) if wait.is_some() && self.disconnects_after(&error) => return None,
-            Err(error) => parts::failed_group_read(&read, &error),
+            Err(Error::Refused(refusal)) => {
+                reads::xreadgroup_operation(read, count).reply_to_command((Err(refusal), Vec::new()))
+            }
+            Err(error) => self.failed(&error),
         })
     }
 

@@ -2,20 +2,20 @@
 
 use millstream_node_replica::Committed;
 use millstream_node_service::{self as service, Error};
-use millstream_streams::Command;
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::{Executed, Operation};
+use millstream_streams::redis::complete::{Progress, Recipient};
+use millstream_streams::{ClusterLimit, Command};
 use tokio::time::Instant;
 
 use super::large_replies::is_large_read;
 use super::{Barrier, Connection};
-use crate::errors;
 
 impl Connection {
     /// Executes the commands of one request, and returns its reply.
     pub(super) async fn write_operation(&mut self, operation: Operation) -> Resp {
         if operation.takes_several() {
-            return Box::pin(self.write_parts(operation, None)).await;
+            return Box::pin(self.write_completely(operation, None)).await;
         }
         let executed = match &operation.commands[..] {
             [command] => self.write(command).await,
@@ -25,6 +25,34 @@ impl Connection {
             Ok(executed) => self.reply_to_write(operation, executed),
             Err(error) => self.failed(&error),
         }
+    }
+
+    /// Begins a request that may need several commands.
+    pub(super) fn progress(&self, operation: Operation) -> Progress {
+        Progress::new(operation, Recipient::Client { bytes_max: self.limit(ClusterLimit::Reply) as u64 })
+    }
+
+    /// Executes an operation as several log entries, between which other clients may write. `first` is the result of its first command,
+    /// if that was applied already.
+    pub(super) async fn write_completely(&mut self, operation: Operation, mut first: Option<Executed>) -> Resp {
+        let mut progress = self.progress(operation);
+        let mut has_begun = false;
+        while let Some(command) = progress.next_command() {
+            let executed = match first.take() {
+                Some(executed) => executed,
+                None => match Box::pin(self.write(&command)).await {
+                    Ok(executed) => executed,
+                    Err(error) if !has_begun => return self.failed(&error),
+                    // The reply has the entries that were delivered before the error.
+                    Err(_) if matches!(*command, Command::ReadGroup(_)) => break,
+                    Err(_) => return Resp::Error("UNKNOWN the first of the ids were done, perhaps all of them".into()),
+                },
+            };
+            self.deliveries.note(&command, &executed.0);
+            progress.add(executed);
+            has_begun = true;
+        }
+        progress.reply()
     }
 
     /// The reply to a request that was applied as one command.

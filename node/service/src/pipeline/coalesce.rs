@@ -51,6 +51,9 @@ impl Service {
         // Boxed, so that the future of a command that shares an entry stays small.
         let alone = || self.execute_alone(caller, command).boxed();
         let Some(bytes) = bytes_in_shared_entry(command) else { return alone().await };
+        if matches!(command, Command::ReadGroup(read) if !self.coalesces_read(read, false)) {
+            return alone().await;
+        }
         let in_progress = self.coalesce_queue.begin();
         if in_progress.is_alone {
             return alone().await;

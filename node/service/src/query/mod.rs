@@ -1,5 +1,6 @@
 //! Queries, answered from the state of this node.
 
+mod complete;
 mod read;
 
 use std::ops::ControlFlow;
@@ -7,6 +8,7 @@ use std::ops::ControlFlow;
 use millstream_node_replica::{Freshness, Replica};
 use millstream_streams::commands::values::ValueRead;
 use millstream_streams::limits::COUNT_MAX;
+use millstream_streams::redis::call::Executed;
 use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, QueryPlan, RangeQuery};
 
 use crate::{Error, Result, Service};
@@ -21,6 +23,17 @@ const PLANS_MAX: usize = 16;
 pub struct Answered {
     pub answer: Answer,
     pub entries: Vec<Entry>,
+}
+
+impl Answered {
+    /// Converts the result of a query to that of a command, for which a refusal is an outcome.
+    pub fn to_executed(answered: Result<Self>) -> Result<Executed> {
+        match answered {
+            Ok(Self { answer, entries }) => Ok((Ok(answer.into()), entries.into_iter().map(Some).collect())),
+            Err(Error::Refused(refusal)) => Ok((Err(refusal), Vec::new())),
+            Err(error) => Err(error),
+        }
+    }
 }
 
 impl Service {
@@ -53,7 +66,12 @@ impl Service {
 
     /// Answers from the state as it is, unless that needs another thread.
     pub fn look_up_quickly(&self, query: &Query, bytes_max: usize) -> Option<Result<Answered>> {
-        let answered = match plan(&self.replica, query, bytes_max) {
+        self.run_cached(plan(&self.replica, query, bytes_max), bytes_max)
+    }
+
+    /// Returns `None` if the plan takes long, or needs a block that is not in memory.
+    fn run_cached(&self, plan: Result<QueryPlan>, bytes_max: usize) -> Option<Result<Answered>> {
+        let answered = match plan {
             Ok(plan) if plan.is_heavy() => return None,
             Ok(plan) => run(plan, &self.replica.cached_blocks(), bytes_max),
             Err(error) => Err(error),
@@ -64,7 +82,7 @@ impl Service {
     }
 
     /// Answers from the state as it is, on another thread. Downloads the segments that the query needs.
-    pub async fn look_up_slowly(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
+    async fn look_up_slowly(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
         let query = query.clone();
         self.replica
             .with_segments(move |replica, blocks, segments| {
@@ -75,7 +93,7 @@ impl Service {
 
     /// Passes all entries of a range to `take`, at most `count` if that is given, without the limits of a single query, until
     /// `take` breaks. The range is read page by page, so an entry that is appended or deleted meanwhile may be included or not.
-    pub async fn scan<B>(
+    pub(crate) async fn scan<B>(
         &self,
         mut query: RangeQuery,
         count: Option<u64>,

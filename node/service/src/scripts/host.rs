@@ -9,6 +9,7 @@ use millstream_node_replica::Sandbox;
 use millstream_scripts::{Abort, CallFlags, Host};
 use millstream_streams::redis::arguments::{ErrorReply, Parsed};
 use millstream_streams::redis::call::{Call, Executed, Operation};
+use millstream_streams::redis::complete::{Progress, Recipient};
 use millstream_streams::redis::local::{self, Local};
 use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, encode, pages};
 use millstream_streams::{Blob, BlockError, Calls, ClusterLimit, Command, Refusal, Reply, Rules, SCRIPTS_DB};
@@ -148,7 +149,12 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             command.set_seed(|| self.seed);
         }
         let mut entry_bytes = 0;
-        operation.execute_completely(&mut |command| self.execute_command(command, &mut entry_bytes))
+        let mut progress = Progress::new(operation, Recipient::Script);
+        while let Some(command) = progress.next_command() {
+            let executed = self.execute_command(&command, &mut entry_bytes)?;
+            progress.add(executed);
+        }
+        Ok(progress.reply())
     }
 
     /// Limits the memory that writes take beyond their bytes in the log. Every replica decodes all writes of a script at once, and a

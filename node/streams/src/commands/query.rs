@@ -7,10 +7,10 @@ use minicbor::{Decode, Encode};
 
 use super::command_table;
 use super::common::apply::{Apply, Context, Stop};
-use super::values::{ReadValues, ValuePlan, encoded_len};
+use super::values::{KeyRead, ReadValues, ValuePlan, ValueRead, encoded_len};
 use crate::encoding::block::{BlockError, Blocks, EntryRef};
 use crate::levels;
-use crate::limits::{COUNT_MAX, READ_STREAMS_MAX};
+use crate::limits::{COUNT_MAX, ENTRY_REPLY_BYTES_MAX, READ_STREAMS_MAX};
 use crate::queries::{
     ConsumerInfo, EntryPlan, GroupInfo, PendingPage, PendingQuery, PendingSummary, PolicyInfo, RangeQuery, ReadQuery,
     ScheduledPage, StreamDetails, StreamInfo,
@@ -236,6 +236,21 @@ impl Apply for Query {
 }
 
 impl Query {
+    /// The limit in bytes for one answer to a Redis request. `page_bytes` applies to the queries that a further one can continue.
+    pub fn answer_bytes_max(&self, page_bytes: u64) -> u64 {
+        match self {
+            Query::Stream(_) | Query::Details { .. } | Query::PendingSummary { .. } | Query::Scheduled { .. } => {
+                ENTRY_REPLY_BYTES_MAX as u64
+            }
+            _ => page_bytes,
+        }
+    }
+
+    /// Returns true for KEYS, whose plan takes too long for the lock of the state.
+    pub fn examines_all_keys(&self) -> bool {
+        matches!(self, Query::Values(ReadValues { operation: ValueRead::Key(KeyRead::Scan { scan, .. }), .. }) if COUNT_MAX < scan.count)
+    }
+
     /// The requested maximum of rows or entries.
     fn count(&self) -> u32 {
         match self {

@@ -36,13 +36,7 @@ impl State {
     /// Starts a trial at the time `now_ms`, or at the state's clock if that is later. It takes constant time. `bytes_max` limits the
     /// entries of each command.
     pub fn trial(&self, now_ms: u64, bytes_max: u64) -> Trial {
-        let mut state = State {
-            meta: self.meta.clone(),
-            keyspace: self.keyspace.clone(),
-            origin: self.origin,
-            stored_rules: self.stored_rules,
-            ..State::default()
-        };
+        let mut state = self.clone_keys();
         state.meta.clock_ms = state.meta.clock_ms.max(now_ms);
         let effects = Effects::new(&state, bytes_max);
         Trial { state, bytes_max, effects, outcomes: Vec::new(), changes: Vec::new() }

@@ -9,7 +9,7 @@ use super::pages;
 use super::resp::Resp;
 use crate::commands::values::{KeyRead, Scan};
 use crate::commands::{
-    Answer, Append, Batch, BatchMode, Command, Guard, Outcome, Query, ReadGroup, ReadStreams, ReadValues, Reply,
+    Answer, Append, Batch, BatchMode, Claim, Command, Guard, Outcome, Query, ReadGroup, ReadStreams, ReadValues, Reply,
     ScheduleEntry, WriteValues,
 };
 use crate::limits::{COUNT_MAX, GROUP_READ_STREAMS_MAX};
@@ -59,7 +59,7 @@ pub enum Call {
         write: WriteValues,
         wait: Wait,
     },
-    /// KEYS. A node reads them with [`keys_step`], in many steps if it can.
+    /// KEYS. It may take too long for a shared log entry.
     Keys {
         db: u8,
         pattern: Blob,
@@ -196,31 +196,30 @@ impl Call {
         }
     }
 
-    /// Converts reads to operations that neither wait nor continue, as MULTI needs them.
-    pub(super) fn within_multi(self, encode: Encoder) -> Self {
-        let (command, encode) = match self {
-            Self::Range { query, count } => (Query::Range(query).into(), Encode::Entries(encode, count)),
-            // Entries that the client's own limits leave out are not missing.
-            Self::Read { read, count, .. } if read.total_max == 0 && read.bytes_max == 0 => {
-                (Query::Read(read).into(), Encode::Entries(encode, count))
-            }
-            Self::Read { read, .. } => (Query::Read(read).into(), Encode::With(encode)),
-            Self::ReadGroup { read, count, .. } if read.total_max == 0 && read.bytes_max == 0 => {
-                (read.into(), Encode::Entries(encode, count))
-            }
-            Self::ReadGroup { read, .. } => (read.into(), Encode::With(encode)),
-            Self::Pop { write, .. } => (WriteValues { waits: false, ..write }.into(), Encode::With(encode)),
-            Self::Keys { db, pattern } => (keys_step(db, pattern, 0, u32::MAX).into(), Encode::With(encode)),
-            call => return call,
-        };
-        Self::Execute(Operation { commands: vec![command], encode, is_split: false })
+    /// Converts reads and pops to operations that do not wait.
+    pub(super) fn without_waiting(self, encode: Encoder) -> Self {
+        match self {
+            Self::Range { query, count } => Self::Execute(Operation::for_entries(Query::Range(query), encode, count)),
+            Self::Read { read, count, .. } => Self::Execute(Operation::for_entries(Query::Read(read), encode, count)),
+            Self::ReadGroup { read, count, .. } => Self::Execute(Operation::for_entries(read, encode, count)),
+            Self::Pop { write, .. } => Self::command(WriteValues { waits: false, ..write }, encode),
+            Self::Keys { db, pattern } => Self::command(all_keys(db, pattern), encode),
+            call => call,
+        }
     }
 }
 
 impl Operation {
-    /// Returns true if it may need several log entries: it names too many ids for one, or returns entries for them.
+    /// A read of `count` entries of each stream; `None`: all.
+    pub(super) fn for_entries(read: impl Into<Command>, encode: Encoder, count: Option<u64>) -> Self {
+        Self { commands: vec![read.into()], encode: Encode::Entries(encode, count), is_split: false }
+    }
+
+    /// Returns true if it may need several log entries: it names too many ids for one, or delivers entries.
     pub fn takes_several(&self) -> bool {
-        let returns = |command: &Command| matches!(command, Command::Claim(claim) if !claim.ids_only);
+        let returns = |command: &Command| {
+            matches!(command, Command::ReadGroup(_) | Command::Claim(Claim { ids_only: false, .. }))
+        };
         self.is_split || self.commands.iter().all(returns)
     }
 
@@ -344,20 +343,23 @@ impl Operation {
         let Ok(Reply::Answer(answer)) = outcome else { return false };
         let lacks =
             |more: bool, found: usize, count: &Option<u64>| more && count.is_none_or(|count| (found as u64) < count);
-        match (answer, &self.encode) {
-            (Answer::Entries { ids, more }, Encode::Entries(_, count)) => lacks(*more, ids.len(), count),
-            (Answer::Read(found), Encode::Entries(_, count)) => {
-                found.iter().any(|found| lacks(found.more, found.ids.len(), count))
+        match (command, answer, &self.encode) {
+            (_, Answer::Entries { ids, more }, Encode::Entries(_, count)) => lacks(*more, ids.len(), count),
+            (Command::Query(Query::Read(read)), Answer::Read(found), Encode::Entries(_, count)) => {
+                // Entries that the client's own limits leave out are not missing.
+                let total: usize = found.iter().map(|found| found.ids.len()).sum();
+                let is_limited = 0 < total && (read.bytes_max != 0 || total == read.total_max as usize);
+                !is_limited && found.iter().any(|found| lacks(found.more, found.ids.len(), count))
             }
-            (Answer::Read(found), _) => found.iter().any(|found| found.ids.is_empty() && found.more),
             _ => matches!(command, Command::Query(query) if pages::rest(query, answer).is_some()),
         }
     }
 }
 
-/// The query for the next `count` keys of KEYS. It is answered like SCAN.
-pub fn keys_step(db: u8, pattern: Blob, cursor: u64, count: u32) -> Query {
-    let operation = KeyRead::Scan { db, scan: Scan { cursor, count, pattern: Some(pattern) }, kinds: None }.into();
+/// The query for KEYS: one step of a scan that covers all keys.
+fn all_keys(db: u8, pattern: Blob) -> Query {
+    let operation =
+        KeyRead::Scan { db, scan: Scan { cursor: 0, count: u32::MAX, pattern: Some(pattern) }, kinds: None }.into();
     Query::Values(ReadValues { name: "keys".into(), keys: Vec::new(), operation, seed: None })
 }
 

@@ -1,154 +1,193 @@
-//! Executes a request to its end where nothing else changes the state meanwhile: in a script, or in a transaction that runs like one.
+//! Executes a request to its end.
 //!
-//! A command returns a limited number of entries or rows. A connection continues a longer read page by page, and this does the same
-//! without waiting, so that a request has the same reply in both places.
+//! A command returns a limited number of entries or rows, so that it does not delay others for long. Redis has no such limit, so a
+//! longer request continues with further commands. Connections and scripts both use [`Progress`] for that, and only execute its
+//! commands differently.
+
+use std::borrow::Cow;
 
 use super::call::{Executed, Operation, first_page};
-use super::pages;
+use super::ranges::Ranges;
 use super::resp::Resp;
-use crate::commands::{
-    Answer, Claim, Claimed, Command, GroupRead, GroupReadFrom, Query, ReadGroup, ReadStreams, Reply,
-};
-use crate::limits::COUNT_MAX;
-use crate::queries::RangeQuery;
-use crate::types::entry::Entry;
-use crate::types::entry_id::EntryId;
+use super::{encode, pages};
+use crate::commands::{Claim, Claimed, Command, GroupRead, GroupReadFrom, Query, ReadGroup, Reply};
+use crate::limits::{COUNT_MAX, ENTRY_REPLY_BYTES_MAX};
 
-type Entries = Vec<Option<Entry>>;
-/// Executes one command. It must fail when the results together become too large.
-pub type Execute<'a, E> = dyn FnMut(&Command) -> Result<Executed, E> + 'a;
+/// Who gets the reply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Recipient {
+    /// XREAD, XREADGROUP and XCLAIM end at [`ENTRY_REPLY_BYTES_MAX`], and leave the rest for the next call. `bytes_max` is the
+    /// cluster's limit for a reply.
+    Client { bytes_max: u64 },
+    /// The caller must stop when the results together become too large.
+    Script,
+}
 
-impl Operation {
-    /// Executes the commands of a request and those that continue them, and returns the reply.
-    pub fn execute_completely<E>(mut self, execute: &mut Execute<'_, E>) -> Result<Resp, E> {
-        let wanted = self.wanted_entries();
-        let mut results = Vec::with_capacity(self.commands.len());
-        while let Some(command) = self.commands.get(results.len()) {
-            let (mut outcome, mut entries) = match command {
-                Command::Query(Query::Pending(_) | Query::Groups { .. } | Query::Consumers { .. }) => {
-                    execute(&first_page(command))?
-                }
-                command => execute(command)?,
-            };
-            match (command, &mut outcome, wanted) {
-                (
-                    Command::Query(Query::Range(range)),
-                    Ok(Reply::Answer(Answer::Entries { ids, more: true })),
-                    Some(count),
-                ) => {
-                    rest_of_range(range, count.unwrap_or(u64::MAX), ids, &mut entries, execute)?;
-                }
-                (Command::Query(Query::Read(read)), Ok(Reply::Answer(answer)), Some(count)) => {
-                    entries = rest_of_read(read, count.unwrap_or(u64::MAX), answer, entries, execute)?;
-                }
-                (Command::Query(query), Ok(Reply::Answer(answer)), _) => rest_of_rows(query, answer, execute)?,
-                (Command::ReadGroup(read), Ok(reply), Some(Some(count))) if read.claim_min_idle_ms.is_none() => {
-                    entries = rest_of_group_read(read, count, reply, entries, execute)?;
-                }
-                (Command::Claim(claim), Ok(Reply::Claimed(claimed)), _) => {
-                    if let Some(rest) = rest_of_claim(claim, claimed) {
-                        self.commands.insert(results.len() + 1, rest.into());
-                    }
-                }
-                _ => {}
+/// A request with the results of its commands so far.
+pub struct Progress {
+    operation: Operation,
+    recipient: Recipient,
+    /// One for each executed command of the operation.
+    results: Vec<Executed>,
+    /// The command that continues the last of those.
+    rest: Option<Command>,
+    /// It replaces the result of XRANGE or XREAD.
+    ranges: Option<Ranges>,
+    /// The position of the stream that a group read continues.
+    stream: usize,
+    /// The packed bytes of the entries in `results`.
+    entry_bytes: usize,
+    /// What `results` counts in the limit of a reply, in bytes.
+    counted_bytes: u64,
+}
+
+impl Progress {
+    pub fn new(operation: Operation, recipient: Recipient) -> Self {
+        let results = Vec::with_capacity(operation.commands.len());
+        Self { operation, recipient, results, rest: None, ranges: None, stream: 0, entry_bytes: 0, counted_bytes: 0 }
+    }
+
+    /// The command whose result [`add`](Self::add) needs. `None`: the request is complete.
+    pub fn next_command(&self) -> Option<Cow<'_, Command>> {
+        let unexecuted = || self.operation.commands.get(self.results.len()).filter(|_| self.ranges.is_none());
+        Some(match self.rest.as_ref().or_else(unexecuted)? {
+            rows @ Command::Query(Query::Pending(_) | Query::Groups { .. } | Query::Consumers { .. }) => {
+                Cow::Owned(first_page(rows))
             }
-            results.push((outcome, entries));
-        }
-        Ok(self.reply(results))
+            command => Cow::Borrowed(command),
+        })
     }
-}
 
-/// The count of the next command, or `None` if `found` entries are enough.
-fn next_count(wanted: u64, found: usize) -> Option<u32> {
-    Some(wanted.saturating_sub(found as u64).min(COUNT_MAX.into()) as u32).filter(|count| 0 < *count)
-}
-
-fn rest_of_range<E>(
-    range: &RangeQuery,
-    wanted: u64,
-    ids: &mut Vec<EntryId>,
-    entries: &mut Entries,
-    execute: &mut Execute<'_, E>,
-) -> Result<(), E> {
-    while let Some(count) = next_count(wanted, ids.len()) {
-        let (start, end) = match ids.last() {
-            None => (Some(range.start), Some(range.end)),
-            Some(last) if range.reverse => (Some(range.start), last.prev()),
-            Some(last) => (last.next(), Some(range.end)),
+    /// Adds the result of the [next command](Self::next_command).
+    pub fn add(&mut self, executed: Executed) {
+        if let [Command::Query(query)] = &self.operation.commands[..]
+            && let Some(wanted) = self.operation.wanted_entries()
+            && let (Ok(Reply::Answer(answer)), entries) = executed
+        {
+            let is_for_client = self.recipient != Recipient::Script;
+            let ranges = self.ranges.get_or_insert_with(|| Ranges::new(query, wanted, is_for_client));
+            self.rest = ranges.add(query, answer, entries).map(|range| Query::Range(range).into());
+            return;
+        }
+        self.entry_bytes += executed.1.iter().flatten().map(|entry| entry.fields.packed_len()).sum::<usize>();
+        self.counted_bytes += encode::entry_bytes(&executed.1);
+        self.rest = match self.rest.take() {
+            None => self.add_first(executed),
+            Some(command) => self.add_rest(&command, executed),
         };
-        let Some((start, end)) = start.zip(end) else { break };
-        let next = Query::Range(RangeQuery { start, end, count, ..range.clone() });
-        let (Ok(Reply::Answer(Answer::Entries { ids: found, more })), payloads) = execute(&next.into())? else { break };
-        let is_last = !more || found.is_empty();
-        ids.extend(found);
-        entries.extend(payloads);
-        if is_last {
-            break;
+    }
+
+    /// The approximate size of the reply so far, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.ranges.as_ref().map_or(self.counted_bytes as usize, Ranges::bytes)
+    }
+
+    /// Returns true if the reply to a query exceeds the cluster's limit.
+    pub fn is_too_large(&self) -> bool {
+        matches!(self.recipient, Recipient::Client { bytes_max } if bytes_max < self.bytes() as u64)
+            && !matches!(
+                self.operation.commands[..],
+                [Command::Query(Query::Read(_) | Query::Stream(_) | Query::Details { .. })]
+            )
+    }
+
+    /// The reply, from the results so far.
+    pub fn reply(self) -> Resp {
+        match self.ranges {
+            Some(ranges) => ranges.reply(),
+            None => self.operation.reply(self.results),
         }
     }
-    Ok(())
-}
 
-fn rest_of_read<E>(
-    read: &ReadStreams,
-    wanted: u64,
-    answer: &mut Answer,
-    first: Entries,
-    execute: &mut Execute<'_, E>,
-) -> Result<Entries, E> {
-    let Answer::Read(pages) = answer else { return Ok(first) };
-    let mut first = first.into_iter();
-    let mut entries = Vec::new();
-    for (read, found) in read.streams.iter().zip(pages) {
-        entries.extend(first.by_ref().take(found.ids.len()));
-        if let Some(start) = found.next_after.next().filter(|_| found.more) {
-            let range = RangeQuery { stream: read.stream.clone(), start, end: EntryId::MAX, reverse: false, count: 0 };
-            rest_of_range(&range, wanted, &mut found.ids, &mut entries, execute)?;
+    fn has_enough_entries(&self) -> bool {
+        self.recipient != Recipient::Script && ENTRY_REPLY_BYTES_MAX <= self.entry_bytes
+    }
+
+    /// Adds the result of a command of the operation, and returns the command that continues it.
+    fn add_first(&mut self, executed: Executed) -> Option<Command> {
+        let position = self.results.len();
+        self.results.push(executed);
+        match (self.operation.commands.get(position)?, self.results.last()?.0.as_ref().ok()?) {
+            (Command::Query(query), Reply::Answer(answer)) => return pages::rest(query, answer).map(Command::from),
+            (Command::ReadGroup(_), _) => return self.rest_of_group_read(false),
+            (Command::Claim(_), _) if self.has_enough_entries() => self.operation.commands.truncate(position + 1),
+            (Command::Claim(claim), Reply::Claimed(claimed)) => {
+                let rest = rest_of_claim(claim, claimed)?;
+                self.operation.commands.insert(position + 1, rest.into());
+            }
+            _ => {}
+        }
+        None
+    }
+
+    /// Merges a result into the last one, and returns the next command. A refusal ends the request with the results before it.
+    fn add_rest(&mut self, command: &Command, (outcome, entries): Executed) -> Option<Command> {
+        let (all, all_entries) = self.results.last_mut()?;
+        match (command, all.as_mut().ok()?, outcome.ok()?) {
+            (Command::Query(query), Reply::Answer(all), Reply::Answer(page)) => {
+                let rest = pages::rest(query, &page);
+                self.counted_bytes += pages::extend(all, page) as u64;
+                rest.map(Command::from)
+            }
+            (Command::ReadGroup(read), Reply::Delivered(all), Reply::Delivered(mut page)) => {
+                let new = page.streams.pop()?;
+                let has_more = !new.ids.is_empty() && (page.more || new.ids.len() == read.count as usize);
+                let end: usize = all.streams.iter().take(self.stream + 1).map(|it| it.ids.len()).sum();
+                let end = end.min(all_entries.len());
+                all_entries.splice(end..end, entries);
+                let delivery = all.streams.get_mut(self.stream)?;
+                delivery.ids.extend(new.ids);
+                delivery.is_suspect = new.is_suspect;
+                self.stream += usize::from(!has_more);
+                self.rest_of_group_read(has_more)
+            }
+            _ => None,
         }
     }
-    Ok(entries)
-}
 
-fn rest_of_rows<E>(query: &Query, answer: &mut Answer, execute: &mut Execute<'_, E>) -> Result<(), E> {
-    let mut left = pages::rest(query, answer);
-    while let Some(query) = left {
-        let (Ok(Reply::Answer(next)), _) = execute(&pages::first(query.clone()).into())? else { break };
-        left = pages::rest(&query, &next);
-        pages::extend(answer, next);
-    }
-    Ok(())
-}
-
-fn rest_of_group_read<E>(
-    read: &ReadGroup,
-    wanted: u64,
-    reply: &mut Reply,
-    first: Entries,
-    execute: &mut Execute<'_, E>,
-) -> Result<Entries, E> {
-    let Reply::Delivered(delivered) = reply else { return Ok(first) };
-    let mut first = first.into_iter();
-    let mut entries = Vec::new();
-    for (GroupRead { stream, from }, delivery) in read.streams.iter().zip(&mut delivered.streams) {
-        entries.extend(first.by_ref().take(delivery.ids.len()));
-        let mut may_have_more = delivered.more || delivery.ids.len() == read.count as usize;
-        while may_have_more && let Some(count) = next_count(wanted, delivery.ids.len()) {
-            let from = match (from, delivery.ids.last()) {
-                (GroupReadFrom::PendingAfter(_), Some(last)) => GroupReadFrom::PendingAfter(*last),
-                (from, _) => *from,
-            };
-            let next = ReadGroup { streams: vec![GroupRead { stream: stream.clone(), from }], count, ..read.clone() };
-            let (Ok(Reply::Delivered(found)), payloads) = execute(&next.into())? else { break };
-            may_have_more = !payloads.is_empty() && (found.more || payloads.len() == count as usize);
-            delivery.ids.extend(found.streams.into_iter().flat_map(|it| it.ids));
-            entries.extend(payloads);
+    /// The next command of a group read that wants more entries than one command delivers. `has_more`: the last command has reached a
+    /// limit in the current stream.
+    fn rest_of_group_read(&mut self, mut has_more: bool) -> Option<Command> {
+        let ([Command::ReadGroup(read)], [(Ok(Reply::Delivered(all)), entries)]) =
+            (&self.operation.commands[..], &self.results[..])
+        else {
+            return None;
+        };
+        let wanted = self.operation.wanted_entries()??;
+        // No entries are added after one that may crash the client.
+        let has_suspect = all.streams.iter().any(|delivery| delivery.is_suspect.is_some());
+        if has_suspect
+            || read.claim_min_idle_ms.is_some()
+            || read.bytes_max != 0
+            || self.has_enough_entries()
+            || self.is_too_large()
+        {
+            return None;
         }
+        let total_left =
+            if read.total_max == 0 { u64::MAX } else { u64::from(read.total_max).saturating_sub(entries.len() as u64) };
+        for (GroupRead { stream, from }, delivery) in read.streams.iter().zip(&all.streams).skip(self.stream) {
+            let count = wanted.saturating_sub(delivery.ids.len() as u64).min(total_left).min(COUNT_MAX.into()) as u32;
+            if 0 < count && (has_more || all.more || delivery.ids.len() == read.count as usize) {
+                let from = match (from, delivery.ids.last()) {
+                    (GroupReadFrom::PendingAfter(_), Some(last)) => GroupReadFrom::PendingAfter(*last),
+                    (from, _) => *from,
+                };
+                let streams = vec![GroupRead { stream: stream.clone(), from }];
+                return Some(
+                    ReadGroup { streams, count, group: read.group.clone(), consumer: read.consumer.clone(), ..*read }
+                        .into(),
+                );
+            }
+            has_more = false;
+            self.stream += 1;
+        }
+        None
     }
-    Ok(entries)
 }
 
 /// Returns a claim of the remaining ids if the reply has reached its limit.
-pub fn rest_of_claim(claim: &Claim, claimed: &Claimed) -> Option<Claim> {
+fn rest_of_claim(claim: &Claim, claimed: &Claimed) -> Option<Claim> {
     let last = claimed.ids.last().filter(|_| claimed.more)?;
     let position = claim.ids.iter().rposition(|id| id == last)?;
     let ids = claim.ids.get(position + 1..).filter(|ids| !ids.is_empty())?.to_vec();

@@ -74,7 +74,7 @@ pub fn parse(spec: &CommandSpec, request: &[Bytes], db: u8) -> Parsed<Call> {
 /// Converts a call to the form that it has within MULTI or a shared log entry, where nothing waits.
 pub fn without_waiting(spec: &CommandSpec, call: Call) -> Call {
     match spec.execution {
-        Execution::Parse(_, encode) => call.within_multi(encode),
+        Execution::Parse(_, encode) => call.without_waiting(encode),
         Execution::Node(_) | Execution::Help | Execution::Container | Execution::GrpcOnly => call,
     }
 }

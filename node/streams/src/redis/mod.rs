@@ -21,6 +21,7 @@ pub mod local;
 pub mod pages;
 pub mod permissions;
 pub mod pubsub;
+mod ranges;
 mod resp;
 pub mod scripts;
 mod spec;

@@ -1,8 +1,7 @@
 //! Pages of lists: pending entries, groups and consumers.
 //!
 //! A query returns at most [`COUNT_MAX`] rows, and looks at a limited number of others. Redis returns all rows, so several
-//! queries are made, each for the rows after those of the one before. Within MULTI there is only one, and an incomplete answer
-//! is an error.
+//! queries are made, each for the rows after those of the one before.
 
 use crate::commands::{Answer, Query};
 use crate::limits::{COUNT_MAX, REPLY_ELEMENT_BYTES, REPLY_ENTRY_BYTES};

@@ -61,6 +61,18 @@ impl State {
         State::default()
     }
 
+    /// A clone without sessions, users, nodes and timers. It takes constant time.
+    pub fn clone_keys(&self) -> State {
+        State {
+            meta: self.meta.clone(),
+            keyspace: self.keyspace.clone(),
+            origin: self.origin,
+            stored_rules: self.stored_rules,
+            has_policies: self.has_policies,
+            ..State::default()
+        }
+    }
+
     /// Continues with a clone that has applied further commands, and returns the previous state. No freeze may have begun or continued,
     /// and nothing may have been thawed, since it was cloned.
     pub fn replace(&mut self, clone: State) -> State {

@@ -263,12 +263,16 @@ impl Calls<'_, '_> {
     /// the limit on memory.
     pub fn execute(&mut self, operation: &Command) -> Result<(Outcome, Vec<Option<Entry>>), BlockError> {
         let mut entries = Vec::new();
+        let bytes_max = match operation {
+            Command::Query(query) => query.answer_bytes_max(self.start.bytes_max),
+            _ => self.start.bytes_max,
+        };
         let Context { state, index, now_ms, blocks, changes, effects, .. } = &mut *self.context;
         let mut context = Context {
             payloads: Some(&mut entries),
             effects: effects.as_deref_mut(),
             ignores_memory_limit: true,
-            ..Context::new(state, *index, *now_ms, *blocks, changes, self.start.bytes_max)
+            ..Context::new(state, *index, *now_ms, *blocks, changes, bytes_max)
         };
         let rules = context.state.rules();
         let outcome = if !operation.is_operation() {

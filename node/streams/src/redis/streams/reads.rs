@@ -11,7 +11,7 @@ use crate::commands::{
 use crate::limits::COUNT_MAX;
 use crate::queries::RangeQuery;
 use crate::redis::arguments::{Arguments, ErrorReply, Parsed, interval_end, interval_start, strict_id};
-use crate::redis::call::{Call, Encoder, Wait, Wanted};
+use crate::redis::call::{Call, Encoder, Operation, Wait, Wanted};
 use crate::redis::encode::{self, Payloads, bulk, integer, lossy};
 use crate::redis::resp::Resp;
 use crate::types::entry_id::EntryId;
@@ -95,6 +95,16 @@ pub(crate) fn xread(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Call> {
     Ok(Call::Read { read, count: options.wanted(), wait: options.wait })
 }
 
+/// The operation that completes an XREAD after its wait.
+pub fn xread_operation(read: ReadStreams, count: Option<u64>) -> Operation {
+    Operation::for_entries(Query::Read(read), xread_reply, count)
+}
+
+/// The operation that completes an XREADGROUP after its wait.
+pub fn xreadgroup_operation(read: ReadGroup, count: Option<u64>) -> Operation {
+    Operation::for_entries(read, xreadgroup_reply, count)
+}
+
 /// The reply within MULTI: the streams that have entries.
 pub(crate) fn xread_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Resp {
     let (read, found) = match (command, outcome) {
@@ -135,7 +145,6 @@ pub(crate) fn xreadgroup(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Ca
     Ok(Call::ReadGroup { read, count: wanted, wait })
 }
 
-/// The reply within MULTI.
 pub(crate) fn xreadgroup_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Resp {
     match (command, outcome) {
         (Command::ReadGroup(read), Ok(Reply::Delivered(delivered))) => deliveries(read, delivered, payloads),
@@ -148,7 +157,7 @@ pub(crate) fn xreadgroup_reply(command: &Command, outcome: &Outcome, payloads: &
 }
 
 /// The streams that have entries, and all those whose history was read.
-pub fn deliveries(read: &ReadGroup, delivered: &Delivered, payloads: &mut Payloads) -> Resp {
+fn deliveries(read: &ReadGroup, delivered: &Delivered, payloads: &mut Payloads) -> Resp {
     let mut streams = Vec::new();
     for (GroupRead { stream, from }, delivery) in read.streams.iter().zip(&delivered.streams) {
         let is_new = *from == GroupReadFrom::New;
@@ -174,7 +183,7 @@ pub fn deliveries(read: &ReadGroup, delivered: &Delivered, payloads: &mut Payloa
     if streams.is_empty() { Resp::NullArray } else { Resp::Pairs(streams) }
 }
 
-pub fn no_group(stream: &StreamName, group: &GroupName) -> Resp {
+fn no_group(stream: &StreamName, group: &GroupName) -> Resp {
     let stream = lossy(stream.as_bytes());
     let group = lossy(group.as_bytes());
     Resp::Error(format!("NOGROUP No such key '{stream}' or consumer group '{group}' in XREADGROUP with GROUP option"))
@@ -258,7 +267,7 @@ impl Options {
 
     /// Entries of each stream at most, if there is a limit.
     fn wanted(&self) -> Option<u64> {
-        u64::try_from(self.count).ok().filter(|count| 0 < *count)
+        Some(self.count).filter(|count| 0 < *count).or(self.total_max).map(i64::cast_unsigned)
     }
 
     fn bytes(&self) -> u64 {

@@ -219,7 +219,7 @@ fn keys(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Call> {
     Ok(Call::Keys { db: arguments.db(), pattern: arguments.pattern()? })
 }
 
-/// The reply within MULTI, where one step of a scan covers all keys.
+/// One step of a scan covers all keys.
 fn keys_reply(command: &Command, outcome: &Outcome, payloads: &mut Payloads) -> Resp {
     match reply(command, outcome, payloads) {
         Resp::Array(mut step) => step.pop().unwrap_or_else(encode::mismatched),

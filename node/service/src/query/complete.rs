@@ -1,0 +1,86 @@
+//! Answers all queries of a Redis request from one clone of the state, so that a long reply contains no concurrent write.
+//!
+//! The clone is dropped before the reply is sent, and the size of a reply is limited. So a slow client keeps neither memory of the state
+//! nor space on the disk.
+
+use std::sync::Arc;
+
+use millstream_streams::redis::Resp;
+use millstream_streams::redis::call::Operation;
+use millstream_streams::redis::complete::{Progress, Recipient};
+use millstream_streams::{BlockError, ClusterLimit, Command, Query, State};
+
+use super::{Answered, run};
+use crate::{Error, Result, Service};
+
+impl Service {
+    /// Returns the reply to a request that only reads. The caller has passed a read barrier. `may_grow` gets the bytes of the reply
+    /// after each page; if it returns false, the result is `None`.
+    pub async fn answer_completely(
+        &self,
+        operation: &Operation,
+        may_grow: &(dyn Fn(usize) -> bool + Sync),
+    ) -> Result<Option<Resp>> {
+        match self.answer_from_clone(operation, may_grow).await {
+            Err(Error::Storage(BlockError::Missing { .. })) => {}
+            reply => return reply,
+        }
+        // A checkpoint has deleted a block of the clone. If every read held its blocks, overlapping reads would never let them go.
+        let _held = self.replica.hold_blocks();
+        match self.answer_from_clone(operation, may_grow).await {
+            // The store was replaced by a snapshot, or is damaged.
+            Err(Error::Storage(BlockError::Missing { key })) => {
+                self.replica.with_segments(move |replica, _, _| replica.lost_block(key)).await?;
+                self.answer_from_clone(operation, may_grow).await
+            }
+            reply => reply,
+        }
+    }
+
+    async fn answer_from_clone(
+        &self,
+        operation: &Operation,
+        may_grow: &(dyn Fn(usize) -> bool + Sync),
+    ) -> Result<Option<Resp>> {
+        let state = Arc::new(self.replica.with_state(State::clone_keys));
+        let now_ms = self.replica.now_ms();
+        let bytes_max = state.limits().get(ClusterLimit::Reply);
+        let mut progress = Progress::new(operation.clone(), Recipient::Client { bytes_max });
+        let mut is_continued = false;
+        while let Some(command) = progress.next_command() {
+            let Command::Query(query) = &*command else { return Err(Error::Internal("a read contains a write")) };
+            if std::mem::replace(&mut is_continued, operation.commands.len() == 1) {
+                // A long read must not keep other tasks of this thread waiting.
+                tokio::task::yield_now().await;
+            }
+            let answered = self.page(&state, query, now_ms).await;
+            progress.add(Answered::to_executed(answered)?);
+            if progress.is_too_large() {
+                return Err(state.limits().refusal(ClusterLimit::Reply).into());
+            }
+            if !may_grow(progress.bytes()) {
+                return Ok(None);
+            }
+        }
+        Ok(Some(progress.reply()))
+    }
+
+    async fn page(&self, state: &Arc<State>, query: &Query, now_ms: u64) -> Result<Answered> {
+        let bytes_max = query.answer_bytes_max(self.limits.response_bytes_max as u64) as usize;
+        let plan =
+            move |state: &State, query: &Query| state.plan_query(query, now_ms, bytes_max as u64).map_err(Error::from);
+        let cached = if query.examines_all_keys() { None } else { self.run_cached(plan(state, query), bytes_max) };
+        let mut answered = match cached {
+            Some(answered) => answered?,
+            None => {
+                let (state, query) = (state.clone(), query.clone());
+                let reading = self.replica.with_segments(move |_, blocks, segments| {
+                    run(plan(&state, &query)?, &segments.with(blocks), bytes_max)
+                });
+                Box::pin(reading).await??
+            }
+        };
+        self.update_idle_times(query, &mut answered.answer).await;
+        Ok(answered)
+    }
+}
