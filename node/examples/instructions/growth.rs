@@ -34,7 +34,7 @@ fn parse(db: u8, request: &str) -> Command {
     let call =
         dispatch::find(&words).and_then(|it| Ok(dispatch::without_waiting(it, dispatch::parse(it, &words, db)?)));
     let mut command = call.ok().and_then(|call| call.to_command()).unwrap_or_else(|| panic!("no command: {request}"));
-    command.set_seed(|| 1);
+    command.complete(millstream_streams::StreamSettings::INITIAL, || 1);
     command
 }
 

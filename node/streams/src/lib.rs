@@ -57,6 +57,7 @@ pub use stream::group::rate::RateLimit;
 pub use stream::idempotency::{Idempotency, IdempotencyKey, ProducerId};
 pub use stream::node_size::NodeSize;
 pub use stream::references::{References, Removal};
+pub use stream::settings::StreamSettings;
 pub use stream::trim::{TrimPolicy, TrimThreshold};
 pub use timers::Timer;
 pub use types::blob::Blob;

@@ -563,7 +563,7 @@ fn story_of_values() -> Vec<Proposal> {
     commands.extend([create.into(), report.into(), FireTimers { timers: vec![Timer::Values] }.into()]);
 
     // The outcome of a script is in the log only for its retries.
-    let run = RunScript { request: vec!["EVAL".into()], db: 0, user: "ada".to_owned(), is_resp3: true };
+    let run = RunScript { request: vec!["EVAL".into()], db: 0, user: "ada".to_owned(), is_resp3: true, settings: None };
     let (run, request) = (Command::from(run), RequestId { session: 1, sequence: 1, completed_below: 0 });
     let outcome = (&encode_outcome(&Ok(ScriptRun { reply: "+OK\r\n".into() }.into()))).into();
     let commit = CommitScripts {

@@ -177,8 +177,7 @@ impl Connection {
         let Call::Execute(operation) = &mut call else { return Ok(call) };
         let settings = self.server.settings.of_streams();
         for command in &mut operation.commands {
-            settings.copy_into(command);
-            command.set_seed(|| self.server.world.random.next_u64());
+            command.complete(settings, || self.server.world.random.next_u64());
             if let Command::Nack(nack) = command {
                 nack.consumer = self.deliveries.sender(nack);
             }

@@ -6,7 +6,6 @@ mod outage;
 pub(super) mod settings;
 mod slow_log;
 mod statistics;
-mod stream_settings;
 mod subscriber_reports;
 pub(super) mod topology;
 

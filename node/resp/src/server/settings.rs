@@ -16,10 +16,8 @@ use millstream_streams::limits::{
     IDEMPOTENCY_DURATION_S_DEFAULT, IDEMPOTENCY_DURATION_S_MAX, IDEMPOTENCY_KEYS_DEFAULT, IDEMPOTENCY_KEYS_MAX,
 };
 use millstream_streams::redis::glob;
-use millstream_streams::{NodeSize, StreamDefaults};
+use millstream_streams::{NodeSize, StreamDefaults, StreamSettings};
 use parking_lot::{Mutex, MutexGuard};
-
-use super::stream_settings::StreamSettings;
 
 /// Parameters that can be set without effect, with their initial values. They tune Redis's encodings and background work, so
 /// no client relies on their effect.

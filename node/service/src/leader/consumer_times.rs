@@ -52,15 +52,14 @@ impl Service {
         }
     }
 
-    /// Does the same in the reply of a batch or a pipeline that this node executed as the leader.
-    pub(crate) fn update_reply(&self, command: &Command, reply: &mut Reply) {
+    /// Does the same in the outcome of any command that this node executed as the leader.
+    pub(crate) fn update_outcome(&self, command: &Command, outcome: &mut Outcome) {
+        let Ok(reply) = outcome else { return };
         match (command, reply) {
             (Command::Batch(Batch { operations: commands, .. }), Reply::Batched(Batched { results }))
             | (Command::Pipeline(Pipeline { requests: commands }), Reply::Pipelined(Pipelined { results })) => {
                 for (command, result) in commands.iter().zip(results) {
-                    if let Ok(reply) = result {
-                        self.update_reply(command, reply);
-                    }
+                    self.update_outcome(command, result);
                 }
             }
             (Command::Query(query @ (Query::Consumers { .. } | Query::Details { .. })), Reply::Answer(answer)) => {

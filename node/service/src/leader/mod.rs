@@ -70,7 +70,7 @@ impl Service {
             Box::pin(self.replica.upgrade()).await?;
         }
         let presence = || self.presence(from.filter(|_| !wait.is_zero()));
-        let executed = match command {
+        let mut executed = match command {
             // Boxed, as the future of every command would otherwise be as large as these.
             Command::ReadGroup(read) => {
                 Box::pin(self.read_group_here(request, read, users_at, Instant::now() + wait, presence(), on_blocked))
@@ -91,6 +91,9 @@ impl Service {
                 Ok(()) => self.propose(request, command, users_at, queue_timeout).await.map(Some),
             },
         };
+        if let Ok(Some(committed)) = &mut executed {
+            self.update_outcome(command, &mut committed.outcome);
+        }
         to_executed(executed)
     }
 
@@ -102,11 +105,7 @@ impl Service {
         users_at: u64,
         queue_timeout: Option<Duration>,
     ) -> Result<Committed> {
-        let mut committed = self.replica.propose_within(request, command, users_at, queue_timeout).await?;
-        if let Ok(reply) = &mut committed.outcome {
-            self.update_reply(command, reply);
-        }
-        Ok(committed)
+        Ok(self.replica.propose_within(request, command, users_at, queue_timeout).await?)
     }
 
     /// Answers a query of a follower from the state of the leader, without the log.

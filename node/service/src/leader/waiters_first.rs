@@ -44,12 +44,7 @@ impl Service {
 
     /// Proposes a command when all earlier ones are applied, and the clients that they have woken are served.
     pub(crate) async fn propose_after_waiters(&self, call: Execute<'_>) -> Result<Committed> {
-        let command = call.command;
-        let mut committed = self.propose_in_turn(self.take_turn().await, call).await?;
-        if let Ok(reply) = &mut committed.outcome {
-            self.update_reply(command, reply);
-        }
-        Ok(committed)
+        Ok(self.propose_in_turn(self.take_turn().await, call).await?)
     }
 
     /// Stops other proposals, and returns when the earlier ones and the pops of the clients that they have woken are applied.

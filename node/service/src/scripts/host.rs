@@ -12,9 +12,12 @@ use millstream_streams::redis::call::{Call, Executed, Operation};
 use millstream_streams::redis::complete::{Progress, Recipient};
 use millstream_streams::redis::local::{self, Local};
 use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, encode, pages};
-use millstream_streams::{Blob, BlockError, Calls, ClusterLimit, Command, Refusal, Reply, Rules, SCRIPTS_DB};
+use millstream_streams::{
+    Blob, BlockError, Calls, ClusterLimit, Command, Refusal, Reply, Rules, RunScript, SCRIPTS_DB, StreamSettings,
+};
 
 use super::stopwatch::Stopwatch;
+use crate::Service;
 use crate::audit::log::Action;
 use crate::scripts::queue::Info;
 
@@ -26,9 +29,7 @@ const WRITE_BYTES: usize = 192;
 /// What scripts need of the node that runs them.
 #[derive(Clone, Copy)]
 pub(super) struct Node<'a> {
-    pub(super) access: &'a Access,
-    pub(super) limits: &'a Limits,
-    pub(super) info: Option<&'a Info>,
+    pub(super) service: &'a Service,
     /// What the scripts of the round have done that the audit log records, with their users.
     pub(super) actions: &'a RefCell<Vec<(String, Action)>>,
 }
@@ -41,6 +42,7 @@ pub(super) struct ScriptHost<'h, 'r, 'a, 'c> {
     node: Node<'h>,
     /// SELECT changes it until the script ends.
     db: u8,
+    settings: StreamSettings,
     /// As in Redis, the limit on memory refuses only the first write of a script, so that no script ends halfway.
     has_written: bool,
     /// For commands that choose at random.
@@ -74,7 +76,7 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
         stopwatch: &'h mut Stopwatch<'r>,
         account: &'h Account,
         node: Node<'h>,
-        db: u8,
+        script: &RunScript,
     ) -> Self {
         let seed = stopwatch.next_check.as_nanos() as u64;
         Self {
@@ -83,7 +85,8 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             stopwatch,
             account,
             node,
-            db,
+            db: script.db,
+            settings: script.settings.unwrap_or(StreamSettings::INITIAL),
             has_written: false,
             seed,
             time_us: None,
@@ -109,7 +112,13 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             return Err(not_allowed());
         }
         if let Err(denied) = self.account.check_words(found, request) {
-            self.node.access.log.add(&denied, &self.account.user.name, found.command, RefusedIn::Script, String::new());
+            self.node.service.access.log.add(
+                &denied,
+                &self.account.user.name,
+                found.command,
+                RefusedIn::Script,
+                String::new(),
+            );
             return Err(ErrorReply::err(format!("ACL failure in script: {}", permission_error(&denied))));
         }
         if flags.read_only && found.changes_state() {
@@ -121,7 +130,7 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             Call::Local(Local::Echo) => Resp::Bulk(arguments.next()?.clone()),
             Call::Local(Local::Time) => local::time(self.time_us()),
             Call::Local(Local::Info) => {
-                let text = self.node.info.and_then(|info| info(arguments.rest()));
+                let text = self.node.service.scripts.info.get().and_then(|info| info(arguments.rest()));
                 Resp::Verbatim(text.ok_or_else(|| ErrorReply::err("INFO needs a leader that serves Redis clients"))?)
             }
             Call::Local(Local::Command(subcommand)) => describe::answer(subcommand, arguments.rest())?,
@@ -135,7 +144,7 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
                 self.db = arguments.database()?;
                 Resp::OK
             }
-            call => return call.check_entry_size(self.node.limits.entry_bytes_max).map(|()| call),
+            call => return call.check_entry_size(self.node.service.limits.entry_bytes_max).map(|()| call),
         };
         Ok(Call::Reply(reply))
     }
@@ -146,7 +155,7 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
         }
         for command in &mut operation.commands {
             self.seed = self.seed.rotate_left(17).wrapping_add(self.calls.state().clock_ms());
-            command.set_seed(|| self.seed);
+            command.complete(self.settings, || self.seed);
         }
         let mut entry_bytes = 0;
         let mut progress = Progress::new(operation, Recipient::Script);
@@ -168,10 +177,11 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
     /// Adds the size of the returned entries and rows to `entry_bytes`, and stops a script that has reached a limit.
     fn execute_command(&mut self, command: &Command, entry_bytes: &mut u64) -> Result<Executed, Abort> {
         let action = Action::of(command, &|key| self.calls.state().key_summary(key));
-        let (outcome, entries) = self.calls.execute(command).map_err(|error| {
+        let (mut outcome, entries) = self.calls.execute(command).map_err(|error| {
             self.failure = Some(error);
             Abort("ERR the store cannot be read".to_owned())
         })?;
+        self.node.service.update_outcome(command, &mut outcome);
         if let Some(action) = action.and_then(|action| action.with_reply(outcome.as_ref().ok()?)) {
             self.node.actions.borrow_mut().push((self.account.user.name.clone(), action));
         }

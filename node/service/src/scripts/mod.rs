@@ -104,13 +104,11 @@ impl Service {
         if let Err(unavailable) = self.replica.synchronize_time().await {
             return Ran::each(Err(unavailable.into()), count);
         }
-        let scripts = self.scripts.clone();
-        let access = self.access.clone();
-        let limits = self.limits.clone();
+        let service = self.clone();
         let ran = self.replica.in_sandbox(move |sandbox, mut trial| {
-            let interpreter = &mut *scripts.interpreter.lock();
+            let interpreter = &mut *service.scripts.interpreter.lock();
             let actions = RefCell::default();
-            let node = Node { access: &access, limits: &limits, info: scripts.info.get(), actions: &actions };
+            let node = Node { service: &service, actions: &actions };
             let results = Round::new(sandbox, interpreter, node).execute(&mut trial, &requests)?;
             // An earlier attempt may still arrive, and have an effect. Only a recorded outcome prevents that.
             let only_reads =

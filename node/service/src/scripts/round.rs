@@ -42,7 +42,7 @@ pub(super) struct Round<'a> {
 impl<'a> Round<'a> {
     pub(super) fn new(sandbox: &'a Sandbox<'a>, interpreter: &'a mut Interpreter, node: Node<'a>) -> Self {
         let began = sandbox.clock().monotonic();
-        let stopwatch = Stopwatch::start(sandbox.clock(), node.limits.script_time_max);
+        let stopwatch = Stopwatch::start(sandbox.clock(), node.service.limits.script_time_max);
         Round {
             sandbox,
             interpreter,
@@ -77,9 +77,7 @@ impl<'a> Round<'a> {
 
     fn request(&mut self, trial: &mut Trial, request: &ScriptRequest) -> Result<Tried, BlockError> {
         let ScriptRequest { id, command, users_at, .. } = request;
-        // A retry must have the same fingerprint under a leader of an earlier version.
-        let older = command.has_transaction_mode().then(|| command.clone().without_transaction_mode());
-        let id = id.map(|id| (id, older.as_ref().unwrap_or(command).fingerprint()));
+        let id = id.map(|id| (id, command.fingerprint_in_trial()));
         if let Some((id, fingerprint)) = id
             && let Some(known) = self.sandbox.known(id, fingerprint, command)?
         {
@@ -109,12 +107,12 @@ impl Scripts for Round<'_> {
     fn run(&mut self, script: &RunScript, calls: &mut Calls<'_, '_>) -> Result<Blob, Stopped> {
         let aborted = |text: &str| Stopped::Aborted(text.to_owned());
         let account = self.sandbox.users.get(&script.user).ok_or_else(|| aborted("NOAUTH Authentication required."))?;
-        if !self.node.limits.allows_scripts && !script.is_call() {
+        if !self.node.service.limits.allows_scripts && !script.is_call() {
             return Err(aborted(SCRIPTS_DISABLED));
         }
         if !calls.follows_script() {
             let time_max = match calls.state().limits().get(ClusterLimit::ScriptTime) {
-                0 => self.node.limits.script_time_max,
+                0 => self.node.service.limits.script_time_max,
                 ms => Duration::from_millis(ms),
             };
             self.stopwatch = Stopwatch::start(self.sandbox.clock(), time_max);
@@ -122,7 +120,7 @@ impl Scripts for Round<'_> {
         }
         let request: Vec<_> = script.request.iter().map(Bytes::from).collect();
         let actions = self.node.actions.borrow().len();
-        let mut host = ScriptHost::new(calls, self.sandbox, &mut self.stopwatch, account, self.node, script.db);
+        let mut host = ScriptHost::new(calls, self.sandbox, &mut self.stopwatch, account, self.node, script);
         host.write_overhead_bytes = self.write_overhead_bytes;
         let executed = match script.is_call() {
             true => host

@@ -44,7 +44,8 @@ impl Cluster {
 
     /// The log does not have the command of the request, so the session records one that equals no other.
     fn record_script(&mut self, request: RequestId) -> Result<(), String> {
-        let command = RunScript { request: Vec::new(), db: 0, user: String::new(), is_resp3: false }.into();
+        let command =
+            RunScript { request: Vec::new(), db: 0, user: String::new(), is_resp3: false, settings: None }.into();
         if let Some(known) = self.admit(request, &command) {
             return Err(format!("scripts ran for {request:?}, although its session answers with {known:?}"));
         }

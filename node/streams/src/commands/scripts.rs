@@ -15,6 +15,7 @@ use crate::cluster::sessions::{Admission, RequestId};
 use crate::encoding::codec;
 use crate::encoding::digest::Summary;
 use crate::levels;
+use crate::stream::settings::StreamSettings;
 use crate::types::blob::Blob;
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
@@ -37,6 +38,9 @@ pub struct RunScript {
     /// The client uses version 3 of the protocol.
     #[n(3)]
     pub is_resp3: bool,
+    /// The settings of the client's node, if they were changed. A leader before 0.5.0 ignores them.
+    #[n(4)]
+    pub settings: Option<StreamSettings>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

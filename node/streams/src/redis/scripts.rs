@@ -74,13 +74,16 @@ pub(super) const ROWS: &[CommandSpec] = &[
 /// the user and the version of the protocol.
 pub fn as_call(request: &[Bytes], db: u8) -> Call {
     let request = request.iter().map(Into::into).collect();
-    Call::command(RunScript { request, db, user: String::new(), is_resp3: false }, reply)
+    Call::command(RunScript { request, db, user: String::new(), is_resp3: false, settings: None }, reply)
 }
 
 /// The node adds the user and the version of the protocol.
 fn run(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let request = arguments.request().iter().map(Into::into).collect();
-    Ok(Call::command(RunScript { request, db: arguments.db(), user: String::new(), is_resp3: false }, encode))
+    Ok(Call::command(
+        RunScript { request, db: arguments.db(), user: String::new(), is_resp3: false, settings: None },
+        encode,
+    ))
 }
 
 fn reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {

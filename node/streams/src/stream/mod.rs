@@ -15,6 +15,7 @@ mod removal;
 mod retention;
 pub(crate) mod rows;
 pub(crate) mod schedule;
+pub(crate) mod settings;
 pub(crate) mod trim;
 
 use std::sync::Arc;

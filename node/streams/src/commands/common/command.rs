@@ -10,6 +10,7 @@ use crate::encoding::digest::Summary;
 use crate::levels;
 use crate::limits::IDS_MAX;
 use crate::state::State;
+use crate::stream::settings::StreamSettings;
 use crate::timers::Timer;
 use crate::types::cluster_limits::ClusterLimit;
 use crate::types::entry::Entry;
@@ -253,10 +254,22 @@ impl Command {
         self.keys().into_iter().try_for_each(|key| keyspace.check_stream(key))
     }
 
-    /// Gives a query that chooses at random its seed.
-    pub fn set_seed(&mut self, random: impl FnOnce() -> u64) {
-        if let Command::Query(Query::Values(ReadValues { seed: Some(seed), .. })) = self {
-            *seed = random();
+    /// Adds what a Redis request takes from its node: the settings, unless the state machine does the same without them, and the seed
+    /// of a query that chooses at random.
+    pub fn complete(&mut self, settings: StreamSettings, random: impl FnOnce() -> u64) {
+        let defaults = Some(settings.defaults).filter(|defaults| *defaults != StreamSettings::INITIAL.defaults);
+        match self {
+            Command::Append(append) => {
+                append.defaults = defaults;
+                if let Some(policy) = &mut append.trim {
+                    settings.copy_into_policy(policy);
+                }
+            }
+            Command::CreateGroup(create) => create.defaults = defaults,
+            Command::Trim(trim) => settings.copy_into_policy(&mut trim.policy),
+            Command::RunScript(run) => run.settings = Some(settings).filter(|it| *it != StreamSettings::INITIAL),
+            Command::Query(Query::Values(ReadValues { seed: Some(seed), .. })) => *seed = random(),
+            _ => {}
         }
     }
 

@@ -127,6 +127,28 @@ impl Command {
         }
     }
 
+    /// The [fingerprint](Self::fingerprint) that a trial records. A retry of scripts must have the same one under a leader of an earlier
+    /// version, and a retry of other commands the one that it has in the log.
+    pub fn fingerprint_in_trial(&self) -> u64 {
+        let has_settings = |it: &Command| matches!(it, Command::RunScript(run) if run.settings.is_some());
+        if !self.has_scripts() || !self.has_transaction_mode() && !self.operations().any(has_settings) {
+            return self.fingerprint();
+        }
+        let mut earlier = self.clone().without_transaction_mode();
+        earlier.remove_script_settings();
+        earlier.fingerprint()
+    }
+
+    fn remove_script_settings(&mut self) {
+        match self {
+            Command::RunScript(run) => run.settings = None,
+            Command::Batch(Batch { operations: commands, .. }) | Command::Pipeline(Pipeline { requests: commands }) => {
+                commands.iter_mut().for_each(Command::remove_script_settings);
+            }
+            _ => {}
+        }
+    }
+
     /// Returns true if the command has settings of the node that received it: defaults of a new stream, or a node size.
     pub fn has_node_settings(&self) -> bool {
         match self {
