@@ -3,14 +3,13 @@
 //! Each subsystem adds its own methods, for example in `write/propose.rs` and `read/state.rs`.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use millstream_node_config::Config;
 use millstream_node_metrics::Recorded;
 use millstream_node_network::Peers;
 use millstream_node_watch::Watch;
 use millstream_node_world::spawn;
-use tokio::sync::{RwLock, Semaphore, watch};
+use tokio::sync::{Semaphore, watch};
 
 use super::hold::HoldKind;
 use super::leader::leadership::View;
@@ -19,6 +18,7 @@ use super::state_machine::Raft;
 use super::stopping::until_stopping;
 use super::subsystems::Subsystems;
 use super::write::proposer::Proposer;
+use super::write::queues::Queues;
 
 /// A replica. Cheap to clone.
 #[derive(Clone)]
@@ -33,12 +33,7 @@ pub(super) struct Inner {
     /// Held while this node starts the state's clock or proposes a step of the time.
     pub(super) time_change: tokio::sync::Mutex<()>,
     pub(super) proposer: Proposer,
-    /// Each proposal holds it for reading until it is applied. See [`Replica::stop_proposals`].
-    pub(super) turns: RwLock<()>,
-    /// The same for blocking pops, which do not take `turns`.
-    pub(super) pop_turns: RwLock<()>,
-    /// See [`Replica::propose_before_waiters`].
-    pub(super) serves_waiters: AtomicBool,
+    pub(super) queues: Queues,
     pub(super) read_index: ReadIndex,
     /// One permit for each query that reads from the store.
     pub(super) disk_reads: Arc<Semaphore>,

@@ -67,5 +67,5 @@ pub use start_error::StartError;
 pub use status::{MemberStatus, Position, Role, Status};
 pub use write::admission::SMALL_BYTES_MAX;
 pub use write::clone::clone_in_steps;
-pub use write::propose::Turn;
+pub use write::queues::Turn;
 pub use write::sandbox::{Interrupted, Sandbox};

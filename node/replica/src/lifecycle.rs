@@ -37,7 +37,9 @@ use super::start_error::StartError;
 use super::state_machine::{Raft, StateMachine};
 use super::subsystems::Subsystems;
 use super::time::steps;
+use super::write::order::order_proposals;
 use super::write::proposer::Proposer;
+use super::write::queues::Queues;
 use super::write::timers;
 
 /// How long an orderly stop may take: 60 s.
@@ -113,15 +115,14 @@ impl Replica {
         let disk_reads = Arc::new(Semaphore::new(DISK_READS_MAX));
         let membership = tokio::sync::Mutex::default();
         let time_change = tokio::sync::Mutex::default();
+        let (queues, receivers) = Queues::new();
         let inner = Inner {
             shared,
             raft,
             peers,
             time_change,
             proposer,
-            turns: tokio::sync::RwLock::default(),
-            pop_turns: tokio::sync::RwLock::default(),
-            serves_waiters: false.into(),
+            queues,
             read_index,
             disk_reads,
             view,
@@ -135,6 +136,7 @@ impl Replica {
             formation::form_cluster(&replica).await?;
             replica.start_member_tasks();
         }
+        order_proposals(&replica, receivers);
         replica.start_tasks();
         Ok(replica)
     }

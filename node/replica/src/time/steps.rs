@@ -11,6 +11,7 @@ use openraft::async_runtime::WatchReceiver;
 use super::majority::{Majority, TOLERANCE_US};
 use crate::handle::Replica;
 use crate::outcome::{Committed, Leadership, Unavailable};
+use crate::write::queues::Submitted;
 
 /// How often a leader compares the cluster's time with the wall clocks of the voters.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -123,9 +124,10 @@ impl Replica {
         if self.feature_level() < VERSION_0_4 {
             return;
         }
+        // It cannot wait in the queue, because commands in progress and scripts wait for it. It changes no key.
         let command = Command::from(SetTimeOffset { offset_ms: corrected.0 });
         if let Ok(Committed { outcome: Ok(Reply::TimeOffsetSet(TimeOffsetSet { step_ms })), .. }) =
-            self.propose_now(None, &command, 0, None, || {}).await
+            self.propose_now(Submitted::new(command, 0), None).await
         {
             self.mark("time_stepped");
             tracing::warn!(step_ms, "the cluster's time has followed the wall clocks of a majority of the voters");

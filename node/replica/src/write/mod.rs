@@ -1,11 +1,14 @@
-//! The way of a command into the log: [`propose`] takes it through [`admission`] to the [`proposer`], which passes it
-//! to openraft. [`sandbox`] tries commands before they are proposed, [`timers`] proposes the timers that are due,
+//! The way of a command into the log: it waits in one of the [`queues`] until [`order`] starts it. [`propose`] takes it
+//! through [`admission`] to the [`proposer`], which passes it to openraft.
+//! [`sandbox`] tries commands before they are proposed, [`timers`] proposes the timers that are due,
 //! and [`upgrade`] the switch to the rules of this version.
 
 pub(super) mod admission;
 pub(super) mod clone;
-pub(super) mod propose;
+pub(super) mod order;
+mod propose;
 pub(super) mod proposer;
+pub(super) mod queues;
 pub(super) mod sandbox;
 pub(super) mod timers;
 mod upgrade;

@@ -1,19 +1,16 @@
 //! Proposes a command: checks that it may enter the log, adds the leader's time, and waits until it is applied.
 
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
-use millstream_node_network::Execute;
 use millstream_node_types::Proposal;
 use millstream_streams::limits::COMMAND_BYTES_MAX;
-use millstream_streams::{Applied, Command, Part, Refusal, RequestId, State, encode_proposal};
+use millstream_streams::{Applied, Command, Part, Refusal, State};
 use openraft::errors::RaftError;
-use tokio::sync::RwLockWriteGuard;
+use tokio::sync::oneshot;
 
 use super::admission::Admitted;
-use super::clone::clone_in_steps;
+use super::queues::Submitted;
 use crate::disk::pressure;
 use crate::handle::Replica;
 use crate::leader::leadership::{is_alone, not_written};
@@ -32,120 +29,19 @@ const SILENCE_MAX_ALONE: Duration = Duration::from_secs(10);
 /// A command that waits this long is in a backlog: 1 s.
 const QUEUE_TIME_LONG: Duration = Duration::from_secs(1);
 
-/// The right to make the next proposal.
-pub struct Turn<'a> {
-    /// Blocks all proposals except blocking pops.
-    ordinary: RwLockWriteGuard<'a, ()>,
-    /// Blocks those pops.
-    pops: RwLockWriteGuard<'a, ()>,
-}
-
-/// Clears a flag when it is dropped.
-struct Clear<'a>(&'a AtomicBool);
-
-impl Drop for Clear<'_> {
-    fn drop(&mut self) {
-        self.0.store(false, Ordering::Relaxed);
-    }
-}
-
 impl Replica {
-    /// Proposes a command and waits until it is applied here. The caller has validated the command. It is refused if it
-    /// needs a permission and the cluster has users.
-    pub fn propose(
-        &self,
-        request: Option<RequestId>,
-        command: Command,
-    ) -> BoxFuture<'_, Result<Committed, Unavailable>> {
-        // Boxed, so that programs that call this do not compile the code behind it again.
-        Box::pin(async move { self.propose_within(request, &command, 0, None).await })
-    }
-
-    /// Like [`propose`](Self::propose), with the permission as of the change of the users at the log index `users_at`.
-    /// While too much is in progress, the command waits at most `timeout` to be proposed; `None` means 2 s.
-    pub async fn propose_within(
-        &self,
-        request: Option<RequestId>,
-        command: &Command,
-        users_at: u64,
-        timeout: Option<Duration>,
-    ) -> Result<Committed, Unavailable> {
-        let _shared = self.inner.turns.read().await;
-        self.propose_now(request, command, users_at, timeout, || {}).await
-    }
-
-    /// Makes new proposals wait, and returns when the earlier ones are applied or given up. Those may wake waiting clients, whose
-    /// [pops](Self::propose_pop) still enter the log until `served` has resolved.
-    pub async fn stop_proposals(&self, served: impl Future<Output = ()>) -> Turn<'_> {
-        let ordinary = self.inner.turns.write().await;
-        served.await;
-        Turn { ordinary, pops: self.inner.pop_turns.write().await }
-    }
-
-    /// Proposes a command, and then lets the other proposals continue.
-    pub async fn propose_in_turn(&self, turn: Turn<'_>, call: Execute<'_>) -> Result<Committed, Unavailable> {
-        let mut shared = None;
-        let on_queued = || {
-            let Turn { ordinary, pops } = turn;
-            shared = Some(ordinary.downgrade());
-            drop(pops);
-        };
-        self.propose_now(call.request, call.command, call.users_at, call.queue_timeout, on_queued).await
-    }
-
-    /// Proposes a command that wakes waiting clients, and keeps the turn until it is applied and `served` has resolved. Meanwhile only
-    /// [their pops](Self::propose_pop) enter the log, and they do not advance the state's clock, so nothing expires before them.
-    pub async fn propose_before_waiters(
-        &self,
-        turn: Turn<'_>,
-        call: Execute<'_>,
-        served: impl Future<Output = ()>,
-    ) -> Result<Committed, Unavailable> {
-        let Turn { ordinary: _ordinary, pops } = turn;
-        let serves_waiters = Clear(&self.inner.serves_waiters);
-        serves_waiters.0.store(true, Ordering::Relaxed);
-        let on_queued = || drop(pops);
-        let committed =
-            self.propose_now(call.request, call.command, call.users_at, call.queue_timeout, on_queued).await;
-        served.await;
-        committed
-    }
-
-    /// Proposes a blocking pop. Pops have their own lock: [`stop_proposals`](Self::stop_proposals) waits for them while it holds the
-    /// lock of the other proposals, so with a single lock both would wait for each other.
-    pub async fn propose_pop(
-        &self,
-        request: Option<RequestId>,
-        command: &Command,
-        users_at: u64,
-    ) -> Result<Committed, Unavailable> {
-        let _shared = self.inner.pop_turns.read().await;
-        self.propose_now(request, command, users_at, None, || {}).await
-    }
-
-    /// Returns true for a command that must not advance the state's clock. Scripts advance it to the time at which they have run.
-    fn keeps_clock(&self, command: &Command) -> bool {
-        self.inner.serves_waiters.load(Ordering::Relaxed)
-            && match command {
-                Command::WriteValues(write) => write.awaited().is_some(),
-                command => matches!(command, Command::CommitScripts(_)),
-            }
-    }
-
-    /// Calls `on_queued` when the place of the command in the log is certain.
+    /// Proposes a command whose [order](super::order) is decided. Drops `on_queued` when its place in the log is certain.
     pub(crate) async fn propose_now(
         &self,
-        request: Option<RequestId>,
-        command: &Command,
-        users_at: u64,
-        timeout: Option<Duration>,
-        on_queued: impl FnOnce(),
+        submitted: Submitted,
+        on_queued: Option<oneshot::Sender<()>>,
     ) -> Result<Committed, Unavailable> {
+        let Submitted { request, command, users_at, queue_timeout, keeps_clock } = submitted;
         let inner = &*self.inner;
         if !*inner.ready.borrow() {
             return Err(Unavailable::NotReady);
         }
-        if !inner.shared.hold.permits(command) {
+        if !inner.shared.hold.permits(&command) {
             return Ok(Committed::refused(Refusal::Held));
         }
         let arrived = inner.shared.config.traces.as_ref().map(|_| inner.shared.world.clock.monotonic());
@@ -157,8 +53,8 @@ impl Replica {
             self.synchronize_time().await?;
         }
         let bytes = command.byte_len();
-        let is_large = inner.shared.config.log.part_bytes < bytes && self.may_have_parts(command);
-        let admitted = self.wait_for_admission(bytes, is_large, timeout.unwrap_or(ADMISSION_TIME)).await;
+        let is_large = inner.shared.config.log.part_bytes < bytes && self.may_have_parts(&command);
+        let admitted = self.wait_for_admission(bytes, is_large, queue_timeout.unwrap_or(ADMISSION_TIME)).await;
         let admitted = admitted.inspect_err(|_| probe.mark("overloaded"))?;
         if !self.is_ready() {
             return Err(Unavailable::NotReady);
@@ -166,27 +62,25 @@ impl Replica {
 
         // The disk may have become full while the command waited.
         pressure::check_growth(&inner.shared, &inner.raft, growth).inspect_err(refused)?;
-        let _reserved = pressure::reserve(&inner.shared, &inner.raft, command).inspect_err(refused)?;
+        let _reserved = pressure::reserve(&inner.shared, &inner.raft, &command).inspect_err(refused)?;
 
         // Other proposals may get an earlier place in the log with a later time. The state's clock never goes back.
-        let at_ms = if self.keeps_clock(command) { self.with_state(State::clock_ms) } else { self.stamp_ms() };
+        let at_ms = if keeps_clock { self.with_state(State::clock_ms) } else { self.stamp_ms() };
         let bytes_max = inner.shared.config.limits.response_bytes_max as u64;
-        if let Err(refusal) = self.check_supported(command) {
+        if let Err(refusal) = self.check_supported(&command) {
             return Ok(Committed::refused(refusal));
         }
-        let older = without_newer_fields(command, || self.feature_level());
-        let command = older.as_ref().unwrap_or(command);
-        let mut entries = if is_large {
-            Box::pin(self.encode_in_parts(at_ms, request, command, users_at)).await?
-        } else {
-            vec![Proposal(encode_proposal(at_ms, request, command, bytes_max, users_at))]
-        };
+        let name = command.name();
+        let command = without_newer_fields(&command, || self.feature_level()).unwrap_or(command);
+        let proposal = millstream_streams::Proposal { at_ms, request, command, bytes_max, users_at };
+        let mut entries =
+            if is_large { Box::pin(self.encode_in_parts(proposal)).await? } else { vec![Proposal(proposal.encode())] };
         let Some(last) = entries.pop().filter(|last| last.0.len() <= COMMAND_BYTES_MAX) else {
             let limit = COMMAND_BYTES_MAX as u64;
             return Ok(Committed::refused(Refusal::LimitExceeded { field: "command".to_owned(), limit }));
         };
         let written = inner.proposer.propose(entries, last);
-        on_queued();
+        drop(on_queued);
         let written = if is_large { Box::pin(inner.shared.busy.during(written)).await } else { written.await };
         let response = match written {
             Ok(Ok(response)) => response,
@@ -205,7 +99,7 @@ impl Replica {
         let index = response.log_id.index;
         let term = response.log_id.committed_leader_id().term;
         if let Some(arrived) = arrived {
-            probe.answered(index, command.name(), arrived);
+            probe.answered(index, name, arrived);
         }
         match response.response {
             Some(Applied { outcome, entries, .. }) => Ok(Committed { log_index: index, term, outcome, entries }),
@@ -218,22 +112,11 @@ impl Replica {
     }
 
     /// Encodes a large command as the log entries of its [parts](Part), on another thread.
-    async fn encode_in_parts(
-        &self,
-        at_ms: u64,
-        request: Option<RequestId>,
-        command: &Command,
-        users_at: u64,
-    ) -> Result<Vec<Proposal>, Unavailable> {
+    async fn encode_in_parts(&self, proposal: millstream_streams::Proposal) -> Result<Vec<Proposal>, Unavailable> {
         let shared = &self.inner.shared;
         shared.world.probe.mark("command_in_parts");
-        let bytes_max = shared.config.limits.response_bytes_max as u64;
         let part_bytes = shared.config.log.part_bytes;
-        let command = clone_in_steps(command).await;
-        let encode = move || {
-            let proposal = encode_proposal(at_ms, request, &command, bytes_max, users_at);
-            Ok(Part::split(&proposal, part_bytes).map(Proposal).collect())
-        };
+        let encode = move || Ok(Part::split(&proposal.encode(), part_bytes).map(Proposal).collect());
         shared.busy.during(shared.world.blocking(encode)).await.map_err(|_| Unavailable::NotReady)
     }
 
@@ -304,7 +187,7 @@ impl Replica {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests {
-    use millstream_streams::{Append, Batch, BatchMode, Fields, NewId};
+    use millstream_streams::{Append, Batch, BatchMode, Fields, NewId, encode_proposal};
 
     use super::*;
     use crate::testing::{SingleNode, stream};

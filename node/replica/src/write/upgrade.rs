@@ -30,13 +30,13 @@ impl Replica {
 
     /// After an error, the command that needs the upgrade must not be proposed.
     pub async fn upgrade(&self) -> Result<(), Unavailable> {
-        let _turn = self.stop_proposals(async {}).await;
+        let turn = self.take_turn().await?;
         let supported = Rules::supported_at(self.feature_level());
         if supported <= self.inner.shared.rules() {
             return Ok(());
         }
         let upgrade = WriteValues::switch_to(supported).into();
-        match self.propose_now(None, &upgrade, self.users_changed_at(), None, || {}).await {
+        match turn.propose(upgrade, self.users_changed_at()).await {
             // After a refusal, the command follows the earlier rules, and the next one tries again.
             Ok(_) | Err(Unavailable::DiskFull { .. }) => Ok(()),
             Err(Unavailable::CommitUnknown(_) | Unavailable::Stopped) => Err(Unavailable::NoLeader),

@@ -5,17 +5,15 @@ mod pop;
 mod presence;
 pub(crate) mod questions;
 mod read_group;
-mod waiters_first;
 
 use std::pin::pin;
-use std::time::Duration;
 
 use millstream_node_network::{
     ChangeOutcome, CommandCalls, Committed, Execute, Executed, MemberChange, MembershipError, NodeDescription, Stored,
 };
 use millstream_node_replica::{Freshness, Leadership, Unavailable};
 use millstream_node_types::NodeId;
-use millstream_streams::{Command, Query, RequestId};
+use millstream_streams::{Command, Query, Takes};
 use tokio::time::Instant;
 
 use crate::{Answered, Error, Result, Service};
@@ -65,7 +63,7 @@ impl Service {
         call: Execute<'_>,
         on_blocked: &(dyn Fn() + Sync),
     ) -> Executed {
-        let Execute { request, command, users_at, wait, queue_timeout, is_first_attempt } = call;
+        let Execute { request, command, users_at, wait, .. } = call;
         if self.replica.needs_upgrade(command) {
             Box::pin(self.replica.upgrade()).await?;
         }
@@ -82,30 +80,21 @@ impl Service {
                 Box::pin(self.pop_here(request, (command, kind, keys), users_at, deadline, presence(), on_blocked))
                     .await
             }
-            _ => match self.let_waiters_go_first(command, is_first_attempt).await {
-                Err(error) => Err(error),
-                Ok(()) if command.has_scripts() => Box::pin(self.run_scripts(call)).await.map(Some),
-                Ok(()) if self.may_take_from_waiters(command) => {
-                    Box::pin(self.propose_after_waiters(call)).await.map(Some)
+            _ => {
+                self.replica.let_waiters_go_first(command).await;
+                // A trial ends a pipeline after the request that adds an awaited element, so the next one cannot remove it.
+                let may_need_dividing = matches!(command, Command::Pipeline(_))
+                    && self.replica.takes_from_waiters(command) != Takes::Nothing;
+                match may_need_dividing || command.has_scripts() {
+                    true => Box::pin(self.run_scripts(call)).await.map(Some),
+                    false => Ok(Some(self.replica.submit(call).await?)),
                 }
-                Ok(()) => self.propose(request, command, users_at, queue_timeout).await.map(Some),
-            },
+            }
         };
         if let Ok(Some(committed)) = &mut executed {
             self.update_outcome(command, &mut committed.outcome);
         }
         to_executed(executed)
-    }
-
-    /// Proposes a command that has been checked and waits until it is applied.
-    pub(crate) async fn propose(
-        &self,
-        request: Option<RequestId>,
-        command: &Command,
-        users_at: u64,
-        queue_timeout: Option<Duration>,
-    ) -> Result<Committed> {
-        Ok(self.replica.propose_within(request, command, users_at, queue_timeout).await?)
     }
 
     /// Answers a query of a follower from the state of the leader, without the log.

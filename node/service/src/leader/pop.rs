@@ -5,6 +5,7 @@
 use std::task::Poll;
 
 use millstream_node_network::Committed;
+use millstream_node_network::Execute;
 use millstream_node_replica::Freshness;
 use millstream_streams::{Command, Key, RequestId, State, ValueType};
 use tokio::time::Instant;
@@ -50,7 +51,7 @@ impl Service {
                     continue;
                 }
                 let identity = identity.filter(|_| !millstream_streams::mutant!(PopWithoutRequestId));
-                let mut proposing = std::pin::pin!(self.replica.propose_pop(identity, command, users_at));
+                let mut proposing = std::pin::pin!(self.replica.submit(Execute::new(identity, command, users_at)));
                 // The first poll makes the proposal. The next call in the queue may propose its pop after that.
                 let made = futures::poll!(proposing.as_mut());
                 if let Some(waiter) = &waiter {

@@ -17,6 +17,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use millstream_node_network::Committed;
+use millstream_node_network::Execute;
 use millstream_node_replica::{Freshness, Leadership, Unavailable};
 use millstream_node_watch::{Attempt, GroupWaiter};
 use millstream_streams::{
@@ -112,7 +113,7 @@ impl Service {
             }
             if has_effect {
                 let command = call.clone().into();
-                let mut proposing = std::pin::pin!(self.propose(identity, &command, users_at, None));
+                let mut proposing = std::pin::pin!(self.replica.submit(Execute::new(identity, &command, users_at)));
                 // The first poll makes the proposal. The next call in the queue may propose its read after that.
                 let made = futures::poll!(proposing.as_mut());
                 if let Some(waiter) = &waiter {

@@ -70,12 +70,13 @@ impl Service {
 
     async fn run_rounds(self) {
         while self.scripts.continue_or_stop() {
-            // A script can remove the elements of any key. This first wait does not stop other proposals.
-            self.serve_waiters(None).await;
-            let turn = self.take_turn().await;
+            let turn = self.replica.take_turn().await;
             let mut waiting = std::mem::take(&mut self.scripts.queue.lock().waiting);
             let requests = waiting.iter().map(|waiting| waiting.request.clone()).collect();
-            let Ran { results, unconfirmed_term } = self.run_round(turn, requests).await;
+            let Ran { results, unconfirmed_term } = match turn {
+                Ok(turn) => self.run_round(turn, requests).await,
+                Err(stops) => Ran::each(Err(stops.into()), waiting.len()),
+            };
             let callers = waiting.drain(..results.len().min(waiting.len())).map(|waiting| waiting.result).collect();
             match unconfirmed_term {
                 // The next round need not wait for that.
@@ -96,7 +97,7 @@ impl Service {
         answer(callers, results);
     }
 
-    async fn run_round(&self, turn: Turn<'_>, requests: Vec<Arc<ScriptRequest>>) -> Ran {
+    async fn run_round(&self, turn: Turn, requests: Vec<Arc<ScriptRequest>>) -> Ran {
         let count = requests.len();
         if let Err(error) = self.require_leader() {
             return Ran::each(Err(error), count);
@@ -123,7 +124,7 @@ impl Service {
         };
         let (log_index, term) = match unconfirmed_term {
             Some(_) => (0, 0),
-            None => match self.propose_in_turn(turn, Execute::new(None, &commit.into(), 0)).await {
+            None => match turn.propose(commit.into(), 0).await {
                 Ok(Committed { outcome: Ok(_), log_index, term, .. }) => (log_index, term),
                 Ok(Committed { outcome: Err(Refusal::Outdated), .. }) => {
                     self.replica.mark("scripts_outdated");

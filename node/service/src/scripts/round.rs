@@ -146,6 +146,7 @@ impl Scripts for Round<'_> {
         let is_awaited =
             |change: &Change| matches!(change, Change::Filled { key, .. } if self.sandbox.watch().awaits_elements(key));
         if changes.iter().skip(self.changes_checked).any(is_awaited) {
+            self.node.service.replica.mark("pipeline_divided");
             return true;
         }
         self.changes_checked = changes.len();

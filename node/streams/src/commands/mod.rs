@@ -72,6 +72,7 @@ pub use common::proposal::{
     Proposal, decode_applied, decode_outcome, describe_proposal, encode_applied, encode_outcome, encode_proposal,
 };
 pub use common::read_ahead::ReadAhead;
+pub use common::removal::Takes;
 pub use create_group::GroupPosition;
 pub use fire_timers::DeliveriesFired;
 pub use import::ImportStep;

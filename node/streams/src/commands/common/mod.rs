@@ -18,7 +18,7 @@ mod notify;
 pub(super) mod parts;
 pub(super) mod proposal;
 pub(super) mod read_ahead;
-mod removal;
+pub(super) mod removal;
 mod stream_events;
 mod transaction_limits;
 pub(super) mod transaction_memory;

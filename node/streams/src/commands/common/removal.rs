@@ -1,13 +1,21 @@
 //! Tells which commands could take an element or an entry away from a client that waits for it.
 
-use std::collections::BTreeSet;
-
 use crate::commands::Command;
 use crate::commands::values::{Expiry, KeyWrite, ListWrite, SortedSetWrite, ValueWrite, WriteValues};
 use crate::types::names::Key;
 
 /// A waiting client is served long before a key with this lifetime expires, in milliseconds.
 const LONG_LIFETIME_MS: i64 = 5_000;
+
+/// What a command could take from waiting clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Takes {
+    Nothing,
+    /// The elements that earlier commands have added.
+    Elements,
+    /// Also those that it adds itself, because their key may expire before a client is served.
+    ByExpiry,
+}
 
 impl Command {
     /// Returns true if this operation could remove the newest elements or entries of its keys.
@@ -26,39 +34,16 @@ impl Command {
         }
     }
 
-    /// Returns true if an operation of the command could remove the newest elements of an awaited key.
-    pub fn may_remove_from(&self, is_awaited: impl Fn(&Key) -> bool) -> bool {
-        self.operations().any(|operation| match operation {
-            Command::DeleteAll(_) => true,
-            _ => operation.may_remove() && operation.keys().into_iter().any(&is_awaited),
-        })
-    }
-
-    /// Returns true if the command lets an awaited key expire, perhaps before a client that it wakes could be served.
-    pub fn may_expire_soon(&self, is_awaited: impl Fn(&Key) -> bool) -> bool {
-        self.operations_and_effects().any(|operation| match operation {
-            Command::WriteValues(WriteValues { keys, operation: ValueWrite::Key(KeyWrite::Expire(..)), .. }) => {
-                operation.may_remove() && keys.iter().any(&is_awaited)
+    /// What the operations or effects of the command could take from awaited keys.
+    pub fn takes(&self, is_awaited: impl Fn(&Key) -> bool) -> Takes {
+        let takes = |operation: &Command| match operation {
+            Command::DeleteAll(_) => Takes::Elements,
+            _ if !operation.may_remove() || !operation.keys().into_iter().any(&is_awaited) => Takes::Nothing,
+            Command::WriteValues(WriteValues { operation: ValueWrite::Key(KeyWrite::Expire(..)), .. }) => {
+                Takes::ByExpiry
             }
-            _ => false,
-        })
-    }
-
-    /// Returns true for a pipeline in which a request adds to an awaited list or sorted set, and a later request could remove that.
-    pub fn may_remove_what_it_adds(&self, is_awaited: impl Fn(&Key) -> bool) -> bool {
-        let Command::Pipeline(pipeline) = self else { return false };
-        let mut filled = BTreeSet::new();
-        for request in &pipeline.requests {
-            let removes = |operation: &Command| match operation {
-                Command::RunScript(_) | Command::DeleteAll(_) => true,
-                _ => operation.may_remove() && operation.keys().iter().any(|key| filled.contains(key)),
-            };
-            if !filled.is_empty() && request.operations().any(removes) {
-                return true;
-            }
-            let writes = request.operations().filter(|operation| matches!(operation, Command::WriteValues(_)));
-            filled.extend(writes.flat_map(Command::keys).filter(|key| is_awaited(key)));
-        }
-        false
+            _ => Takes::Elements,
+        };
+        self.operations_and_effects().map(takes).max().unwrap_or(Takes::Nothing)
     }
 }

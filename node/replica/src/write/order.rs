@@ -1,0 +1,202 @@
+//! The task that decides the order of proposals.
+//!
+//! Commands are proposed as they arrive, and many are in progress at once. Two kinds need a *turn*, which begins when all earlier
+//! commands are applied and the clients that those have woken are served:
+//!
+//! - scripts, whose effects are valid only directly after the state on which they ran;
+//! - a command that could remove an element for which a client waits. As in Redis, a BLPOP that was woken by RPUSH gets its element
+//!   before the next DEL, although its pop is a log entry of its own.
+//!
+//! Blocking pops have a queue of their own, because they must pass the commands that wait for them.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::stream::{FuturesUnordered, StreamExt};
+use millstream_node_network::Execute;
+use millstream_node_world::spawn;
+use millstream_streams::{Command, Key, RequestId, Takes};
+use tokio::sync::{mpsc, oneshot};
+
+use super::clone::clone_in_steps;
+use super::queues::{Job, Receivers, Request, Submitted, Turn};
+use crate::handle::Replica;
+use crate::outcome::{Committed, Unavailable};
+
+impl Replica {
+    /// Proposes a command of this node, as [`submit`](Self::submit) does. It is refused if it needs a permission and the cluster has
+    /// users.
+    pub async fn propose(&self, request: Option<RequestId>, command: Command) -> Result<Committed, Unavailable> {
+        self.submit(Execute::new(request, &command, 0)).await
+    }
+
+    /// Proposes a valid command and waits until it is applied here. The first poll gives it its place in the queue, unless it has
+    /// thousands of operations.
+    pub async fn submit(&self, call: Execute<'_>) -> Result<Committed, Unavailable> {
+        let Execute { request, users_at, queue_timeout, .. } = call;
+        let command = clone_in_steps(call.command).await;
+        self.inner.queues.send(Submitted { request, command, users_at, queue_timeout, keeps_clock: false }).await
+    }
+
+    /// Waits for a turn. Other commands wait until it is used or dropped. Fails if this node stops.
+    pub async fn take_turn(&self) -> Result<Turn, Unavailable> {
+        // This first wait does not delay other commands.
+        self.waiters_served(None).await;
+        self.inner.queues.take_turn().await
+    }
+
+    /// What a command could take from the clients that wait for elements now.
+    pub fn takes_from_waiters(&self, command: &Command) -> Takes {
+        let watch = self.watch();
+        if watch.has_queues() { command.takes(|key| watch.awaits_elements(key)) } else { Takes::Nothing }
+    }
+
+    /// Waits until the woken readers of the keys from which a command removes something have their places in the queue.
+    pub async fn let_waiters_go_first(&self, command: &Command) {
+        if self.watch().has_queues() {
+            let keys: Vec<_> = command.operations().filter(|it| it.may_remove()).flat_map(Command::keys).collect();
+            self.waiters_served(Some(&keys)).await;
+        }
+    }
+
+    /// Waits until the woken clients of these keys have submitted their commands. `None`: the clients that wait for any element.
+    async fn waiters_served(&self, keys: Option<&[&Key]>) {
+        if keys.is_none_or(|keys| !keys.is_empty()) && self.watch().has_queues() {
+            // The leader may have to ask the follower of a client whether it still runs.
+            let time_max = Duration::from_millis(self.config().raft.election_ms_max);
+            let _ = Box::pin(tokio::time::timeout(time_max, self.watch().woken_served(keys))).await;
+        }
+    }
+}
+
+/// Starts the task. When the replica stops, it answers the commands that it has, and ends.
+pub(crate) fn order_proposals(replica: &Replica, Receivers { mut requests, pops }: Receivers) {
+    let replica = replica.clone();
+    spawn(async move {
+        let mut ready = replica.inner.ready.subscribe();
+        let mut stopping = pin!(async { drop(ready.wait_for(|ready| !ready).await) });
+        let mut order = Order { replica: &replica, pops, in_progress: FuturesUnordered::new() };
+        loop {
+            let next = async {
+                tokio::select! {
+                    biased;
+                    request = requests.recv() => request,
+                    () = &mut stopping => None,
+                }
+            };
+            let Some(request) = order.wait(next, Pops::Pass).await else { break };
+            order.serve(request).await;
+        }
+        requests.close();
+        order.pops.close();
+        while let Some(request) = requests.recv().await {
+            order.serve(request).await;
+        }
+        order.start_pops(Pops::Pass);
+        order.drain().await;
+    });
+}
+
+/// What happens to blocking pops during a wait.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pops {
+    Wait,
+    Pass,
+    /// They do not advance the state's clock, so nothing expires before them.
+    PassWithoutTime,
+}
+
+struct Order<'a> {
+    replica: &'a Replica,
+    pops: mpsc::UnboundedReceiver<Job>,
+    /// They are first polled in the order of their arrival, and end when they are applied or their callers give up.
+    in_progress: FuturesUnordered<BoxFuture<'a, ()>>,
+}
+
+impl Order<'_> {
+    async fn serve(&mut self, request: Request) {
+        let mut job = match request {
+            Request::Command(job) if self.replica.takes_from_waiters(&job.0.command) == Takes::Nothing => {
+                return self.start(job, None);
+            }
+            Request::Command(job) => {
+                self.begin_turn().await;
+                job
+            }
+            Request::Turn(caller) => {
+                self.begin_turn().await;
+                let (turn, used) = oneshot::channel();
+                // If the caller has given up, that drops the turn.
+                let _ = caller.send(Turn(turn));
+                let Ok(job) = used.await else { return };
+                job
+            }
+        };
+        if self.replica.takes_from_waiters(&job.0.command) == Takes::ByExpiry {
+            // Scripts advance the clock only to the time at which they have run.
+            job.0.keeps_clock = matches!(job.0.command, Command::CommitScripts(_));
+            self.start(job, None);
+            self.serve_waiters(Pops::PassWithoutTime).await;
+        } else {
+            let (on_queued, queued) = oneshot::channel();
+            self.start(job, Some(on_queued));
+            let _ = self.wait(queued, Pops::Wait).await;
+        }
+    }
+
+    async fn begin_turn(&mut self) {
+        self.serve_waiters(Pops::Pass).await;
+        self.drain().await;
+    }
+
+    /// Waits for the commands in progress, and starts the pops of the clients that they have woken.
+    async fn serve_waiters(&mut self, pops: Pops) {
+        self.drain().await;
+        let replica = self.replica;
+        self.wait(replica.waiters_served(None), pops).await;
+        self.start_pops(pops);
+    }
+
+    async fn drain(&mut self) {
+        while self.in_progress.next().await.is_some() {}
+    }
+
+    /// Waits for `event` while the commands in progress continue.
+    async fn wait<T>(&mut self, event: impl Future<Output = T>, pops: Pops) -> T {
+        let mut event = pin!(event);
+        loop {
+            tokio::select! {
+                biased;
+                Some(()) = self.in_progress.next() => {}
+                Some(pop) = self.pops.recv(), if pops != Pops::Wait => self.start_pop(pop, pops),
+                result = &mut event => return result,
+            }
+        }
+    }
+
+    fn start_pops(&mut self, pops: Pops) {
+        while let Ok(pop) = self.pops.try_recv() {
+            self.start_pop(pop, pops);
+        }
+    }
+
+    fn start_pop(&mut self, mut pop: Job, pops: Pops) {
+        pop.0.keeps_clock = pops == Pops::PassWithoutTime;
+        self.start(pop, None);
+    }
+
+    /// Drops `on_queued` when the place of the command in the log is certain, or when it has failed.
+    fn start(&mut self, (submitted, mut caller): Job, on_queued: Option<oneshot::Sender<()>>) {
+        let replica = self.replica;
+        self.in_progress.push(Box::pin(async move {
+            if !caller.is_closed() {
+                tokio::select! {
+                    biased;
+                    result = replica.propose_now(submitted, on_queued) => drop(caller.send(result)),
+                    () = caller.closed() => {}
+                }
+            }
+        }));
+    }
+}
