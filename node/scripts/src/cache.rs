@@ -1,5 +1,4 @@
-//! Compiled scripts and libraries, by the SHA-1 of their source. An entry says nothing about whether its source is
-//! stored.
+//! Compiled scripts and libraries, by the SHA-1 of their source. An entry does not mean that its source is stored.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,6 +22,8 @@ pub(crate) struct Script {
     pub(crate) flags: Option<Flags>,
     /// The script was called again since it was stored, or since it was last spared from eviction.
     pub(crate) is_used: AtomicBool,
+    /// A request that must not write has sent the script. EVALSHA finds it while it is in this cache.
+    pub(crate) is_local: AtomicBool,
 }
 
 pub(crate) struct Library {
@@ -54,7 +55,7 @@ impl Cache {
         }
         let (flags, code) = shebang::parse_script(body)?;
         let chunk = self.engine()?.compile(Kind::Script, code, host)?;
-        Ok(self.scripts.insert(sha, Script { chunk, flags, is_used: AtomicBool::new(false) }, body.len()))
+        Ok(self.scripts.insert(sha, Script { chunk, flags, is_used: false.into(), is_local: false.into() }, body.len()))
     }
 
     /// Returns the library with this body. If necessary, compiles it and runs it to find its functions.
@@ -84,6 +85,12 @@ impl<T> Default for Entries<T> {
 }
 
 impl Entries<Script> {
+    /// Returns [`Script::is_local`].
+    pub(crate) fn is_local(&self, sha: &[u8]) -> bool {
+        let entry = Sha::try_from(sha).ok().and_then(|sha| self.entries.peek(&sha));
+        entry.is_some_and(|(script, _)| script.is_local.load(Ordering::Relaxed))
+    }
+
     /// Returns and resets [`Script::is_used`].
     pub(crate) fn take_use(&self, sha: &[u8]) -> bool {
         let entry = Sha::try_from(sha).ok().and_then(|sha| self.entries.peek(&sha));

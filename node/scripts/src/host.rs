@@ -30,6 +30,11 @@ pub trait Host {
     /// Serves `redis.acl_check_cmd`. The error is the reply, with its code, to an unknown command or a wrong arity.
     fn is_permitted(&mut self, request: &[Bytes]) -> Result<bool, String>;
 
+    /// Returns false if the server would refuse a request with effects.
+    fn accepts_writes(&self) -> bool {
+        true
+    }
+
     /// Returns whether the memory limit for values is exceeded.
     fn is_out_of_memory(&mut self) -> bool;
 

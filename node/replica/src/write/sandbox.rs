@@ -7,7 +7,7 @@ use std::sync::Arc;
 use millstream_node_access::Users;
 use millstream_node_watch::Watch;
 use millstream_node_world::Clock;
-use millstream_streams::{BlockError, Blocks, Command, RequestId, TimeOffset, Trial, Tried};
+use millstream_streams::{BlockError, Blocks, Command, CommitScripts, RequestId, TimeOffset, Trial, Tried};
 
 use crate::handle::Replica;
 use crate::outcome::{Freshness, Leadership, Unavailable};
@@ -29,9 +29,6 @@ pub struct Sandbox<'a> {
     pub users: Arc<Users>,
     now_ms: u64,
     offset: TimeOffset,
-    /// The term in which this node leads, if the clone contains its whole log and no key that has expired. Reads of such a clone need
-    /// no log entry: see [`Replica::confirm_newest`].
-    pub newest_in_term: Option<u64>,
 }
 
 impl Sandbox<'_> {
@@ -66,18 +63,13 @@ impl Replica {
     ) -> Result<R, Interrupted> {
         let shared = self.inner.shared.data.clone();
         let stamp_ms = self.stamp_ms();
-        let leadership = self.leadership();
         let job = move || {
             let machine = shared.machine();
             let versions = (machine.applied_index(), shared.checkpoint_index());
             let trial = machine.state.trial(stamp_ms, shared.config.limits.response_bytes_max as u64);
             let now_ms = trial.state().clock_ms();
-            let newest = machine.last_applied.filter(|last| last.index == shared.log.last_index());
-            let newest_in_term = newest.map(|last| last.leader_id.term).filter(|term| {
-                leadership == Leadership::Leader { term: *term } && !machine.state.may_have_expired(now_ms)
-            });
             let offset = machine.state.time_offset();
-            let sandbox = Sandbox { shared: &shared, users: shared.users(), now_ms, offset, newest_in_term };
+            let sandbox = Sandbox { shared: &shared, users: shared.users(), now_ms, offset };
             drop(machine);
             Ok(work(&sandbox, trial).map_err(|error| {
                 let has_changed = versions != (shared.machine().applied_index(), shared.checkpoint_index());
@@ -91,12 +83,31 @@ impl Replica {
         self.inner.shared.busy.during(running).await.unwrap_or(Err(Interrupted::Panicked))
     }
 
-    /// Confirms that a clone with this [term](Sandbox::newest_in_term) had all acknowledged writes. After a read barrier this node has
+    /// The term in which this node leads, if the scripts of `commit` need no log entry: they have no effects, and their clone contains
+    /// the whole log and no key that has expired.
+    pub fn term_if_only_reads(&self, commit: &CommitScripts) -> Option<u64> {
+        let Leadership::Leader { term } = self.leadership() else { return None };
+        if self.hold().is_some() {
+            // Its clock stands still, so each script finds the same keys expired.
+            return commit.only_deletes_expired().then_some(term);
+        }
+        let shared = &self.inner.shared;
+        let machine = shared.machine();
+        let only_reads = commit.effects.is_empty()
+            && machine.state.applied_index() == commit.after
+            && machine
+                .last_applied
+                .is_some_and(|last| last.index == shared.log.last_index() && last.leader_id.term == term)
+            && !machine.state.may_have_expired(commit.now_ms);
+        only_reads.then_some(term)
+    }
+
+    /// Confirms that a clone with this [term](Self::term_if_only_reads) had all acknowledged writes. After a read barrier this node has
     /// applied them, so it would know of another leader that had committed one.
     pub async fn confirm_newest(&self, term: u64) -> Result<(), Unavailable> {
         self.read_barrier(Freshness::Linearizable).await?;
         let last_applied = self.inner.shared.machine().last_applied;
-        if last_applied.is_none_or(|last| last.leader_id.term != term) {
+        if self.hold().is_none() && last_applied.is_none_or(|last| last.leader_id.term != term) {
             return Err(Unavailable::NoLeader);
         }
         // The scripts that still wait in the queue will be answered, too.

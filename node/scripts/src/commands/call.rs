@@ -29,6 +29,8 @@ pub(super) fn eval(
     let script = cache.script(&sha, body, host)?;
     if Store(host).has_script(&sha)? {
         script.is_used.store(true, Ordering::Relaxed);
+    } else if read_only || script.flags.is_some_and(|flags| flags.has_no_writes()) || !host.accepts_writes() {
+        script.is_local.store(true, Ordering::Relaxed);
     } else {
         Store(host).add_evaluated_script(&sha, body, |other| cache.scripts.take_use(other))?;
     }
@@ -49,6 +51,7 @@ pub(super) fn evalsha(
     sha.make_ascii_lowercase();
     let (keys, arguments) = split_keys(key_count, rest, NOT_AN_INTEGER)?;
     let script = match cache.scripts.get(&sha) {
+        Some(script) if script.is_local.load(Ordering::Relaxed) => script,
         Some(script) => Store(host).has_script(&sha)?.then_some(script).ok_or_else(missing)?,
         None => cache.script(&sha, &Store(host).script(&sha)?.ok_or_else(missing)?, host)?,
     };

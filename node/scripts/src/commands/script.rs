@@ -1,5 +1,7 @@
 //! The subcommands of SCRIPT.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use millstream_streams::redis::Resp;
 
@@ -27,16 +29,23 @@ pub(super) fn execute(cache: &mut Cache, subcommand: &[u8], arguments: &[Bytes],
     match (&subcommand.to_ascii_lowercase()[..], arguments) {
         (b"load", [body]) => {
             let sha = sha1(body, || host.poll())?;
-            cache.script(&sha, body, host)?;
-            Store(host).add_loaded_script(&sha, body)?;
+            let script = cache.script(&sha, body, host)?;
+            match host.accepts_writes() {
+                true => Store(host).add_loaded_script(&sha, body)?,
+                false => script.is_local.store(true, Ordering::Relaxed),
+            }
             Ok(Resp::Bulk(Bytes::copy_from_slice(&sha)))
         }
         (b"exists", [_, ..]) => {
-            let exists = |sha: &Bytes| Ok(Resp::Integer(Store(host).has_script(&sha.to_ascii_lowercase())?.into()));
+            let exists = |sha: &Bytes| {
+                let sha = sha.to_ascii_lowercase();
+                Ok(Resp::Integer((cache.scripts.is_local(&sha) || Store(host).has_script(&sha)?).into()))
+            };
             arguments.iter().map(exists).collect::<Outcome<_>>().map(Resp::Array)
         }
         (b"flush", _) if is_flush_mode(arguments) => {
             Store(host).remove_scripts()?;
+            cache.scripts = Default::default();
             Ok(Resp::OK)
         }
         (b"flush", _) => Err(Failure::err("SCRIPT FLUSH only support SYNC|ASYNC option")),

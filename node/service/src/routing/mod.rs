@@ -19,6 +19,7 @@ use std::pin::Pin;
 use borrow::ends_session;
 use millstream_node_access::Caller;
 use millstream_node_network::Committed;
+use millstream_node_replica::HoldKind;
 use millstream_streams::{Command, Delivered, Delivery, Refusal, Reply, RequestId};
 use retries::Routed;
 use tokio::time::Instant;
@@ -84,7 +85,9 @@ impl Service {
         command.check()?;
         let mut users_at = caller.users_at;
         loop {
-            let session = self.borrow_session(request).await?;
+            // A standby cannot open a session, and its scripts have no effects that a retry could repeat.
+            let only_reads = self.replica.hold() == Some(HoldKind::Standby) && command.has_scripts();
+            let session = if only_reads { None } else { self.borrow_session(request).await? };
             let request = session.as_ref().map(|session| session.request).or(request);
             // Here and below, rare branches are boxed. The future of every command would otherwise be as large as
             // theirs.

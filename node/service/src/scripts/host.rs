@@ -3,8 +3,7 @@
 use std::cell::RefCell;
 
 use bytes::Bytes;
-use millstream_node_access::{Access, Account, Denied, RefusedIn};
-use millstream_node_config::Limits;
+use millstream_node_access::{Account, Denied, RefusedIn};
 use millstream_node_replica::Sandbox;
 use millstream_scripts::{Abort, CallFlags, Host};
 use millstream_streams::redis::arguments::{ErrorReply, Parsed};
@@ -19,7 +18,6 @@ use millstream_streams::{
 use super::stopwatch::Stopwatch;
 use crate::Service;
 use crate::audit::log::Action;
-use crate::scripts::queue::Info;
 
 /// The bytes of a reply under the rules of 0.3.0, when it must fit into one log entry beside the effects.
 const LOGGED_REPLY_BYTES_MAX: u64 = 8 << 20;
@@ -250,6 +248,10 @@ impl Host for ScriptHost<'_, '_, '_, '_> {
             false => "ERR Wrong number of args for redis.acl_check_cmd()".to_owned(),
         })?;
         Ok(self.account.check_words(found, request).is_ok())
+    }
+
+    fn accepts_writes(&self) -> bool {
+        self.node.service.replica.hold().is_none()
     }
 
     fn is_out_of_memory(&mut self) -> bool {

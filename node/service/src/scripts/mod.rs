@@ -112,16 +112,16 @@ impl Service {
             let node = Node { service: &service, actions: &actions };
             let results = Round::new(sandbox, interpreter, node).execute(&mut trial, &requests)?;
             // An earlier attempt may still arrive, and have an effect. Only a recorded outcome prevents that.
-            let only_reads =
-                trial.effects().is_empty() && requests.iter().take(results.len()).all(|it| it.is_first_attempt);
-            Ok((results, trial.finish(), sandbox.newest_in_term.filter(|_| only_reads), actions.into_inner()))
+            let only_reads = requests.iter().take(results.len()).all(|it| it.is_first_attempt);
+            Ok((results, trial.finish(), only_reads, actions.into_inner()))
         });
-        let (results, commit, unconfirmed_term, actions) = match ran.await {
+        let (results, commit, only_reads, actions) = match ran.await {
             Ok(ran) => ran,
             Err(Interrupted::Outdated) => return Ran::default(),
             Err(Interrupted::Storage(error)) => return Ran::each(Err(error.into()), count),
             Err(Interrupted::Panicked) => return Ran::each(Err(Error::Internal("a script panicked")), count),
         };
+        let unconfirmed_term = self.replica.term_if_only_reads(&commit).filter(|_| only_reads);
         let (log_index, term) = match unconfirmed_term {
             Some(_) => (0, 0),
             None => match turn.propose(commit.into(), 0).await {

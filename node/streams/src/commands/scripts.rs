@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Command;
 use super::common::apply::{Apply, Calls, Context, Stop, Stopped};
 use super::common::nesting::decode_operations;
-use super::values::encoded_len;
+use super::values::{KeyWrite, encoded_len};
 use crate::cluster::sessions::{Admission, RequestId};
 use crate::encoding::codec;
 use crate::encoding::digest::Summary;
@@ -133,6 +133,15 @@ pub struct ScriptsCommitted {
     /// Distinguishes the outcomes of the effects in the digest.
     #[n(0)]
     pub hash: u64,
+}
+
+impl CommitScripts {
+    /// Returns true if there is no other effect than the deletion of keys that have expired.
+    pub fn only_deletes_expired(&self) -> bool {
+        self.effects
+            .iter()
+            .all(|it| matches!(it, Command::WriteValues(write) if write.operation == KeyWrite::Nothing.into()))
+    }
 }
 
 impl Apply for CommitScripts {
