@@ -75,7 +75,7 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 57] = [
+pub const MARKS: [(&str, &str); 58] = [
     ("archive_base_deleted", "a base has left the window of the archive"),
     ("archive_base_uploaded", "a base was uploaded to the archive"),
     ("archive_gap", "the archive was found to lack log entries"),
@@ -126,6 +126,7 @@ pub const MARKS: [(&str, &str); 57] = [
     ("retention_due", "the leader proposed to fire timers"),
     ("scripts_only_read", "scripts without effects were answered without a log entry"),
     ("scripts_outdated", "the effects of scripts were discarded, because another entry was applied before them"),
+    ("scripts_ran_ahead", "scripts ran while the effects of earlier ones were being committed"),
     ("segment_recycled", "an old segment's file became a new one"),
     ("snapshot_installed", "a snapshot was installed"),
     ("snapshot_resumed", "a snapshot transfer continued where it was interrupted"),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use millstream_node_access::Users;
 use millstream_node_watch::Watch;
 use millstream_node_world::Clock;
-use millstream_streams::{BlockError, Blocks, Command, CommitScripts, RequestId, TimeOffset, Trial, Tried};
+use millstream_streams::{BlockError, Blocks, Command, CommitScripts, RequestId, State, TimeOffset, Trial, Tried};
 
 use crate::handle::Replica;
 use crate::outcome::{Freshness, Leadership, Unavailable};
@@ -56,9 +56,10 @@ impl Sandbox<'_> {
 }
 
 impl Replica {
-    /// Runs `work` with a clone of the current state, on a thread that may wait.
+    /// Runs `work` with a clone of `state` or of the current state, on a thread that may wait.
     pub async fn in_sandbox<R: Send + 'static>(
         &self,
+        state: Option<State>,
         work: impl FnOnce(&Sandbox<'_>, Trial) -> Result<R, BlockError> + Send + 'static,
     ) -> Result<R, Interrupted> {
         let shared = self.inner.shared.data.clone();
@@ -66,7 +67,10 @@ impl Replica {
         let job = move || {
             let machine = shared.machine();
             let versions = (machine.applied_index(), shared.checkpoint_index());
-            let trial = machine.state.trial(stamp_ms, shared.config.limits.response_bytes_max as u64);
+            let trial = state
+                .as_ref()
+                .unwrap_or(&machine.state)
+                .trial(stamp_ms, shared.config.limits.response_bytes_max as u64);
             let now_ms = trial.state().clock_ms();
             let offset = machine.state.time_offset();
             let sandbox = Sandbox { shared: &shared, users: shared.users(), now_ms, offset };

@@ -4,6 +4,9 @@
 //! waiting requests in a [`Sandbox`](millstream_node_replica::Sandbox), and proposes their effects and outcomes as one command. Other
 //! proposals follow it at once. Clients get their replies after its commit, which also proves that the round has seen the newest
 //! state. A round without effects needs only a read barrier for that.
+//!
+//! If only scripts write, the next round runs *ahead*: on the clone of the previous round, while that is being committed. It is proposed
+//! in its own turn if the state is then the one that it has assumed. Otherwise its requests run again.
 
 mod host;
 pub(crate) mod queue;
@@ -11,34 +14,40 @@ mod round;
 mod stopwatch;
 
 use std::cell::RefCell;
+use std::iter::repeat;
+use std::pin::pin;
 use std::sync::Arc;
 
+use futures::future::join;
 use millstream_node_access::Origin;
 use millstream_node_network::Execute;
 use millstream_node_replica::{Committed, Interrupted, Turn, Unavailable, clone_in_steps};
 use millstream_node_world::spawn;
-use millstream_streams::{Refusal, Tried};
+use millstream_streams::{CommitScripts, Refusal, State, Tried};
 use tokio::sync::oneshot;
 
 use self::host::Node;
 use self::round::Round;
 pub use self::round::SCRIPTS_DISABLED;
 use super::{Error, Result, Service};
-use crate::audit::log::Effect;
+use crate::audit::log::{Action, Effect};
 use crate::scripts::queue::{Info, ScriptRequest, Waiting};
 
-/// The results of the first requests of a round. The others have had no effect, and need another round.
-#[derive(Default)]
-struct Ran {
-    results: Vec<Result<Committed>>,
-    /// The results are not in the log, and valid only if this node still leads in this term.
-    unconfirmed_term: Option<u64>,
-}
+/// Rounds that run ahead continue one clone, which keeps all their changes in memory. After this many, a new clone is made.
+const ROUNDS_AHEAD_MAX: u32 = 32;
 
-impl Ran {
-    fn each(result: Result<Committed>, count: usize) -> Self {
-        Self { results: vec![result; count], unconfirmed_term: None }
-    }
+type Callers = Vec<Waiting<Result<Committed>>>;
+
+/// A round that has run, and has had no effect yet.
+struct Ran {
+    callers: Callers,
+    /// One for each caller.
+    results: Vec<Tried>,
+    commit: CommitScripts,
+    /// See [`Node::actions`].
+    actions: Vec<(String, Action)>,
+    /// The state after the commit, if the next round should run ahead.
+    next_state: Option<State>,
 }
 
 impl Service {
@@ -65,88 +74,133 @@ impl Service {
                 spawn(self.clone().run_rounds());
             }
         }
+        self.scripts.arrival.notify_one();
         done.await.unwrap_or(Err(Unavailable::Stopped.into()))
     }
 
     async fn run_rounds(self) {
-        while self.scripts.continue_or_stop() {
-            let turn = self.replica.take_turn().await;
-            let mut waiting = std::mem::take(&mut self.scripts.queue.lock().waiting);
-            let requests = waiting.iter().map(|waiting| waiting.request.clone()).collect();
-            let Ran { results, unconfirmed_term } = match turn {
-                Ok(turn) => self.run_round(turn, requests).await,
-                Err(stops) => Ran::each(Err(stops.into()), waiting.len()),
-            };
-            let callers = waiting.drain(..results.len().min(waiting.len())).map(|waiting| waiting.result).collect();
-            match unconfirmed_term {
-                // The next round need not wait for that.
-                Some(term) => drop(spawn(self.clone().confirm_and_answer(term, callers, results))),
-                None => answer(callers, results),
+        let mut ahead: Option<Ran> = None;
+        // The log index of the previous round, and the number of rounds that have followed each other directly.
+        let (mut previous, mut consecutive) = (None, 0);
+        while ahead.is_some() || self.scripts.continue_or_stop() {
+            let turn = self.take_turn().await;
+            let follows = previous == Some(self.replica.with_state(State::applied_index));
+            consecutive = if follows { (consecutive + 1) % ROUNDS_AHEAD_MAX } else { 0 };
+            let is_valid =
+                |ran: &Ran| turn.is_ok() && follows && self.replica.with_state(|state| ran.commit.may_follow(state));
+            if let Some(outdated) = ahead.take_if(|ran| !is_valid(ran)) {
+                self.scripts.put_back(outdated.callers);
+                consecutive = 0;
             }
-            let mut queue = self.scripts.queue.lock();
-            waiting.append(&mut queue.waiting);
-            queue.waiting = waiting;
+            let turn = match turn {
+                Ok(turn) => turn,
+                Err(error) => {
+                    answer(self.scripts.take_all(), repeat(Err(error)));
+                    continue;
+                }
+            };
+            let ran = match ahead.take() {
+                Some(ran) => {
+                    self.replica.mark("scripts_ran_ahead");
+                    Some(ran)
+                }
+                // While a clone exists, applying a command copies what it changes. A single client would pay that for nothing.
+                None => self.run_round(None, 0 < consecutive).await,
+            };
+            let Some(mut ran) = ran else { continue };
+            let next_state = ran.next_state.take().filter(|_| 0 < consecutive);
+            let mut committing = pin!(self.commit(turn, ran));
+            (previous, ahead) = tokio::select! {
+                biased;
+                index = &mut committing => (index, None),
+                () = self.scripts.has_waiting(), if next_state.is_some() => join(committing, self.run_round(next_state, true)).await,
+            };
         }
     }
 
-    async fn confirm_and_answer(self, term: u64, callers: Vec<Answer>, mut results: Vec<Result<Committed>>) {
+    async fn take_turn(&self) -> Result<Turn> {
+        let turn = self.replica.take_turn().await?;
+        self.require_leader()?;
+        self.replica.synchronize_time().await?;
+        Ok(turn)
+    }
+
+    /// Runs the first waiting requests on `state`, or on a clone of the current one. `None`: they have failed, or wait again.
+    async fn run_round(&self, state: Option<State>, keeps_state: bool) -> Option<Ran> {
+        let mut callers = self.scripts.take_all();
+        let requests: Vec<_> = callers.iter().map(|waiting| waiting.request.clone()).collect();
+        let service = self.clone();
+        let is_ahead = state.is_some();
+        let ran = self.replica.in_sandbox(state, move |sandbox, mut trial| {
+            let interpreter = &mut *service.scripts.interpreter.lock();
+            let actions = RefCell::default();
+            let node = Node { service: &service, actions: &actions };
+            let results = Round::new(sandbox, interpreter, node).execute(&mut trial, &requests)?;
+            let next_state = keeps_state.then(|| trial.next_state()).flatten();
+            Ok(Ran { callers: Vec::new(), results, commit: trial.finish(), actions: actions.into_inner(), next_state })
+        });
+        match ran.await {
+            Ok(ran) => {
+                self.scripts.put_back(callers.split_off(ran.results.len().min(callers.len())));
+                return Some(Ran { callers, ..ran });
+            }
+            Err(Interrupted::Storage(error)) if !is_ahead => answer(callers, repeat(Err(error.into()))),
+            Err(Interrupted::Panicked) => answer(callers, repeat(Err(Error::Internal("a script panicked")))),
+            Err(Interrupted::Outdated | Interrupted::Storage(_)) => self.scripts.put_back(callers),
+        }
+        None
+    }
+
+    /// Makes the effects of a round permanent, and answers its callers. Returns the log index if an entry has applied them.
+    async fn commit(&self, turn: Turn, Ran { callers, results, commit, actions, .. }: Ran) -> Option<u64> {
+        let finish = |log_index, term| {
+            for (user, action) in actions {
+                // The client may be connected to another node.
+                self.audit_as(
+                    &user,
+                    Origin { protocol: "script", address: None },
+                    action,
+                    Effect::Done(Some(log_index)),
+                );
+            }
+            results
+                .into_iter()
+                .map(move |Tried { outcome, entries }| Ok(Committed { log_index, term, outcome, entries }))
+        };
+        // An earlier attempt may still arrive, and have an effect. Only a recorded outcome prevents that.
+        if callers.iter().all(|caller| caller.request.is_first_attempt)
+            && let Some(term) = self.replica.term_if_only_reads(&commit)
+        {
+            // The next round need not wait for that.
+            spawn(self.clone().confirm_and_answer(term, callers, finish(0, 0).collect()));
+            return None;
+        }
+        match turn.propose(commit.into(), 0).await {
+            Ok(Committed { outcome: Ok(_), log_index, term, .. }) => {
+                answer(callers, finish(log_index, term));
+                return Some(log_index);
+            }
+            Ok(Committed { outcome: Err(Refusal::Outdated), .. }) => {
+                self.replica.mark("scripts_outdated");
+                self.scripts.put_back(callers);
+            }
+            failed => answer(callers, repeat(failed.map_err(Error::from))),
+        }
+        None
+    }
+
+    async fn confirm_and_answer(self, term: u64, callers: Callers, mut results: Vec<Result<Committed>>) {
         match self.replica.confirm_newest(term).await {
             Ok(()) => self.replica.mark("scripts_only_read"),
             Err(unavailable) => results.fill(Err(unavailable.into())),
         }
         answer(callers, results);
     }
-
-    async fn run_round(&self, turn: Turn, requests: Vec<Arc<ScriptRequest>>) -> Ran {
-        let count = requests.len();
-        if let Err(error) = self.require_leader() {
-            return Ran::each(Err(error), count);
-        }
-        if let Err(unavailable) = self.replica.synchronize_time().await {
-            return Ran::each(Err(unavailable.into()), count);
-        }
-        let service = self.clone();
-        let ran = self.replica.in_sandbox(move |sandbox, mut trial| {
-            let interpreter = &mut *service.scripts.interpreter.lock();
-            let actions = RefCell::default();
-            let node = Node { service: &service, actions: &actions };
-            let results = Round::new(sandbox, interpreter, node).execute(&mut trial, &requests)?;
-            // An earlier attempt may still arrive, and have an effect. Only a recorded outcome prevents that.
-            let only_reads = requests.iter().take(results.len()).all(|it| it.is_first_attempt);
-            Ok((results, trial.finish(), only_reads, actions.into_inner()))
-        });
-        let (results, commit, only_reads, actions) = match ran.await {
-            Ok(ran) => ran,
-            Err(Interrupted::Outdated) => return Ran::default(),
-            Err(Interrupted::Storage(error)) => return Ran::each(Err(error.into()), count),
-            Err(Interrupted::Panicked) => return Ran::each(Err(Error::Internal("a script panicked")), count),
-        };
-        let unconfirmed_term = self.replica.term_if_only_reads(&commit).filter(|_| only_reads);
-        let (log_index, term) = match unconfirmed_term {
-            Some(_) => (0, 0),
-            None => match turn.propose(commit.into(), 0).await {
-                Ok(Committed { outcome: Ok(_), log_index, term, .. }) => (log_index, term),
-                Ok(Committed { outcome: Err(Refusal::Outdated), .. }) => {
-                    self.replica.mark("scripts_outdated");
-                    return Ran::default();
-                }
-                failed => return Ran::each(failed.map_err(Error::from), results.len()),
-            },
-        };
-        for (user, action) in actions {
-            // The client may be connected to another node.
-            self.audit_as(&user, Origin { protocol: "script", address: None }, action, Effect::Done(Some(log_index)));
-        }
-        let committed = |Tried { outcome, entries }| Ok(Committed { log_index, term, outcome, entries });
-        Ran { results: results.into_iter().map(committed).collect(), unconfirmed_term }
-    }
 }
 
-type Answer = oneshot::Sender<Result<Committed>>;
-
-fn answer(callers: Vec<Answer>, results: Vec<Result<Committed>>) {
+fn answer(callers: Callers, results: impl IntoIterator<Item = Result<Committed>>) {
     for (caller, result) in callers.into_iter().zip(results) {
         // Fails if the caller was cancelled.
-        let _ = caller.send(result);
+        let _ = caller.result.send(result);
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use millstream_scripts::Interpreter;
 use millstream_streams::{Command, RequestId};
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 /// Returns the text of INFO for its arguments; `None` once the server for Redis clients has stopped.
 pub(crate) type Info = Box<dyn Fn(&[Bytes]) -> Option<String> + Send + Sync>;
@@ -15,6 +15,7 @@ pub(crate) type Info = Box<dyn Fn(&[Bytes]) -> Option<String> + Send + Sync>;
 /// `R` is the result of a request.
 pub(crate) struct Scripts<R> {
     pub(crate) queue: Mutex<Queue<R>>,
+    pub(crate) arrival: Notify,
     pub(crate) interpreter: Mutex<Interpreter>,
     /// Empty on a node that serves no Redis clients.
     pub(crate) info: OnceLock<Info>,
@@ -44,7 +45,25 @@ pub(crate) struct ScriptRequest {
 impl<R> Scripts<R> {
     pub(crate) fn new() -> Self {
         let queue = Mutex::new(Queue { waiting: VecDeque::new(), is_served: false });
-        Self { queue, interpreter: Mutex::default(), info: OnceLock::new() }
+        Self { queue, arrival: Notify::new(), interpreter: Mutex::default(), info: OnceLock::new() }
+    }
+
+    /// Takes the requests whose callers still wait.
+    pub(crate) fn take_all(&self) -> Vec<Waiting<R>> {
+        self.queue.lock().waiting.drain(..).filter(|waiting| !waiting.result.is_closed()).collect()
+    }
+
+    /// Returns requests that have had no effect to the front of the queue.
+    pub(crate) fn put_back(&self, requests: Vec<Waiting<R>>) {
+        let mut queue = self.queue.lock();
+        requests.into_iter().rev().for_each(|request| queue.waiting.push_front(request));
+    }
+
+    /// Resolves when a request waits.
+    pub(crate) async fn has_waiting(&self) {
+        while self.queue.lock().waiting.is_empty() {
+            self.arrival.notified().await;
+        }
     }
 
     /// Drops the requests of cancelled callers, and returns true if the task that runs rounds must continue. After

@@ -65,7 +65,9 @@ impl<'a> Round<'a> {
         for request in requests {
             // A retry can arrive beside its first attempt. The next round finds the recorded outcome.
             let is_repeated = request.id.is_some_and(|id| trial.has_session(id));
-            if !results.is_empty() && (is_repeated || self.is_full(trial.effects(), trial.changes())) {
+            // A held node refuses a round with effects as a whole.
+            let is_held = self.node.service.replica.hold().is_some();
+            if !results.is_empty() && (is_repeated || is_held || self.is_full(trial.effects(), trial.changes())) {
                 break;
             }
             let tried = self.request(trial, request)?;

@@ -10,11 +10,12 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Command;
 use super::common::apply::{Apply, Calls, Context, Stop, Stopped};
 use super::common::nesting::decode_operations;
-use super::values::{KeyWrite, encoded_len};
+use super::values::{KeyWrite, SetWrite, ValueWrite, WriteValues, encoded_len};
 use crate::cluster::sessions::{Admission, RequestId};
 use crate::encoding::codec;
 use crate::encoding::digest::Summary;
 use crate::levels;
+use crate::state::State;
 use crate::stream::settings::StreamSettings;
 use crate::types::blob::Blob;
 use crate::types::names::Key;
@@ -98,7 +99,7 @@ impl Apply for RunScript {
 /// Applies what scripts have done on the leader, and records the outcomes of their requests.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct CommitScripts {
-    /// The [`State::applied_index`](crate::State::applied_index) at which the scripts ran. At any other, the command is refused with `Outdated`.
+    /// The [`State::applied_index`] at which the scripts ran. At any other, the command is refused with `Outdated`.
     #[n(0)]
     pub after: u64,
     /// The time of the state's clock that the scripts saw, in milliseconds.
@@ -136,6 +137,16 @@ pub struct ScriptsCommitted {
 }
 
 impl CommitScripts {
+    /// Checks scripts that ran on the [next state](super::Trial::next_state) of a trial, once `state` has applied that trial's effects.
+    /// They could not know its log index, its time, its sessions, or the digest by which SPOP chooses.
+    pub fn may_follow(&self, state: &State) -> bool {
+        let is_new = |it: &ScriptOutcome| matches!(state.sessions.peek(it.request, it.fingerprint), Admission::New);
+        state.applied_index() == self.after
+            && state.clock_ms() <= self.now_ms
+            && self.outcomes.iter().all(is_new)
+            && !self.effects.iter().any(Command::chooses_by_digest)
+    }
+
     /// Returns true if there is no other effect than the deletion of keys that have expired.
     pub fn only_deletes_expired(&self) -> bool {
         self.effects
@@ -190,6 +201,11 @@ impl Apply for CommitScripts {
 }
 
 impl Command {
+    /// Returns true for SPOP, whose outcome depends on the digest of the log before it.
+    pub(super) fn chooses_by_digest(&self) -> bool {
+        matches!(self, Command::WriteValues(WriteValues { operation: ValueWrite::Set(SetWrite::Pop(_)), .. }))
+    }
+
     /// Returns true if the leader must run the command in a [`Trial`](super::Trial) instead of proposing it.
     pub fn has_scripts(&self) -> bool {
         self.operations().any(|operation| matches!(operation, Command::RunScript(_)))

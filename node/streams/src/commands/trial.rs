@@ -131,6 +131,16 @@ impl Trial {
         outcome.len()
     }
 
+    /// The state if the effects become the next log entry, for a trial that runs before they do. `None`: that entry would also update the
+    /// timers of a stream, which can change its groups. See [`CommitScripts::may_follow`].
+    pub fn next_state(&self) -> Option<State> {
+        let mut next = self.state.clone_keys();
+        next.meta.applied += 1;
+        // After SPOP, the next scripts will probably call it too, and would run in vain.
+        Some(next)
+            .filter(|next| !next.keyspace.has_outdated_timers() && !self.effects.iter().any(Command::chooses_by_digest))
+    }
+
     /// The command that makes the effects permanent.
     pub fn finish(self) -> CommitScripts {
         CommitScripts {

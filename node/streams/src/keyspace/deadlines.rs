@@ -51,6 +51,11 @@ impl Keyspace {
         self.values.update_timer(timers, now_ms);
     }
 
+    /// Returns true if [`Keyspace::update_timers`] would change an existing stream.
+    pub(crate) fn has_outdated_timers(&self) -> bool {
+        !self.changes.unscheduled.is_empty()
+    }
+
     fn reschedule(&mut self, timers: &mut Timers, now_ms: u64, offset: TimeOffset, changes: &mut Vec<Change>) {
         for at in self.gone_unscheduled..self.gone.len() {
             let Some(deleted) = self.gone.get_mut(&at) else { break };

@@ -27,6 +27,10 @@ impl Effects {
         self.commands.push(effect);
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Command> {
+        self.commands.iter()
+    }
+
     pub fn len(&self) -> usize {
         self.commands.len()
     }
