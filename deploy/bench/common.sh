@@ -76,9 +76,11 @@ grouped() {
   awk "BEGIN { printf \"%.${2:-0}f\", $1 }" | sed -E ':again; s/^([0-9]+)([0-9]{3})/\1,\2/; t again'
 }
 
-# Prints the cell of the rate $1, followed by the CPU time $2 in µs if there is one. If $3 is the rate of Redis, the cell has the
+# Prints the cell of the rate $1, followed by the CPU times in the list $2 in µs. If $3 is the rate of Redis, the cell has the
 # ratio to that instead of the rate.
 cell() {
   if [[ -n ${3:-} ]]; then grouped "$1 / $3" 2; else grouped "$1"; fi
-  [[ -z $2 ]] || printf ' (%s)' "$(grouped "$2" "$(awk "BEGIN { print ($2 < 9.95) }")")"
+  local micros times=
+  for micros in $2; do times+="; $(grouped "$micros" "$(awk "BEGIN { print ($micros < 9.95) }")")"; done
+  [[ -z $times ]] || printf ' (%s)' "${times#; }"
 }

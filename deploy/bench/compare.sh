@@ -30,7 +30,7 @@ keys.sh measures the memory and the expiry of keys.
 Downloads Redis 8.8 with micromamba, unless SERVERS_REDIS names a redis-server. Installs etcd and NATS from the
 distribution if they are missing, or leaves them out. Builds Millstream first, unless MILLSTREAM_NO_BUILD=1.
 The loads on values use redis-benchmark, which comes with that Redis, and install BullMQ into the user's cache folder.
-The nodes inherit the environment, so MILLSTREAM_ENGINE selects their storage engine.
+The nodes inherit the environment, so MILLSTREAM_ENGINE selects their storage engine, and MILLSTREAM_THREADS their threads.
 
   --seconds N       duration of each measurement; the storage loads take three times as long. SET, ZADD and GET
                     send a number of commands that is proportional to it [2]
@@ -98,19 +98,21 @@ create_servers_dir "$parent"
 counts=(1 16 256)
 # By server: its processes, the address of its leader, and the protocol of its appends.
 declare -A pids address protocol
+# For three nodes: the process of the leader.
+declare -A leader_pids
 servers=()
 # By server, workload and number of clients: the result of each round, and at the end their median.
-declare -A rate p50 cpu
+declare -A rate p50 cpu leader_cpu
 # With the same keys, over all rounds: the number of commands, the longest wait of another client in µs, and the bytes
 # that the server's processes wrote to the disk.
 declare -A total longest written
 
 # ---- measurement
 
-# The CPU time of server $1 in clock ticks.
+# The CPU time of the processes in the list $1 in clock ticks.
 cpu_ticks() {
   local pid stat fields ticks=0
-  for pid in ${pids[$1]}; do
+  for pid in $1; do
     stat=$(<"/proc/$pid/stat")
     read -ra fields <<<"${stat##*) }"
     ticks=$((ticks + fields[11] + fields[12]))
@@ -137,18 +139,20 @@ run_load() {
 
 # Adds a result of server $1 under workload $2 with $3 clients.
 measure() {
-  local key=$1,$2,$3 before after line per_second latency commands waited
+  local key=$1,$2,$3 before after leader_before leader_after line per_second latency commands waited
   ((SECONDS < limit)) || servers_fail "the time limit of $limit s has passed"
-  before=$(cpu_ticks "$1")
+  before=$(cpu_ticks "${pids[$1]}") leader_before=$(cpu_ticks "${leader_pids[$1]:-}")
   line=$(run_load "$@" </dev/null)
   [[ $1 != replicas && $1 != wait ]] || await_replicas
-  after=$(cpu_ticks "$1")
+  after=$(cpu_ticks "${pids[$1]}") leader_after=$(cpu_ticks "${leader_pids[$1]:-}")
   read -r per_second latency commands waited <<<"$line"
   commands=${commands:-$((per_second * seconds))}
   rate[$key]+=" $per_second" p50[$key]+=" $latency"
   total[$key]=$((${total[$key]:-0} + commands))
   ((${waited:-0} <= ${longest[$key]:-0})) || longest[$key]=$waited
   cpu[$key]+=" $(awk "BEGIN { print ($after - $before) * 1e6 / $(getconf CLK_TCK) / $commands }")"
+  [[ -z ${leader_pids[$1]:-} ]] ||
+    leader_cpu[$key]+=" $(awk "BEGIN { print ($leader_after - $leader_before) * 1e6 / $(getconf CLK_TCK) / $commands }")"
   servers_say "$1, $2 ($3): $per_second/s${waited:+, longest wait $((waited / 1000)) ms}"
 }
 
@@ -193,11 +197,12 @@ start_one_node() {
   add_server one 1 xadd "$SERVERS_HOST:${SERVERS_RESP_PORTS[0]}"
 }
 
-# Sets `leader` to the RESP address of the leader.
+# Sets `leader` to the RESP address of the leader of server $1, by default `three`.
 find_leader() {
   local i
   i=$(leader_index) || return
   leader=$SERVERS_HOST:${SERVERS_RESP_PORTS[i]}
+  leader_pids[${1:-three}]=${SERVERS_NODE_PIDS[i]}
 }
 
 start_three_nodes() {
@@ -212,7 +217,7 @@ start_three_nodes() {
   for port in "${SERVERS_RESP_PORTS[@]}"; do
     [[ $SERVERS_HOST:$port == "$leader" ]] || address[follower]=$SERVERS_HOST:$port
   done
-  pids[follower]=${pids[three]} protocol[follower]=xadd
+  pids[follower]=${pids[three]} protocol[follower]=xadd leader_pids[follower]=${leader_pids[three]}
 }
 
 start_etcd() {
@@ -277,7 +282,7 @@ print_rates() {
     printf '| %s |' "$name"
     for count in "${counts[@]}"; do
       key=$server,append,$count
-      printf ' %s | %s |' "$(cell "${rate[$key]}" "${cpu[$key]}")" "$(grouped "${p50[$key]} / 1000" 2)"
+      printf ' %s | %s |' "$(cell "${rate[$key]}" "$(cpu_time "$key")")" "$(grouped "${p50[$key]} / 1000" 2)"
     done
     printf '\n'
   done <<'TEXT'
@@ -342,7 +347,7 @@ measure_mixed() {
 
 # Prints the CPU time of measurement $1. `del` has none: it would include the creation of its streams, which its rate leaves out.
 cpu_time() {
-  [[ $1 == *,del,* ]] || printf '%s' "${cpu[$1]}"
+  [[ $1 == *,del,* ]] || printf '%s' "${cpu[$1]}${leader_cpu[$1]:+ ${leader_cpu[$1]}}"
 }
 
 print_mixed() {
@@ -485,7 +490,7 @@ etcd=false
 if { $appends || $failover; } && servers_install etcd-server etcd && servers_install etcd-client etcdctl; then etcd=true; fi
 nats=false
 if { $appends || $failover; } && servers_install nats-server nats-server; then nats=true; fi
-if $values; then install_bullmq; fi
+if $values || [[ -n $other_node ]]; then install_bullmq; fi
 build_with_load
 millstream=$(cluster_binary millstream) load=$(cluster_binary millstream-bench-load)
 
@@ -501,7 +506,7 @@ if $values; then measure_values; fi
 if $storage; then measure_storage; fi
 if $failover; then measure_failover; fi
 if [[ -n $other_node ]]; then measure_versions; fi
-for name in rate p50 cpu; do keep_medians "$name"; done
+for name in rate p50 cpu leader_cpu; do keep_medians "$name"; done
 
 if $appends; then print_appends; fi
 if $mixed; then print_mixed; fi
@@ -509,5 +514,5 @@ if $values; then print_values; fi
 if $storage; then print_storage; fi
 if $failover; then print_failover; fi
 if [[ -n $other_node ]]; then print_versions; fi
-printf '\nMedians of %d rounds of %d s, %d cores for servers and clients, load %s; %s.\n' "$rounds" "$seconds" "$(nproc)" \
+printf '\nA second CPU time is that of the leader alone.\nMedians of %d rounds of %d s, %d cores for servers and clients, load %s; %s.\n' "$rounds" "$seconds" "$(nproc)" \
   "$(cut -d ' ' -f 2 /proc/loadavg)" "$(versions | paste -sd, | sed 's/,/, /g')"

@@ -62,7 +62,7 @@ run_value_load() {
     values-zadd) redis_benchmark "$1" "$3" $((40000 * seconds)) zadd bench-sorted __rand_int__ member:__rand_int__ ;;
     values-get) redis_benchmark "$1" "$3" $((400000 * seconds)) -t get -P 100 ;;
     values-zadds) redis_benchmark "$1" "$3" $((40000 * seconds)) zadd sorted:__rand_int__ __rand_int__ member ;;
-    values-writing) run_script "$1" "$3" $((20000 * seconds)) "$writing_script" ;;
+    values-writing) run_script "$1" "$3" $((($3 == 1 ? 2000 : 20000) * seconds)) "$writing_script" ;;
     values-reading) run_script "$1" "$3" $((40000 * seconds)) "return redis.call('GET', KEYS[1])" ;;
     values-group) redis_benchmark "$1" "$3" $((group_reads * seconds)) xreadgroup group group consumer count 1 streams bench-group '>' ;;
     values-loop) run_script "$1" "$3" $((15 * seconds)) 'local sum = 0 for n = 1, 1e7 do sum = sum + n end return sum' ;;

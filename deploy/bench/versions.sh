@@ -11,15 +11,20 @@ streams-pipeline:16:the same over 100,000 streams
 large:64:XADD of 8,192 bytes, 64 clients
 values-group:64:XREADGROUP COUNT 1, 64 clients
 values-set:256:SET of 100 bytes, 256 clients
+values-zadd:256:ZADD to one sorted set, 256 clients
+xlen-100:1:XLEN, pipeline of 100
+values-get:1:GET of 100 bytes, pipeline of 100
+values-writing:1:a script with four writes, 1 client
 values-writing:64:a script with four writes, 64 clients
 values-reading:64:a script that only reads, 64 clients
+values-bullmq:50:BullMQ jobs, added and processed, 50 concurrent
 TEXT
 }
 
 # Starts three nodes with the program `other_node`, as the server `other`.
 start_other_version() {
   SERVERS_NODE=$other_node servers_start_nodes other 3
-  find_leader
+  find_leader other
   add_server other 3 xadd "$leader"
 }
 
@@ -40,6 +45,8 @@ measure_versions() {
     start_other_version
     if [[ $workload == values-group ]]; then
       for server in redis replicas other three; do fill_group "$server"; done
+    elif [[ $workload == values-get ]]; then
+      for server in redis replicas other three; do fill_values "$server"; done
     fi
     for ((round = 0; round < rounds; round++)); do
       for server in redis replicas other three; do
