@@ -583,6 +583,13 @@ fn a_deletion_ends_the_wait_of_checkpoints_that_do_not_fit() {
     // A restart arrives at the same state.
     cluster.kill(followers[0]);
     cluster.boot(followers[0]).expect("the node starts");
+    // A follower that applies the deletion together with the transaction needs no checkpoint.
+    for id in &followers {
+        cluster.eventually("a follower without room", || {
+            let status = cluster.status(*id);
+            (filled <= status.applied_index && status.nodes_without_room.contains(id)).then_some(())
+        });
+    }
 
     until_reply(&cluster, followers[1], &["DEL 0 1 2 3 4"], ":");
     followers.iter().for_each(|id| until_checkpoint(&cluster, *id, filled));

@@ -41,17 +41,23 @@ pub(super) enum Rename {
     Move { from: String, to: String, inode: u64 },
 }
 
+/// Like [`Vec::resize`] with zeros, which writes them one by one in a build that is not optimised.
+fn resize(content: &mut Vec<u8>, length: usize) {
+    content.truncate(length);
+    content.append(&mut vec![0; length - content.len()]);
+}
+
 impl Write {
     pub(super) fn apply(&self, content: &mut Vec<u8>) {
         match self {
             Write::Bytes { offset, bytes } => {
                 let end = offset + bytes.len();
                 if content.len() < end {
-                    content.resize(end, 0);
+                    resize(content, end);
                 }
                 content[*offset..end].copy_from_slice(bytes);
             }
-            Write::Length(length) => content.resize(*length, 0),
+            Write::Length(length) => resize(content, *length),
         }
     }
 
@@ -64,7 +70,7 @@ impl Write {
                 // The new length is durable. Sectors that are not keep their old bytes, or zeros if they are new.
                 let end = offset + bytes.len();
                 if content.len() < end {
-                    content.resize(end, 0);
+                    resize(content, end);
                 }
                 let mut at = *offset;
                 while at < end {
