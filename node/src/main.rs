@@ -1,3 +1,4 @@
+mod allocator;
 mod arguments;
 mod config_file;
 mod health_check;
@@ -16,12 +17,6 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::arguments::{Arguments, ConfigVerb, Verb};
-
-/// Much of a node's CPU time goes into memory that one thread allocates and another one frees. With the allocator of
-/// the C library the benchmark `bounds` took 1.6 times the CPU per entry, and freed memory stayed resident. This is set
-/// for the program and not for the library: simulations use the system's allocator, which reads no clock.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Exit code for arguments that are not valid, like that of clap. `verify` returns 1 for damaged data.
 const EXIT_USAGE: u8 = 2;
@@ -48,10 +43,13 @@ fn main() -> ExitCode {
             Ok(()) => ExitCode::SUCCESS,
             Err(problem) => fail(&problem),
         },
-        None => match runtime(arguments.threads()) {
-            Ok(runtime) => runtime.block_on(serve(arguments)),
-            Err(error) => fail(&format!("cannot start: {error}")),
-        },
+        None => {
+            allocator::keep_freed_memory();
+            match runtime(arguments.threads()) {
+                Ok(runtime) => runtime.block_on(serve(arguments)),
+                Err(error) => fail(&format!("cannot start: {error}")),
+            }
+        }
     }
 }
 
