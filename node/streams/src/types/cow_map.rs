@@ -46,7 +46,11 @@ impl<K, V> CowMap<K, V> {
 
 /// The number of entries whose keys are less than `key`, or also equal to it.
 fn count_before<K: Ord, T>(entries: &[(K, T)], key: &K, with_equal: bool) -> usize {
-    entries.partition_point(|(other, _)| if with_equal { other <= key } else { other < key })
+    if with_equal {
+        entries.partition_point(|(other, _)| other <= key)
+    } else {
+        entries.partition_point(|(other, _)| other < key)
+    }
 }
 
 fn search<K: Ord, T>(entries: &[(K, T)], key: &K) -> Result<usize, usize> {

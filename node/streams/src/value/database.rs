@@ -1,5 +1,7 @@
 //! The values of one database, and their changes since the last freeze.
 
+use std::cmp::Ordering;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use super::collection::{Collection, cursor_of};
@@ -12,7 +14,7 @@ use crate::types::blob::Blob;
 use crate::types::cow_map::{CowMap, CowSet};
 
 /// A name with its position in a scan. Keys are ordered by that, so a cursor needs no state and is valid on every node.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Name {
     pub(super) cursor: u64,
     pub(super) bytes: Blob,
@@ -21,6 +23,43 @@ pub(super) struct Name {
 impl Name {
     pub(super) fn new(bytes: &[u8]) -> Name {
         Name { cursor: cursor_of(bytes), bytes: bytes.into() }
+    }
+}
+
+impl Ord for Name {
+    #[inline]
+    fn cmp(&self, other: &Name) -> Ordering {
+        if self.cursor == other.cursor { self.bytes.cmp(&other.bytes) } else { self.cursor.cmp(&other.cursor) }
+    }
+}
+
+impl PartialOrd for Name {
+    fn partial_cmp(&self, other: &Name) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+
+    // Each step of a search calls this, and the default needs twice the instructions.
+    #[inline]
+    fn le(&self, other: &Name) -> bool {
+        if self.cursor == other.cursor { self.bytes <= other.bytes } else { self.cursor < other.cursor }
+    }
+}
+
+/// What a record adds to the sums and the index of its database.
+#[derive(Clone, Copy, Default)]
+struct Share {
+    memory_bytes: u64,
+    deletion_bytes: u64,
+    expires_at_ms: Option<NonZeroU64>,
+}
+
+impl Share {
+    fn of(name: &Name, record: Option<&Record>) -> Share {
+        record.map_or(Share::default(), |record| Share {
+            memory_bytes: record.memory_bytes(&name.bytes),
+            deletion_bytes: deletion_bytes(&name.bytes, record.value.paged()),
+            expires_at_ms: record.expires_at_ms,
+        })
     }
 }
 
@@ -63,68 +102,77 @@ impl Database {
         Database { number, ..Database::default() }
     }
 
-    /// Marks a key for the next checkpoint, and must be called before the key changes.
-    pub(super) fn mark_dirty(&mut self, name: &Name) {
-        if self.dirty.contains_key(name) {
-            return;
+    /// Replaces the record of a key by what `change` makes of it, and marks the key for the next checkpoint. `freezes` is the number of
+    /// freezes that have begun. Returns the expiry before and after.
+    pub(super) fn update(
+        &mut self,
+        name: &Name,
+        freezes: u64,
+        change: impl FnOnce(Option<Record>) -> Option<Record>,
+    ) -> [Option<NonZeroU64>; 2] {
+        let mut place = self.records.get_mut(name);
+        let before = Share::of(name, place.as_deref());
+        let mut newly_dirty = None;
+        let dirty = self.dirty.get_mut(name).unwrap_or_else(|| {
+            if place.is_none() {
+                self.flush_bytes += deletion_bytes(&name.bytes, None);
+            }
+            let stored = place.as_ref().and_then(|record| record.value.paged()).cloned();
+            newly_dirty.insert(DirtyKey { stored, size: DirtySize::default() })
+        });
+        // The value is moved, because an edit would copy the pages that it shares.
+        let take = |old: &mut Record| Record {
+            value: std::mem::replace(&mut old.value, Value::String(Blob::from(""))),
+            ..*old
+        };
+        let record = change(place.as_deref_mut().map(take));
+
+        let size = match &record {
+            Some(record) => dirty_size(&name.bytes, dirty.stored.as_ref(), &record.value, freezes),
+            None => DirtySize { rows: deletion_bytes(&name.bytes, dirty.stored.as_ref()), replaced: 0 },
+        };
+        let old_size = std::mem::replace(&mut dirty.size, size);
+        self.dirty_size.rows = self.dirty_size.rows + size.rows - old_size.rows;
+        self.dirty_size.replaced = self.dirty_size.replaced + size.replaced - old_size.replaced;
+        if let Some(dirty) = newly_dirty {
+            self.dirty.insert(name.clone(), dirty);
         }
-        let value = self.records.get(name).map(|record| &record.value);
-        self.dirty.insert(
-            name.clone(),
-            DirtyKey { stored: value.and_then(Value::paged).cloned(), size: DirtySize::default() },
-        );
-        if value.is_none() {
-            self.flush_bytes += deletion_bytes(&name.bytes, None);
+        let after = Share::of(name, record.as_ref());
+        match (place, record) {
+            (Some(place), Some(record)) => *place = record,
+            (None, Some(record)) => drop(self.records.insert(name.clone(), record)),
+            (Some(_), None) => drop(self.records.remove(name)),
+            (None, None) => {}
         }
+        self.count(name, before, after)
     }
 
-    /// Sets or removes a record, and returns the previous one. `freezes` is the number of freezes that have begun.
-    pub(super) fn replace(&mut self, name: &Name, record: Option<Record>, freezes: u64) -> Option<Record> {
-        let expiry = |record: &Option<Record>| record.as_ref()?.expires_at_ms;
-        let size = |record: &Option<Record>| record.as_ref().map_or(0, |record| record.memory_bytes(&name.bytes));
-        let new_expiry = expiry(&record);
-        let new_size = size(&record);
-        let deleted =
-            |record: &Option<Record>| record.as_ref().map_or(0, |it| deletion_bytes(&name.bytes, it.value.paged()));
-        let new_deletion_bytes = deleted(&record);
-        if let Some(DirtyKey { stored, size }) = self.dirty.get_mut(name) {
-            let new = match &record {
-                Some(record) => dirty_size(&name.bytes, stored.as_ref(), &record.value, freezes),
-                None => DirtySize { rows: deletion_bytes(&name.bytes, stored.as_ref()), replaced: 0 },
-            };
-            let old = std::mem::replace(size, new);
-            self.dirty_size.rows = self.dirty_size.rows + new.rows - old.rows;
-            self.dirty_size.replaced = self.dirty_size.replaced + new.replaced - old.replaced;
-        }
-        let old = match record {
-            Some(record) => self.records.insert(name.clone(), record),
-            None => self.records.remove(name),
-        };
-        self.memory_bytes = self.memory_bytes + new_size - size(&old);
-        self.deletion_bytes = self.deletion_bytes + new_deletion_bytes - deleted(&old);
-        if expiry(&old) != new_expiry {
-            if let Some(at_ms) = expiry(&old) {
+    /// Adds a record from its rows. Returns the expiry before and after.
+    pub(super) fn restore(&mut self, name: &Name, record: Record) -> [Option<NonZeroU64>; 2] {
+        let after = Share::of(name, Some(&record));
+        let before = Share::of(name, self.records.insert(name.clone(), record).as_ref());
+        let expiries = self.count(name, before, after);
+        self.flush_bytes = self.deletion_bytes;
+        expiries
+    }
+
+    fn count(&mut self, name: &Name, before: Share, after: Share) -> [Option<NonZeroU64>; 2] {
+        self.memory_bytes = self.memory_bytes + after.memory_bytes - before.memory_bytes;
+        self.deletion_bytes = self.deletion_bytes + after.deletion_bytes - before.deletion_bytes;
+        if before.expires_at_ms != after.expires_at_ms {
+            if let Some(at_ms) = before.expires_at_ms {
                 let was_listed = self.expiries.remove(&(at_ms.get(), name.clone()));
                 debug_assert!(was_listed, "a key is missing in the index of expiries");
                 self.expiry_sum_ms -= u128::from(at_ms.get());
             }
-            if let Some(at_ms) = new_expiry {
+            if let Some(at_ms) = after.expires_at_ms {
                 self.expiries.insert((at_ms.get(), name.clone()));
                 self.expiry_sum_ms += u128::from(at_ms.get());
             }
         }
         debug_assert!(self.expiries.len() <= self.records.len(), "more keys expire than exist");
         debug_assert_eq!(self.memory_bytes == 0, self.records.is_empty(), "the memory of a database is wrong");
-        old
-    }
-
-    /// Takes the value of a key for an edit. The record keeps its place until [`Database::replace`] is called.
-    pub(super) fn take_value(&mut self, name: &Name) -> Option<Record> {
-        let record = self.records.get_mut(name)?;
-        let value = std::mem::replace(&mut record.value, Value::String(Blob::from("")));
-        self.memory_bytes -= value.memory_bytes();
-        self.deletion_bytes -= deletion_bytes(&name.bytes, value.paged()) - deletion_bytes(&name.bytes, None);
-        Some(Record { value, expires_at_ms: record.expires_at_ms, last_change_index: record.last_change_index })
+        [before.expires_at_ms, after.expires_at_ms]
     }
 
     /// Forgets the changes, after a freeze has taken a clone.

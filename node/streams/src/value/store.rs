@@ -183,8 +183,12 @@ impl Values {
             self.convert(&mut record.value);
         }
         self.changes += 1;
-        self.database_mut(db).mark_dirty(name);
-        self.replace(db, name, record)
+        let mut previous = None;
+        self.update(db, name, |_, old| {
+            previous = old;
+            record
+        });
+        previous
     }
 
     /// Sets or removes the expiry of an existing key, in milliseconds of the state's clock.
@@ -193,12 +197,11 @@ impl Values {
     }
 
     pub(super) fn set_expiry_named(&mut self, db: u8, name: &Name, at_ms: Option<u64>, index: u64) {
-        let record = self.database(db).and_then(|database| database.records.get(name));
-        let Some(value) = record.map(|record| record.value.clone()) else { return };
-        let expires_at_ms = at_ms.and_then(NonZeroU64::new);
-        self.changes += 1;
-        self.database_mut(db).mark_dirty(name);
-        self.replace(db, name, Some(Record { value, expires_at_ms, last_change_index: index }));
+        if self.database(db).is_some_and(|database| database.records.contains_key(name)) {
+            let expires_at_ms = at_ms.and_then(NonZeroU64::new);
+            self.changes += 1;
+            self.update(db, name, |_, old| Some(Record { value: old?.value, expires_at_ms, last_change_index: index }));
+        }
     }
 
     /// Changes a collection for the command at log index `index`. The key must not have another type. A missing collection
@@ -221,8 +224,24 @@ impl Values {
         index: u64,
         edit: impl FnOnce(&mut Collection) -> R,
     ) -> R {
-        self.database_mut(db).mark_dirty(name);
-        let (old, expires_at_ms, last_change_index) = match self.database_mut(db).take_value(name) {
+        let (mut edit, mut result) = (Some(edit), None);
+        self.edit_record(db, name, kind, index, &mut |collection| result = edit.take().map(|edit| edit(collection)));
+        result.expect("an update calls its function once")
+    }
+
+    /// It is not generic, so that all commands share its code.
+    fn edit_record(&mut self, db: u8, name: &Name, kind: ValueType, index: u64, edit: &mut dyn FnMut(&mut Collection)) {
+        self.update(db, name, |values, old| values.edited(old, kind, index, edit));
+    }
+
+    fn edited(
+        &mut self,
+        old: Option<Record>,
+        kind: ValueType,
+        index: u64,
+        edit: &mut dyn FnMut(&mut Collection),
+    ) -> Option<Record> {
+        let (old, expires_at_ms, last_change_index) = match old {
             Some(Record { value, expires_at_ms, last_change_index }) => (Some(value), expires_at_ms, last_change_index),
             None => (None, None, index),
         };
@@ -231,7 +250,7 @@ impl Values {
         let mut collection = old.and_then(Value::into_collection).unwrap_or_else(|| Collection::new(kind));
         let earlier = collection.edits.take().filter(|edits| edits.freeze == self.freezes);
         let mut edits = earlier.unwrap_or(Edits { freeze: self.freezes, base, dirty: DirtyPages::default() });
-        let result = edit(&mut collection);
+        edit(&mut collection);
         let dirty = collection.take_dirty();
         edits.dirty = edits.dirty + dirty.unwrap_or_default();
         collection.edits = Some(edits);
@@ -245,19 +264,23 @@ impl Values {
                 self.convert(value);
             }
         }
-        self.replace(db, name, value.map(|value| Record { value, expires_at_ms, last_change_index }));
-        result
+        value.map(|value| Record { value, expires_at_ms, last_change_index })
     }
 
-    fn replace(&mut self, db: u8, name: &Name, record: Option<Record>) -> Option<Record> {
-        let expires_at_ms = record.as_ref().and_then(|record| record.expires_at_ms);
-        let freezes = self.freezes;
-        let old = self.database_mut(db).replace(name, record, freezes);
-        if expires_at_ms != old.as_ref().and_then(|record| record.expires_at_ms) {
-            self.first_expiry_ms = self.first_expiry_ms.into_iter().chain(expires_at_ms.map(u64::from)).min();
+    /// See [`Database::update`]. `change` gets these values without their databases.
+    fn update(&mut self, db: u8, name: &Name, change: impl FnOnce(&mut Self, Option<Record>) -> Option<Record>) {
+        self.database_mut(db);
+        let mut databases = std::mem::take(&mut self.databases);
+        let expiries = databases.make_mut()[usize::from(db)].update(name, self.freezes, |old| change(self, old));
+        self.databases = databases;
+        self.note_expiry(expiries);
+    }
+
+    fn note_expiry(&mut self, [before, after]: [Option<NonZeroU64>; 2]) {
+        if before != after {
+            self.first_expiry_ms = self.first_expiry_ms.into_iter().chain(after.map(u64::from)).min();
             self.is_timer_outdated = true;
         }
-        old
     }
 
     /// Deletes all values of a database, and returns their number. The next checkpoint frees them.
@@ -395,9 +418,8 @@ impl Values {
 
     /// Adds a record from its rows.
     pub(super) fn restore(&mut self, key: &Key, record: Record) {
-        self.replace(key.db(), &Name::new(key.as_bytes()), Some(record));
-        let database = self.database_mut(key.db());
-        database.flush_bytes = database.deletion_bytes;
+        let expiries = self.database_mut(key.db()).restore(&Name::new(key.as_bytes()), record);
+        self.note_expiry(expiries);
     }
 }
 
