@@ -39,12 +39,6 @@ pub(super) struct Edits {
     pub(super) dirty: DirtyPages,
 }
 
-/// The position of a name among hashed items, and its value if it is there.
-pub(super) fn search<'a>(pages: &'a Pages, name: &[u8]) -> (Position, Option<&'a [u8]>) {
-    let wanted = (cursor_of(name), name);
-    pages.search(name, |other| wanted < (cursor_of(other), other))
-}
-
 pub(super) fn hashed<'a>(items: impl Iterator<Item = Item<'a>>) -> Pages {
     let mut items: Vec<_> = items.map(|item| (cursor_of(item.0), item)).collect();
     items.sort_unstable();
@@ -81,9 +75,9 @@ impl Collection {
     }
 
     /// The position of a name in [`Collection::by_name`], or where it would be added, and its value.
-    fn locate(&self, name: &[u8]) -> (Position, Option<&[u8]>) {
+    pub(super) fn locate(&self, name: &[u8]) -> (Position, Option<&[u8]>) {
         if self.is_hashed {
-            return search(self.by_name(), name);
+            return self.by_name().search(name);
         }
         let found = self.items.find(|(other, _)| other == name);
         found.map_or_else(|| (self.items.position(self.len()), None), |(at, (_, value))| (at, Some(value)))

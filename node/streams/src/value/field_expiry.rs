@@ -62,7 +62,7 @@ impl Values {
         self.edit_deadlines(key, index, |deadlines| {
             for field in fields {
                 match at_ms {
-                    Some(at_ms) => deadlines.set_score(field, deadlines.score(field), Score(at_ms as f64)),
+                    Some(at_ms) => deadlines.set_score(field, deadlines.find_member(field), Score(at_ms as f64)),
                     None => _ = deadlines.remove_member(field),
                 }
             }

@@ -89,6 +89,13 @@ impl PageTree {
         self.leaf_from(page).first()
     }
 
+    fn first(&self) -> Option<&Page> {
+        match &self.node {
+            Node::Leaf(pages) => pages.first(),
+            Node::Branch(children) => children.first()?.first(),
+        }
+    }
+
     /// The pages from this index on.
     pub(super) fn iter_from(&self, mut page: usize) -> impl Iterator<Item = &Page> {
         let leaves = std::iter::from_fn(move || {
@@ -138,11 +145,11 @@ impl PageTree {
     }
 
     /// The last page that `is_before` accepts, with its index. It must accept all pages up to some point, and no later one.
-    pub(super) fn last_before(&self, is_before: &dyn Fn(&Page) -> bool) -> Option<(usize, &Page)> {
+    pub(super) fn last_before(&self, is_before: &impl Fn(&Page) -> bool) -> Option<(usize, &Page)> {
         match &self.node {
             Node::Leaf(pages) => pages.partition_point(is_before).checked_sub(1).map(|page| (page, &pages[page])),
             Node::Branch(children) => {
-                let child = children.partition_point(|child| child.get(0).is_some_and(is_before)).checked_sub(1)?;
+                let child = children.partition_point(|child| child.first().is_some_and(is_before)).checked_sub(1)?;
                 let (page, found) = children[child].last_before(is_before)?;
                 Some((children[..child].iter().map(|it| it.pages).sum::<usize>() + page, found))
             }

@@ -61,6 +61,19 @@ impl std::ops::Add for DirtyPages {
 pub(crate) struct Position {
     page: usize,
     index: usize,
+    /// The bytes before the item in its page, if a search has passed them.
+    offset: Option<usize>,
+}
+
+impl Position {
+    fn new(page: usize, index: usize) -> Position {
+        Position { page, index, offset: None }
+    }
+
+    /// The bytes of its page from this position on.
+    fn rest(self, page: &[u8]) -> &[u8] {
+        self.offset.and_then(|offset| page.get(offset..)).unwrap_or_else(|| skip(page, self.index))
+    }
 }
 
 #[inline(always)]
@@ -171,7 +184,7 @@ impl Pages {
     /// The position of the item that has `rank` items before it, or the end.
     pub(crate) fn position(&self, rank: usize) -> Position {
         let (page, index) = self.pages.locate(rank);
-        Position { page, index }
+        Position::new(page, index)
     }
 
     /// The number of items before a position.
@@ -211,39 +224,49 @@ impl Pages {
     pub(crate) fn find(&self, is_wanted: impl Fn(Item<'_>) -> bool) -> Option<(Position, Item<'_>)> {
         self.pages().enumerate().find_map(|(page, found)| {
             let (index, item) = found.items().enumerate().find(|(_, item)| is_wanted(*item))?;
-            Some((Position { page, index }, item))
+            Some((Position::new(page, index), item))
         })
     }
 
     /// The position of the first item that `is_before` rejects. It must accept all items up to some point, and no later one.
     pub(crate) fn partition_point(&self, is_before: impl Fn(Item<'_>) -> bool) -> Position {
-        let Some((page, found)) = self.pages.last_before(&|page| page.items().next().is_some_and(&is_before)) else {
-            return Position::default();
-        };
-        self.normalized(page, found, found.items().take_while(|item| is_before(*item)).count())
+        self.locate(&is_before, &is_before).0
     }
 
-    /// The position of a name, or where it would be added, and its value. `is_after` must accept exactly the names that follow it.
-    /// It is called for few of them if the name is there.
-    pub(crate) fn search(&self, name: &[u8], is_after: impl Fn(&[u8]) -> bool) -> (Position, Option<&[u8]>) {
-        let is_before = |page: &Page| page.items().next().is_some_and(|(first, _)| !is_after(first));
-        let Some((page, found)) = self.pages.last_before(&is_before) else {
+    /// The position of a name, or where it would be added, and its value. The items must be ordered by [`cursor_of`].
+    pub(crate) fn search(&self, name: &[u8]) -> (Position, Option<&[u8]>) {
+        let wanted = (cursor_of(name), name);
+        let (at, item) = self
+            .locate(|(first, _)| (cursor_of(first), first) <= wanted, |(other, _)| (cursor_of(other), other) < wanted);
+        (at, item.filter(|(other, _)| *other == name).map(|(_, value)| value))
+    }
+
+    /// Finds the last page whose first item `may_begin` accepts, and in that page the first item that `is_before` rejects. The end of
+    /// a page is the start of the next one, if there is one.
+    fn locate(
+        &self,
+        may_begin: impl Fn(Item<'_>) -> bool,
+        is_before: impl Fn(Item<'_>) -> bool,
+    ) -> (Position, Option<Item<'_>>) {
+        let Some((page, found)) = self.pages.last_before(&|page: &Page| page.items().next().is_some_and(&may_begin))
+        else {
             return (Position::default(), None);
         };
-        // Names often differ only at their end.
-        let is_wanted = |other: &[u8]| other.last() == name.last() && other == name;
-        match found.items().enumerate().find(|(_, (other, _))| is_wanted(other)) {
-            Some((index, (_, value))) => (Position { page, index }, Some(value)),
-            None => {
-                (self.normalized(page, found, found.items().take_while(|(other, _)| !is_after(other)).count()), None)
+        let (mut index, mut rest) = (0, &*found.bytes);
+        // Skipping an item is much cheaper than comparing it.
+        for skipped in [7, 0] {
+            loop {
+                let mut after = skip(rest, skipped);
+                if !take_item(&mut after).is_some_and(&is_before) {
+                    break;
+                }
+                (index, rest) = (index + skipped + 1, after);
             }
         }
-    }
-
-    /// The end of a page is the start of the next one, if there is one.
-    fn normalized(&self, page: usize, found: &Page, index: usize) -> Position {
-        let is_end = found.len == index && page + 1 < self.pages.len();
-        if is_end { Position { page: page + 1, index: 0 } } else { Position { page, index } }
+        if rest.is_empty() && page + 1 < self.pages.len() {
+            return (Position::new(page + 1, 0), None);
+        }
+        (Position { page, index, offset: Some(found.bytes.len() - rest.len()) }, take_item(&mut rest))
     }
 
     /// Calls `differs` with the name of each item that only one of two versions has in this form. Both must be ordered by
@@ -294,10 +317,10 @@ impl Pages {
 
     /// Changes a value without copying its page. Returns `None` if another version shares the page, or if more would change.
     fn overwrite(&mut self, at: Position, (name, value): Item<'_>) -> Option<()> {
-        self.pages.get(at.page)?;
+        (at.page < self.pages.len()).then_some(())?;
         self.pages.update(at.page, |page| {
             let bytes = Arc::get_mut(&mut page.bytes)?;
-            let mut rest = skip(bytes, at.index);
+            let mut rest = at.rest(bytes);
             take_item(&mut rest).filter(|old| old.0 == name && old.1.len() == value.len())?;
             let end = bytes.len() - rest.len();
             bytes.get_mut(end - value.len()..end).map(|old| old.copy_from_slice(value))
@@ -323,7 +346,7 @@ impl Pages {
         if first.page == end.page {
             self.splice(first, end.index - first.index, None);
         } else {
-            self.splice(Position { page: end.page, index: 0 }, end.index, None);
+            self.splice(Position::new(end.page, 0), end.index, None);
             self.set_pages(first.page + 1..end.page, Vec::new());
             self.splice(first, usize::MAX, None);
         }
@@ -345,7 +368,7 @@ impl Pages {
             || removed == 0
                 && (at.index == 0 || at.index == old_len)
                 && !fits(old_len + 1, old_bytes.len() + added_bytes);
-        let mut pages = Vec::new();
+        let mut pages = Vec::with_capacity(1);
         if is_new_page {
             let mut bytes = Vec::with_capacity(added_bytes);
             added.into_iter().for_each(|item| put_item(&mut bytes, item));
@@ -354,7 +377,7 @@ impl Pages {
             drop(old);
             return self.set_pages(page..page, pages);
         }
-        let from = skip(old_bytes, at.index);
+        let from = at.rest(old_bytes);
         let mut bytes = Vec::with_capacity(old_bytes.len() + added_bytes);
         bytes.extend_from_slice(old_bytes.split_at(old_bytes.len() - from.len()).0);
         added.into_iter().for_each(|item| put_item(&mut bytes, item));
@@ -382,7 +405,9 @@ impl Pages {
     /// Joins a page with its neighbour if both together fill at most half a page.
     fn merge_near(&mut self, page: usize) {
         let first = page.saturating_sub(1);
-        if let Some((a, b)) = self.pages.get(first).zip(self.pages.get(first + 1))
+        if let Some(a) = self.pages.get(first)
+            && fits(2 * a.len, 2 * a.bytes.len())
+            && let Some(b) = self.pages.get(first + 1)
             && fits(2 * (a.len + b.len), 2 * (a.bytes.len() + b.bytes.len()))
         {
             let joined = Page { number: a.number, len: a.len + b.len, bytes: [&*a.bytes, &*b.bytes].concat().into() };

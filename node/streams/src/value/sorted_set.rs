@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::collection::{Collection, hashed, search};
+use super::collection::{Collection, hashed};
 use super::pages::{Item, Pages, Position};
 use crate::limits::LINEAR_ITEMS_MAX;
 use crate::types::number::Score;
@@ -48,15 +48,20 @@ impl Collection {
         self.items.partition_point(|(other, value)| (Score::of(value), other) < (score, member))
     }
 
-    /// Adds a member or changes its score. `old` is its current score.
-    pub(crate) fn set_score(&mut self, member: &[u8], old: Option<Score>, score: Score) {
+    /// The score of a member, and its position among the names.
+    pub(crate) fn find_member(&self, member: &[u8]) -> (Option<Score>, Position) {
+        let (at, value) = self.locate(member);
+        (value.map(Score::of), at)
+    }
+
+    /// Adds a member or changes its score, after [`Collection::find_member`].
+    pub(crate) fn set_score(&mut self, member: &[u8], (old, at): (Option<Score>, Position), score: Score) {
         let value = score.0.to_be_bytes();
         if let Some(old) = old {
             self.items.remove(self.position_of(member, old));
         }
         self.items.insert(self.position_of(member, score), (member, &value));
         if self.is_hashed {
-            let (at, _) = search(&self.index, member);
             if old.is_some() {
                 self.index.replace(at, (member, &value))
             } else {
@@ -70,10 +75,10 @@ impl Collection {
 
     /// Returns false if the member does not exist.
     pub(crate) fn remove_member(&mut self, member: &[u8]) -> bool {
-        let Some(score) = self.score(member) else { return false };
+        let (Some(score), at) = self.find_member(member) else { return false };
         self.items.remove(self.position_of(member, score));
         if self.is_hashed {
-            self.index.remove(search(&self.index, member).0);
+            self.index.remove(at);
         }
         true
     }
@@ -84,7 +89,7 @@ impl Collection {
         let rebuilds_index = self.is_hashed && self.len() < 16 * ranks.len();
         if self.is_hashed && !rebuilds_index {
             for (member, _) in self.items.range(ranks.clone(), false) {
-                self.index.remove(search(&self.index, member).0);
+                self.index.remove(self.index.search(member).0);
             }
         }
         self.items.remove_range(ranks);

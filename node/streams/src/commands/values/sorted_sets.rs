@@ -236,7 +236,7 @@ impl AddMembers {
         let mut count = 0;
         let mut last = None;
         for (given, member) in &self.members {
-            let old = set.score(member);
+            let (old, at) = set.find_member(member);
             if self.condition.is_some_and(|condition| !condition.holds(old.is_some())) {
                 continue;
             }
@@ -251,7 +251,7 @@ impl AddMembers {
             }
             last = Some(score);
             if old != Some(score) {
-                set.set_score(member, old, stored(score));
+                set.set_score(member, (old, at), stored(score));
                 count += usize::from(old.is_none() || self.counts_changes);
             }
         }
