@@ -24,6 +24,7 @@ use super::{ARGUMENT_BYTES, Connection};
 const OPERATIONS_MAX: usize = 2_048;
 /// Memory of the queue in bytes. As each argument counts, this also keeps the number of ids within the limit of an entry.
 const BYTES_MAX: usize = 1 << 20;
+const REPORTED_BYTES: usize = 4 << 10;
 
 /// A parsed and permitted request.
 pub(super) struct Request {
@@ -130,7 +131,10 @@ impl Connection {
             self.finish(pipeline).await?;
         }
         self.current_bytes = pipeline.bytes + bytes;
-        self.report_memory();
+        // The counter is shared by all threads, so a pipeline updates it in steps.
+        if pipeline.bytes / REPORTED_BYTES != self.current_bytes / REPORTED_BYTES {
+            self.report_memory();
+        }
         if access != Access::Write && pipeline.is_empty() {
             self.execute_alone(request).await?;
             self.current_bytes = 0;

@@ -115,6 +115,9 @@ impl Parser {
                         found => return Ok(found),
                     }
                 }
+                if let Some(request) = small_request(buffer, &self.bounds) {
+                    return Ok(Some(request));
+                }
                 let Some(end) = line_end(buffer, ProtocolError::CountTooLong)? else { return Ok(None) };
                 let count = number(line(buffer, end).get(1..).unwrap_or_default());
                 buffer.advance(end + 1);
@@ -181,6 +184,37 @@ impl Parser {
         }
         self.length = Some(length + LINE_END);
         Ok(self.length)
+    }
+}
+
+/// Removes a request that is complete, small and valid, as most are. Its arguments share one allocation.
+fn small_request(buffer: &mut BytesMut, bounds: &Bounds) -> Option<Vec<Bytes>> {
+    let bytes_max = SHARED_BYTES_MIN.min(bounds.argument_bytes_max).min(bounds.request_bytes_max);
+    let input = buffer.get(..bytes_max).unwrap_or(buffer);
+    let (count, mut rest) =
+        short_length(input, b'*').filter(|(count, _)| (1..=bounds.arguments_max).contains(count))?;
+    let mut places = [(0u16, 0u16); 32];
+    let places = places.get_mut(..count)?;
+    for place in &mut *places {
+        let (length, argument) = short_length(rest, b'$')?;
+        *place = ((input.len() - argument.len()) as u16, length as u16);
+        rest = argument.get(length + LINE_END..)?;
+    }
+    let request = Bytes::copy_from_slice(input.get(..input.len() - rest.len())?);
+    buffer.advance(request.len());
+    Some(places.iter().map(|&(start, length)| request.slice(usize::from(start)..usize::from(start + length))).collect())
+}
+
+/// Parses a line with a length of up to three digits, and returns the bytes after it too.
+fn short_length(input: &[u8], kind: u8) -> Option<(usize, &[u8])> {
+    let digit = |byte: &u8| usize::from(byte - b'0');
+    match input.strip_prefix(&[kind])? {
+        [a @ b'0'..=b'9', b'\r', b'\n', rest @ ..] => Some((digit(a), rest)),
+        [a @ b'1'..=b'9', b @ b'0'..=b'9', b'\r', b'\n', rest @ ..] => Some((10 * digit(a) + digit(b), rest)),
+        [a @ b'1'..=b'9', b @ b'0'..=b'9', c @ b'0'..=b'9', b'\r', b'\n', rest @ ..] => {
+            Some((100 * digit(a) + 10 * digit(b) + digit(c), rest))
+        }
+        _ => None,
     }
 }
 

@@ -190,6 +190,9 @@ impl Clients {
     /// Updates the bytes that a connection holds. If all connections hold too much, the largest are closed, as with Redis's
     /// `maxmemory-clients`, but among the large ones, those that read their replies come last.
     pub(crate) fn hold(&self, client: &Client, bytes: usize) {
+        if client.held.load(Ordering::Relaxed) == bytes {
+            return;
+        }
         let before = client.held.swap(bytes, Ordering::Relaxed);
         if bytes <= before {
             self.held.fetch_sub(before - bytes, Ordering::Relaxed);

@@ -75,13 +75,13 @@ impl Service {
     /// Executes the commands of one log entry, and sends each caller its result.
     async fn execute_entry(&self, entry: Vec<Queued<Result<Committed>>>) {
         let Some(caller) = entry.first().map(|first| first.caller.clone()) else { return };
-        let (commands, mut senders): (Vec<_>, Vec<_>) =
+        let (mut commands, mut senders): (Vec<_>, Vec<_>) =
             entry.into_iter().map(|queued| (queued.command, queued.result)).unzip();
         if millstream_streams::mutant!(BatchedAnswersExchanged) {
             senders.reverse();
         }
         let mut senders = senders.into_iter();
-        let results = self.execute_first(&caller, &commands).await;
+        let results = self.execute_first(&caller, &mut commands).await;
         let rest = commands.iter().skip(results.len());
         // Each result is sent at once, because a large one counts as memory of its client only from then on. Sending fails if the
         // caller was cancelled.
@@ -96,12 +96,12 @@ impl Service {
     }
 
     /// Returns the results of the first commands. The others have had no effect.
-    async fn execute_first(&self, caller: &Caller, commands: &[Command]) -> Vec<Result<Committed>> {
+    async fn execute_first(&self, caller: &Caller, commands: &mut Vec<Command>) -> Vec<Result<Committed>> {
         if commands.len() < 2 {
             return Vec::new();
         }
         self.replica.mark("commands_batched");
-        match self.execute_together(caller, commands.to_vec()).await {
+        match self.execute_together(caller, commands).await {
             Ok(applied) => applied.into_iter().map(|it| Ok(Committed { outcome: Ok(it.outcome?), ..it })).collect(),
             // The cause may concern only some of the commands.
             Err(Error::Denied(_) | Error::Refused(_)) => Vec::new(),

@@ -12,28 +12,40 @@ use crate::{Error, Result, Service};
 impl Service {
     /// Executes the first commands, at least one, in one log entry; each has the outcome that it would have had alone. The
     /// caller must execute the others again. If the entry as a whole is refused, the commands may still succeed one by one.
-    pub async fn execute_pipeline(&self, caller: &Caller, commands: Vec<Command>) -> Result<Vec<Committed>> {
+    pub async fn execute_pipeline(&self, caller: &Caller, mut commands: Vec<Command>) -> Result<Vec<Committed>> {
         let measured = self.measure_pipeline(&commands);
         let audited = self.begin_audit(caller, &commands);
-        let result = self.execute_together(caller, commands).await;
+        let result = self.execute_together(caller, &mut commands).await;
         audited.end_all(result.as_deref());
         measured.end(&result);
         result
     }
 
     /// Executes commands like [`Service::execute_pipeline`], but does not count the call.
-    pub(crate) async fn execute_together(&self, caller: &Caller, mut commands: Vec<Command>) -> Result<Vec<Committed>> {
+    /// The commands are moved into the entry and back.
+    pub(crate) async fn execute_together(
+        &self,
+        caller: &Caller,
+        commands: &mut Vec<Command>,
+    ) -> Result<Vec<Committed>> {
+        let batch =
+            |operations| Command::from(Batch { operations, guards: Vec::new(), mode: BatchMode::ContinueOnError });
         // Every version can apply a batch, so it is preferred where it has the same effect.
         let independent = commands.iter().take_while(|command| is_independent(command)).count();
-        if independent < commands.len() {
-            let first = commands.iter().take(independent).cloned().collect();
-            match self.execute_split(caller, Pipeline { requests: commands }.into()).await {
-                Err(Error::Refused(refusal)) if refusal.is_unsupported() && 1 < independent => commands = first,
-                result => return result.inspect(|_| self.replica.mark("pipeline_applied")),
-            }
+        let is_batch = independent == commands.len();
+        let requests = std::mem::take(commands);
+        let all = if is_batch { batch(requests) } else { Pipeline { requests }.into() };
+        let result = self.execute_split(caller, &all).await;
+        if let Command::Batch(Batch { operations: requests, .. }) | Command::Pipeline(Pipeline { requests }) = all {
+            *commands = requests;
         }
-        let batch = Batch { operations: commands, guards: Vec::new(), mode: BatchMode::ContinueOnError };
-        self.execute_split(caller, batch.into()).await
+        match result {
+            result if is_batch => result,
+            Err(Error::Refused(refusal)) if refusal.is_unsupported() && 1 < independent => {
+                self.execute_split(caller, &batch(commands.iter().take(independent).cloned().collect())).await
+            }
+            result => result.inspect(|_| self.replica.mark("pipeline_applied")),
+        }
     }
 
     /// Executes one command without a request id, and without counting the call.
@@ -47,8 +59,8 @@ impl Service {
     }
 
     /// Executes a pipeline or a batch, and returns the outcome of each of its commands with their entries.
-    async fn execute_split(&self, caller: &Caller, all: Command) -> Result<Vec<Committed>> {
-        let executed = self.execute_permitted(None, caller, &all).await;
+    async fn execute_split(&self, caller: &Caller, all: &Command) -> Result<Vec<Committed>> {
+        let executed = self.execute_permitted(None, caller, all).await;
         let Committed { log_index, term, outcome, entries } = executed.map_err(unknown_if_applied)?;
         let reply = outcome.map_err(|refusal| unknown_if_applied(Error::Refused(refusal)))?;
         let ((Command::Pipeline(Pipeline { requests: commands }), Reply::Pipelined(Pipelined { results }))

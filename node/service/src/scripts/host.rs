@@ -12,7 +12,7 @@ use millstream_streams::redis::complete::{Progress, Recipient};
 use millstream_streams::redis::local::{self, Local};
 use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, encode, pages};
 use millstream_streams::{
-    Blob, BlockError, Calls, ClusterLimit, Command, Refusal, Reply, Rules, RunScript, SCRIPTS_DB, StreamSettings,
+    Blob, BlockError, Calls, ClusterLimit, Command, Query, Refusal, Reply, Rules, RunScript, SCRIPTS_DB, StreamSettings,
 };
 
 use super::stopwatch::Stopwatch;
@@ -156,6 +156,11 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             command.complete(self.settings, || self.seed);
         }
         let mut entry_bytes = 0;
+        if let [command @ (Command::WriteValues(_) | Command::Query(Query::Values(_)))] = &operation.commands[..] {
+            // A command on values is never continued.
+            let executed = self.execute_command(command, &mut entry_bytes)?;
+            return Ok(operation.reply_to_command(executed));
+        }
         let mut progress = Progress::new(operation, Recipient::Script);
         while let Some(command) = progress.next_command() {
             let executed = self.execute_command(&command, &mut entry_bytes)?;

@@ -281,6 +281,9 @@ impl Operation {
 
     /// The reply, from the outcome of [`to_command`](Self::to_command).
     pub fn reply_to_command(self, executed: Executed) -> Resp {
+        if let ([command], Encode::With(encode), []) = (&self.commands[..], &self.encode, &executed.1[..]) {
+            return encode(command, &executed.0, &mut Payloads::default());
+        }
         let results = match executed {
             executed if self.commands.len() == 1 => vec![executed],
             (Ok(Reply::Batched(batched)), entries) => split_batch(self.commands.iter(), batched.results, entries),

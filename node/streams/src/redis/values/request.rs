@@ -112,7 +112,7 @@ pub(super) fn read<O: Into<ValueRead>>(
 
 impl<'r> Request<'r> {
     fn new(arguments: &Arguments<'r>) -> Self {
-        Request { arguments: *arguments, keys: Vec::new(), wait: None, seed: None, key_check: None }
+        Request { arguments: *arguments, keys: Vec::with_capacity(1), wait: None, seed: None, key_check: None }
     }
 
     /// Fails if arguments are left.
