@@ -38,7 +38,8 @@ impl Prepared {
         };
         let Some(part) = Part::decode(bytes) else {
             parts.clear();
-            return Ok(Self::decode(bytes.clone()));
+            let own = shared.proposed.take(bytes).map(|own| Self::Command(bytes.clone(), own));
+            return Ok(own.unwrap_or_else(|| Self::decode(bytes.clone())));
         };
         match parts.add(entry.log_id.index, part) {
             Some(all) => Box::pin(shared.world.blocking(move || Ok(Self::decode(all.concat().into())))).await,

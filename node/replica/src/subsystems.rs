@@ -23,10 +23,12 @@ use super::shared::Shared;
 use super::snapshot::receive::Incoming;
 use super::snapshot::send::Outgoing;
 use super::write::admission::Admission;
+use super::write::proposed::Proposed;
 
 pub(crate) struct Subsystems {
     pub(crate) data: Arc<Shared>,
     pub(crate) admission: Arc<Admission>,
+    pub(crate) proposed: Proposed,
     pub(crate) checkpoints: Arc<Checkpoints>,
     pub(crate) free_space: Arc<FreeSpace>,
     /// No sync of the log has returned for several seconds.
@@ -54,6 +56,7 @@ impl Subsystems {
             segments: Arc::new(SegmentCache::new(data.config.archive.cache_bytes)),
             data,
             admission,
+            proposed: Proposed::default(),
             checkpoints,
             free_space,
             disk_hangs: AtomicBool::new(false),

@@ -7,6 +7,7 @@ pub(super) mod admission;
 pub(super) mod clone;
 pub(super) mod order;
 mod propose;
+pub(super) mod proposed;
 pub(super) mod proposer;
 pub(super) mod queues;
 pub(super) mod sandbox;

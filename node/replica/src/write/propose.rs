@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use millstream_node_types::Proposal;
 use millstream_streams::limits::COMMAND_BYTES_MAX;
-use millstream_streams::{Applied, Command, Part, Refusal, State};
+use millstream_streams::{Applied, Command, Decoded, Part, Refusal, State};
 use openraft::errors::RaftError;
 use tokio::sync::oneshot;
 
@@ -73,8 +73,11 @@ impl Replica {
         let name = command.name();
         let command = without_newer_fields(&command, || self.feature_level()).unwrap_or(command);
         let proposal = millstream_streams::Proposal { at_ms, request, command, bytes_max, users_at };
-        let mut entries =
-            if is_large { Box::pin(self.encode_in_parts(proposal)).await? } else { vec![Proposal(proposal.encode())] };
+        let mut entries = if is_large {
+            Box::pin(self.encode_in_parts(proposal)).await?
+        } else {
+            vec![Proposal(inner.shared.proposed.keep(Decoded::encode(proposal, bytes)))]
+        };
         let Some(last) = entries.pop().filter(|last| last.0.len() <= COMMAND_BYTES_MAX) else {
             let limit = COMMAND_BYTES_MAX as u64;
             return Ok(Committed::refused(Refusal::LimitExceeded { field: "command".to_owned(), limit }));

@@ -16,7 +16,8 @@ fn shortened(bytes: Bytes) -> Bytes {
         Some(first) if PRODUCER_STORED_BYTES_MAX < bytes.len() => {
             [first, &xxh3_128(&bytes).to_le_bytes()].concat().into()
         }
-        _ => bytes,
+        // The state must not keep the buffer of a request.
+        _ => Bytes::copy_from_slice(&bytes),
     }
 }
 

@@ -37,6 +37,22 @@ impl Decoded {
         Ok(Decoded { bytes: bytes.clone(), proposal, fingerprint })
     }
 
+    /// Encodes a proposal. `command_bytes` is the [`byte_len`](Command::byte_len) of its command.
+    pub fn encode(proposal: Proposal, command_bytes: usize) -> Decoded {
+        let bytes = proposal.encode_sized(command_bytes);
+        let fingerprint = proposal.fingerprint_in(&bytes);
+        debug_assert_eq!(
+            decode_proposal(&bytes),
+            Ok((proposal.clone(), fingerprint)),
+            "followers would apply another command"
+        );
+        Decoded { bytes, proposal, fingerprint }
+    }
+
+    pub fn bytes(&self) -> &Bytes {
+        &self.bytes
+    }
+
     pub fn proposal(&self) -> &Proposal {
         &self.proposal
     }

@@ -13,6 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::parts::Part;
 use crate::cluster::sessions::RequestId;
+use crate::commands::values::encoded_len;
 use crate::commands::{Command, Outcome, Reply};
 use crate::encoding::codec::{self, DecodeError, at_end, body, decode, definite_array, encode_into};
 use crate::types::entry::{Entry, Fields};
@@ -44,6 +45,24 @@ pub struct Proposal {
 impl Proposal {
     pub fn encode(&self) -> Bytes {
         encode_proposal(self.at_ms, self.request, &self.command, self.bytes_max, self.users_at)
+    }
+
+    /// Encodes a proposal whose command has the [`byte_len`](Command::byte_len) `bytes`.
+    pub(super) fn encode_sized(&self, bytes: usize) -> Bytes {
+        let Proposal { at_ms, request, ref command, bytes_max, users_at } = *self;
+        encode_into(
+            Vec::with_capacity(bytes + PROPOSAL_BYTES),
+            &ProposalRef { at_ms, request, command, bytes_max, users_at },
+        )
+        .into()
+    }
+
+    /// The hash that [`decode_proposal`] returns for `encoded`, the encoding of this proposal.
+    pub(super) fn fingerprint_in(&self, encoded: &[u8]) -> u64 {
+        // The version and the length of the array take a byte each.
+        let start = 2 + encoded_len(self.at_ms) + encoded_len(self.request);
+        let after = encoded_len(self.bytes_max) + if self.users_at == 0 { 0 } else { encoded_len(self.users_at) };
+        xxh3_64(encoded.get(start..encoded.len().saturating_sub(after)).unwrap_or_default())
     }
 
     /// Decodes [`Proposal::encode`].
