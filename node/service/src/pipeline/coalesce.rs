@@ -1,7 +1,7 @@
 //! Small writes that Redis clients send at the same time share a log entry, like those of one pipeline.
 //!
 //! They need one request id, one call to the leader and one pass through openraft. Each client gets the outcome that its command
-//! would have had alone. No command waits for a timer or for a commit here.
+//! would have had alone.
 //!
 //! gRPC calls share commits but no entries. Their receipts contain the log index, and a guard with that index must fail after
 //! any later change of the stream.
@@ -69,6 +69,9 @@ impl Service {
     async fn execute_queued(self) {
         // Lets the other connections add their commands to the queue first.
         tokio::task::yield_now().await;
+        if self.replica.leads_for().is_some() {
+            self.coalesce_queue.gather().await;
+        }
         join_all(self.coalesce_queue.take().into_iter().map(|entry| self.execute_entry(entry).boxed())).await;
     }
 

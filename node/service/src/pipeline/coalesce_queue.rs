@@ -1,21 +1,29 @@
 //! The commands that wait to share a log entry, and their division into entries.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use millstream_node_access::Caller;
 use millstream_node_replica::SMALL_BYTES_MAX;
 use millstream_streams::{Command, Growth};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 /// How many of the most recent entries to search for one with compatible commands.
 const SEARCHED_ENTRIES_MAX: usize = 16;
+/// The queue waits for an earlier commit at most this long, and only while it has fewer bytes.
+const DELAY_MAX: Duration = Duration::from_millis(1);
+const FULL_BYTES: usize = 4 * SMALL_BYTES_MAX;
 
 /// `R` is the result of a command.
 pub(crate) struct CoalesceQueue<R> {
     /// The number of [`InProgress`] guards that exist.
     in_progress: AtomicUsize,
     queued: Mutex<Vec<Queued<R>>>,
+    /// The sum of their bytes. It changes under that lock.
+    queued_bytes: AtomicUsize,
+    /// Notified when a command ends, or when the queue should not wait for that.
+    due: Notify,
 }
 
 pub(crate) struct Queued<R> {
@@ -29,6 +37,7 @@ pub(crate) struct Queued<R> {
 /// Counts a command that could share an entry, until it is dropped.
 pub(crate) struct InProgress<'a> {
     count: &'a AtomicUsize,
+    due: &'a Notify,
     /// True if no other command was in progress when this one began.
     pub(crate) is_alone: bool,
 }
@@ -36,29 +45,61 @@ pub(crate) struct InProgress<'a> {
 impl Drop for InProgress<'_> {
     fn drop(&mut self) {
         self.count.fetch_sub(1, Ordering::Relaxed);
+        self.due.notify_waiters();
     }
 }
 
 impl<R> CoalesceQueue<R> {
     pub(crate) fn new() -> Self {
-        Self { in_progress: AtomicUsize::new(0), queued: Mutex::default() }
+        Self {
+            in_progress: AtomicUsize::new(0),
+            queued: Mutex::default(),
+            queued_bytes: AtomicUsize::new(0),
+            due: Notify::new(),
+        }
     }
 
     pub(crate) fn begin(&self) -> InProgress<'_> {
-        InProgress { count: &self.in_progress, is_alone: self.in_progress.fetch_add(1, Ordering::Relaxed) == 0 }
+        InProgress {
+            count: &self.in_progress,
+            due: &self.due,
+            is_alone: self.in_progress.fetch_add(1, Ordering::Relaxed) == 0,
+        }
     }
 
     /// Returns whether the queue was empty. Then the caller must arrange a call of [`take`](Self::take).
     pub(crate) fn push(&self, command: Queued<R>) -> bool {
         let mut queued = self.queued();
+        if FULL_BYTES <= self.queued_bytes.fetch_add(command.bytes, Ordering::Relaxed) + command.bytes {
+            self.due.notify_waiters();
+        }
         queued.push(command);
         queued.len() == 1
+    }
+
+    /// Lets the queue grow until an earlier command is committed. Its entries would wait for that commit anyway, so the size of an entry
+    /// does not depend on how soon a thread is free. Scripts do not wait, because they can run during the commit.
+    pub(crate) async fn gather(&self) {
+        let due = self.due.notified();
+        let may_wait = {
+            let queued = self.queued();
+            queued.len() < self.in_progress.load(Ordering::Relaxed)
+                && self.queued_bytes.load(Ordering::Relaxed) < FULL_BYTES
+                && !queued.iter().any(|it| it.command.has_scripts())
+        };
+        if may_wait {
+            let _ = tokio::time::timeout(DELAY_MAX, due).await;
+        }
     }
 
     /// Takes all commands, divided into log entries. Each entry stays small, because admission lets small commands pass
     /// large ones under overload.
     pub(crate) fn take(&self) -> Vec<Vec<Queued<R>>> {
-        let queued = std::mem::take(&mut *self.queued());
+        let queued = {
+            let mut queued = self.queued();
+            self.queued_bytes.store(0, Ordering::Relaxed);
+            std::mem::take(&mut *queued)
+        };
         let mut entries: Vec<(usize, Vec<Queued<R>>)> = Vec::new();
         for next in queued {
             let is_alike = |entry: &[Queued<R>]| entry.first().is_some_and(|first| first.kind() == next.kind());
