@@ -52,6 +52,8 @@ pub struct Load {
     pub job_pause_max_ms: u64,
     /// RESP clients of each kind that uses values and scripts. They need `resp_one_in`.
     pub value_clients: u64,
+    /// Of those kinds, only the clients with scripts run, so that rounds of scripts follow each other directly.
+    pub only_transfers: bool,
     /// Longest pause between two calls of such a client, in milliseconds.
     pub value_pause_max_ms: u64,
     /// Longest pause between two calls of a client, in milliseconds.
@@ -99,6 +101,7 @@ impl Default for Load {
             job_producers: 1,
             job_pause_max_ms: 500,
             value_clients: 0,
+            only_transfers: false,
             value_pause_max_ms: 250,
             pause_max_ms: 100,
             idle_min_ms: 1_500,
@@ -153,6 +156,7 @@ impl Load {
             job_producers: 1,
             job_pause_max_ms: 500,
             value_clients: 0,
+            only_transfers: false,
             value_pause_max_ms: 250,
             // All clients together make 100 to 400 calls a second.
             pause_max_ms: clients * (4 + rng.below(10)),

@@ -116,6 +116,7 @@ pub const SCENARIOS: &[Scenario] = &[
     values::WITHOUT_ANSWER,
     values::CLOCKS_DIFFER,
     values::LATE_COMMITS,
+    values::SCRIPTS_AHEAD,
     values::LARGE_SCRIPTS,
     values::CHECKPOINT_TOO_LARGE,
     planted::VOTES_WAIT_FOR_SLOW_DISKS,

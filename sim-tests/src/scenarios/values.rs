@@ -19,6 +19,8 @@ pub(super) const CLOCKS_DIFFER: Scenario =
     Scenario { name: "keys_expire_while_clocks_differ", setup: values, run: clocks_differ };
 pub(super) const LATE_COMMITS: Scenario =
     Scenario { name: "scripts_after_late_commits", setup: short_calls, run: late_commits };
+pub(super) const SCRIPTS_AHEAD: Scenario =
+    Scenario { name: "scripts_run_ahead_under_faults", setup: only_scripts, run: scripts_ahead };
 pub(super) const LARGE_SCRIPTS: Scenario =
     Scenario { name: "large_scripts_while_leaders_fail", setup: small_parts, run: large_scripts };
 pub(super) const CHECKPOINT_TOO_LARGE: Scenario =
@@ -32,6 +34,12 @@ pub(super) fn values(setup: &mut Setup) {
     let load = Load { keyed: 0, careless: 0, guarded: 0, claimers: 0, readers: 0, tailers: 0, ..load };
     let load = Load { trimmers: 0, deleters: 0, changers: 0, leave_one_in: 0, hurry_one_in: 0, ..load };
     setup.load = Load { resp_one_in: 1, value_clients: 3, value_pause_max_ms: 80, ..load };
+}
+
+fn only_scripts(setup: &mut Setup) {
+    values(setup);
+    setup.load =
+        Load { only_transfers: true, value_clients: 5, value_pause_max_ms: 2, pause_max_ms: 600, ..setup.load.clone() };
 }
 
 fn short_calls(setup: &mut Setup) {
@@ -161,6 +169,28 @@ fn late_commits(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.nodes().iter().for_each(|node| cluster.disk(node).inject(DiskFault::Stall { ms: 900, area: Area::Log }));
     cluster.run_for(secs(5))?;
     require("scripts on an outdated state", cluster.witness().has_outdated_scripts(), cluster)?;
+    repair_and_verify(cluster)
+}
+
+/// Scripts run while earlier ones are committed. Meanwhile requests arrive twice, and leaders fail.
+fn scripts_ahead(cluster: &mut Cluster) -> Result<(), Failure> {
+    boot(cluster)?;
+    let effect = RpcEffect::Replay { min_ms: 1, max_ms: 20 };
+    cluster.rpc().inject(RpcFault { from: None, to: None, kinds: vec![RpcKind::Execute], one_in: 2, effect });
+    for life in [Life::PoweredOff, Life::Runs] {
+        let before = marks(cluster, "scripts_ran_ahead");
+        wait_for(cluster, "scripts that run ahead", secs(180), |cluster| {
+            before + 5 < marks(cluster, "scripts_ran_ahead")
+        })?;
+        let leader = a_leader(cluster)?;
+        match life {
+            Life::Runs => cut_from_nodes(cluster, &leader),
+            life => set(cluster, &[&leader], life)?,
+        }
+        other_leader(cluster, &leader)?;
+        heal(cluster);
+        set(cluster, &[&leader], Life::Runs)?;
+    }
     repair_and_verify(cluster)
 }
 

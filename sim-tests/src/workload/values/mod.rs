@@ -21,6 +21,10 @@ pub(super) async fn run(workload: Workload) {
         let numbers = 1..=workload.load.value_clients;
         numbers.map(|number| Client::new(&workload, format!("{kind}{number}"))).collect::<Vec<_>>().into_iter()
     };
+    if workload.load.only_transfers {
+        join_all(clients("transfer").map(transfers::run)).await;
+        return;
+    }
     tokio::join!(
         biased;
         join_all(clients("key").map(keys::run)),
