@@ -68,6 +68,10 @@ fn a_held_node_deletes_nothing_until_it_is_released() {
         cluster.leader();
         assert!(ask(&cluster, "XADD s * f v").starts_with("-READONLY"));
         assert_eq!(["GET lock", "XLEN s"].map(|read| ask(&cluster, read)), [r#""v""#, ":1"]);
+        for name in ["EVAL", "EVAL_RO"] {
+            assert_eq!(ask(&cluster, &format!("{name} return(redis.call('XLEN','s')) 0")), ":1");
+        }
+        assert!(ask(&cluster, "EVAL redis.call('DEL','s') 0").starts_with("-READONLY"));
         let left = ask(&cluster, "PTTL lock");
         cluster.kill(1);
         left

@@ -36,6 +36,8 @@ fn a_standby_follows_across_a_restart_and_a_gap_and_becomes_a_cluster() {
     standby.boot(1).expect("it starts");
     wait_for_length(&standby, 1);
     assert!(ask(&standby, "XADD s * f v").starts_with("-READONLY"));
+    assert_eq!(ask(&standby, "EVAL return(redis.call('XLEN','s')) 0"), ":1");
+    assert!(ask(&standby, "EVAL redis.call('DEL','s') 0").starts_with("-READONLY"));
     write(&standby, &["INFO", "XINFO GROUPS s"]);
 
     standby.kill(1);

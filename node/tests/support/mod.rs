@@ -241,8 +241,9 @@ impl Cluster {
     /// Starts a node that is not running.
     pub(crate) fn boot(&mut self, id: u64) -> Result<(), StartError> {
         assert!(!self.running.contains_key(&id), "node {id} runs");
+        let workers = std::env::var("MILLSTREAM_THREADS").map_or(1, |threads| threads.parse().expect("a number"));
         let runtime =
-            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("threads");
+            tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build().expect("threads");
         let killed = Arc::new(AtomicBool::new(false));
         let abort = Arc::new(UnlessKilled(killed.clone()));
         let (net, fs) = (Arc::new(Port(self.network.clone())), self.disks.get(&id).cloned());

@@ -1,4 +1,6 @@
-//! A request has the same reply and the same effect alone, in a pipeline, in MULTI and in a script.
+//! A request has the same reply and the same effect alone, in a pipeline, in MULTI and in a script, and beside a script.
+
+use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng};
@@ -19,14 +21,17 @@ const REQUESTS: &str = "\
     XREADGROUP GROUP g cN STREAMS K 0; XACK K g I I; XCLAIM K g cN 0 I I; XAUTOCLAIM K g cN 0 0; XPENDING K g; XINFO GROUPS K; \
     XACKDEL K g IDS 1 I; SET K N IFEQ N GET; DELEX K IFNE N; DIGEST K; MSETEX 2 K N K N NX; SETBIT K N 1; BITCOUNT K; \
     BITFIELD K INCRBY u4 N N; HSETEX K PXAT 9999999999999 FIELDS 1 N N; HPEXPIREAT K 1 FIELDS 1 N; HPEXPIRETIME K FIELDS 2 N N; \
-    HGETDEL K FIELDS 1 N; SET K; LPOP K nope";
+    HGETDEL K FIELDS 1 N; KEYS *; XREAD MAXCOUNT N STREAMS K K 0 0; XREAD MAXSIZE N STREAMS K K 0 0; \
+    XGROUP POLICY K g LEASE 600000; XGROUP POLICY K g LEASE 600000 ORDERBY f; XTRIM K MAXLEN ~ N; SET K; LPOP K nope";
+
+const NEIGHBOUR: &str = "EVAL return(1) 0";
 
 /// Each place has a database of its own.
-struct Places([Redis; 4]);
+struct Places([Redis; 6]);
 
 impl Places {
     async fn connect(cluster: &Cluster) -> Self {
-        let mut clients = [(); 4].map(|()| Redis::connect(cluster, 1));
+        let mut clients = [(); 6].map(|()| Redis::connect(cluster, 1));
         for (db, client) in clients.iter_mut().enumerate() {
             assert_eq!(client.ask(&format!("SELECT {db}")).await, "OK");
         }
@@ -35,7 +40,7 @@ impl Places {
 
     /// Sends the requests in all places, and returns the replies, which must be equal.
     async fn ask(&mut self, requests: &[&str]) -> Vec<String> {
-        let [alone, pipeline, multi, script] = &mut self.0;
+        let [alone, pipeline, multi, script, pipeline_with_script, multi_with_script] = &mut self.0;
         let mut replies = Vec::new();
         for request in requests {
             let reply = alone.ask(request).await;
@@ -43,6 +48,11 @@ impl Places {
             if !reply.starts_with("-ERR wrong number") {
                 let in_multi = multi.ask_all(&["MULTI", request, "EXEC"]).await.remove(2);
                 assert!(in_multi == format!("[{reply}]"), "{request} in MULTI: {in_multi:.200}, alone: {reply:.200}");
+                let beside = multi_with_script.ask_all(&["MULTI", request, NEIGHBOUR, "EXEC"]).await.remove(3);
+                assert!(
+                    beside == format!("[{reply} :1]"),
+                    "{request} beside a script: {beside:.200}, alone: {reply:.200}"
+                );
                 let in_script = script.ask(&format!("EVAL return(redis.pcall(unpack(ARGV))) 0 {request}")).await;
                 // Lua has only one kind of null.
                 let expected = reply.replace("nil[]", "nil");
@@ -51,10 +61,12 @@ impl Places {
             replies.push(reply);
         }
         // With the writes around them, the reads are part of a log entry.
-        let mut piped = pipeline.ask_all(&[&["DEL none"], requests, &["DEL none"]].concat()).await.into_iter().skip(1);
-        for (request, reply) in requests.iter().zip(&replies) {
-            let in_pipeline = piped.next().expect("a reply");
-            assert!(in_pipeline == *reply, "{request} in a pipeline: {in_pipeline:.200}, alone: {reply:.200}");
+        for (client, write) in [(pipeline, "DEL none"), (pipeline_with_script, NEIGHBOUR)] {
+            let mut piped = client.ask_all(&[&[write], requests, &[write]].concat()).await.into_iter().skip(1);
+            for (request, reply) in requests.iter().zip(&replies) {
+                let in_pipeline = piped.next().expect("a reply");
+                assert!(in_pipeline == *reply, "{request} after {write}: {in_pipeline:.200}, alone: {reply:.200}");
+            }
         }
         replies
     }
@@ -114,14 +126,91 @@ fn requests_that_exceed_the_limits_of_one_log_entry() {
                 "XRANGE long - +",
                 "XREVRANGE long + - COUNT 2000",
                 "XREAD COUNT 2000 STREAMS long 0",
-                "XREADGROUP GROUP g c COUNT 10005 STREAMS long >",
+                "XREAD MAXCOUNT 10020 STREAMS long long 0 0",
+                "XREAD MAXCOUNT 2 STREAMS long long 0 0",
+                "XREAD MAXSIZE 15000 STREAMS long 0",
+                "XREADGROUP GROUP g c MAXCOUNT 3000 STREAMS long >",
+                "XREADGROUP GROUP g c COUNT 7005 STREAMS long >",
                 "XREADGROUP GROUP g c COUNT 2000 STREAMS long 0",
             ])
             .await;
         let entries: Vec<_> = replies.iter().map(|reply| reply.matches(r#"["f" "v"]"#).count()).collect();
-        assert_eq!(entries, [10_010, 2_000, 2_000, 10_005, 2_000]);
+        assert_eq!(entries, [10_010, 2_000, 2_000, 10_020, 2, 3_000, 3_000, 7_005, 2_000]);
         let ids: String = (1..=2_000).map(|id| format!(" {id}")).collect();
         let replies = places.ask(&[&format!("XCLAIM long g other 0{ids}"), "XPENDING long g"]).await;
         assert_eq!(replies[1], r#"[:10005 "1-0" "10005-0" [["c" "8005"] ["other" "2000"]]]"#);
+    });
+}
+
+#[test]
+fn the_settings_of_the_node_apply() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut places = Places::connect(&cluster).await;
+        assert_eq!(places.0[0].ask("CONFIG SET stream-node-max-entries 10").await, "OK");
+        for client in &mut places.0 {
+            client.ask_all(&["XADD s * f v"; 60]).await;
+        }
+        assert_eq!(places.ask(&["XTRIM s MAXLEN ~ 5"]).await, [":50"]);
+    });
+}
+
+#[test]
+fn a_consumer_that_polls_is_not_idle() {
+    let (cluster, _, [follower, _]) = super::three_nodes();
+    run(async {
+        let mut client = Redis::connect(&cluster, follower);
+        let (poll, info) = ("XREADGROUP GROUP g c STREAMS s >", "XINFO CONSUMERS s g");
+        client.ask_all(&["XGROUP CREATE s g 0 MKSTREAM", poll]).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let in_script = format!("EVAL return(redis.call(unpack(ARGV))) 0 {info}");
+        for requests in [
+            &[info][..],
+            &["MULTI", info, "EXEC"],
+            &[&in_script],
+            &[NEIGHBOUR, info, NEIGHBOUR],
+            &["MULTI", info, NEIGHBOUR, "EXEC"],
+        ] {
+            let before_poll = Instant::now();
+            assert_eq!(client.ask(poll).await, "nil[]");
+            let replies = client.ask_all(requests).await.concat();
+            let idle =
+                replies.split(r#""idle" :"#).nth(1).and_then(|rest| rest.split(' ').next()?.parse::<u128>().ok());
+            assert!(idle.expect("an idle time") <= before_poll.elapsed().as_millis() + 500, "{requests:?}: {replies}");
+        }
+    });
+}
+
+#[test]
+fn a_long_read_contains_no_concurrent_write() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.limits.response_bytes_max = 100;
+        // Checkpoints delete blocks that the reads need.
+        config.checkpoint.entries = 2;
+        config.checkpoint.interval = Duration::from_millis(5);
+    });
+    run(async {
+        let [mut reader, mut writer] = [(); 2].map(|()| Redis::connect(&cluster, 1));
+        let fill = "for n=1,3000 do redis.call('XADD','s','*','f','v') redis.call('SET',n,n) end".replace(' ', "\t");
+        writer.ask_all(&[&format!("EVAL {fill} 0"), "SET moved0 v"]).await;
+        let write = async {
+            for n in 0.. {
+                let rename = format!("RENAME moved{n} moved{}", n + 1);
+                writer.ask_all(&[&["XADD s MAXLEN 3000 * f v"; 50][..], &[&rename]].concat()).await;
+            }
+        };
+        let read = async {
+            for _ in 0..10 {
+                assert_eq!(reader.ask("KEYS moved*").await.matches("moved").count(), 1);
+                for request in ["XRANGE s - +", "XREAD BLOCK 0 STREAMS s 0"] {
+                    assert_eq!(reader.ask(request).await.matches(r#"["f" "v"]"#).count(), 3_000, "{request}");
+                }
+            }
+        };
+        tokio::select! {
+            () = write => {}
+            () = read => {}
+        }
     });
 }

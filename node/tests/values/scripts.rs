@@ -152,3 +152,43 @@ fn a_flag_disables_scripts() {
         assert_eq!(ask(&cluster, 1, request), "-ERR scripts are disabled by --no-scripts");
     }
 }
+
+#[test]
+fn new_read_only_scripts_write_nothing() {
+    let cluster = Cluster::start(1, with_resp);
+    assert_eq!(ask(&cluster, 1, "SET k v"), "OK");
+    let applied = || cluster.server(1).replica().with_state(millstream_streams::State::applied_index);
+    let before = applied();
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        client.send(&request(&["EVAL_RO", "return 1", "0"])).await;
+        assert_eq!(client.reply().await, ":1");
+        assert_eq!(eval(&mut client, "#!lua flags=no-writes\nreturn redis.call('GET', 'k')").await, r#""v""#);
+        let by_hash = "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0";
+        assert_eq!(client.ask(by_hash).await, ":1");
+        assert_eq!(applied(), before);
+        assert!(client.ask_all(&["SCRIPT FLUSH", by_hash]).await[1].starts_with("-NOSCRIPT"));
+    });
+}
+
+#[test]
+fn the_replies_of_rounds_that_overlap_match_their_effects() {
+    let (cluster, leader, _) = three_nodes();
+    let members: String = (0..100).map(|member| format!(" {member}")).collect();
+    assert_eq!(ask(&cluster, leader, &format!("SADD free{members}")), ":100");
+    let script = "local n = redis.call('INCR', 'n')
+        if n % 10 == 0 then redis.call('SADD', 'taken', redis.call('SPOP', 'free')) end
+        return n";
+    let count = async |node| {
+        let mut client = Redis::connect(&cluster, node);
+        let mut replies = Vec::new();
+        for _ in 0..100 {
+            replies.push(eval(&mut client, script).await[1..].parse::<u32>().expect("a number"));
+        }
+        replies
+    };
+    let mut replies = run(futures::future::join_all([1, 2, 3, leader].map(count))).concat();
+    replies.sort_unstable();
+    assert_eq!(replies, Vec::from_iter(1..=400));
+    assert_eq!(["SCARD taken", "SINTER free taken"].map(|read| ask(&cluster, leader, read)), [":40", "[]"]);
+}
