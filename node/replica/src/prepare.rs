@@ -34,6 +34,7 @@ impl Prepared {
     pub(super) async fn new(shared: &Subsystems, parts: &mut Parts, entry: &LogEntry) -> io::Result<Self> {
         let LogPayload::Normal(Proposal(bytes)) = &entry.payload else {
             parts.clear();
+            shared.proposed.clear();
             return Ok(Self::Nothing);
         };
         let Some(part) = Part::decode(bytes) else {

@@ -214,3 +214,12 @@ fn a_long_read_contains_no_concurrent_write() {
         }
     });
 }
+
+#[test]
+fn no_request_overtakes_a_transaction_whose_read_ends_at_its_maxsize() {
+    let cluster = Cluster::start(1, with_resp);
+    let requests =
+        ["XADD s 1 f v", "XADD s 2 f v", "MULTI", "SET k 1", "XREAD MAXSIZE 1 STREAMS s 0", "EXEC", "SET k 2", "GET k"];
+    let replies = run(async { Redis::connect(&cluster, 1).ask_all(&requests).await });
+    assert_eq!(replies[5..], [r#"[OK [["s" [["1-0" ["f" "v"]]]]]]"#, "OK", r#""2""#]);
+}

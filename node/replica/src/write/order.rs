@@ -117,10 +117,11 @@ struct Order<'a> {
 impl Order<'_> {
     async fn serve(&mut self, request: Request) {
         let mut job = match request {
-            Request::Command(job) if self.replica.takes_from_waiters(&job.0.command) == Takes::Nothing => {
-                return self.start(job, None);
-            }
-            Request::Command(job) => {
+            Request::Command(waiting) => {
+                let Some(job) = waiting.upgrade().and_then(|job| job.lock().take()) else { return };
+                if self.replica.takes_from_waiters(&job.0.command) == Takes::Nothing {
+                    return self.start(job, None);
+                }
                 self.begin_turn().await;
                 job
             }

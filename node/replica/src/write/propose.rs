@@ -71,7 +71,7 @@ impl Replica {
             return Ok(Committed::refused(refusal));
         }
         let name = command.name();
-        let command = without_newer_fields(&command, || self.feature_level()).unwrap_or(command);
+        let command = self.for_all_members(command);
         let proposal = millstream_streams::Proposal { at_ms, request, command, bytes_max, users_at };
         let mut entries = if is_large {
             Box::pin(self.encode_in_parts(proposal)).await?
@@ -108,6 +108,11 @@ impl Replica {
             Some(Applied { outcome, entries, .. }) => Ok(Committed { log_index: index, term, outcome, entries }),
             None => Err(Unavailable::CommitUnknown("the log entry held another payload".into())),
         }
+    }
+
+    /// The command as the log gets it: without the fields that a member would ignore.
+    pub fn for_all_members(&self, command: Command) -> Command {
+        without_newer_fields(&command, || self.feature_level()).unwrap_or(command)
     }
 
     fn may_have_parts(&self, command: &Command) -> bool {

@@ -28,6 +28,12 @@ impl Proposed {
     /// The proposal with exactly these bytes. Earlier ones have failed, and are dropped.
     pub(crate) fn take(&self, bytes: &Bytes) -> Option<Decoded> {
         let mut kept = self.0.lock();
-        std::iter::from_fn(|| kept.pop_front()).find(|proposal| proposal.bytes() == bytes)
+        let position = kept.iter().position(|proposal| proposal.bytes() == bytes)?;
+        kept.drain(..=position).next_back()
+    }
+
+    /// Forgets the proposals of an earlier term.
+    pub(crate) fn clear(&self) {
+        self.0.lock().clear();
     }
 }

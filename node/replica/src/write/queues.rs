@@ -1,8 +1,10 @@
 //! The queues of the task that [orders](super::order) proposals.
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use millstream_streams::{Command, RequestId};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::outcome::{Committed, Unavailable};
@@ -36,9 +38,9 @@ impl Submitted {
 /// A command and its caller.
 pub(super) type Job = (Submitted, oneshot::Sender<Result<Committed, Unavailable>>);
 
-#[allow(clippy::large_enum_variant, reason = "most requests are commands")]
 pub(super) enum Request {
-    Command(Job),
+    /// The caller owns the command while it waits, so its memory is freed at once if the caller gives up.
+    Command(Weak<Mutex<Option<Job>>>),
     Turn(oneshot::Sender<Turn>),
 }
 
@@ -68,11 +70,16 @@ impl Queues {
         (Self { requests: requests.0, pops: pops.0 }, Receivers { requests: requests.1, pops: pops.1 })
     }
 
-    pub(super) fn send(&self, submitted: Submitted) -> impl Future<Output = Result<Committed, Unavailable>> {
-        submitted.result(|job| match &job.0.command {
+    pub(super) async fn send(&self, submitted: Submitted) -> Result<Committed, Unavailable> {
+        let waiting = Arc::new(Mutex::new(None));
+        let send = |job: Job| match &job.0.command {
             Command::WriteValues(write) if write.waits => self.pops.send(job).is_ok(),
-            _ => self.requests.send(Request::Command(job)).is_ok(),
-        })
+            _ => {
+                *waiting.lock() = Some(job);
+                self.requests.send(Request::Command(Arc::downgrade(&waiting))).is_ok()
+            }
+        };
+        submitted.result(send).await
     }
 
     pub(super) async fn take_turn(&self) -> Result<Turn, Unavailable> {

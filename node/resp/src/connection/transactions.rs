@@ -24,7 +24,9 @@ use millstream_streams::redis::encode;
 use millstream_streams::redis::keys;
 use millstream_streams::redis::local::Local;
 use millstream_streams::redis::{Flag, dispatch, scripts};
-use millstream_streams::{ClusterLimit, Command, Guard, Key, Refusal, Reply, State, SubscriptionKind, WriteValues};
+use millstream_streams::{
+    ClusterLimit, Command, Guard, Key, Query, Refusal, Reply, State, SubscriptionKind, WriteValues,
+};
 
 use super::{Connection, Multi};
 
@@ -101,7 +103,10 @@ impl Transaction {
     /// Commands that the node answers by itself are executed after the entry, so no later request may be part of it.
     pub(super) fn access(&self) -> Access {
         let has_local = self.slots.iter().any(|slot| matches!(slot, Slot::Local(..)));
-        if has_local || self.commands().next().is_none() { Access::Exclusive } else { Access::Write }
+        // MAXSIZE can end a read so early that a shared entry would continue after it, although the transaction is sent again.
+        let has_max_size =
+            self.commands().any(|it| matches!(it, Command::Query(Query::Read(read)) if read.bytes_max != 0));
+        if has_local || has_max_size || self.commands().next().is_none() { Access::Exclusive } else { Access::Write }
     }
 
     pub(super) fn to_command(&self) -> Command {

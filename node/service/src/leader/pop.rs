@@ -52,7 +52,7 @@ impl Service {
                 }
                 let identity = identity.filter(|_| !millstream_streams::mutant!(PopWithoutRequestId));
                 let mut proposing = std::pin::pin!(self.replica.submit(Execute::new(identity, command, users_at)));
-                // The first poll makes the proposal. The next call in the queue may propose its pop after that.
+                // The first poll fixes its order. The next call in the queue may propose its pop after that.
                 let made = futures::poll!(proposing.as_mut());
                 if let Some(waiter) = &waiter {
                     waiter.passed();

@@ -114,7 +114,7 @@ impl Service {
             if has_effect {
                 let command = call.clone().into();
                 let mut proposing = std::pin::pin!(self.replica.submit(Execute::new(identity, &command, users_at)));
-                // The first poll makes the proposal. The next call in the queue may propose its read after that.
+                // The first poll fixes its order. The next call in the queue may propose its read after that.
                 let made = futures::poll!(proposing.as_mut());
                 if let Some(waiter) = &waiter {
                     waiter.passed();

@@ -107,7 +107,7 @@ impl Service {
         match self.execute_together(caller, commands).await {
             Ok(applied) => applied.into_iter().map(|it| Ok(Committed { outcome: Ok(it.outcome?), ..it })).collect(),
             // The cause may concern only some of the commands.
-            Err(Error::Denied(_) | Error::Refused(_)) => Vec::new(),
+            Err(Error::Denied(_) | Error::Refused(_) | Error::Unavailable(Unavailable::DiskFull { .. })) => Vec::new(),
             Err(error) => vec![Err(error); commands.len()],
         }
     }

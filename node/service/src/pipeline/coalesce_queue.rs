@@ -70,7 +70,9 @@ impl<R> CoalesceQueue<R> {
     /// Returns whether the queue was empty. Then the caller must arrange a call of [`take`](Self::take).
     pub(crate) fn push(&self, command: Queued<R>) -> bool {
         let mut queued = self.queued();
-        if FULL_BYTES <= self.queued_bytes.fetch_add(command.bytes, Ordering::Relaxed) + command.bytes {
+        if FULL_BYTES <= self.queued_bytes.fetch_add(command.bytes, Ordering::Relaxed) + command.bytes
+            || command.command.has_scripts()
+        {
             self.due.notify_waiters();
         }
         queued.push(command);

@@ -56,13 +56,15 @@ impl Service {
         self.scripts.info.get_or_init(|| info);
     }
 
-    /// Executes a script, or a batch or pipeline with scripts, if this node leads.
+    /// Executes a script, a batch or a pipeline in a round, if this node leads.
     pub(super) async fn run_scripts(&self, call: Execute<'_>) -> Result<Committed> {
         let Execute { request: id, command, users_at, is_first_attempt, .. } = call;
         self.require_leader()?;
         self.replica.check_supported(command)?;
         let (result, done) = oneshot::channel();
         let command = clone_in_steps(command).await;
+        // Without scripts, a retry may go into the log, where it must look like the same command.
+        let command = if command.has_scripts() { command } else { self.replica.for_all_members(command) };
         let request = Arc::new(ScriptRequest { id, command, users_at, is_first_attempt });
         {
             let mut queue = self.scripts.queue.lock();

@@ -32,7 +32,7 @@ pub(crate) struct Waiting<R> {
     pub(crate) result: oneshot::Sender<R>,
 }
 
-/// A command with scripts.
+/// A command with scripts, or a pipeline that must end when a waiting client can be served.
 pub(crate) struct ScriptRequest {
     pub(crate) id: Option<RequestId>,
     pub(crate) command: Command,

@@ -36,13 +36,21 @@ impl Command {
 
     /// What the operations or effects of the command could take from awaited keys.
     pub fn takes(&self, is_awaited: impl Fn(&Key) -> bool) -> Takes {
-        let takes = |operation: &Command| match operation {
-            Command::DeleteAll(_) => Takes::Elements,
-            _ if !operation.may_remove() || !operation.keys().into_iter().any(&is_awaited) => Takes::Nothing,
-            Command::WriteValues(WriteValues { operation: ValueWrite::Key(KeyWrite::Expire(..)), .. }) => {
-                Takes::ByExpiry
+        let takes = |operation: &Command| {
+            let at_most = match operation {
+                Command::DeleteAll(_) => return Takes::Elements,
+                Command::WriteValues(WriteValues { operation: ValueWrite::Key(KeyWrite::Expire(..)), .. }) => {
+                    Takes::ByExpiry
+                }
+                // Scripts run when all woken clients are served.
+                _ if matches!(self, Command::CommitScripts(_)) => return Takes::Nothing,
+                _ => Takes::Elements,
+            };
+            if operation.may_remove() && operation.keys().into_iter().any(&is_awaited) {
+                at_most
+            } else {
+                Takes::Nothing
             }
-            _ => Takes::Elements,
         };
         self.operations_and_effects().map(takes).max().unwrap_or(Takes::Nothing)
     }
