@@ -152,6 +152,7 @@ table! {
     RetriesWakeNoReader: "Blocked readers are not woken for retries and for entries that their key has held back.";
 
     // Values, expiry, blocking pops and scripts.
+    ScriptsAheadChooseEarly: "Scripts that ran ahead are committed although SPOP has chosen by the digest of an earlier state.";
     OutdatedScriptsCommitted: "The effects of scripts are applied after another state than the one on which the scripts ran.";
     ScriptOutcomeNotRecorded: "The outcome of a script is not recorded, so a repeated request runs it again.";
     StoppedScriptKept: "A script that is stopped keeps its writes so far.";

@@ -204,6 +204,7 @@ impl Command {
     /// Returns true for SPOP, whose outcome depends on the digest of the log before it.
     pub(super) fn chooses_by_digest(&self) -> bool {
         matches!(self, Command::WriteValues(WriteValues { operation: ValueWrite::Set(SetWrite::Pop(_)), .. }))
+            && !crate::mutant!(ScriptsAheadChooseEarly)
     }
 
     /// Returns true if the leader must run the command in a [`Trial`](super::Trial) instead of proposing it.
