@@ -43,7 +43,7 @@ suite test-build default cargo test --workspace --no-run
 # in which the tests wait.
 suite programs build --background cargo build-sim --bin millstream-node --bin millstream --example order_pipeline
 # With more random repetitions than the README's command has.
-repetitions=(env MILLSTREAM_MODEL_COMMANDS=500000 MILLSTREAM_LAW_CASES=192 MILLSTREAM_POWER_LOSSES=3)
+repetitions=(env MILLSTREAM_MODEL_COMMANDS=500000 MILLSTREAM_LAW_CASES=192 MILLSTREAM_POWER_LOSSES=3 MILLSTREAM_OFFLOAD_RUNS=200)
 suite tests default --needs=test-build "${repetitions[@]}" cargo test --workspace --no-fail-fast
 
 suite doc default "${linting[@]}" RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps

@@ -99,7 +99,7 @@ impl Offloading {
 #[test]
 fn segments_change_no_reply() {
     let (mut loads, mut segments) = (0, 0);
-    for seed in 1..=200 {
+    for seed in 1..=super::setting("MILLSTREAM_OFFLOAD_RUNS").unwrap_or(90) {
         let (mut plain, mut other) = (State::new(), Offloading::default());
         for (event, n) in random(seed, 600, &mut Coverage::default()).map_err(|(_, it)| it).unwrap().iter().zip(1..) {
             let Event::Propose(proposal) = event else {
