@@ -15,6 +15,20 @@ pub(super) const ISOLATED_LEADER_WITH_CLIENTS: Scenario =
 /// Disconnects the leader from the other nodes, and the clients from all nodes but the leader. It accepts entries that
 /// no other node gets, until it steps down. Returns the old leader once there is a new one.
 fn strand(cluster: &mut Cluster) -> Result<String, Failure> {
+    // Clients that still wait after an earlier fault send the leader too little.
+    for _ in 0..5 {
+        if let (leader, true) = isolate_with_clients(cluster)? {
+            return Ok(leader);
+        }
+        heal(cluster);
+        cluster.run_for(secs(10))?;
+    }
+    let (leader, is_longer) = isolate_with_clients(cluster)?;
+    require("the old leader's log is longer", is_longer, cluster).map(|()| leader)
+}
+
+/// Returns the old leader, and whether its log is longer than that of its successor.
+fn isolate_with_clients(cluster: &mut Cluster) -> Result<(String, bool), Failure> {
     let leader = a_leader(cluster)?;
     let rest = others(cluster, &[&leader]);
     cluster.phase("the leader is isolated with all clients");
@@ -25,8 +39,7 @@ fn strand(cluster: &mut Cluster) -> Result<String, Failure> {
     cluster.run_for(ms(500))?;
     let next = |node: &str| cluster.durable_log(node).map_or(0, |log| log.next());
     let (old_next, new_next) = (next(&leader), next(&new));
-    require("the old leader's log is longer", new_next < old_next, cluster)?;
-    Ok(leader)
+    Ok((leader, new_next < old_next))
 }
 
 fn old_leader_with_a_longer_tail(cluster: &mut Cluster) -> Result<(), Failure> {
