@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use millstream_node_archive::ArchiveError;
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::Operation;
 use millstream_streams::redis::complete::{Progress, Recipient};
@@ -22,10 +23,11 @@ impl Service {
         may_grow: &(dyn Fn(usize) -> bool + Sync),
     ) -> Result<Option<Resp>> {
         match self.answer_from_clone(operation, may_grow).await {
-            Err(Error::Storage(BlockError::Missing { .. })) => {}
+            // The entries of a damaged segment may have returned to this node, or may be deleted, since the clone was made.
+            Err(Error::Storage(BlockError::Missing { .. }) | Error::Archive(ArchiveError::Damaged(_))) => {}
             reply => return reply,
         }
-        // A checkpoint has deleted a block of the clone. If every read held its blocks, overlapping reads would never let them go.
+        // Checkpoints must not delete a block of the next clone. If every read held its blocks, overlapping reads would never let them go.
         let _held = self.replica.hold_blocks();
         match self.answer_from_clone(operation, may_grow).await {
             // The store was replaced by a snapshot, or is damaged.

@@ -5,6 +5,7 @@ mod read;
 
 use std::ops::ControlFlow;
 
+use millstream_node_archive::ArchiveError;
 use millstream_node_replica::{Freshness, Replica};
 use millstream_streams::commands::values::ValueRead;
 use millstream_streams::limits::COUNT_MAX;
@@ -60,7 +61,11 @@ impl Service {
     pub(crate) async fn look_up(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
         match self.look_up_quickly(query, bytes_max) {
             Some(answered) => answered,
-            None => Box::pin(self.look_up_slowly(query, bytes_max)).await,
+            None => match Box::pin(self.look_up_slowly(query, bytes_max)).await {
+                // The entries may have returned to this node, or may be deleted, since the download began.
+                Err(Error::Archive(ArchiveError::Damaged(_))) => Box::pin(self.look_up_slowly(query, bytes_max)).await,
+                answered => answered,
+            },
         }
     }
 
