@@ -37,6 +37,7 @@ impl State {
     /// entries of each command.
     pub fn trial(&self, now_ms: u64, bytes_max: u64) -> Trial {
         let mut state = self.clone_keys();
+        state.keyspace.values.is_temporary = true;
         state.meta.clock_ms = state.meta.clock_ms.max(now_ms);
         let effects = Effects::new(&state, bytes_max);
         Trial { state, bytes_max, effects, outcomes: Vec::new(), changes: Vec::new() }

@@ -103,22 +103,24 @@ impl Database {
     }
 
     /// Replaces the record of a key by what `change` makes of it, and marks the key for the next checkpoint. `freezes` is the number of
-    /// freezes that have begun. Returns the expiry before and after.
+    /// freezes that have begun; `None` if no checkpoint will be written. Returns the expiry before and after.
     pub(super) fn update(
         &mut self,
         name: &Name,
-        freezes: u64,
+        freezes: Option<u64>,
         change: impl FnOnce(Option<Record>) -> Option<Record>,
     ) -> [Option<NonZeroU64>; 2] {
         let mut place = self.records.get_mut(name);
         let before = Share::of(name, place.as_deref());
         let mut newly_dirty = None;
-        let dirty = self.dirty.get_mut(name).unwrap_or_else(|| {
-            if place.is_none() {
-                self.flush_bytes += deletion_bytes(&name.bytes, None);
-            }
-            let stored = place.as_ref().and_then(|record| record.value.paged()).cloned();
-            newly_dirty.insert(DirtyKey { stored, size: DirtySize::default() })
+        let dirty = freezes.map(|_| {
+            self.dirty.get_mut(name).unwrap_or_else(|| {
+                if place.is_none() {
+                    self.flush_bytes += deletion_bytes(&name.bytes, None);
+                }
+                let stored = place.as_ref().and_then(|record| record.value.paged()).cloned();
+                newly_dirty.insert(DirtyKey { stored, size: DirtySize::default() })
+            })
         });
         // The value is moved, because an edit would copy the pages that it shares.
         let take = |old: &mut Record| Record {
@@ -127,13 +129,15 @@ impl Database {
         };
         let record = change(place.as_deref_mut().map(take));
 
-        let size = match &record {
-            Some(record) => dirty_size(&name.bytes, dirty.stored.as_ref(), &record.value, freezes),
-            None => DirtySize { rows: deletion_bytes(&name.bytes, dirty.stored.as_ref()), replaced: 0 },
-        };
-        let old_size = std::mem::replace(&mut dirty.size, size);
-        self.dirty_size.rows = self.dirty_size.rows + size.rows - old_size.rows;
-        self.dirty_size.replaced = self.dirty_size.replaced + size.replaced - old_size.replaced;
+        if let Some((dirty, freezes)) = dirty.zip(freezes) {
+            let size = match &record {
+                Some(record) => dirty_size(&name.bytes, dirty.stored.as_ref(), &record.value, freezes),
+                None => DirtySize { rows: deletion_bytes(&name.bytes, dirty.stored.as_ref()), replaced: 0 },
+            };
+            let old_size = std::mem::replace(&mut dirty.size, size);
+            self.dirty_size.rows = self.dirty_size.rows + size.rows - old_size.rows;
+            self.dirty_size.replaced = self.dirty_size.replaced + size.replaced - old_size.replaced;
+        }
         if let Some(dirty) = newly_dirty {
             self.dirty.insert(name.clone(), dirty);
         }

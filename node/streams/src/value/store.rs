@@ -58,6 +58,8 @@ pub(crate) struct Values {
     flushed: CowMap<usize, (Database, bool)>,
     /// The number of freezes that have begun.
     freezes: u64,
+    /// This clone is never stored, so it need not list its changed keys.
+    pub(crate) is_temporary: bool,
     /// The approximate size of the rows that delete the databases in `flushed`.
     flush_bytes: u64,
     /// The memory of those databases.
@@ -271,7 +273,9 @@ impl Values {
     fn update(&mut self, db: u8, name: &Name, change: impl FnOnce(&mut Self, Option<Record>) -> Option<Record>) {
         self.database_mut(db);
         let mut databases = std::mem::take(&mut self.databases);
-        let expiries = databases.make_mut()[usize::from(db)].update(name, self.freezes, |old| change(self, old));
+        let expiries =
+            databases.make_mut()[usize::from(db)]
+                .update(name, (!self.is_temporary).then_some(self.freezes), |old| change(self, old));
         self.databases = databases;
         self.note_expiry(expiries);
     }
