@@ -11,7 +11,7 @@ use super::segment::{SEGMENT_HEADER, Segment};
 use super::window::Window;
 
 /// Bytes of one read: 256 KiB, or one batch if it is larger.
-const WINDOW_BYTES: u64 = 256 << 10;
+const WINDOW_BYTES: u64 = 64 << 10;
 
 /// Where a scrub of the log continues. The default is the beginning of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
