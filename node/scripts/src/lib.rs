@@ -1,8 +1,8 @@
 //! The Lua interpreter, and Redis's commands for scripts and functions.
 //!
 //! The crate does not know how commands are executed or replicated: it reaches the server through [`Host`]. Scripts and
-//! function libraries are stored through the host too, so every leader has them. The interpreter keeps only compiled
-//! code, by the hash of its source, and nothing that a script does in Lua outlasts its request.
+//! function libraries are stored through the host too, so every leader has them, unless the request must not write. The
+//! interpreter keeps only compiled code, by the hash of its source, and nothing that a script does in Lua outlasts its request.
 //!
 //! The language is Luau, a descendant of Lua 5.1 that is maintained for untrusted code. It has read-only tables, and it
 //! can be interrupted in pattern matching. The original Lua 5.1 has neither, and no longer gets fixes for memory
@@ -39,9 +39,17 @@ pub use limits::{DEPTH_MAX, EVALUATED_SCRIPTS_MAX, REDIS_VERSION, SOURCE_BYTES_M
 #[derive(Default)]
 pub struct Interpreter {
     cache: Cache,
+    term: u64,
 }
 
 impl Interpreter {
+    /// Forgets the scripts that are not stored if Raft's term has changed, because another leader may have executed SCRIPT FLUSH.
+    pub fn set_term(&mut self, term: u64) {
+        if std::mem::replace(&mut self.term, term) != term {
+            self.cache.scripts = Default::default();
+        }
+    }
+
     /// Executes `request`, which starts with EVAL, EVALSHA, FCALL, one of their read-only forms, SCRIPT or FUNCTION.
     /// The reply can be encoded in either version of the protocol.
     ///

@@ -56,7 +56,7 @@ fn restart(cluster: &mut Cluster, node: u64, wrong_ms: i64) {
     cluster.converged();
 }
 
-fn transfer(cluster: &Cluster, to: u64) {
+pub(super) fn transfer(cluster: &Cluster, to: u64) {
     let client = cluster.client(1..=3);
     cluster.eventually("a transfer", || run(client.transfer_leader(to)).ok());
 }

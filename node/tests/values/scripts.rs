@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::clocks::transfer;
 use super::{ask, three_nodes};
 use crate::resp::support::{Redis, request, with_resp};
 use crate::support::{Cluster, TIMEOUT, run};
@@ -169,6 +170,20 @@ fn new_read_only_scripts_write_nothing() {
         assert_eq!(applied(), before);
         assert!(client.ask_all(&["SCRIPT FLUSH", by_hash]).await[1].starts_with("-NOSCRIPT"));
     });
+}
+
+#[test]
+fn a_flushed_read_only_script_does_not_return_with_its_leader() {
+    let (cluster, leader, [follower, _]) = three_nodes();
+    run(async {
+        let mut client = Redis::connect(&cluster, leader);
+        client.send(&request(&["EVAL_RO", "return 1", "0"])).await;
+        assert_eq!(client.reply().await, ":1");
+    });
+    transfer(&cluster, follower);
+    assert_eq!(ask(&cluster, follower, "SCRIPT FLUSH"), "OK");
+    transfer(&cluster, leader);
+    assert_eq!(ask(&cluster, leader, "SCRIPT EXISTS e0e1f9fabfc9d4800c877a703b823ac0578ff8db"), "[:0]");
 }
 
 #[test]

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use futures::future::join;
 use millstream_node_access::Origin;
 use millstream_node_network::Execute;
-use millstream_node_replica::{Committed, Interrupted, Turn, Unavailable, clone_in_steps};
+use millstream_node_replica::{Committed, Interrupted, Leadership, Turn, Unavailable, clone_in_steps};
 use millstream_node_world::spawn;
 use millstream_streams::{CommitScripts, Refusal, State, Tried};
 use tokio::sync::oneshot;
@@ -132,9 +132,13 @@ impl Service {
         let mut callers = self.scripts.take_all();
         let requests: Vec<_> = callers.iter().map(|waiting| waiting.request.clone()).collect();
         let service = self.clone();
+        let leadership = self.replica.leadership();
         let is_ahead = state.is_some();
         let ran = self.replica.in_sandbox(state, move |sandbox, mut trial| {
             let interpreter = &mut *service.scripts.interpreter.lock();
+            if let Leadership::Leader { term } = leadership {
+                interpreter.set_term(term);
+            }
             let actions = RefCell::default();
             let node = Node { service: &service, actions: &actions };
             let results = Round::new(sandbox, interpreter, node).execute(&mut trial, &requests)?;
