@@ -78,8 +78,8 @@ declare -A results
 # Makes the measurement $1 with $2 keys on each kind of server.
 measure() {
   local server
-  # Redis writes no checkpoints, so it needs less time to become idle.
-  local -A settle=([redis]=1 [nodes]=5)
+  # A node writes checkpoints, and keeps freed memory for at least 10 s.
+  local -A settle=([redis]=1 [nodes]=30)
   for server in redis nodes; do
     servers_say "$1: $server"
     "start_$server"

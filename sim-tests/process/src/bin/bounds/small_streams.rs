@@ -29,8 +29,8 @@ const FULL: u64 = 1_000_000;
 const RESTART_RATIO_MAX: f64 = 1.2;
 /// Bytes that a restart may need in addition with fewer than [`FULL`] streams, where buffers of fixed size dominate.
 const RESTART_ALLOWANCE: f64 = (256 << 20) as f64;
-/// Time after the last checkpoint in which the allocator returns free memory to the system.
-const REST: Duration = Duration::from_secs(10);
+/// Time after the last checkpoint in which the allocator returns free memory to the system. It keeps it for at least 10 s.
+const REST: Duration = Duration::from_secs(30);
 /// Streams whose entry is read after a restart.
 const SAMPLES: u64 = 1_000;
 
