@@ -100,6 +100,8 @@ suite packages release --needs=dist-build deploy/package-test.sh
 suite containers release --needs=dist-build deploy/compose-test.sh
 suite kubernetes release --needs=programs deploy/helm/test.sh
 suite hosts release --needs=programs .ci/hosts --minutes 5
+suite hosts-threads release --needs=programs env MILLSTREAM_THREADS=3 .ci/hosts --minutes 5
+suite tests-threads release --needs=test-build env MILLSTREAM_THREADS=3 cargo test --workspace --test integration
 suite power release --needs=programs .ci/hosts power --cuts 20
 suite both-upgrades release --needs=programs .ci/hosts --upgrade --minutes 2
 suite old-node default .ci/old-node
@@ -111,7 +113,8 @@ suite regressions default "${simulation[@]}" regressions --jobs "$jobs"
 suite scenarios default "${simulation[@]}" scenarios --sample 12 --sample-seed "$seed" --jobs "$jobs"
 suite sweep default "${simulation[@]}" sweep --seeds "$seed..$((seed + 19))" --jobs "$jobs"
 suite mutants default "${simulation[@]}" mutants --sample 4 --sample-seed "$seed" --jobs "$jobs"
-suite upgrade default --needs=programs .ci/hosts --upgrade --minutes 1 --upgrade-leader "${turns[seed / 100 % 2]}"
+# The other suites run nodes with the default number of threads, which is one on a machine with two cores.
+suite upgrade default --needs=programs env MILLSTREAM_THREADS=3 .ci/hosts --upgrade --minutes 1 --upgrade-leader "${turns[seed / 100 % 2]}"
 
 suite all-scenarios release --needs=programs "$built/sim" scenarios --jobs "$jobs"
 suite all-mutants release --needs=programs "$built/sim" mutants --jobs "$jobs"
