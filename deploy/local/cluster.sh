@@ -47,7 +47,7 @@ cluster_build_time() {
     echo "a few seconds if nothing has changed"
     return
   fi
-  if [[ $CLUSTER_PROFILE == dev ]]; then cpu_minutes=10; fi
+  if [[ $CLUSTER_PROFILE == dev ]]; then cpu_minutes=9; fi
   cores=$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
   echo "the first build takes about $((cpu_minutes / (cores < 6 ? cores : 6) + 1)) minutes with $cores fast CPU core(s)"
 }
@@ -195,7 +195,8 @@ cluster_start_node() {
 
 # Starts all nodes, or none if that would disturb somebody.
 cluster_start() {
-  local node port pid
+  local node port pid program=${CLUSTER_NODE_PROGRAM:-$(cluster_binary millstream-node)}
+  command -v "$program" >/dev/null || cluster_fail "$program is missing; build it, or unset MILLSTREAM_NO_BUILD" || return
   if port=$(cluster_taken_port); then
     cluster_fail "port $port is taken; stop what listens there, or choose other ports" || return
   fi
