@@ -10,7 +10,7 @@ use super::frame::{self, BATCH_HEADER};
 use super::segment::{SEGMENT_HEADER, Segment};
 use super::window::Window;
 
-/// Bytes of one read: 256 KiB, or one batch if it is larger.
+/// Bytes of one read, unless one batch is larger.
 const WINDOW_BYTES: u64 = 64 << 10;
 
 /// Where a scrub of the log continues. The default is the beginning of the log.
