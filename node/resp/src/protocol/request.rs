@@ -119,7 +119,7 @@ impl Parser {
                     return Ok(Some(request));
                 }
                 let Some(end) = line_end(buffer, ProtocolError::CountTooLong)? else { return Ok(None) };
-                let count = number(line(buffer, end).get(1..).unwrap_or_default());
+                let count = header_number(buffer, end);
                 buffer.advance(end + 1);
                 let count = count.ok_or(ProtocolError::Count)?;
                 if count <= 0 {
@@ -165,7 +165,7 @@ impl Parser {
         }
         let Some(end) = line_end(buffer, ProtocolError::LengthTooLong)? else { return Ok(None) };
         let length = match line(buffer, end) {
-            [b'$', length @ ..] => number(length),
+            [b'$', ..] => header_number(buffer, end),
             other => return Err(ProtocolError::NotABulk(other.first().map_or(' ', |byte| char::from(*byte)))),
         };
         buffer.advance(end + 1);
@@ -244,6 +244,11 @@ fn line_end(buffer: &[u8], too_long: ProtocolError) -> Result<Option<usize>, Pro
 fn line(buffer: &[u8], end: usize) -> &[u8] {
     let line = buffer.get(..end).unwrap_or_default();
     line.strip_suffix(b"\r").unwrap_or(line)
+}
+
+/// The number in a line such as `$4`. The line must end with CR LF, because two bytes are skipped after each argument.
+fn header_number(buffer: &[u8], end: usize) -> Option<i64> {
+    number(buffer.get(1..end)?.strip_suffix(b"\r")?)
 }
 
 /// An inline command: words, possibly in quotes.
@@ -402,7 +407,9 @@ mod tests {
 
     #[test]
     fn what_breaks_the_protocol_is_told_in_the_words_of_redis() {
-        let cases: [(&[u8], &str); 10] = [
+        let cases: [(&[u8], &str); 12] = [
+            (b"*1\n$4\nPING\nPING\r\n", "invalid multibulk length"),
+            (b"*1\r\n$4\nPING\nPING\r\n", "invalid bulk length"),
             (b"*x\r\n", "invalid multibulk length"),
             (b"*01\r\n", "invalid multibulk length"),
             (b"*1001\r\n", "invalid multibulk length"),
