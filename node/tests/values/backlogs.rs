@@ -154,3 +154,27 @@ fn clients_that_read_large_replies_are_slowed_and_not_disconnected() {
         }
     });
 }
+
+#[test]
+fn xread_does_not_wait_for_clients_that_do_not_read() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.resp.clients_bytes_max = 8 << 20;
+    });
+    for _ in 0..3 {
+        assert!(!ask(&cluster, 1, &format!("XADD s * f {}", "v".repeat(500_000))).starts_with('-'));
+    }
+    run(async {
+        let mut stuck = Vec::new();
+        for _ in 0..40 {
+            let mut client = Redis::connect(&cluster, 1);
+            assert_eq!(client.ask("PING").await, "PONG");
+            client.send_lines(&["XRANGE s - +"]).await;
+            stuck.push(client);
+        }
+        let mut consumer = Redis::connect(&cluster, 1);
+        assert!(500_000 < consumer.ask("XREAD COUNT 1 STREAMS s 0").await.len());
+        // In the queue, the read would have waited until nearly all of them were closed.
+        assert!(10 < consumer.ask("CLIENT LIST").await.matches(" addr=").count());
+    });
+}

@@ -139,11 +139,13 @@ impl Connection {
     /// Answers from a clone of the state. While the clients hold much memory, a reply that turns out to be large is dropped, and built
     /// again in its turn.
     async fn answer_completely(&mut self, operation: &Operation, mut is_large: bool) -> Resp {
+        // Consumers must not wait for other clients that read slowly. The limit for all clients still applies to them.
+        let may_wait = !matches!(operation.commands.first(), Some(Command::Query(Query::Read(_))));
         loop {
             let _turn = if is_large { Some(Box::pin(self.wait_for_memory()).await) } else { None };
             let (clients, client, held) = (&self.server.clients, &self.client, self.held());
             let may_grow = move |bytes| {
-                let may_grow = is_large || bytes <= LARGE_REPLY_BYTES || !clients.is_crowded();
+                let may_grow = is_large || !may_wait || bytes <= LARGE_REPLY_BYTES || !clients.is_crowded();
                 if may_grow {
                     clients.hold(client, held + bytes);
                 }
