@@ -47,14 +47,32 @@ impl<K, V> CowMap<K, V> {
 /// The number of entries whose keys are less than `key`, or also equal to it.
 fn count_before<K: Ord, T>(entries: &[(K, T)], key: &K, with_equal: bool) -> usize {
     if with_equal {
-        entries.partition_point(|(other, _)| other <= key)
+        partition_point(entries, |other| other <= key)
     } else {
-        entries.partition_point(|(other, _)| other < key)
+        partition_point(entries, |other| other < key)
     }
 }
 
+/// Tests every fourth key, and then single ones. That needs about as many comparisons as a binary search, but the processor can load the
+/// keys in parallel. A binary search waits for one cache miss after the other.
+fn partition_point<K, T>(entries: &[(K, T)], is_before: impl Fn(&K) -> bool) -> usize {
+    let mut rest = entries;
+    while let [_, _, _, (key, _), later @ ..] = rest
+        && is_before(key)
+    {
+        rest = later;
+    }
+    while let [(key, _), later @ ..] = rest
+        && is_before(key)
+    {
+        rest = later;
+    }
+    entries.len() - rest.len()
+}
+
 fn search<K: Ord, T>(entries: &[(K, T)], key: &K) -> Result<usize, usize> {
-    entries.binary_search_by(|(other, _)| other.cmp(key))
+    let before = count_before(entries, key, true);
+    before.checked_sub(1).filter(|&last| entries[last].0 == *key).ok_or(before)
 }
 
 /// Returns true if `key` is greater than all keys of the entries. Deliveries and a restart insert such keys, which need no search.
