@@ -14,6 +14,8 @@ const SEARCHED_ENTRIES_MAX: usize = 16;
 /// The queue waits for an earlier commit at most this long, and only while it has fewer bytes.
 const DELAY_MAX: Duration = Duration::from_millis(1);
 const FULL_BYTES: usize = 4 * SMALL_BYTES_MAX;
+/// The queue waits only if more commands are in progress. With few clients, latency limits the rate and CPU time does not.
+const FEW_COMMANDS: usize = 32;
 
 /// `R` is the result of a command.
 pub(crate) struct CoalesceQueue<R> {
@@ -85,7 +87,7 @@ impl<R> CoalesceQueue<R> {
         let due = self.due.notified();
         let may_wait = {
             let queued = self.queued();
-            queued.len() < self.in_progress.load(Ordering::Relaxed)
+            queued.len().max(FEW_COMMANDS) < self.in_progress.load(Ordering::Relaxed)
                 && self.queued_bytes.load(Ordering::Relaxed) < FULL_BYTES
                 && !queued.iter().any(|it| it.command.has_scripts())
         };
