@@ -47,7 +47,7 @@ cluster_build_time() {
     echo "a few seconds if nothing has changed"
     return
   fi
-  if [[ $CLUSTER_PROFILE == dev ]]; then cpu_minutes=9; fi
+  if [[ $CLUSTER_PROFILE == dev ]]; then cpu_minutes=9; elif [[ $CLUSTER_PROFILE == dist ]]; then cpu_minutes=26; fi
   cores=$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
   echo "the first build takes about $((cpu_minutes / (cores < 6 ? cores : 6) + 1)) minutes with $cores fast CPU core(s)"
 }
