@@ -138,7 +138,7 @@ table! {
     RetriesWakeNoReader: EverythingIsConsumed, ["leader_fails_with_leases_and_dead_letters"];
 
     // Values, expiry, blocking pops and scripts.
-    ScriptsAheadChooseEarly: OutcomesMatchModel, ["scripts_run_ahead_under_faults"];
+    ScriptsAheadChooseEarly: TransfersAreAtomic, ["scripts_run_ahead_under_faults"];
     OutdatedScriptsCommitted: OutcomesMatchModel, ["scripts_after_late_commits"];
     ScriptOutcomeNotRecorded: TransfersAreAtomic, ["pops_and_scripts_without_answer"];
     StoppedScriptKept: TransfersAreAtomic, ["large_scripts_while_leaders_fail"];

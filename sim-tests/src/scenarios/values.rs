@@ -176,7 +176,7 @@ fn late_commits(cluster: &mut Cluster) -> Result<(), Failure> {
 fn scripts_ahead(cluster: &mut Cluster) -> Result<(), Failure> {
     boot(cluster)?;
     let effect = RpcEffect::Replay { min_ms: 1, max_ms: 20 };
-    cluster.rpc().inject(RpcFault { from: None, to: None, kinds: vec![RpcKind::Execute], one_in: 2, effect });
+    cluster.rpc().inject(RpcFault { from: None, to: None, kinds: vec![RpcKind::Execute], one_in: 8, effect });
     for life in [Life::PoweredOff, Life::Runs] {
         let before = marks(cluster, "scripts_ran_ahead");
         wait_for(cluster, "scripts that run ahead", secs(180), |cluster| {

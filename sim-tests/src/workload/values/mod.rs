@@ -22,7 +22,7 @@ pub(super) async fn run(workload: Workload) {
         numbers.map(|number| Client::new(&workload, format!("{kind}{number}"))).collect::<Vec<_>>().into_iter()
     };
     if workload.load.only_transfers {
-        join_all(clients("transfer").map(transfers::run)).await;
+        join_all(clients("transfer").map(transfers::run_with_few_pops)).await;
         return;
     }
     tokio::join!(

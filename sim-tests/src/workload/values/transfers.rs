@@ -26,9 +26,20 @@ const AUDIT: [&str; 6] =
     ["MGET debit credit count", "XLEN transfers", "HLEN positions", "ZCARD amounts", "SCARD some", "SCARD others"];
 
 pub(super) async fn run(mut client: Client) {
+    run_script(&mut client, TRANSFER).await;
+}
+
+/// Calls SPOP rarely, because that prevents the next round from running ahead. If the log has popped another member than the script,
+/// SDIFFSTORE removes a second one, which the next audit notices.
+pub(super) async fn run_with_few_pops(mut client: Client) {
+    let rare = "redis.call('SDIFFSTORE', 'some', 'some', 'others') if count % 12 == 0";
+    run_script(&mut client, &TRANSFER.replace("if count % 3 == 0", rare)).await;
+}
+
+async fn run_script(client: &mut Client, script: &str) {
     while client.pause().await {
         let id = client.unique();
-        let transfer = eval(TRANSFER, &format!("0 {id} {}", amount(id)));
+        let transfer = eval(script, &format!("0 {id} {}", amount(id)));
         let (action, requests) = match client.rng.below(10) {
             // This script reaches a limit after all its writes.
             0 if id % 3 == 0 => (ValueAction::Transfer(id), transaction([transfer.arg("stop")])),
