@@ -576,6 +576,11 @@ fn a_deletion_ends_the_wait_of_checkpoints_that_do_not_fit() {
     let transaction = [&["MULTI", "XADD kept 1 f v"][..], &fill, &["EXEC"]].concat();
     until_reply(&cluster, leader, &transaction, "[");
     let filled = cluster.status(leader).applied_index;
+    // A SET that is committed while only one follower is full would lie between that follower and the deletion.
+    cluster.eventually("two followers without room", || {
+        let full = cluster.status(cluster.leader()).nodes_without_room;
+        followers.iter().all(|id| full.contains(id)).then_some(())
+    });
     until_reply(&cluster, leader, &["SET after 1"], "-OOM");
     for id in &followers {
         assert!(cluster.status(*id).checkpoint_index < filled);
